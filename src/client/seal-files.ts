@@ -30,41 +30,45 @@ const signersOf = (cert: string, pems: readonly string[]): readonly string[] => 
   return issuersOf(ownCertificate, pems.flatMap(certificatesIn)).map((authority) => authority.toString());
 };
 
-/**
- * The CAs that are trusted for readers: the profile's `readers_ca`, if it is set. Otherwise the client's own CA, from where Puppet
- * or `futurestore cert` stores it, and for an administrator also the nodes' CAs in the directory that `init` created.
- */
+/** The folder of the client's certificate file. The profile's own folder if its `cert` is missing or inline PEM. */
+const certificateFolderOf = (profilePath: string): string => {
+  const setting = sectionOfProfile(profilePath, 'cert');
+  if (typeof setting?.value === 'string' && !setting.value.includes('-----BEGIN'))
+    return dirname(setting.pathOf(setting.value));
+  return dirname(profilePath);
+};
+
+/** The contents of the file that the profile's `readers_ca` names. Undefined if that is not set. */
+const readReadersCa = (profilePath: string): string | undefined => {
+  const setting = sectionOfProfile(profilePath, 'readers_ca');
+  if (setting === undefined) return undefined;
+  const pem = typeof setting.value === 'string' ? readOptionalFile(setting.pathOf(setting.value)) : '';
+  if (pem.includes('-----BEGIN CERTIFICATE-----')) return pem;
+  throw setting.invalid([`${setting.located('readers_ca')} must name a PEM file with the readers' CA`]);
+};
+
+/** The CAs that are trusted for readers: the profile's `readers_ca`, or else the client's own CA and the nodes' CAs. */
 const trustOf = (profilePath: string, cert: string, ca: string): Trust => {
-  const folder = dirname(profilePath);
-  const certSetting = sectionOfProfile(profilePath, 'cert');
-  // `cert` is either a path or inline PEM.
-  const certificateFolder =
-    typeof certSetting?.value === 'string' && !certSetting.value.includes('-----BEGIN')
-      ? dirname(certSetting.pathOf(certSetting.value))
-      : folder;
+  const profileFolder = dirname(profilePath);
+  const certificateFolder = certificateFolderOf(profilePath);
   // These revocation lists apply even with `readers_ca`, because Puppet keeps them current, unlike a copy.
-  const lists = [join(certificateFolder, '..', 'crl.pem'), join(folder, 'ca', 'puppet-crl.pem')].map(
-    readOptionalFile,
+  const lists = [
+    readOptionalFile(join(certificateFolder, '..', 'crl.pem')),
+    readOptionalFile(join(profileFolder, 'ca', 'puppet-crl.pem')),
+  ];
+  const readersCa = readReadersCa(profilePath);
+  // The same file may also contain revocation lists.
+  if (readersCa !== undefined) return { authorities: [readersCa], lists: [readersCa, ...lists] };
+
+  // Look for the client's own CA also where Puppet and `futurestore cert` store theirs.
+  const puppetCa = readOptionalFile(join(certificateFolder, 'ca.pem'));
+  const futurestoreCa = readOptionalFile(join(profileFolder, '..', 'ca', 'agents.pem'));
+  const ownCas = signersOf(cert, [cert, ca, puppetCa, futurestoreCa]);
+  // These files exist only beside an administrator's profile, in the directory that `futurestore init` created.
+  const nodeCas = ['agents.pem', 'puppet.pem'].map((name) =>
+    readOptionalFile(join(profileFolder, 'ca', name)),
   );
-  const readersCa = sectionOfProfile(profilePath, 'readers_ca');
-  if (readersCa !== undefined) {
-    const text =
-      typeof readersCa.value === 'string' ? readOptionalFile(readersCa.pathOf(readersCa.value)) : '';
-    // The same file may also contain revocation lists.
-    if (text.includes('-----BEGIN CERTIFICATE-----')) return { authorities: [text], lists: [text, ...lists] };
-    throw readersCa.invalid([`${readersCa.located('readers_ca')} must name a PEM file with the readers' CA`]);
-  }
-  // The first path is Puppet's, and the second that of `futurestore cert`.
-  const candidateCas = [join(certificateFolder, 'ca.pem'), join(folder, '..', 'ca', 'agents.pem')].map(
-    readOptionalFile,
-  );
-  return {
-    authorities: [
-      ...signersOf(cert, [cert, ca, ...candidateCas]),
-      ...['agents.pem', 'puppet.pem'].map((name) => readOptionalFile(join(folder, 'ca', name))),
-    ].filter((text) => text !== ''),
-    lists,
-  };
+  return { authorities: [...ownCas, ...nodeCas].filter((pem) => pem !== ''), lists };
 };
 
 export const sealsOfProfile = (profilePath: string): Seals => {

@@ -22,6 +22,9 @@ const bytesOf = (future: Future): number =>
   (future.value?.length ?? 0) +
   2 * (future.rejection?.message.length ?? 0);
 
+const ttlOf = ({ expiresAtMs, changedAtMs }: Future): number =>
+  expiresAtMs === undefined ? Infinity : expiresAtMs - changedAtMs;
+
 export class Cache {
   readonly #stateDirectory: StateDirectory;
   readonly #clock: ClusterClock;
@@ -71,6 +74,7 @@ export class Cache {
   fresh(key: string): Future | undefined {
     const future = this.#entries.get(key);
     if (future === undefined || !this.#clock.isFresh(future.expiresAtMs)) return undefined;
+    // Move the entry to the end, as the most recently used.
     this.#entries.delete(key);
     this.#entries.set(key, future);
     return future;
@@ -88,19 +92,19 @@ export class Cache {
     // A listing without values must not replace the cached value of the same revision.
     if (before?.revision === future.revision && future.value === undefined) return;
     const isCached = this.#insert(future);
-    if (isCached && future.state === 'resolved' && !future.sensitive)
-      this.#stateDirectory.put(diskKeyPrefix + future.key, futureToRecord(future));
+    const belongsOnDisk = isCached && future.state === 'resolved' && !future.sensitive;
+    if (belongsOnDisk) this.#stateDirectory.put(diskKeyPrefix + future.key, futureToRecord(future));
     else if (before !== undefined) this.#stateDirectory.remove(diskKeyPrefix + future.key);
     this.changed.notify();
   }
 
-  /** Invalidates the key after this relay's own write. A value that was only renewed stays cached, with its old expiry. */
+  /** Invalidates the key after this relay's own write. If the write only prolonged the value, it stays cached with its old expiry. */
   invalidateAfterWrite(operation: Operation, result: OperationResult): void {
     const before = this.#entries.get(operation.key);
     if (before === undefined || before.revision >= result.revision) return;
     const isReplaced = operation.kind === 'delete' || result.generation !== before.generation;
-    const ttlMs = 'ttlMs' in operation ? operation.ttlMs : undefined;
-    const mayExpireSooner = (ttlMs ?? Infinity) < (before.expiresAtMs ?? Infinity) - before.changedAtMs;
+    const newTtlMs = 'ttlMs' in operation ? operation.ttlMs : undefined;
+    const mayExpireSooner = newTtlMs !== undefined && newTtlMs < ttlOf(before);
     if (isReplaced || mayExpireSooner) this.forget(operation.key);
   }
 
@@ -113,7 +117,7 @@ export class Cache {
   /** Called when the relay's cluster or principal changes, which invalidates everything. */
   clear(): void {
     this.#revision = 0;
-    // A copy: a listener that reads the cache changes the order.
+    // Iterate over a copy: `forget` notifies listeners, whose reads reorder the map.
     const keys = Array.from(this.#entries.keys());
     for (const key of keys) this.forget(key);
   }
@@ -127,13 +131,17 @@ export class Cache {
     }
     this.#entries.set(future.key, future);
     this.#bytes += bytesOf(future);
+    this.#evictToLimits();
+    return true;
+  }
+
+  #evictToLimits(): void {
     for (const key of this.#entries.keys()) {
       if (this.#entries.size <= this.#entriesMax && this.#bytes <= this.#bytesMax) break;
       this.#removeFromMemory(key);
       this.#stateDirectory.remove(diskKeyPrefix + key);
       this.onEvicted(key);
     }
-    return true;
   }
 
   #removeFromMemory(key: string): boolean {

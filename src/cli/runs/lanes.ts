@@ -56,25 +56,22 @@ const statusLabels: Readonly<Record<TargetStatus, string>> = {
 /** The label for the status of a node or a step. */
 export const statusText = (status: TargetStatus): string => statusLabels[status];
 
-/**
- * One row for each node: its most urgent step. Among steps with the same status, that is the last if they have finished, and otherwise
- * the first.
- */
+/** Whether to show a node's later step instead of an earlier one. With equal statuses, the later step wins only if both have finished. */
+const prefersLaterStep = (earlier: TargetStatus, later: TargetStatus): boolean =>
+  later === earlier ? isOutcome(later) : urgencyOf(later) < urgencyOf(earlier);
+
+/** One row for each node: its most urgent step. */
 export const nodeRowsOf = ({ steps }: PlanView): readonly NodeRow[] => {
-  const rowByNode = new Map<string, NodeRow>();
-  for (const { name: step, targets } of steps)
-    for (const target of targets) {
-      const chosenSoFar = rowByNode.get(target.node);
-      const isMoreUrgent =
-        chosenSoFar === undefined ||
-        urgencyOf(target.status) < urgencyOf(chosenSoFar.target.status) ||
-        (isOutcome(target.status) && target.status === chosenSoFar.target.status);
-      if (isMoreUrgent) rowByNode.set(target.node, { step, target });
-    }
-  // Collect the chosen rows in the plan's order, which the stable sort keeps within each status.
-  return steps
-    .flatMap(({ name: step, targets }) => targets.map((target) => ({ step, target })))
-    .filter(({ target }) => rowByNode.get(target.node)?.target === target)
+  const allRows = steps.flatMap(({ name: step, targets }) => targets.map((target) => ({ step, target })));
+  const shownByNode = new Map<string, TargetView>();
+  for (const { target } of allRows) {
+    const earlier = shownByNode.get(target.node);
+    if (earlier === undefined || prefersLaterStep(earlier.status, target.status))
+      shownByNode.set(target.node, target);
+  }
+  // The sort is stable, so rows with the same status stay in the plan's order.
+  return allRows
+    .filter(({ target }) => shownByNode.get(target.node) === target)
     .sort((a, b) => urgencyOf(a.target.status) - urgencyOf(b.target.status));
 };
 

@@ -22,16 +22,21 @@ export const writeOutput = async (
       stdout.write(`==> ${escapeForTerminal(outputTitle(chunk))} <==\n`);
     stdout.write(chunk.bytes);
   };
-  const read = await readOutput(context, { plan, run }, isJson ? request : { ...request, onChunk });
-  const { outputs, offlineNodes, runningNodes } = read;
+  const { outputs, offlineNodes, runningNodes, isFinished } = await readOutput(
+    context,
+    { plan, run },
+    isJson ? request : { ...request, onChunk },
+  );
   if (isJson) stdout.write(`${printableJson({ plan, run, outputs })}\n`);
+
+  // Report why the output is incomplete or missing.
   if (runningNodes.length > 0) {
     const note = `the order is still running on ${nodeNamesText(new Set(runningNodes))}: this is the output so far, and --follow waits for the rest`;
     // With --timeout, an order that is still running is an error. Offline nodes take precedence, and are reported below.
     if (request.whenQuiet === 'time_out' && offlineNodes.length === 0)
       throw new FuturestoreError('TIMED_OUT', note);
     stderr.write(`futurestore: ${note}\n`);
-  } else if (!read.isFinished && outputs.length > 0)
+  } else if (!isFinished && outputs.length > 0)
     stderr.write(
       'futurestore: the run has not finished: this is the output so far, and --follow waits for the rest\n',
     );
@@ -40,7 +45,8 @@ export const writeOutput = async (
       'TIMED_OUT',
       `the output of ${nodeNamesText(new Set(offlineNodes))} is missing: no response within ${formatDuration(context.timeoutMs)}, because the relay is offline (see futurestore nodes)`,
     );
-  if (outputs.length > 0 || runningNodes.length > 0) return;
-  const why = read.isFinished ? 'the output has expired' : 'no node has started yet';
-  throw new FuturestoreError('NOT_FOUND', `no output is available for run ${run}: ${why}`);
+  if (outputs.length === 0 && runningNodes.length === 0) {
+    const why = isFinished ? 'the output has expired' : 'no node has started yet';
+    throw new FuturestoreError('NOT_FOUND', `no output is available for run ${run}: ${why}`);
+  }
 };

@@ -27,43 +27,48 @@ interface NameRules {
   readonly check: (name: string) => void;
 }
 
-/** Returns the account's name, and registers it at the first login. */
-export const nameFor = async (
-  { client }: Person,
-  account: Pick<Account, 'subject' | 'name'>,
-  { reserved, samePeople, check }: NameRules,
-): Promise<string> => {
-  const read = async (key: string): Promise<{ text: string; revision: number } | undefined> => {
-    const future = await client.get(key, { timeoutMs }).catch((error: unknown) => {
-      throw storeUnavailable(error);
-    });
-    return future?.state === 'resolved' ? { text: textOf(future), revision: future.revision } : undefined;
-  };
+type Client = Person['client'];
+type NamedAccount = Pick<Account, 'subject' | 'name'>;
+
+const readEntry = async (
+  client: Client,
+  key: string,
+): Promise<{ text: string; revision: number } | undefined> => {
+  const future = await client.get(key, { timeoutMs }).catch((error: unknown) => {
+    throw storeUnavailable(error);
+  });
+  return future?.state === 'resolved' ? { text: textOf(future), revision: future.revision } : undefined;
+};
+
+const ownsName = async (client: Client, id: string, name: string): Promise<boolean> =>
+  (await readEntry(client, nameKey(name)))?.text === id;
+
+/** The name from the account's first login. Undefined if there is none, or if an administrator has since deleted `names/NAME`. */
+const registeredNameOf = async (client: Client, account: NamedAccount): Promise<string | undefined> => {
   const id = hashedId(account.subject);
-  const owns = async (name: string): Promise<boolean> => (await read(nameKey(name)))?.text === id;
-  const name = accountName(account.name);
-  const registered = (await read(subjectKey(id)))?.text;
-  if (registered !== undefined && (await owns(registered)) && !reserved.includes(registered)) {
-    // Refuse a second name for one person, who could otherwise request a run with one login, and approve it with the other.
-    if (samePeople && registered !== name)
-      throw new LoginError(
-        'same people',
-        `your account has the name ${registered}, but now matches ${name} in the directory. If you were renamed, ask an administrator to run: futurestore delete ${nameKey(registered)}`,
-      );
-    check(registered);
-    return registered;
-  }
-  if (!isSegment(name) || reserved.includes(name))
-    throw new LoginError(
-      'name',
-      `the name ${JSON.stringify(account.name)} is reserved or too long: ask an administrator`,
-    );
-  check(name);
-  // An OIDC account takes over the registration from the person's LDAP account, so that no second OIDC account can share the name.
-  const ldapId = hashedId(ldapSubject(account.name));
-  const owner = samePeople ? await read(nameKey(name)) : undefined;
-  const condition =
-    owner?.text === ldapId ? { ifRevision: owner.revision, supersede: true } : { ifAbsent: true };
+  const name = (await readEntry(client, subjectKey(id)))?.text;
+  return name !== undefined && (await ownsName(client, id, name)) ? name : undefined;
+};
+
+/**
+ * Registers the name for the account, or throws if it belongs to another person.
+ *
+ * With `samePeople`, one LDAP account and one OIDC account may use a name, but the store has room for one owner. The LDAP account needs no
+ * registration, since the name is its own. The OIDC account therefore replaces it as the owner, which keeps a second OIDC account out.
+ */
+const registerName = async (
+  client: Client,
+  account: NamedAccount,
+  name: string,
+  samePeople: boolean,
+): Promise<void> => {
+  const id = hashedId(account.subject);
+  const ldapAccountId = hashedId(ldapSubject(account.name));
+  const owner = samePeople ? await readEntry(client, nameKey(name)) : undefined;
+  const replacesLdapAccount = owner !== undefined && owner.text === ldapAccountId;
+  const condition = replacesLdapAccount
+    ? { ifRevision: owner.revision, supersede: true }
+    : { ifAbsent: true };
   try {
     await client.batch(
       (batch) =>
@@ -72,13 +77,41 @@ export const nameFor = async (
     );
   } catch (error) {
     if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw storeUnavailable(error);
-    // The name is taken. That is fine for the LDAP account that shares it, or if a concurrent login of this account has registered it.
-    const isSharingLdapAccount = samePeople && id === ldapId;
-    if (!isSharingLdapAccount && !(await owns(name)))
-      throw new LoginError(
-        'name',
-        `the name ${name} belongs to another account. If that was yours, ask an administrator to run: futurestore delete ${nameKey(name)}`,
-      );
+    // The name is taken, but its LDAP account may still use it.
+    if (samePeople && id === ldapAccountId) return;
+    // A concurrent login of this same account may have registered it.
+    if (await ownsName(client, id, name)) return;
+    throw new LoginError(
+      'name',
+      `the name ${name} belongs to another account. If that was yours, ask an administrator to run: futurestore delete ${nameKey(name)}`,
+    );
   }
-  return name;
+};
+
+/** Returns the account's name, and registers it at the first login. */
+export const nameFor = async (
+  { client }: Person,
+  account: NamedAccount,
+  { reserved, samePeople, check }: NameRules,
+): Promise<string> => {
+  const nameAtProvider = accountName(account.name);
+  const registeredName = await registeredNameOf(client, account);
+  if (registeredName !== undefined && !reserved.includes(registeredName)) {
+    // Refuse a second name for one person, who could otherwise request a run with one login, and approve it with the other.
+    if (samePeople && registeredName !== nameAtProvider)
+      throw new LoginError(
+        'same people',
+        `your account has the name ${registeredName}, but now matches ${nameAtProvider} in the directory. If you were renamed, ask an administrator to run: futurestore delete ${nameKey(registeredName)}`,
+      );
+    check(registeredName);
+    return registeredName;
+  }
+  if (!isSegment(nameAtProvider) || reserved.includes(nameAtProvider))
+    throw new LoginError(
+      'name',
+      `the name ${JSON.stringify(account.name)} is reserved or too long: ask an administrator`,
+    );
+  check(nameAtProvider);
+  await registerName(client, account, nameAtProvider, samePeople);
+  return nameAtProvider;
 };

@@ -1,13 +1,11 @@
 /**
  * Provides the page's data from the cluster, through the operator's own client.
  *
- * Facts are the raw data read from the cluster, a snapshot is what is derived from them, and offers are the actions that the viewer may
- * take. A page follows (subscribes to) topics, and gets one view for each.
+ * `ClusterFacts` reads the raw data, and a snapshot is derived from it. A page follows (subscribes to) topics, and gets a view of the
+ * snapshot for each.
  *
  * A console has one source for each person, and a shared source of its own. A person who may read everything uses the shared source's
  * facts, so that they are loaded only once.
- *
- * Facts are limited if policies hide some from the viewer, caught up if all subscriptions are current, and complete if none are missing.
  */
 import { setMaxListeners } from 'node:events';
 import type { Client, ClientState } from '../../client/index.ts';
@@ -23,6 +21,7 @@ import { pause, type SubscribeClient } from './facts/followed-keys.ts';
 import type { PollClient } from './facts/polling.ts';
 import type { TopicSubscription, Source } from './source.ts';
 import { recordIncidents, type ObservedIncidents } from './history/recorder.ts';
+import type { Incident } from './incidents/incidents.ts';
 import { summarizeIncident } from './incidents/summary.ts';
 import { keysUsedBy } from './views/nodes.ts';
 import { nowView } from './views/now.ts';
@@ -62,6 +61,12 @@ interface ClusterData {
   readonly sharedData: ClusterData | undefined;
 }
 
+const isAboutServers = ({ subject }: Incident): boolean =>
+  subject === 'the cluster' || subject.startsWith('server ');
+
+/** Only severe incidents are recorded. An incident's first symptom is that of its root cause. */
+const isSevere = ({ symptoms }: Incident): boolean => symptoms[0].weight === 'bad';
+
 export class ClusterSource implements Source {
   readonly #connect: ClusterSourceOptions['connect'];
   /** The most recently created client. */
@@ -76,10 +81,11 @@ export class ClusterSource implements Source {
   readonly #dependents = new Set<ClusterSource>();
   /** The client whose first connection has been handled. */
   #initializedClient: ClusterClient | undefined;
-  /** False if the servers did not answer the last request for the viewer's rights. */
-  #areRightsConfirmed = true;
+  /** True if the servers did not answer the last request for the viewer's rights. */
+  #hasRightsRequestFailed = false;
   #data: ClusterData | undefined;
   #rights: Rights = noRights;
+  /** The actions that `#rights` allow the viewer to take. */
   #offers: ActionOffers;
   #connectionStatus: ConnectionStatus = { kind: 'live' };
   principal = '';
@@ -99,8 +105,18 @@ export class ClusterSource implements Source {
 
   /** `live` or `cut` (disconnected). With shared data, both this source's client and the shared source's must be connected. */
   get connectionStatus(): ConnectionStatus {
-    const usesSharedData = this.#data?.sharedData !== undefined && this.#connectionStatus.kind === 'live';
-    return (usesSharedData ? this.#shared?.connectionStatus : undefined) ?? this.#connectionStatus;
+    const ownStatus = this.#connectionStatus;
+    if (ownStatus.kind !== 'live') return ownStatus;
+    return this.#sharedSourceInUse?.connectionStatus ?? ownStatus;
+  }
+
+  get #sharedSourceInUse(): ClusterSource | undefined {
+    return this.#data?.sharedData === undefined ? undefined : this.#shared;
+  }
+
+  /** `noRights` is only a placeholder: a successful read always returns another object. */
+  get #hasLoadedRights(): boolean {
+    return this.#rights !== noRights;
   }
 
   nowMs(): number {
@@ -119,10 +135,13 @@ export class ClusterSource implements Source {
     if (this.#isClosed) return;
     if (state.kind === 'connected') {
       this.#connectionStatus = { kind: 'live' };
-      if (this.#initializedClient !== this.#client)
+      if (this.#initializedClient === this.#client) {
+        // Retry the requests that failed while disconnected.
+        this.#data?.facts.pollSoon();
+      } else {
+        this.#initializedClient = this.#client;
         void this.#onFirstConnection(state.server.principal, state.server.clusterId);
-      // Retry the requests that failed while disconnected.
-      else this.#data?.facts.pollSoon();
+      }
     } else if (state.kind === 'waiting') this.#markDisconnected(state.lastError.message);
     else if (state.kind === 'closed') {
       const { code, message } = state.error;
@@ -181,18 +200,21 @@ export class ClusterSource implements Source {
         // If the client has been replaced, its subscriptions have ended, so follow the topic again with the new one.
         if (this.#data !== undefined && this.#data.client !== client) {
           subscription.close();
-          ({ client } = this.#data);
+          client = this.#data.client;
           subscription = this.#followWith(client, topic);
         }
-        // The servers cannot cut off shared data for one viewer, so show it only while they confirm the viewer's permissions.
-        const isUnconfirmed =
-          this.#data?.sharedData !== undefined &&
-          !this.#areRightsConfirmed &&
-          this.#shared?.connectionStatus.kind === 'live';
-        return isUnconfirmed ? undefined : subscription.view();
+        return this.#mustHideSharedData() ? undefined : subscription.view();
       },
       close: () => subscription.close(),
     };
+  }
+
+  /**
+   * Shared data arrives through another client, so it keeps arriving even if this viewer's access is revoked. It is therefore hidden while
+   * the shared source is connected but the viewer's rights cannot be read.
+   */
+  #mustHideSharedData(): boolean {
+    return this.#hasRightsRequestFailed && this.#sharedSourceInUse?.connectionStatus.kind === 'live';
   }
 
   #followWith(client: ClusterClient, topic: Topic): TopicSubscription {
@@ -201,15 +223,16 @@ export class ClusterSource implements Source {
       client,
       // Undefined until the first request for rights has succeeded or failed.
       viewer: () =>
-        this.#rights === noRights && this.#areRightsConfirmed
-          ? undefined
-          : { principal: this.principal, rights: this.#rights },
+        this.#hasLoadedRights || this.#hasRightsRequestFailed
+          ? { principal: this.principal, rights: this.#rights }
+          : undefined,
       isRunning: (order) => this.#isOrderRunning(order),
       changed: () => this.#notifyWatchers(),
       signal: lifetime.signal,
     });
     // Poll early only if needed: scrolling a list also follows a new topic, but requires no new data.
-    if (this.#followedTopics.size === 0 || this.#keysOf(topic).length > 0) this.#data?.facts.pollSoon();
+    const isFirstTopic = this.#followedTopics.size === 0;
+    if (isFirstTopic || this.#keysToPollFor(topic).length > 0) this.#data?.facts.pollSoon();
     this.#followedTopics.add(topic);
     return {
       view: () => {
@@ -223,11 +246,10 @@ export class ClusterSource implements Source {
     };
   }
 
-  /** `order` is the order's key. */
-  #isOrderRunning(order: string): boolean {
-    const run = parseOrderKey(order)?.run ?? '';
-    const facts = this.#data?.snapshot.plans.byRunId.get(run)?.facts.orders.get(order);
-    return facts !== undefined && facts.result === undefined;
+  #isOrderRunning(orderKey: string): boolean {
+    const runId = parseOrderKey(orderKey)?.run ?? '';
+    const order = this.#data?.snapshot.plans.byRunId.get(runId)?.facts.orders.get(orderKey);
+    return order !== undefined && order.result === undefined;
   }
 
   async close(): Promise<void> {
@@ -241,17 +263,17 @@ export class ClusterSource implements Source {
   /** The keys that must be polled for open views, besides those that clients await. Undefined if no view is open. */
   #shownKeys(): readonly string[] | undefined {
     const topics = [this, ...this.#dependents].flatMap((source) => [...source.#followedTopics]);
-    return topics.length === 0 ? undefined : topics.flatMap((topic) => this.#keysOf(topic));
+    return topics.length === 0 ? undefined : topics.flatMap((topic) => this.#keysToPollFor(topic));
   }
 
-  #keysOf(topic: Topic): readonly string[] {
+  #keysToPollFor(topic: Topic): readonly string[] {
     if (topic.kind === 'wait' || topic.kind === 'future') return [topic.key];
     return topic.kind === 'node' ? keysUsedBy(this.#data?.snapshot.nodes.byName.get(topic.node)) : [];
   }
 
   /** With a shared source, reads the viewer's rights first, because they decide whether anything has to be loaded. */
   async #onFirstConnection(principal: string, clusterId: string): Promise<void> {
-    const client = (this.#initializedClient = this.#client);
+    const client = this.#client;
     if (this.#shared === undefined) return this.#resetData(principal, clusterId);
     this.principal = principal;
     const rights = await new RightsReader(client).read(principal).catch(() => noRights);
@@ -262,20 +284,32 @@ export class ClusterSource implements Source {
 
   /** The shared source's data, if this viewer may use it: both may read everything, in the same cluster. */
   #sharedDataFor(rights: Rights, clusterId: string): ClusterData | undefined {
-    const data = this.#shared && this.#shared.#data;
-    return rights.mayReadEverything === true && data?.clusterId === clusterId && !data.facts.isLimited
-      ? data
-      : undefined;
+    if (this.#shared === undefined || rights.mayReadEverything !== true) return undefined;
+    const data = this.#shared.#data;
+    return data?.clusterId === clusterId && !data.facts.isLimited ? data : undefined;
   }
 
-  /** Starts loading facts, or borrows the shared source's. Only a source with facts of its own records incidents. */
+  /** Replaces `#data`, and starts its background work. Only a source with facts of its own records incidents. */
   #resetData(principal: string, clusterId: string, rights = noRights): void {
     // The profile may name another principal or another cluster by now, so nothing is kept.
     this.#data?.lifetime.abort();
     this.principal = principal;
     this.#rights = rights;
     this.#offers = offersFor(rights, this.#commandOptions);
-    const sharedData = this.#sharedDataFor(rights, clusterId);
+    const data = this.#createData(clusterId, this.#sharedDataFor(rights, clusterId));
+    this.#data = data;
+    void this.#pollRights(data);
+    const shared = this.#sharedSourceInUse;
+    if (shared === undefined) this.#startRecordingIncidents(data);
+    else {
+      shared.#dependents.add(this);
+      data.lifetime.signal.addEventListener('abort', () => shared.#dependents.delete(this));
+      data.facts.pollSoon();
+    }
+  }
+
+  /** Borrows the facts of `sharedData`, or else starts loading them with the current client. */
+  #createData(clusterId: string, sharedData: ClusterData | undefined): ClusterData {
     const client = this.#client;
     const lifetime = new AbortController();
     // Every subscription listens to this signal.
@@ -285,15 +319,15 @@ export class ClusterSource implements Source {
       new ClusterFacts({
         client,
         clusterId,
-        name: principalDisplayName(principal),
+        name: principalDisplayName(this.principal),
         shownKeys: () => this.#shownKeys(),
         changed: () => this.#notifyWatchers(),
-        // Compute the Incidents view once and discard it, to warm the snapshot's caches.
+        // After the initial load, compute the main view once and discard it, to warm the caches of the snapshot below.
         ready: () => nowView(snapshot, { from: 0, count: 1 }),
         signal: lifetime.signal,
       });
     const snapshot = new LazySnapshot(facts, () => this.#offers, sharedData?.snapshot);
-    const data = {
+    return {
       client,
       lifetime,
       rightsReader: new RightsReader(client),
@@ -302,14 +336,10 @@ export class ClusterSource implements Source {
       clusterId,
       sharedData,
     };
-    this.#data = data;
-    void this.#pollRights(data);
-    if (sharedData !== undefined && this.#shared !== undefined) {
-      const dependents = this.#shared.#dependents.add(this);
-      lifetime.signal.addEventListener('abort', () => dependents.delete(this));
-      facts.pollSoon();
-      return;
-    }
+  }
+
+  #startRecordingIncidents(data: ClusterData): void {
+    const { client, facts, lifetime } = data;
     void recordIncidents({
       client,
       history: () => facts.history,
@@ -324,20 +354,15 @@ export class ClusterSource implements Source {
     if (facts.isLimited || !facts.history.isKnown || !this.#offers.mayRecordIncidents) return undefined;
     // While subscriptions are down, their data may be stale. Only server incidents stay current, because the status is polled.
     const isCurrent = this.#connectionStatus.kind === 'live' && facts.isCaughtUp;
-    const incidents = snapshot.incidents.filter(
-      ({ subject }) => isCurrent || subject === 'the cluster' || subject.startsWith('server '),
-    );
+    const incidents = isCurrent ? snapshot.incidents : snapshot.incidents.filter(isAboutServers);
     return {
       isWhole: isCurrent && facts.isComplete,
       ids: new Set(incidents.map(({ id }) => id)),
-      // Only incidents whose main symptom is severe are recorded.
-      present: incidents
-        .filter(({ symptoms: [{ weight }] }) => weight === 'bad')
-        .map((incident) => ({
-          ...summarizeIncident(incident),
-          nodes: incident.broken.size + incident.blocked.size,
-          wasOverBefore: incident.symptoms[0].wasOverBefore === true,
-        })),
+      present: incidents.filter(isSevere).map((incident) => ({
+        ...summarizeIncident(incident),
+        nodes: incident.broken.size + incident.blocked.size,
+        wasOverBefore: incident.symptoms[0].wasOverBefore === true,
+      })),
     };
   }
 
@@ -346,11 +371,12 @@ export class ClusterSource implements Source {
     try {
       const rights = await rightsReader.read(this.principal);
       if (lifetime.signal.aborted) return;
-      this.#areRightsConfirmed = true;
+      this.#hasRightsRequestFailed = false;
       if (this.#sharedDataFor(rights, clusterId) !== sharedData) {
         this.#resetData(this.principal, clusterId, rights);
         return this.#notifyWatchers();
       }
+      // The reader returns the same object while the rights are unchanged.
       if (rights === this.#rights) return;
       this.#rights = rights;
       if (sharedData === undefined) facts.allowPlans(rights.plans ?? []);
@@ -358,7 +384,7 @@ export class ClusterSource implements Source {
       this.#notifyWatchers();
     } catch {
       // The views already report problems with the servers.
-      this.#areRightsConfirmed = false;
+      this.#hasRightsRequestFailed = true;
     }
   }
 
@@ -370,7 +396,7 @@ export class ClusterSource implements Source {
       await pause(rightsPollMs, signal);
       // Even without an open page, rights must be read once to record incidents, and kept current while shared data is in use.
       const isNeeded =
-        this.#followedTopics.size > 0 || this.#rights === noRights || data.sharedData !== undefined;
+        this.#followedTopics.size > 0 || !this.#hasLoadedRights || data.sharedData !== undefined;
       if (isNeeded) await this.#refreshRights(data);
     }
   }

@@ -5,7 +5,7 @@ import type { Net } from './net.ts';
 const isNames = (data: unknown): data is readonly string[] =>
   Array.isArray(data) && data.every((name) => typeof name === 'string');
 
-const parsed = (text: string): unknown => {
+const tryParseJson = (text: string): unknown => {
   try {
     return JSON.parse(text);
   } catch {
@@ -16,28 +16,28 @@ const parsed = (text: string): unknown => {
 /** Accepts a JSON list, the whole output of `net check --json`, or comma-separated names. */
 const namesOf = (text: string): readonly string[] => {
   const trimmed = text.trim();
-  if (!/^[[{]/.test(trimmed))
+  const isJson = trimmed.startsWith('[') || trimmed.startsWith('{');
+  if (!isJson)
     return trimmed
       .split(',')
       .map((name) => name.trim())
       .filter((name) => name !== '');
-  const data = parsed(trimmed);
+  const data = tryParseJson(trimmed);
   const trace = typeof data === 'object' && data !== null && 'trace' in data ? data.trace : data;
   if (isNames(trace)) return trace;
   if (trace === null) throw new NetError('the check found no problem, so it has no trace');
   throw new NetError('expected a list of transitions, such as t1,t2 or ["t1","t2"]');
 };
 
-/** The numbers of the transitions. Throws a NetError if the net doesn't have one. */
+/** Returns the trace as indexes into the net's transitions. Throws a NetError if it names an unknown transition. */
 export const readTrace = ({ transitions }: Net, text: string): readonly number[] => {
-  const numbers = new Map<string, number>();
-  // Later entries overwrite earlier ones: an id takes precedence over a name, and the first of several equal names wins.
-  for (const key of ['name', 'id'] as const)
-    for (let number = transitions.length - 1; number >= 0; number -= 1)
-      numbers.set(transitions[number]?.[key] ?? '', number);
+  const indexes = new Map<string, number>();
+  // An id takes precedence over a name, and the first of several equal names wins.
+  for (const [index, { id }] of transitions.entries()) if (!indexes.has(id)) indexes.set(id, index);
+  for (const [index, { name }] of transitions.entries()) if (!indexes.has(name)) indexes.set(name, index);
   return namesOf(text).map((name) => {
-    const number = numbers.get(name);
-    if (number === undefined) throw new NetError(`the net has no transition ${JSON.stringify(name)}`);
-    return number;
+    const index = indexes.get(name);
+    if (index === undefined) throw new NetError(`the net has no transition ${JSON.stringify(name)}`);
+    return index;
   });
 };

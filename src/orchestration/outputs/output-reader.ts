@@ -42,6 +42,16 @@ export interface Printed extends Pick<OutputPiece, 'omittedBytes' | 'offset'> {
   readonly isLast: boolean;
 }
 
+/** Decides how to continue after a request that brought no output: ask again, or stop for the returned reason. */
+const nextStepWithoutOutput = (
+  { quietMs, waitsForNode = false }: ReadOptions,
+  { wasRunning, hasTimedOut }: { readonly wasRunning: boolean; readonly hasTimedOut: boolean },
+): 'retry' | 'quiet' | 'offline' | 'gone' => {
+  if (wasRunning) return quietMs === undefined ? 'retry' : 'quiet';
+  if (hasTimedOut) return waitsForNode ? 'retry' : 'offline';
+  return 'gone';
+};
+
 export class OutputReader {
   readonly #client: OutputClient;
   /** Identifies this reader in the keys with which it requests output from relays that have no streams. */
@@ -65,7 +75,7 @@ export class OutputReader {
 
   /** Yields each byte once, across restarts of the relay. The last piece has `end`. */
   async *read(options: ReadOptions): AsyncGenerator<OutputPiece, void, undefined> {
-    const { order, isRunning, quietMs, waitsForNode = false, from = 0, signal } = options;
+    const { order, isRunning, quietMs, from = 0, signal } = options;
     const cursor = this.open({ order, from, signal });
     let offset = from;
     try {
@@ -73,22 +83,22 @@ export class OutputReader {
         signal.throwIfAborted();
         // Checked first: only an answer to a request that was made after the order finished is final.
         const wasRunning = isRunning();
-        const part = await cursor.next((wasRunning ? quietMs : undefined) ?? this.#answerWithinMs);
-        if (part !== undefined && part.isGone !== true) {
-          const omittedBytes = Math.max(0, part.at - offset);
-          offset = part.at + part.bytes.length;
-          yield { omittedBytes, bytes: part.bytes, offset, ...(part.isLast && { end: 'sent' }) };
-          if (part.isLast) return;
+        const timeoutMs = wasRunning && quietMs !== undefined ? quietMs : this.#answerWithinMs;
+        const part = await cursor.next(timeoutMs);
+        const hasTimedOut = part === undefined;
+        if (hasTimedOut || part.isGone === true) {
+          const nextStep = nextStepWithoutOutput(options, { wasRunning, hasTimedOut });
+          if (nextStep !== 'retry') {
+            yield { omittedBytes: 0, bytes: new Uint8Array(), offset, end: nextStep };
+            return;
+          }
+          if (!hasTimedOut) await sleep(retryMs, undefined, { signal });
           continue;
         }
-        // No bytes arrived: either the wait timed out (`part` is undefined), or the node has no output for the order.
-        const shouldRetry = wasRunning ? quietMs === undefined : waitsForNode && part === undefined;
-        if (!shouldRetry) {
-          const problem = part === undefined ? 'offline' : 'gone';
-          yield { omittedBytes: 0, bytes: new Uint8Array(), offset, end: wasRunning ? 'quiet' : problem };
-          return;
-        }
-        if (part !== undefined) await sleep(retryMs, undefined, { signal });
+        const omittedBytes = Math.max(0, part.at - offset);
+        offset = part.at + part.bytes.length;
+        yield { omittedBytes, bytes: part.bytes, offset, ...(part.isLast && { end: 'sent' }) };
+        if (part.isLast) return;
       }
     } finally {
       cursor.close();
@@ -104,17 +114,12 @@ export class OutputReader {
   ): AsyncGenerator<Printed, void, undefined> {
     const decoder = new TextDecoder();
     let unfinishedLine = '';
-    for await (const { bytes, end, ...position } of this.read({
-      order,
-      isRunning,
-      waitsForNode: true,
-      from,
-      signal,
-    })) {
+    const pieces = this.read({ order, isRunning, waitsForNode: true, from, signal });
+    for await (const { omittedBytes, offset, bytes, end } of pieces) {
       const lines = (unfinishedLine + decoder.decode(bytes, { stream: end === undefined })).split('\n');
       unfinishedLine = lines.pop() ?? '';
       if (end !== undefined && unfinishedLine !== '') lines.push(unfinishedLine);
-      yield { ...position, lines, isLast: end === 'sent' };
+      yield { omittedBytes, offset, lines, isLast: end === 'sent' };
     }
   }
 }

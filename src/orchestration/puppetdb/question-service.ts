@@ -1,7 +1,7 @@
 /**
  * Keeps the answers to questions up to date, so that the orchestrator can tell which nodes must run Puppet again.
  *
- * A question is something that a catalog compilation asked PuppetDB: a collection of exported resources (it has `query.type`), or a free
+ * A question is something that a catalog compilation asked PuppetDB: a collection of exported resources, or a free
  * query. Its stored answer has one digest per contributing node (`sources`).
  *
  * Two loops run: `#mirrorStore` copies the questions and answers from the store. `#answerQuestions` polls PuppetDB for activity, queues the
@@ -58,14 +58,19 @@ interface TrackedQuestion {
   rows?: readonly AnswerRow[];
 }
 
+type QueryOutcome =
+  | { readonly kind: 'rows'; readonly rows: readonly AnswerRow[] }
+  | { readonly kind: 'failed'; readonly problem: string };
+
 const pollMsMin = 1000;
-/** A poll starts at most once per this many queries of the rate limit. It needs up to three, which leaves half for questions. */
+/** A poll sends up to three queries. One poll for every six queries of the rate limit leaves at least half of them for questions. */
 const queriesBetweenPolls = 6;
 const idleMs = 100;
 const outagePauseMs = 3000;
 const failedRecheckMs = 30_000;
 const healthIntervalMs = 30_000;
 const healthTtlMs = 4 * healthIntervalMs;
+const answerBytesMax = limits.valueBytesMax - 1024;
 const wrongSecretProblem =
   "the PuppetDB service cannot decrypt it: its --reruns-secret must be the compiler's secret";
 
@@ -73,18 +78,53 @@ const wrongSecretProblem =
 const messageWithoutResponse = ({ message }: PuppetDbError): string =>
   message.replace(/(\(HTTP status \d+\)).*/s, '$1');
 
+/** The resource type that a collection asks for. Undefined for any other question. */
+const collectedTypeOf = ({ query }: TrackedQuestion): string | undefined => query?.type;
+
+/** Whether exports of the collected type have changed, or a node in the previous answer may have withdrawn its exports. */
+const affectsCollection = (
+  { types, nodes }: Activity,
+  type: string,
+  previousRows: readonly AnswerRow[],
+): boolean => {
+  if (types === 'all' || types.has(type)) return true;
+  return nodes.size > 0 && previousRows.some(({ node }) => nodes.has(node));
+};
+
+/** The answer that follows the stored one. If nothing has changed or there is a problem, its `sources` is the stored array itself. */
+const answerFrom = (
+  outcome: QueryOutcome,
+  question: TrackedQuestion,
+  stored: Answer | undefined,
+  asOfMs: number,
+): Answer => {
+  const isCollection = collectedTypeOf(question) !== undefined;
+  const failure = (problem: string): Answer => ({
+    asOfMs,
+    isCollection,
+    sources: stored?.sources ?? [],
+    problem,
+  });
+  if (outcome.kind === 'failed') return failure(outcome.problem);
+  const answer = nextAnswer(stored, { asOfMs, isCollection, rows: outcome.rows, earlierRows: question.rows });
+  const hasChanged = answer.sources !== stored?.sources;
+  if (hasChanged && Buffer.byteLength(JSON.stringify(answer)) > answerBytesMax)
+    return failure('its answer comes from more nodes than can be stored');
+  return answer;
+};
+
 export class QuestionService {
   readonly #options: QuestionServiceOptions;
   readonly #activity = new ActivityPoll((query, signal) => this.#send(query, signal));
   readonly #questions = new Map<string, TrackedQuestion>();
   readonly #answers = new Map<string, { readonly revision: number; readonly answer: Answer | undefined }>();
-  /** The questions that are due. The queues are served in rotation, because on a busy site `queries` is never empty. */
+  /** The questions that are due. The queues are served in rotation, because on a busy site `affectedQueries` is never empty. */
   readonly #queues = {
     /** The stored answer is missing or too old, or the last attempt failed. */
     requested: new Set<TrackedQuestion>(),
     /** These two hold the questions that activity in PuppetDB may have affected. */
-    collections: new Set<TrackedQuestion>(),
-    queries: new Set<TrackedQuestion>(),
+    affectedCollections: new Set<TrackedQuestion>(),
+    affectedQueries: new Set<TrackedQuestion>(),
     periodic: new Set<TrackedQuestion>(),
   };
   /** The same queues, with the one that was served longest ago first. */
@@ -122,7 +162,9 @@ export class QuestionService {
       else if (event.kind === 'caught_up') this.#isCaughtUp = true;
       else if (event.kind === 'reset') {
         this.#isCaughtUp = false;
-        for (const known of [this.#questions, this.#answers, ...this.#rotation]) known.clear();
+        this.#questions.clear();
+        this.#answers.clear();
+        for (const queue of this.#rotation) queue.clear();
       }
     }
   }
@@ -131,35 +173,56 @@ export class QuestionService {
     const parsedKey = parseRerunKey(change.key);
     if (parsedKey?.kind !== 'question' && parsedKey?.kind !== 'answer') return;
     const { id } = parsedKey;
-    if (change.kind === 'deleted') (parsedKey.kind === 'answer' ? this.#answers : this.#questions).delete(id);
-    else if (parsedKey.kind === 'answer') {
-      const read = readAnswer(change.future.value);
-      this.#answers.set(id, { revision: change.revision, answer: read.ok ? read.value : undefined });
+    if (parsedKey.kind === 'answer') {
+      this.#applyAnswerChange(id, change);
     } else {
-      const read = readQuestion(change.future.value);
-      if (!read.ok) return;
-      const { label, encrypted, afterMs } = read.value;
-      // If decryption fails, the empty text yields no query.
-      const query = queryOfQuestion(this.#options.secret.decrypt(id, encrypted) ?? '');
-      const known = this.#questions.get(id);
-      if (known === undefined) this.#questions.set(id, { id, label, query, afterMs, recheckAtMs: 0 });
-      else known.afterMs = afterMs;
+      this.#applyQuestionChange(id, change);
     }
+  }
+
+  #applyAnswerChange(id: string, change: Change): void {
+    if (change.kind === 'deleted') this.#answers.delete(id);
+    else {
+      const parsed = readAnswer(change.future.value);
+      this.#answers.set(id, { revision: change.revision, answer: parsed.ok ? parsed.value : undefined });
+    }
+    this.#enqueueIfOutdated(id);
+  }
+
+  #applyQuestionChange(id: string, change: Change): void {
+    if (change.kind === 'deleted') {
+      this.#questions.delete(id);
+      return;
+    }
+    const parsed = readQuestion(change.future.value);
+    if (!parsed.ok) return;
+    const { label, encrypted, afterMs } = parsed.value;
+    const text = this.#options.secret.decrypt(id, encrypted);
+    const query = text === undefined ? undefined : queryOfQuestion(text);
+    const existing = this.#questions.get(id);
+    if (existing === undefined) this.#questions.set(id, { id, label, query, afterMs, recheckAtMs: 0 });
+    else existing.afterMs = afterMs;
+    this.#enqueueIfOutdated(id);
+  }
+
+  /** Queues the question if its answer is missing or too old. */
+  #enqueueIfOutdated(id: string): void {
     const question = this.#questions.get(id);
-    if (question !== undefined && (this.#answers.get(id)?.answer?.asOfMs ?? -1) < question.afterMs)
-      this.#queues.requested.add(question);
+    const answeredAtMs = this.#answers.get(id)?.answer?.asOfMs ?? -1;
+    if (question !== undefined && answeredAtMs < question.afterMs) this.#queues.requested.add(question);
   }
 
   async #answerQuestions(signal: AbortSignal): Promise<never> {
     const { sleep } = this.#options;
     for (;;) {
       try {
-        const problem = await this.#answerNextQuestion(signal).catch((error: unknown) => {
+        // Undefined while PuppetDB works.
+        const outageMessage = await this.#answerNextQuestion(signal).catch((error: unknown) => {
           if (error instanceof PuppetDbError) return error.message;
           throw error;
         });
-        await this.#reportHealth(problem, signal);
-        if (problem !== undefined) await sleep(outagePauseMs, signal);
+        await this.#reportHealth(outageMessage, signal);
+        if (outageMessage !== undefined) await sleep(outagePauseMs, signal);
       } catch (error) {
         // Continue after a transient error of the store, or a write that lost against another service.
         if (!isHarmless(error)) throw error;
@@ -185,7 +248,7 @@ export class QuestionService {
   async #poll(signal: AbortSignal): Promise<void> {
     const { monotonicMs, queriesPerMinute } = this.#options;
     const startMs = monotonicMs();
-    this.#enqueueAffected(await this.#activity.poll(signal));
+    this.#enqueueDueQuestions(await this.#activity.poll(signal));
     // A slow poll must leave time for the questions.
     const intervalMs = Math.max(
       pollMsMin,
@@ -195,23 +258,21 @@ export class QuestionService {
     this.#nextPollAtMs = startMs + intervalMs;
   }
 
-  #enqueueAffected({ isAny: hasActivity, types, nodes }: Activity): void {
-    const { collections, queries, periodic } = this.#queues;
+  /** Queues the questions that the activity may have affected, and those whose periodic recheck is due. */
+  #enqueueDueQuestions(activity: Activity): void {
+    const { affectedCollections, affectedQueries, periodic } = this.#queues;
     const nowMs = this.#options.monotonicMs();
     for (const question of this.#questions.values()) {
-      const { query, rows = [], recheckAtMs } = question;
-      if (recheckAtMs <= nowMs) periodic.add(question);
-      if (!hasActivity || query === undefined) continue;
-      if (query.type === undefined) queries.add(question);
-      else if (
-        types === 'all' ||
-        types.has(query.type) ||
-        (nodes.size > 0 && rows.some(({ node }) => nodes.has(node)))
-      )
-        collections.add(question);
+      if (question.recheckAtMs <= nowMs) periodic.add(question);
+      if (!activity.isAny || question.query === undefined) continue;
+      const type = collectedTypeOf(question);
+      // Any activity can change the answer to a free query.
+      if (type === undefined) affectedQueries.add(question);
+      else if (affectsCollection(activity, type, question.rows ?? [])) affectedCollections.add(question);
     }
   }
 
+  /** Takes a question from the next queue that has one, and removes it from the other queues too. */
   #dequeue(): TrackedQuestion | undefined {
     const queue = this.#rotation.find(({ size }) => size > 0);
     const [question] = queue ?? [];
@@ -227,47 +288,33 @@ export class QuestionService {
     const { id, label, afterMs } = question;
     // Read the revision and the time before the query, so that the answer is at least this recent and never replaces a newer one.
     const { revision, answer: stored } = this.#answers.get(id) ?? {};
-    const asOfMs = Math.max(await client.clock({ signal }), afterMs, (stored?.asOfMs ?? 0) + 1);
-    const isCollection = question.query?.type !== undefined;
-    const failure = (problem: string): Answer => ({
-      asOfMs,
-      isCollection,
-      sources: stored?.sources ?? [],
-      problem,
-    });
-    const rows = await this.#rowsOf(question, signal);
-    let answer =
-      typeof rows === 'string'
-        ? failure(rows)
-        : nextAnswer(stored, { asOfMs, isCollection, rows, earlierRows: question.rows });
-    // If nothing has changed, `sources` is the stored array itself, so it can be compared by identity.
-    if (
-      answer.sources !== stored?.sources &&
-      Buffer.byteLength(JSON.stringify(answer)) > limits.valueBytesMax - 1024
-    )
-      answer = failure('its answer comes from more nodes than can be stored');
+    const clusterMs = await client.clock({ signal });
+    // The new answer must satisfy the request, and be dated later than the stored one.
+    const asOfMs = Math.max(clusterMs, afterMs, (stored?.asOfMs ?? 0) + 1);
+    const outcome = await this.#sendQuestion(question, signal);
+    const answer = answerFrom(outcome, question, stored, asOfMs);
     const { sources, problem } = answer;
     if (problem !== undefined && problem !== stored?.problem)
       logger.warn({}, `${label} cannot be checked: ${problem}`);
     if (sources !== stored?.sources || problem !== stored.problem || stored.asOfMs < afterMs)
       await client.batch([recordWrite(rerunAnswerKey(id), answer, revision)], { signal });
-    if (isCollection && typeof rows !== 'string') question.rows = rows;
-    question.recheckAtMs =
-      monotonicMs() + Math.min(recheckMs, problem === undefined ? Infinity : failedRecheckMs);
+    if (answer.isCollection && outcome.kind === 'rows') question.rows = outcome.rows;
+    const delayMs = problem === undefined ? recheckMs : Math.min(recheckMs, failedRecheckMs);
+    question.recheckAtMs = monotonicMs() + delayMs;
   }
 
-  /** Returns the problem if only this question fails, and rejects if PuppetDB is down. */
-  async #rowsOf({ id, query }: TrackedQuestion, signal: AbortSignal): Promise<readonly AnswerRow[] | string> {
-    if (query === undefined) return wrongSecretProblem;
+  /** Returns `failed` if only this question fails, and rejects if PuppetDB is down. */
+  async #sendQuestion({ id, query }: TrackedQuestion, signal: AbortSignal): Promise<QueryOutcome> {
+    if (query === undefined) return { kind: 'failed', problem: wrongSecretProblem };
     try {
-      return answerRows(query, await this.#send(query.query, signal), (row) =>
-        this.#options.secret.rowDigest(id, row),
-      );
+      const response = await this.#send(query.query, signal);
+      const rows = answerRows(query, response, (row) => this.#options.secret.rowDigest(id, row));
+      return { kind: 'rows', rows };
     } catch (error) {
       if (!(error instanceof PuppetDbError)) throw error;
       // This poll throws if PuppetDB as a whole is down.
       await this.#poll(signal);
-      return messageWithoutResponse(error);
+      return { kind: 'failed', problem: messageWithoutResponse(error) };
     }
   }
 

@@ -62,49 +62,55 @@ const matchesFilter = (wait: Wait, filter: Pattern): boolean => {
 const idOfWait = (principal: string, wait: Wait): string =>
   [principal, ...(wait.kind === 'sets' ? wait.sets.flat().toSorted() : [wait.pattern])].join(' ');
 
+/** Returns a function that finds the waiting record that describes an await: by the record's verdict key, or else by the awaited keys. */
+const recordFinder = (
+  records: readonly StoredRecord[],
+): ((openAwait: OpenAwait) => StoredRecord | undefined) => {
+  const byVerdictKey = new Map<string, StoredRecord>();
+  const byWaitId = new Map<string, StoredRecord>();
+  for (const stored of records) {
+    byVerdictKey.set(verdictKey(stored.key), stored);
+    for (const wait of stored.record.waits) byWaitId.set(idOfWait(stored.principal, wait), stored);
+  }
+  return (openAwait) => {
+    const awaitedKeys = openAwait.alternatives.flatMap(({ keys }) => keys);
+    for (const key of awaitedKeys) if (byVerdictKey.has(key)) return byVerdictKey.get(key);
+    return byWaitId.get(idOfWait(openAwait.principal, waitOfAwait(openAwait)));
+  };
+};
+
+const waiterOfAwait = (openAwait: OpenAwait, recordKey: string): Waiter => ({
+  principal: openAwait.principal,
+  sinceMs: openAwait.sinceMs,
+  wait: waitOfAwait(openAwait),
+  hidden: openAwait.alternatives.reduce((sum, set) => sum + set.hidden, 0),
+  open: openAwait,
+  record: recordKey,
+  index: 0,
+});
+
 /**
- * Lists the waiters. An await that matches a waiting record, by the verdict key or by the awaited keys, is not listed again: it only adds
- * the server and the client's name to that record's waits. `filter` applies only to the waits in records. The result's `own` holds a
- * synthetic record for each unmatched await, which the caller adds to the wait graph.
+ * Lists each await that no record describes, and then the records' waits that match `filter`. Also returns a synthetic record for each of
+ * those awaits, which the caller adds to the wait graph.
  */
 export const waitersFor = (
   filter: Pattern,
   { awaits, records, writtenAtMs }: KnownWaits,
 ): { readonly waiters: readonly Waiter[]; readonly own: readonly StoredRecord[] } => {
-  const recordsByVerdictKey = new Map(records.map((stored) => [verdictKey(stored.key), stored]));
-  const recordsByWaitId = new Map(
-    records.flatMap((stored) =>
-      stored.record.waits.map((wait) => [idOfWait(stored.principal, wait), stored] as const),
-    ),
-  );
+  const findRecord = recordFinder(records);
   const awaitByRecord = new Map<string, OpenAwait>();
   const syntheticRecords: StoredRecord[] = [];
   const waiters: Waiter[] = [];
   for (const openAwait of awaits) {
-    const awaitedVerdictKey = openAwait.alternatives
-      .flatMap(({ keys }) => keys)
-      .find((key) => recordsByVerdictKey.has(key));
-    const stored =
-      awaitedVerdictKey === undefined
-        ? recordsByWaitId.get(idOfWait(openAwait.principal, waitOfAwait(openAwait)))
-        : recordsByVerdictKey.get(awaitedVerdictKey);
-    if (stored !== undefined) {
+    const stored = findRecord(openAwait);
+    if (stored === undefined) {
+      const syntheticRecord = recordOfAwait(openAwait, syntheticRecords.length);
+      syntheticRecords.push(syntheticRecord);
+      waiters.push(waiterOfAwait(openAwait, syntheticRecord.key));
+    } else {
+      // This await only adds its server and client name to the record's waits, below.
       awaitByRecord.set(stored.key, openAwait);
-      continue;
     }
-    const record = recordOfAwait(openAwait, syntheticRecords.length);
-    syntheticRecords.push(record);
-    const { principal, sinceMs } = openAwait;
-    const hidden = openAwait.alternatives.reduce((sum, set) => sum + set.hidden, 0);
-    waiters.push({
-      principal,
-      sinceMs,
-      wait: waitOfAwait(openAwait),
-      hidden,
-      open: openAwait,
-      record: record.key,
-      index: 0,
-    });
   }
   for (const { key, principal, record } of records) {
     const openAwait = awaitByRecord.get(key);

@@ -23,12 +23,23 @@ export const namesIn = (directory: string): readonly string[] =>
 
 const projectFile = 'bolt-project.yaml';
 
+/** Where Bolt installs a project's modules. */
+const installedModulesFolder = '.modules';
+
+const isWorldWritable = (path: string): boolean => (statSync(path).mode & 0o002) !== 0;
+
+/** A Bolt project is a subdirectory named Boltdir, or else the directory itself if it has the project file. */
+const projectIn = (directory: string): string | undefined => {
+  const boltdir = join(directory, 'Boltdir');
+  if (isDirectory(boltdir)) return boltdir;
+  return existsSync(join(directory, projectFile)) ? directory : undefined;
+};
+
 /** Finds the nearest Bolt project at or above the directory. Like Bolt, ignores a world-writable one, where any user could add tasks. */
 const projectAbove = (directory: string): string | undefined => {
-  const embedded = join(directory, 'Boltdir');
-  const found = isDirectory(embedded) ? embedded : directory;
-  if (found === embedded || existsSync(join(directory, projectFile)))
-    return [directory, found].some((entry) => (statSync(entry).mode & 0o002) !== 0) ? undefined : found;
+  const project = projectIn(directory);
+  if (project !== undefined)
+    return isWorldWritable(directory) || isWorldWritable(project) ? undefined : project;
   return dirname(directory) === directory ? undefined : projectAbove(dirname(directory));
 };
 
@@ -48,7 +59,8 @@ const settingsOf = (project: string): ProjectSettings => {
     // Accept what Bolt's Ruby parser accepts: YAML 1.1, with duplicate keys.
     data = parse(text, { version: '1.1', uniqueKeys: false, logLevel: 'error' }) ?? {};
   } catch (error) {
-    throw invalid(errorMessage(error).replace(/:?\n[^]*/, ''));
+    const firstLine = errorMessage(error).replace(/:?\n.*/s, '');
+    throw invalid(firstLine);
   }
   if (!isObject(data)) throw invalid('it must be a map');
   const settings = new Map<string, unknown>(Object.entries(data));
@@ -62,18 +74,21 @@ const settingsOf = (project: string): ProjectSettings => {
   return { ...(name !== undefined && { name }), modulepath };
 };
 
-/** The project that Bolt would use in this directory. Undefined: only the user's default project. */
+/** The project that Bolt would use in this directory. Undefined if Bolt would fall back to the user's default project. */
 export const boltProjectNear = (
   workingDirectory: string,
   { BOLT_PROJECT: projectPath = '' }: Readonly<Record<string, string | undefined>>,
 ): string | undefined =>
   projectPath === '' ? projectAbove(resolve(workingDirectory)) : resolve(workingDirectory, projectPath);
 
-/** Reads a project's settings. The returned module path is absolute, and ends with `.modules`, where Bolt installs modules. */
+/** Reads a project's settings. The returned module path is absolute, and ends with the project's installed modules. */
 export const boltProjectAt = (directory: string, home = '/'): ProjectSettings => {
   const { modulepath, ...rest } = settingsOf(directory);
   const expanded = modulepath.map((entry) => entry.replace(/^~(?=\/|$)/, () => home));
-  return { ...rest, modulepath: [...expanded, '.modules'].map((entry) => resolve(directory, entry)) };
+  return {
+    ...rest,
+    modulepath: [...expanded, installedModulesFolder].map((entry) => resolve(directory, entry)),
+  };
 };
 
 const puppetModules = (): readonly string[] => {
@@ -99,6 +114,11 @@ const bundledModules = (bolt: string): readonly string[] => {
   );
 };
 
+const localOrPuppetModules = (workingDirectory: string): readonly string[] => {
+  const localModules = resolve(workingDirectory, 'modules');
+  return existsSync(localModules) ? [localModules] : puppetModules();
+};
+
 /** `modulepathOption` is the value of --modulepath; `bolt` is Bolt's installation directory. */
 export const taskPlacesOf = (
   modulepathOption: string | undefined,
@@ -110,19 +130,23 @@ export const taskPlacesOf = (
   const nearestProject = boltProjectNear(workingDirectory, variables);
   const directory = nearestProject ?? join(home, '.puppetlabs/bolt');
   const { name, modulepath } = boltProjectAt(directory, home);
-  // --modulepath replaces the project's module path, except for its last entry, `.modules`.
-  const projectModules = (modulepathOption === undefined ? modulepath : modulepath.slice(-1)).filter(
-    isDirectory,
-  );
-  const localModules = resolve(workingDirectory, 'modules');
-  const explicit = modulepathOption?.split(':').map((entry) => resolve(workingDirectory, entry));
-  const otherModules = explicit ?? (existsSync(localModules) ? [localModules] : puppetModules());
-  const ordered =
-    nearestProject === undefined || explicit !== undefined
-      ? [otherModules, projectModules]
-      : [projectModules, otherModules];
+  let searchPath: readonly string[];
+  if (modulepathOption !== undefined) {
+    // --modulepath replaces the project's module path, except for its installed modules.
+    const optionModules = modulepathOption.split(':').map((entry) => resolve(workingDirectory, entry));
+    const installedModules = resolve(directory, installedModulesFolder);
+    searchPath = isDirectory(installedModules) ? [...optionModules, installedModules] : optionModules;
+  } else {
+    const projectModules = modulepath.filter(isDirectory);
+    const otherModules = localOrPuppetModules(workingDirectory);
+    // A project that the user works in is searched first, but the default project last.
+    const isDefaultProject = nearestProject === undefined;
+    searchPath = isDefaultProject
+      ? [...otherModules, ...projectModules]
+      : [...projectModules, ...otherModules];
+  }
   return {
-    modulepath: [...new Set([...ordered.flat(), ...bundledModules(bolt)])],
+    modulepath: [...new Set([...searchPath, ...bundledModules(bolt)])],
     ...(name !== undefined && { project: { name, directory } }),
   };
 };

@@ -24,16 +24,19 @@ export interface WantedOutput {
 /** A client declares this future, and the node resolves it with the requested part of the output. */
 export const outputPartKey = ({ order, from, isResult }: WantedOutput, askerId: string): string => {
   const { node = '', run = '', name = '' } = parseOrderKey(order) ?? {};
-  return orderResultKey(
-    orderKey(node, `${run}~${askerId}`, `${name}~${isResult === true ? 'r' : ''}${from}`),
-  );
+  const resultMarker = isResult === true ? 'r' : '';
+  return orderResultKey(orderKey(node, `${run}~${askerId}`, `${name}~${resultMarker}${from}`));
 };
+
+/** Matches, for example, `nodes/web1/orders/run7~a1b2/deploy.1~4096/result`. */
+const outputPartPattern =
+  /^(?<prefix>nodes\/[^/]+\/orders)\/(?<run>[^/~]+)~[^/~]+\/(?<name>[^/~]+)~(?<resultMarker>r?)(?<from>\d{1,15})\/result$/;
 
 /** Parses an `outputPartKey`. Undefined for all other keys. */
 export const parseOutputPartKey = (key: string): WantedOutput | undefined => {
-  const [, prefix, run, name, resultMarker, from] =
-    /^(nodes\/[^/]+\/orders)\/([^/~]+)~[^/~]+\/([^/~]+)~(r?)(\d{1,15})\/result$/.exec(key) ?? [];
-  if (prefix === undefined) return undefined;
+  const groups = outputPartPattern.exec(key)?.groups;
+  if (groups === undefined) return undefined;
+  const { prefix, run, name, resultMarker, from } = groups;
   return {
     order: `${prefix}/${run}/${name}`,
     from: Number(from),
@@ -49,6 +52,12 @@ export const allTasks = 'all';
 export const taskQuestionKey = (node: string, task: string, askerId: string): string =>
   orderResultKey(orderKey(node, `${taskRunPrefix}~${askerId}`, task === allTasks ? '~' : task));
 
+/** The name of the task in a `taskQuestionKey`. Undefined for all other keys. */
+export const taskOfQuestionKey = (key: string): string | undefined => {
+  const name = /^nodes\/[^/]+\/orders\/tasks~[^/~]+\/([^/]+)\/result$/.exec(key)?.[1];
+  return name === '~' ? allTasks : name;
+};
+
 /**
  * A PQL query, which `futurestore puppetdb` answers with `ChosenNodes`. Both keys look like order results, so anyone who may issue
  * orders may ask, and leftovers are cleaned up. No node is called `~`.
@@ -60,10 +69,4 @@ export const puppetDbQueryKey = (askerId: string): string =>
 export const puppetDbAnswerKey = (query: string): string | undefined => {
   const [, prefix] = /^(nodes\/~\/orders\/puppetdb~[^/]+)\/query\/result$/.exec(query) ?? [];
   return prefix === undefined ? undefined : orderResultKey(`${prefix}/answer`);
-};
-
-/** The name of the task in a `taskQuestionKey`. Undefined for all other keys. */
-export const taskOfQuestionKey = (key: string): string | undefined => {
-  const name = /^nodes\/[^/]+\/orders\/tasks~[^/~]+\/([^/]+)\/result$/.exec(key)?.[1];
-  return name === '~' ? allTasks : name;
 };

@@ -43,8 +43,12 @@ export class Inflights {
 
   /** Removes the messages up to this index: the peer has their entries. */
   freeTo(index: LogIndex): void {
-    while ((this.#appends[0]?.lastIndex ?? Infinity) <= index)
-      this.#bytes -= this.#appends.shift()?.bytes ?? 0;
+    for (;;) {
+      const oldest = this.#appends[0];
+      if (oldest === undefined || oldest.lastIndex > index) return;
+      this.#appends.shift();
+      this.#bytes -= oldest.bytes;
+    }
   }
 
   reset(): void {

@@ -10,15 +10,8 @@
  */
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
-import {
-  allWaits,
-  ifAllowed,
-  listAll,
-  findSimilarKey,
-  readFutureStates,
-  type StoreReader,
-} from '../../../orchestration/operations/index.ts';
-import { nodeRun, TurnQueues, type RunOutcome } from '../../../orchestration/waits/index.ts';
+import { listAll, type StoreReader } from '../../../orchestration/operations/index.ts';
+import { TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
   connectionsPattern,
   nodeRecordKey,
@@ -28,14 +21,11 @@ import {
   parsePlanOrOrderKey,
   runRecordsPattern,
   puppetRunsPattern,
-  parseTurnKey,
-  turnSubkeysPattern,
   turnPatterns,
   waitingRecordsPattern,
   withNode,
 } from '../../../protocol/keys/index.ts';
-import { namedKeys, readWaitingRecord } from '../../../protocol/waiting/index.ts';
-import { readNodeRecord, RunRecords, type SelectorData } from '../../../orchestration/plans/index.ts';
+import { RunRecords, type SelectorData } from '../../../orchestration/plans/index.ts';
 import type {
   NodeRecordFact,
   Facts,
@@ -58,12 +48,15 @@ import {
   type Note,
 } from '../history/records.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
-import { FollowedKeys, pause, withoutValue, type SubscribeClient } from './followed-keys.ts';
+import { nodeRecordOf, onlyRunFutures, puppetRunOf, waitingRecordOf } from './fact-readers.ts';
+import { FollowedKeys, pause, type SubscribeClient } from './followed-keys.ts';
 import { FollowedPlans } from './followed-plans.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedSelectorFacts } from './selector-facts.ts';
+import { PolledStatus } from './polled-status.ts';
+import { PolledWaits } from './polled-waits.ts';
 import { staleReader, type PollClient } from './polling.ts';
-import { isDown, problemOfServer } from '../incidents/server-health.ts';
+import { isDown } from '../incidents/server-health.ts';
 
 /** The pause between polls. The last poll's duration times the factor is added, so that slow servers get less load. */
 const pollPauseMs = 2000;
@@ -75,14 +68,14 @@ const idlePauseFactor = 20;
 const pauseMaxMs = 30_000;
 /** Server status has its own loop, because it must stay current when other requests hang. */
 const statusPauseMs = 1500;
-const statusTimeoutMs = 3000;
 /** The shortest pause, which applies even when a poll is requested early. */
 const pauseMinMs = 300;
-/** Further keys are left for the next polls. */
-const keysPerPoll = 2000;
-/** Looking for a misspelled key takes several list requests. */
-const typoLookupsPerPoll = 10;
-const leadersKept = 20;
+const timeoutMs = 10_000;
+
+const setOrDelete = <Fact>(facts: Map<string, Fact>, key: string, fact: Fact | undefined): void => {
+  if (fact === undefined) facts.delete(key);
+  else facts.set(key, fact);
+};
 
 type SubscriptionStatus = Pick<FollowedKeys<never>, 'pattern' | 'isComplete' | 'isLimited'>;
 
@@ -107,7 +100,8 @@ export class ClusterFacts implements Facts {
   readonly #changed: () => void;
   readonly #ready: () => void;
   readonly #signal: AbortSignal;
-  readonly #waitingRecords = new Map<string, WaitingRecordFact>();
+  readonly #polledWaits: PolledWaits;
+  readonly #polledStatus: PolledStatus;
   readonly #puppetRuns = new Map<string, Map<string, PuppetRunFact>>();
   readonly #nodeRecords = new Map<string, NodeRecordFact>();
   readonly #planRuns = new Map<string, PlanRunFact>();
@@ -115,10 +109,7 @@ export class ClusterFacts implements Facts {
   readonly #subscriptions: ReadonlyMap<string, SubscriptionStatus>;
   readonly #followedPlans: FollowedPlans;
   readonly #shownKeys: () => readonly string[] | undefined;
-  /** Least recently polled first. */
-  readonly #polledKeys = new Set<string>();
-  #waits: WaitFacts;
-  #nodes: NodeFacts;
+  #nodes: NodeFacts = { runs: this.#puppetRuns, nodeRecords: this.#nodeRecords, connections: new Map() };
   #plans: PlanFacts = { runs: this.#planRuns, turns: { lines: new TurnQueues(), changes: 0 } };
   readonly #incidentRecords = new Map<string, IncidentRecord>();
   readonly #notes = new Map<string, ReadonlyMap<string, Note>>();
@@ -133,13 +124,6 @@ export class ClusterFacts implements Facts {
   #clockAheadMs = 0;
   /** Aborting it ends the current pause of both polling loops. */
   #wakeUp = new AbortController();
-  /** The recent leaders, newest first. */
-  #leaders: readonly LeaderFact[] = [];
-  #status: ClusterStatus | undefined;
-  #statusProblem = '';
-  #maySeeServers = true;
-  /** When each current server problem started, keyed by 'server ID', or by `wholeCluster` while there is no leader. */
-  readonly #troubleSince = new Map<string, number>();
   #pollErrors: readonly string[] = [];
   /** True once a whole poll has run after all subscriptions caught up. Until then, waits can be missing. */
   #isReady = false;
@@ -152,62 +136,19 @@ export class ClusterFacts implements Facts {
     this.#changed = changed;
     this.#ready = ready;
     this.#signal = signal;
-    this.#waits = {
-      awaits: [],
-      // The servers that did not list their awaits.
-      silent: [],
-      records: this.#waitingRecords,
-      // The future of each awaited key, a similar existing key for each absent one, and the futures of each awaited pattern.
-      states: new Map(),
-      near: new Map(),
-      matching: new Map(),
-    };
-    this.#nodes = { runs: this.#puppetRuns, nodeRecords: this.#nodeRecords, connections: new Map() };
-    /** Subscribes to the pattern or, if that is denied, to the part of it that belongs to the viewer's own node. */
-    const follow = <Fact>(
-      pattern: string,
-      read: (future: Future) => Fact | undefined,
-      put: (key: string, fact: Fact | undefined) => void,
-    ): FollowedKeys<Fact> => {
-      const ownNodePattern = withNode(pattern, name);
-      const patterns = ownNodePattern === pattern ? [pattern] : [pattern, ownNodePattern];
-      const onChange = (): void => {
-        this.#followedPlans.reconcile();
-        changed();
-      };
-      return new FollowedKeys({ client, patterns, read, put, changed: onChange, signal });
-    };
-    // If the viewer may not subscribe to all runs, this subscribes to those of each permitted plan. `reconcile` updates that choice.
+    this.#polledWaits = new PolledWaits(this.#reader, timeoutMs);
+    this.#polledStatus = new PolledStatus(client, () => this.nowMs, signal);
+    // If the viewer may not subscribe to all runs, this subscribes to those of each permitted plan.
     this.#followedPlans = new FollowedPlans({
       client,
       runs: this.#planRuns,
-      isRestricted: (what) => this.#subscriptions.get(what)?.isLimited === true,
+      isRestricted: (subscription) => this.#subscriptions.get(subscription)?.isLimited === true,
       read: onlyRunFutures,
       put: (key, future) => this.#putPlanRunFuture(key, future),
       changed,
       signal,
     });
-    this.#subscriptions = new Map<string, SubscriptionStatus>([
-      ['Puppet runs', follow(puppetRunsPattern, puppetRunOf, (key, run) => this.#putPuppetRun(key, run))],
-      [
-        'waits',
-        follow(waitingRecordsPattern, waitingRecordOf, (key, record) => this.#putWaitingRecord(key, record)),
-      ],
-      [
-        'plan runs',
-        follow(runRecordsPattern, onlyRunFutures, (key, future) => this.#putPlanRunFuture(key, future)),
-      ],
-      [
-        'orders',
-        follow(ordersOfNodePattern('*'), onlyRunFutures, (key, future) =>
-          this.#putPlanRunFuture(key, future),
-        ),
-      ],
-      [
-        'relays',
-        follow(nodeRecordKey('*'), nodeRecordOf, (key, nodeRecord) => this.#putNodeRecord(key, nodeRecord)),
-      ],
-    ]);
+    this.#subscriptions = this.#startMainSubscriptions(name);
     this.#followedIncidents = new FollowedKeys({
       client,
       patterns: [incidentsPattern],
@@ -216,28 +157,61 @@ export class ClusterFacts implements Facts {
       changed,
       signal,
     });
-    // Turns (permits that only a few nodes can hold at once) only add detail, so there is no warning if they cannot be read.
-    for (const pattern of turnPatterns())
-      void new FollowedKeys({
-        client,
-        patterns: [pattern],
-        read: (future) => future,
-        put: (key, future) => this.#putTurn(key, future),
-        changed,
-        signal,
-      });
-    void new FollowedKeys({
-      client,
-      patterns: [clusterNameKey],
-      read: ({ value }) => (value === undefined ? undefined : new TextDecoder().decode(value)),
-      put: (_, name = '') => (this.clusterName = name.slice(0, clusterNameLengthMax)),
-      changed,
-      signal,
-    });
+    this.#followTurns();
+    this.#followClusterName();
     this.selectorFacts = new FollowedSelectorFacts({ client, changed, signal });
     this.schedules = new FollowedSchedules({ client, changed, signal });
     void this.#pollLoop();
     void this.#statusLoop();
+  }
+
+  #startMainSubscriptions(viewerName: string): ReadonlyMap<string, SubscriptionStatus> {
+    const changed = (): void => {
+      // A new run or a denied subscription can change what must be followed plan by plan.
+      this.#followedPlans.reconcile();
+      this.#changed();
+    };
+    /** Subscribes to the pattern or, if that is denied, to the part of it that belongs to the viewer's own node. */
+    const follow = <Fact>(
+      pattern: string,
+      read: (future: Future) => Fact | undefined,
+      put: (key: string, fact: Fact | undefined) => void,
+    ): FollowedKeys<Fact> => {
+      const ownNodePattern = withNode(pattern, viewerName);
+      const patterns = ownNodePattern === pattern ? [pattern] : [pattern, ownNodePattern];
+      return new FollowedKeys({ client: this.#client, patterns, read, put, changed, signal: this.#signal });
+    };
+    return new Map<string, SubscriptionStatus>([
+      ['Puppet runs', follow(puppetRunsPattern, puppetRunOf, this.#putPuppetRun.bind(this))],
+      ['waits', follow(waitingRecordsPattern, waitingRecordOf, this.#putWaitingRecord.bind(this))],
+      ['plan runs', follow(runRecordsPattern, onlyRunFutures, this.#putPlanRunFuture.bind(this))],
+      ['orders', follow(ordersOfNodePattern('*'), onlyRunFutures, this.#putPlanRunFuture.bind(this))],
+      ['relays', follow(nodeRecordKey('*'), nodeRecordOf, this.#putNodeRecord.bind(this))],
+    ]);
+  }
+
+  /** Turns (permits that only a few nodes can hold at once) only add detail, so there is no warning if they cannot be read. */
+  #followTurns(): void {
+    for (const pattern of turnPatterns())
+      void new FollowedKeys({
+        client: this.#client,
+        patterns: [pattern],
+        read: (future) => future,
+        put: (key, future) => this.#putTurn(key, future),
+        changed: this.#changed,
+        signal: this.#signal,
+      });
+  }
+
+  #followClusterName(): void {
+    void new FollowedKeys({
+      client: this.#client,
+      patterns: [clusterNameKey],
+      read: ({ value }) => (value === undefined ? undefined : new TextDecoder().decode(value)),
+      put: (_, name = '') => (this.clusterName = name.slice(0, clusterNameLengthMax)),
+      changed: this.#changed,
+      signal: this.#signal,
+    });
   }
 
   get nowMs(): number {
@@ -245,7 +219,7 @@ export class ClusterFacts implements Facts {
   }
 
   get waits(): WaitFacts {
-    return this.#waits;
+    return this.#polledWaits.facts;
   }
 
   get nodes(): NodeFacts {
@@ -257,36 +231,35 @@ export class ClusterFacts implements Facts {
   }
 
   get status(): ClusterStatus | undefined {
-    return this.#status;
+    return this.#polledStatus.status;
   }
 
   get leaders(): readonly LeaderFact[] {
-    return this.#leaders;
+    return this.#polledStatus.leaders;
   }
 
   get history(): HistoryFacts {
     const { isComplete, pattern } = this.#followedIncidents;
-    const isKnown = isComplete && pattern !== undefined;
+    const isPermitted = pattern !== undefined;
+    const isKnown = isComplete && isPermitted;
     if (isKnown !== this.#history.isKnown) this.#history = { ...this.#history, isKnown };
     return this.#history;
   }
 
   get troubleSince(): ReadonlyMap<string, number> {
-    return this.#troubleSince;
+    return this.#polledStatus.troubleSince;
   }
 
   /** Warnings about all data that could not be read. A silent server is one that did not list its waits. */
   get missingDataWarnings(): readonly string[] {
-    const silent = this.#waits.silent.map(
-      ({ name, reason }) => `Cannot list the waits on ${name}: ${reason}`,
-    );
+    const silent = this.waits.silent.map(({ name, reason }) => `Cannot list the waits on ${name}: ${reason}`);
     return [...this.#readWarnings, ...silent];
   }
 
   /** Whether no data is missing. A server that is down has no agents, so its waits are not missing. */
   get isComplete(): boolean {
-    const down = new Set(this.#status?.members.filter(isDown).map(({ id }) => id));
-    return this.#readWarnings.length === 0 && this.#waits.silent.every(({ member }) => down.has(member));
+    const down = new Set(this.status?.members.filter(isDown).map(({ id }) => id));
+    return this.#readWarnings.length === 0 && this.waits.silent.every(({ member }) => down.has(member));
   }
 
   /** False while a subscription has failed or is still loading. */
@@ -295,12 +268,12 @@ export class ClusterFacts implements Facts {
   }
 
   get #readWarnings(): readonly string[] {
-    return [
-      ...(this.#isReady && this.isCaughtUp ? [] : ['The dashboard is still loading data from the store.']),
-      ...this.#permissionWarnings,
-      ...(this.#statusProblem === '' ? [] : [this.#statusProblem]),
-      ...this.#pollErrors,
-    ];
+    const warnings: string[] = [];
+    if (!this.#isReady || !this.isCaughtUp)
+      warnings.push('The dashboard is still loading data from the store.');
+    warnings.push(...this.#permissionWarnings);
+    if (this.#polledStatus.warning !== undefined) warnings.push(this.#polledStatus.warning);
+    return [...warnings, ...this.#pollErrors];
   }
 
   /** The policies hide something from the viewer. */
@@ -312,12 +285,11 @@ export class ClusterFacts implements Facts {
     const { plans } = this.#followedPlans;
     if (plans.length > 0 && [...this.#subscriptions.values()].every(({ isLimited }) => isLimited))
       return [`You have permission to see only the runs of ${plans.join(', ')}.`];
-    return [
-      ...[...this.#subscriptions]
-        .filter(([, keys]) => keys.isLimited)
-        .map(([what]) => `You lack permission to see the ${what} of all nodes.`),
-      ...(this.#maySeeServers ? [] : ['You lack permission to see the status of the servers.']),
-    ];
+    const warnings: string[] = [];
+    for (const [name, { isLimited }] of this.#subscriptions)
+      if (isLimited) warnings.push(`You lack permission to see the ${name} of all nodes.`);
+    if (this.#polledStatus.isDenied) warnings.push('You lack permission to see the status of the servers.');
+    return warnings;
   }
 
   /** The plans that the viewer's policies name. They are followed one by one if the viewer may not follow all runs. */
@@ -369,59 +341,65 @@ export class ClusterFacts implements Facts {
   #putHistory(key: string, fact: HistoryFact | undefined): void {
     const parsedKey = parseHistoryKey(key);
     if (parsedKey === undefined) return;
-    const { id, name } = parsedKey;
-    if (name === undefined)
+    // The key is that of an incident's record, or of one person's note about the incident.
+    const { id, name: noteAuthor } = parsedKey;
+    if (noteAuthor === undefined)
       setOrDelete(this.#incidentRecords, id, fact?.kind === 'record' ? fact.record : undefined);
     else {
       const notes = new Map(this.#notes.get(id));
-      setOrDelete(notes, name, fact?.kind === 'note' ? fact.note : undefined);
+      setOrDelete(notes, noteAuthor, fact?.kind === 'note' ? fact.note : undefined);
       setOrDelete(this.#notes, id, notes.size === 0 ? undefined : notes);
     }
     this.#history = { ...this.#history };
   }
 
   #putWaitingRecord(key: string, record: WaitingRecordFact | undefined): void {
-    setOrDelete(this.#waitingRecords, key, record);
-    this.#waits = { ...this.#waits };
-    // Poll early, to read the keys that the client now awaits.
-    this.#wakeUp.abort();
+    this.#polledWaits.putRecord(key, record);
+    // Read the keys that the client now awaits.
+    this.pollSoon();
   }
 
   async #pollLoop(): Promise<void> {
     while (!this.#signal.aborted) {
       this.#wakeUp = new AbortController();
       const startMs = performance.now();
-      const { isCaughtUp } = this;
+      const wasCaughtUp = this.isCaughtUp;
       const shownKeys = this.#shownKeys();
       await this.#poll(shownKeys ?? []);
-      if (isCaughtUp && !this.#isReady) {
+      if (wasCaughtUp && !this.#isReady) {
         this.#isReady = true;
         this.#ready();
       }
       this.#changed();
-      // A slow initial load must not lengthen the pause.
-      const elapsedMs = this.#isReady ? performance.now() - startMs : 0;
-      const pauseMs =
-        shownKeys === undefined
-          ? idlePauseMs + idlePauseFactor * elapsedMs
-          : pollPauseMs + pollPauseFactor * elapsedMs;
+      if (!this.#isReady) {
+        await pause(pauseMinMs, this.#signal);
+        continue;
+      }
+      const elapsedMs = performance.now() - startMs;
+      const isIdle = shownKeys === undefined;
+      const pauseMs = isIdle
+        ? idlePauseMs + idlePauseFactor * elapsedMs
+        : pollPauseMs + pollPauseFactor * elapsedMs;
       await pause(pauseMinMs, this.#signal);
-      if (this.#isReady)
-        await pause(Math.min(pauseMaxMs, pauseMs), AbortSignal.any([this.#signal, this.#wakeUp.signal]));
+      await this.#pauseUnlessWoken(Math.min(pauseMaxMs, pauseMs));
     }
   }
 
   async #statusLoop(): Promise<void> {
     while (!this.#signal.aborted) {
-      const hadLeader = this.#troubleSince.get(wholeCluster) === undefined;
-      await this.#pollStatus();
+      const wasLeaderless = this.#polledStatus.isLeaderless;
+      await this.#polledStatus.poll();
       // Requests that needed a leader can now succeed.
-      if (!hadLeader && !this.#troubleSince.has(wholeCluster)) this.pollSoon();
+      if (wasLeaderless && !this.#polledStatus.isLeaderless) this.pollSoon();
       this.#changed();
       await pause(pauseMinMs, this.#signal);
-      const pauseMs = this.#shownKeys() === undefined ? idlePauseMs : statusPauseMs;
-      await pause(pauseMs, AbortSignal.any([this.#signal, this.#wakeUp.signal]));
+      const isIdle = this.#shownKeys() === undefined;
+      await this.#pauseUnlessWoken(isIdle ? idlePauseMs : statusPauseMs);
     }
+  }
+
+  #pauseUnlessWoken(pauseMs: number): Promise<void> {
+    return pause(pauseMs, AbortSignal.any([this.#signal, this.#wakeUp.signal]));
   }
 
   async #poll(shownKeys: readonly string[]): Promise<void> {
@@ -438,41 +416,10 @@ export class ClusterFacts implements Facts {
       attempt('Cannot read the cluster time', async () => {
         this.#clockAheadMs = (await this.#client.clock({ timeoutMs })) - Date.now();
       }),
-      attempt('Cannot list the waits', () => this.#pollWaits(shownKeys, problems)),
+      attempt('Cannot list the waits', () => this.#polledWaits.poll(shownKeys, problems)),
       attempt('Cannot list the connected nodes', () => this.#pollConnections()),
     ]);
     this.#pollErrors = problems;
-  }
-
-  /** After an error, the previous status is dropped, because it could be wrong by now. */
-  async #pollStatus(): Promise<void> {
-    try {
-      this.#status = await ifAllowed(this.#client.status({ timeoutMs: statusTimeoutMs }));
-      this.#maySeeServers = this.#status !== undefined;
-      this.#statusProblem = '';
-    } catch (error) {
-      this.#status = undefined;
-      this.#statusProblem = this.#signal.aborted
-        ? ''
-        : `Cannot read the status of the servers: ${errorMessage(error)}`;
-      // Keep `#troubleSince`: the problems may persist.
-      return;
-    }
-    const members = this.#status?.members ?? [];
-    const leader = members.find(({ role }) => role === 'leader');
-    const currentProblems = new Map(
-      members
-        .filter((member) => problemOfServer(member) !== undefined)
-        .map(({ id, heardMsAgo = 0 }) => [`server ${id}`, this.nowMs - heardMsAgo]),
-    );
-    if (members.length > 0 && leader === undefined) currentProblems.set(wholeCluster, this.nowMs);
-    for (const subject of this.#troubleSince.keys())
-      if (!currentProblems.has(subject)) this.#troubleSince.delete(subject);
-    for (const [subject, sinceMs] of currentProblems)
-      if (!this.#troubleSince.has(subject)) this.#troubleSince.set(subject, sinceMs);
-    if (leader === undefined || leader.term === this.#leaders[0]?.term) return;
-    const { name, term } = leader;
-    this.#leaders = [{ name, term, sinceMs: this.nowMs }, ...this.#leaders].slice(0, leadersKept);
   }
 
   /** Subscriptions do not report lost connections, so these keys are polled. */
@@ -489,89 +436,4 @@ export class ClusterFacts implements Facts {
     const connections = new Map(futures.map((future) => [nodeOfKey(future.key) ?? '', future]));
     this.#nodes = { ...this.#nodes, connections };
   }
-
-  /** Lists the open awaits, and then reads what explains them: the awaited keys, similar keys, and the keys of patterns and turns. */
-  async #pollWaits(shownKeys: readonly string[], problems: string[]): Promise<void> {
-    const { awaits, silent } = await allWaits(this.#reader, '**', timeoutMs);
-    const neededKeys = new Set([
-      ...shownKeys,
-      ...awaits.flatMap(({ alternatives }) => alternatives.flatMap(({ keys }) => keys)),
-      ...[...this.#waitingRecords.values()].flatMap(({ stored }) => [...namedKeys(stored.record)]),
-    ]);
-    for (const key of this.#polledKeys) if (!neededKeys.has(key)) this.#polledKeys.delete(key);
-    // Read one batch of keys: new ones first, and then those that were polled longest ago.
-    const unpolledKeys = [...neededKeys].filter((key) => !this.#polledKeys.has(key));
-    const batch = [...unpolledKeys, ...this.#polledKeys].slice(0, keysPerPoll);
-    if (unpolledKeys.length > batch.length)
-      problems.push(`${unpolledKeys.length - batch.length} awaited keys have not been checked yet.`);
-    const states = await readFutureStates(this.#reader, batch, timeoutMs);
-    for (const key of batch) {
-      // Move the key to the end of the queue.
-      this.#polledKeys.delete(key);
-      this.#polledKeys.add(key);
-    }
-    const knownStates = new Map(this.#waits.states);
-    for (const key of knownStates.keys()) if (!neededKeys.has(key)) knownStates.delete(key);
-    for (const key of batch) {
-      // `states` omits the keys that the viewer may not see.
-      if (states.has(key)) knownStates.set(key, states.get(key));
-      else knownStates.delete(key);
-    }
-    const near = await this.#findSimilarKeys(knownStates);
-    const matching = new Map<string, readonly Future[]>();
-    const turns = [...neededKeys].flatMap((key) => parseTurnKey(key)?.turn ?? []);
-    for (const pattern of [...awaits.map((open) => open.pattern), ...turns.map(turnSubkeysPattern)])
-      if (pattern !== undefined && !matching.has(pattern))
-        matching.set(pattern, await listAll(this.#reader, pattern, { timeoutMs }));
-    this.#waits = { ...this.#waits, awaits, silent, states: knownStates, near, matching };
-  }
-
-  /** Maps each absent key to an existing one with a similar name, or to '' if there is none. Cached until the key is declared. */
-  async #findSimilarKeys(states: WaitFacts['states']): Promise<ReadonlyMap<string, string>> {
-    const absent = [...states].flatMap(([key, future]) => (future === undefined ? [key] : []));
-    const near = new Map([...this.#waits.near].filter(([key]) => states.get(key) === undefined));
-    for (const key of absent.filter((key) => !near.has(key)).slice(0, typoLookupsPerPoll))
-      near.set(key, (await findSimilarKey(this.#reader, key, timeoutMs)) ?? '');
-    return near;
-  }
 }
-
-const timeoutMs = 10_000;
-const wholeCluster = 'the cluster';
-
-const setOrDelete = <Fact>(facts: Map<string, Fact>, key: string, fact: Fact | undefined): void => {
-  if (fact === undefined) facts.delete(key);
-  else facts.set(key, fact);
-};
-
-const puppetRunOf = (future: Future): PuppetRunFact => {
-  const { outcome, ...run } = nodeRun(future, /* waiting record */ undefined);
-  return {
-    future: withoutValue(future),
-    run: { ...run, ...(outcome !== undefined && { outcome: trimOutcome(outcome) }) },
-  };
-};
-
-/** Keeps only the fields that views use. An outcome can list hundreds of resources, for each of thousands of nodes. */
-const trimOutcome = ({ restarts_due, catalog }: RunOutcome): RunOutcome => ({ restarts_due, catalog });
-
-/** Undefined if this version cannot read the record. */
-const waitingRecordOf = ({
-  key,
-  revision,
-  producer,
-  value,
-  changedAtMs,
-}: Future): WaitingRecordFact | undefined => {
-  const read = value === undefined ? undefined : readWaitingRecord(value);
-  if (read?.ok !== true) return undefined;
-  return { stored: { key, revision, principal: producer, record: read.record }, writtenAtMs: changedAtMs };
-};
-
-const onlyRunFutures = (future: Future): Future | undefined =>
-  parsePlanOrOrderKey(future.key) === undefined ? undefined : future;
-
-const nodeRecordOf = ({ value, changedAtMs }: Future): NodeRecordFact | undefined => {
-  const read = value === undefined ? undefined : readNodeRecord(value);
-  return read?.ok === true ? { ...read.value, writtenAtMs: changedAtMs } : undefined;
-};

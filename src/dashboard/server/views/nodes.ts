@@ -1,11 +1,7 @@
 /**
  * The views of the node list and of one node: its status, waits, values to publish and Puppet runs.
  *
- * A `tone` selects a status's colour. A `story` is a sentence that explains why a key has no value, and a `place` is a location in a
- * manifest. A node owes the keys that it has declared but not settled. The status `away` means offline.
- *
- * The snapshot's `facts` are the dashboard's raw data, and a plan run's `facts` its stored records. Only a node record's `facts` are Puppet
- * facts. `offers` decides which action buttons the viewer gets.
+ * The snapshot's `facts` are the dashboard's raw data; only a node record has Puppet facts. A `tone` selects a status's colour.
  */
 import {
   principalDisplayName,
@@ -16,9 +12,8 @@ import {
   type NodeState,
   type RunOutcome,
 } from '../../../orchestration/waits/index.ts';
-import { autoRerunPlanName, orderKey, type NodeRecord } from '../../../orchestration/plans/index.ts';
+import type { NodeRecord } from '../../../orchestration/plans/index.ts';
 import type {
-  NodeOrder,
   NodeWait,
   OutdatedValue,
   UnpublishedKey,
@@ -29,10 +24,8 @@ import type {
 } from '../../models/index.ts';
 import { selectNodesByFilter } from './chosen-nodes.ts';
 import { lastOrderOf } from './last-orders.ts';
-import { outputExpansionOf } from './output.ts';
+import { recentOrdersOf } from './node-orders.ts';
 import type { Snapshot } from './snapshot.ts';
-import { workText } from './run-texts.ts';
-import { toneOfWorkStatus } from './plans-snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { allTurns, turnsText } from './turns.ts';
 
@@ -44,19 +37,21 @@ const connectionTexts = { connected: 'connected', away: 'offline', unknown: 'con
 
 const factsShown = 4;
 
-/** Such as 'Debian 12' and 'role: web'. */
+/** The node's operating system, and then its variables and other Puppet facts: ['Debian 12', 'role: web']. */
 const factTexts = (node: string, record: NodeRecord | undefined): readonly string[] => {
   const {
-    'os.family': family,
-    'os.name': system = family,
-    'os.release.major': release,
-    ...others
+    'os.family': osFamily,
+    'os.name': osName,
+    'os.release.major': osRelease,
+    ...otherFacts
   } = record?.facts ?? {};
-  // Omit values that only repeat the node's name.
-  const named = Object.entries({ ...record?.variables, ...others }).flatMap(([name, value]) =>
-    value === node ? [] : [`${name}: ${value}`],
-  );
-  return [[system, release].filter(Boolean).join(' '), ...named].filter(Boolean).slice(0, factsShown);
+  const osText = [osName ?? osFamily, osRelease].filter(Boolean).join(' ');
+  const texts = osText === '' ? [] : [osText];
+  for (const [name, value] of Object.entries({ ...record?.variables, ...otherFacts })) {
+    // Omit values that only repeat the node's name.
+    if (value !== node) texts.push(`${name}: ${value}`);
+  }
+  return texts.slice(0, factsShown);
 };
 
 type Counts = ViewOf<'nodes'>['counts'];
@@ -79,19 +74,30 @@ const countsOf = (nodes: readonly NodeState[]): Counts => {
   return all;
 };
 
+/** Applies the filter as a selector, such as `role=web`. If it is not a usable selector, searches for it in names and statuses. */
+const filterNodes = (
+  snapshot: Snapshot,
+  filter: string,
+): { readonly shown: readonly NodeState[]; readonly selectorProblem?: string | undefined } => {
+  const allNodes = snapshot.nodes.sorted;
+  if (filter === '') return { shown: allNodes };
+  const namesOrProblem = selectNodesByFilter(snapshot, filter);
+  if (typeof namesOrProblem === 'object')
+    return { shown: allNodes.filter(({ node }) => namesOrProblem.has(node)) };
+  const searchText = filter.toLowerCase();
+  const shown = allNodes.filter(
+    (state) =>
+      state.node.toLowerCase().includes(searchText) || statusOf(state).toLowerCase().includes(searchText),
+  );
+  return { shown, selectorProblem: namesOrProblem };
+};
+
 export const nodesView = (
   snapshot: Snapshot,
   { filter, window }: { readonly filter: string; readonly window: RowRange },
 ): ViewOf<'nodes'> => {
-  const { nodes, waits } = snapshot;
-  const searchText = filter.toLowerCase();
-  // A set of nodes if the filter is a selector, a message if that selector fails, or undefined for a plain search text.
-  const selection = selectNodesByFilter(snapshot, filter);
-  const isShown = (state: NodeState): boolean =>
-    typeof selection === 'object'
-      ? selection.has(state.node)
-      : state.node.toLowerCase().includes(searchText) || statusOf(state).toLowerCase().includes(searchText);
-  const shown = searchText === '' ? nodes.sorted : nodes.sorted.filter(isShown);
+  const { waits } = snapshot;
+  const { shown, selectorProblem } = filterNodes(snapshot, filter);
   const turns = allTurns(snapshot);
   return {
     kind: 'nodes',
@@ -100,6 +106,12 @@ export const nodesView = (
       const status = statusOf(state);
       const lastOrder = lastOrderOf(snapshot.plans, node);
       const stalled = status === 'waiting' ? stalledWaitOf(waits, node) : undefined;
+      const statusShowsConnection = status === 'connected' || status === 'away';
+      const aboutParts = [
+        statusShowsConnection ? '' : connectionTexts[connection.kind],
+        ...factTexts(node, snapshot.facts.nodes.nodeRecords.get(node)),
+        turnsText(turns, node),
+      ];
       return {
         id: node,
         node,
@@ -107,25 +119,38 @@ export const nodesView = (
         status,
         detail: stalled?.story ?? detail,
         ...(sinceMs !== undefined && { sinceMs }),
-        about: [
-          // Mention the connection only if the status does not already.
-          ['connected', 'away'].includes(status) ? '' : connectionTexts[connection.kind],
-          ...factTexts(node, snapshot.facts.nodes.nodeRecords.get(node)),
-          turnsText(turns, node),
-        ]
-          .filter(Boolean)
-          .join(' · '),
+        about: aboutParts.filter(Boolean).join(' · '),
         ...(lastOrder && { lastOrder }),
       };
     }),
     counts: countsOf(shown),
-    ...(shown.length === 0 && typeof selection === 'string' && { problem: selection }),
+    ...(shown.length === 0 && selectorProblem !== undefined && { problem: selectorProblem }),
   };
 };
 
-/** The first value that the node awaits and nothing is working on. */
+/** The first value that the node awaits and nothing is working on. Its `story` explains why it is missing. */
 const stalledWaitOf = ({ byNode }: Snapshot['waits'], node: string): MissingKey | undefined =>
   byNode.get(node)?.find(({ waiter, missing }) => waiter.isStalled && missing.isStalled)?.missing;
+
+/** The status at the top of a node's page. A node without a state may still be known from its waits. */
+const headlineOf = (
+  state: NodeState | undefined,
+  waits: readonly NodeWait[],
+): Pick<ViewOf<'node'>, 'isKnown' | 'tone' | 'status'> => {
+  const isStalled = waits.some((wait) => wait.isStalled);
+  if (state !== undefined)
+    return { isKnown: true, tone: isStalled ? 'bad' : state.tone, status: statusOf(state) };
+  if (waits.length > 0) return { isKnown: true, tone: isStalled ? 'bad' : 'waiting', status: 'waiting' };
+  return { isKnown: false, tone: 'off', status: 'unknown' };
+};
+
+/** When the node went offline or, if its connection is unknown, when it was last active. */
+const lastContactOf = (state: NodeState | undefined): Pick<ViewOf<'node'>, 'awaySinceMs' | 'lastSeenMs'> => {
+  if (state === undefined) return {};
+  const { connection, lastSeenMs } = state;
+  if (connection.kind === 'away') return { awaySinceMs: connection.sinceMs };
+  return connection.kind === 'unknown' && lastSeenMs !== undefined ? { lastSeenMs } : {};
+};
 
 export const nodeView = (snapshot: Snapshot, { node }: { readonly node: string }): ViewOf<'node'> => {
   const state = snapshot.nodes.byName.get(node);
@@ -133,26 +158,21 @@ export const nodeView = (snapshot: Snapshot, { node }: { readonly node: string }
   const [latestRun] = state?.runs ?? [];
   const principal = principalOf(snapshot, node);
   const lastFinishedRun = state?.runs.find(({ isRunning }) => !isRunning);
+  const isOffline = state?.connection.kind === 'away';
   return {
     kind: 'node',
     node,
-    isKnown: state !== undefined || waits.length > 0,
-    tone: waits.some(({ isStalled }) => isStalled)
-      ? 'bad'
-      : (state?.tone ?? (waits.length > 0 ? 'waiting' : 'off')),
-    status: (state && statusOf(state)) ?? (waits.length > 0 ? 'waiting' : 'unknown'),
-    ...(state?.connection.kind === 'away' && { awaySinceMs: state.connection.sinceMs }),
-    ...(state?.connection.kind === 'unknown' &&
-      state.lastSeenMs !== undefined && { lastSeenMs: state.lastSeenMs }),
+    ...headlineOf(state, waits),
+    ...lastContactOf(state),
     facts: detailsOf(snapshot, node, principal, latestRun),
     waits,
     owes: pendingKeysOf(snapshot, node),
-    orders: ordersOf(snapshot, node),
+    orders: recentOrdersOf(snapshot, node),
     runs: (state?.runs ?? []).map(runRow),
     restartsOwed: restartsOf(lastFinishedRun?.outcome),
     outdated: outdatedOf(snapshot, lastFinishedRun),
     actions: [
-      ...(state?.connection.kind === 'away' ? snapshot.offers.toForget(node) : []),
+      ...(isOffline ? snapshot.offers.toForget(node) : []),
       ...snapshot.offers.forNode(node, principal, snapshot.plans, snapshot.facts.nodes),
     ],
   };
@@ -165,14 +185,14 @@ const principalOf = ({ facts, waits }: Snapshot, node: string): string | undefin
   return ownRun?.future.producer ?? waits.byNode.get(node)?.[0]?.waiter.principal;
 };
 
-/** One row for each wait, with all of its keys. */
+/** One row for each wait, with all of its keys and its `place` in the manifest. */
 const nodeWaits = ({ waits }: Snapshot, node: string): readonly NodeWait[] => {
   const rows = new Map<string, NodeWait>();
   for (const { waiter, missing } of waits.byNode.get(node) ?? []) {
     const { record, index, wait, sinceMs } = waiter;
     const id = `${record} ${index}`;
     const place = placeText(wait);
-    // Keep the first key's explanation, since it is the most urgent.
+    // A wait is listed once for each missing key. Keep the first key's explanation, since it is the most urgent.
     if (rows.has(id)) continue;
     rows.set(id, {
       id,
@@ -189,7 +209,7 @@ const nodeWaits = ({ waits }: Snapshot, node: string): readonly NodeWait[] => {
   return [...rows.values()];
 };
 
-/** The keys that the node has declared but not settled. Only awaited keys and those in its waiting records are known. */
+/** The keys that the node has declared but not settled. Those with the most waiters come first. */
 const pendingKeysOf = ({ facts, waits }: Snapshot, node: string): readonly UnpublishedKey[] => {
   const owed = new Map<string, UnpublishedKey>();
   const add = (key: string, place: string | undefined, sinceMs: number): void => {
@@ -201,50 +221,16 @@ const pendingKeysOf = ({ facts, waits }: Snapshot, node: string): readonly Unpub
       sinceMs,
     });
   };
+  // Pending futures of this node that some client awaits.
   for (const [key, future] of facts.waits.states)
     if (future?.state === 'pending' && principalDisplayName(future.producer) === node && waits.byKey.has(key))
       add(key, undefined, future.changedAtMs);
+  // Keys that the node's waiting records promise to publish after its own waits.
   for (const { stored, writtenAtMs } of facts.waits.records.values())
     if (principalDisplayName(stored.principal) === node)
       for (const pending of stored.record.owes)
         add(pending.key, placeText(pending), facts.waits.states.get(pending.key)?.changedAtMs ?? writtenAtMs);
   return [...owed.values()].sort((a, b) => b.waiters - a.waiters || a.sinceMs - b.sinceMs);
-};
-
-const ordersShown = 5;
-
-/** The node's latest orders, newest first. The store keeps them for up to an hour after their run. */
-const ordersOf = ({ plans }: Snapshot, node: string): readonly NodeOrder[] => {
-  const found: NodeOrder[] = [];
-  for (const { facts, title } of plans.runs) {
-    const { id: run, plan, orders } = facts;
-    for (const { name: step, work } of facts.run.plan.steps.toReversed()) {
-      const keyOf = (attempt: number): string => orderKey(node, run, `${step}.${attempt}`);
-      let attempt = 1;
-      while (orders.has(keyOf(attempt + 1))) attempt += 1;
-      const order = orders.get(keyOf(attempt));
-      if (order === undefined) continue;
-      const { orderedAtMs, begunAtMs, endedAtMs, result } = order;
-      const status = result?.outcome ?? (begunAtMs === undefined ? 'ordered' : 'working');
-      // Whether the output starts 'open' or 'closed'. Undefined if there is none.
-      const output = status === 'ordered' ? undefined : outputExpansionOf(work, /* stepCount */ 1);
-      found.push({
-        id: keyOf(attempt),
-        plan,
-        run,
-        step,
-        tone: toneOfWorkStatus(status),
-        status,
-        detail: result?.cause ?? '',
-        work: plan === autoRerunPlanName ? title : workText(work),
-        sinceMs: endedAtMs ?? begunAtMs ?? orderedAtMs,
-        // Only the newest order's output is expanded.
-        ...(output !== undefined && { output: found.length === 0 ? output : 'closed' }),
-      });
-      if (found.length === ordersShown) return found;
-    }
-  }
-  return found;
 };
 
 const runRow = ({ id, status, detail, changedAtMs, isRunning }: NodeRun): PuppetRunRow => ({
@@ -266,9 +252,32 @@ const restartsOf = (outcome: RunOutcome | undefined): readonly string[] => {
 /** The values that have been replaced since the Puppet run used them. */
 const outdatedOf = ({ facts }: Snapshot, run: NodeRun | undefined): readonly OutdatedValue[] =>
   (run?.used ?? []).flatMap(({ key, generation }) => {
-    const present = facts.waits.states.get(key)?.generation ?? 0;
-    return present > generation ? [{ id: key, key, used: generation, present }] : [];
+    const currentGeneration = facts.waits.states.get(key)?.generation ?? 0;
+    return currentGeneration > generation
+      ? [{ id: key, key, used: generation, present: currentGeneration }]
+      : [];
   });
+
+interface Detail {
+  readonly name: string;
+  readonly text: string;
+}
+
+const nodeRecordDetails = (record: NodeRecord): readonly Detail[] => {
+  const hasRelay = record.ownSchedule === undefined;
+  return [
+    { name: 'Relay', text: hasRelay ? record.version : 'none (the Puppet agent runs on its own schedule)' },
+    { name: 'Accepted orders', text: record.takes.length === 0 ? 'none' : record.takes.join(', ') },
+    ...Object.entries(record.variables).map(([name, text]) => ({ name, text })),
+    ...Object.entries(record.facts ?? {}).map(([name, text]) => ({ name: `facts.${name}`, text })),
+  ];
+};
+
+const environmentOf = (run: NodeRun | undefined): string | undefined => {
+  const catalog = run?.outcome?.['catalog'];
+  if (typeof catalog !== 'object' || catalog === null || !('environment' in catalog)) return undefined;
+  return typeof catalog.environment === 'string' ? catalog.environment : undefined;
+};
 
 /** The labelled values at the top of a node's page. */
 const detailsOf = (
@@ -276,43 +285,22 @@ const detailsOf = (
   node: string,
   principal: string | undefined,
   latestRun: NodeRun | undefined,
-): readonly { readonly name: string; readonly text: string }[] => {
+): readonly Detail[] => {
+  const details: Detail[] = [];
+  const connection = nodes.byName.get(node)?.connection.kind ?? 'unknown';
+  if (connection !== 'unknown') details.push({ name: 'Connection', text: connectionTexts[connection] });
+  const turns = turnsText(allTurns({ facts }), node);
+  if (turns !== '') details.push({ name: 'Turns', text: turns });
   const nodeRecord = facts.nodes.nodeRecords.get(node);
+  if (nodeRecord !== undefined) details.push(...nodeRecordDetails(nodeRecord));
+  if (principal !== undefined && offers.revoked.has(principal))
+    details.push({ name: 'Access', text: 'revoked' });
   // The node's server is known only if one has reported an open await of this node.
   const server = waits.byNode.get(node)?.find(({ waiter }) => waiter.open !== undefined)?.waiter.open?.server;
-  const catalog = latestRun?.outcome?.['catalog'];
-  const environment =
-    typeof catalog === 'object' && catalog !== null && 'environment' in catalog
-      ? catalog.environment
-      : undefined;
-  const connection = nodes.byName.get(node)?.connection.kind ?? 'unknown';
-  const turns = turnsText(allTurns({ facts }), node);
-  return [
-    ...(connection === 'unknown' ? [] : [{ name: 'Connection', text: connectionTexts[connection] }]),
-    ...(turns === '' ? [] : [{ name: 'Turns', text: turns }]),
-    ...(nodeRecord === undefined
-      ? []
-      : [
-          {
-            name: 'Relay',
-            text:
-              nodeRecord.ownSchedule === undefined
-                ? nodeRecord.version
-                : 'none (the Puppet agent runs on its own schedule)',
-          },
-          {
-            name: 'Accepted orders',
-            text: nodeRecord.takes.length === 0 ? 'none' : nodeRecord.takes.join(', '),
-          },
-          ...Object.entries(nodeRecord.variables).map(([name, text]) => ({ name, text })),
-          ...Object.entries(nodeRecord.facts ?? {}).map(([name, text]) => ({ name: `facts.${name}`, text })),
-        ]),
-    ...(principal !== undefined && offers.revoked.has(principal)
-      ? [{ name: 'Access', text: 'revoked' }]
-      : []),
-    ...(server === undefined ? [] : [{ name: 'Connected to', text: server }]),
-    ...(typeof environment === 'string' ? [{ name: 'Environment', text: environment }] : []),
-  ];
+  if (server !== undefined) details.push({ name: 'Connected to', text: server });
+  const environment = environmentOf(latestRun);
+  if (environment !== undefined) details.push({ name: 'Environment', text: environment });
+  return details;
 };
 
 /** The keys that the node's last finished Puppet run used. */

@@ -13,6 +13,8 @@ import { textOfXml } from './text.ts';
 const errorAt = ({ line }: { readonly line: number }, problem: string): NetError =>
   new NetError(`line ${line}: ${problem}`);
 
+const standsForPlace = ({ kind }: NodeElement): boolean => kind === 'place' || kind === 'referencePlace';
+
 /** Finds the place or transition that a reference stands for, through as many other references as there are. */
 class References {
   readonly #nodes: ReadonlyMap<string, NodeElement>;
@@ -27,9 +29,9 @@ class References {
     const visited = new Set<NodeElement>();
     let current = node;
     while (current.ref !== undefined) {
-      const known = this.#targets.get(current);
-      if (known !== undefined) {
-        current = known;
+      const cachedTarget = this.#targets.get(current);
+      if (cachedTarget !== undefined) {
+        current = cachedTarget;
         break;
       }
       if (visited.has(current)) throw errorAt(node, `the references of ${node.id} form a cycle`);
@@ -37,9 +39,7 @@ class References {
       const next = this.#nodes.get(current.ref);
       if (next === undefined)
         throw errorAt(current, `${current.id} refers to ${current.ref}, which does not exist`);
-      const expectsPlace = current.kind.endsWith('Place');
-      const leadsToPlace = next.kind.toLowerCase().endsWith('place');
-      if (leadsToPlace !== expectsPlace)
+      if (standsForPlace(next) !== standsForPlace(current))
         throw errorAt(current, `${current.id} is a ${current.kind}, but ${current.ref} is a ${next.kind}`);
       current = next;
     }
@@ -71,23 +71,30 @@ const endOf = (
   return references.targetOf(node);
 };
 
+/** Returns a function that gives each arc a unique id: a second `a` becomes `a-2`, and a missing id `arc` plus its index. */
+const arcIdAllocator = (nodes: ReadonlyMap<string, NodeElement>): ((idInFile: string) => string) => {
+  const arcIds = new Set<string>();
+  /** For each duplicate id, the last numeric suffix that was used to make it unique. */
+  const lastSuffixes = new Map<string, number>();
+  return (idInFile) => {
+    const baseId = idInFile === '' ? `arc${arcIds.size}` : idInFile;
+    let id = baseId;
+    while (arcIds.has(id) || nodes.has(id)) {
+      const suffix = (lastSuffixes.get(baseId) ?? 1) + 1;
+      lastSuffixes.set(baseId, suffix);
+      id = `${baseId}-${suffix}`;
+    }
+    arcIds.add(id);
+    return id;
+  };
+};
+
 const arcsOf = (
   element: NetElement,
   nodes: ReadonlyMap<string, NodeElement>,
   references: References,
 ): NetArc[] => {
-  const ids = new Set<string>();
-  /** For each duplicate id, the last numeric suffix that was used to make it unique. */
-  const lastSuffixes = new Map<string, number>();
-  const freeId = (requestedId: string): string => {
-    const name = requestedId === '' ? `arc${ids.size}` : requestedId;
-    let id = name;
-    let count = lastSuffixes.get(name) ?? 1;
-    for (; ids.has(id) || nodes.has(id); id = `${name}-${count}`) count += 1;
-    if (count > 1) lastSuffixes.set(name, count);
-    ids.add(id);
-    return id;
-  };
+  const takeId = arcIdAllocator(nodes);
   // A refined transition has been replaced by a subnet, so its arcs are dropped.
   const { refined } = element;
   const arcs =
@@ -105,28 +112,28 @@ const arcsOf = (
     const { weight = 1 } = arc;
     if (weight > tokensMax)
       throw errorAt(arc, `the arc ${arc.id} has weight ${weight}: the limit is ${tokensMax}`);
-    return { id: freeId(arc.id), source: source.id, target: target.id, weight };
+    return { id: takeId(arc.id), source: source.id, target: target.id, weight };
   });
 };
 
-/** In PIPE, the transitions that aren't timed go first, and of these those with the highest priority. */
+/** In PIPE, a transition is timed or immediate. Immediate ones fire first, the highest priority before the others. */
 const priorityOf = ({ isTimed = false, priority = 0 }: NodeElement): number => (isTimed ? 0 : priority + 1);
 
-/** How a net from the PIPE editor orders its transitions: by different priorities, or only as immediate and timed, which is ignored. */
-const precedenceIn = ({ nodes, refined }: NetElement): 'priorities' | 'times' | undefined => {
-  let first: number | undefined;
-  let timed = 0;
-  let immediate = 0;
+/**
+ * What the file uses to decide which transition fires first:
+ * - `priorities`: its immediate transitions differ in priority. The net keeps that order.
+ * - `timing only`: they do not differ, but there are also timed transitions. The net ignores that order.
+ */
+const precedenceIn = ({ nodes, refined }: NetElement): 'priorities' | 'timing only' | 'none' => {
+  const immediatePriorities = new Set<number>();
+  let hasTimed = false;
   for (const node of nodes) {
     if (node.kind !== 'transition' || refined.has(node.id)) continue;
-    if (node.isTimed === true) timed += 1;
-    else {
-      immediate += 1;
-      first ??= priorityOf(node);
-      if (priorityOf(node) !== first) return 'priorities';
-    }
+    if (node.isTimed === true) hasTimed = true;
+    else immediatePriorities.add(priorityOf(node));
+    if (immediatePriorities.size > 1) return 'priorities';
   }
-  return timed > 0 && immediate > 0 ? 'times' : undefined;
+  return hasTimed && immediatePriorities.size > 0 ? 'timing only' : 'none';
 };
 
 const netOf = (element: NetElement): Net => {
@@ -163,11 +170,17 @@ const netOf = (element: NetElement): Net => {
   const arcs = arcsOf(element, nodes, references);
   const net = { id: element.id, name: element.name ?? '', places, transitions, arcs };
   // `isUntimed` tells the caller that the file's timing was dropped.
-  return precedence === 'times' ? { ...net, isUntimed: true } : net;
+  return precedence === 'timing only' ? { ...net, isUntimed: true } : net;
 };
 
-/** How many net ids an error message lists. */
-const namedMax = 10;
+const listedIdsMax = 10;
+
+/** The nets' ids for an error message, such as `"a", "b" and 3 more`. */
+const idsText = (nets: readonly Net[]): string => {
+  const ids = nets.slice(0, listedIdsMax).map(({ id }) => JSON.stringify(id));
+  const more = nets.length > listedIdsMax ? ` and ${nets.length - listedIdsMax} more` : '';
+  return `${ids.join(', ')}${more}`;
+};
 
 export interface ReadOptions {
   /** The id of the net to read where the file has several. */
@@ -179,11 +192,9 @@ export const readPnml = (bytes: Uint8Array, { net: requestedId }: ReadOptions = 
   const nets = elements.map(netOf);
   const chosen = requestedId === undefined ? nets : nets.filter(({ id }) => id === requestedId);
   const [first] = chosen;
-  const more = nets.length > namedMax ? ` and ${nets.length - namedMax} more` : '';
-  const names = nets.slice(0, namedMax).map(({ id }) => JSON.stringify(id));
-  const ids = `${names.join(', ')}${more}`;
   if (first === undefined)
-    throw new NetError(`the file has no net ${JSON.stringify(requestedId)}, only ${ids}`);
-  if (chosen.length > 1) throw new NetError(`the file has ${chosen.length} nets: specify one of ${ids}`);
+    throw new NetError(`the file has no net ${JSON.stringify(requestedId)}, only ${idsText(nets)}`);
+  if (chosen.length > 1)
+    throw new NetError(`the file has ${chosen.length} nets: specify one of ${idsText(nets)}`);
   return first;
 };

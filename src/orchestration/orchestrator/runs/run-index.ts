@@ -2,7 +2,7 @@
  * A small entry for each run in the store: enough to know whether it needs attention, and when to delete it. It has no values.
  *
  * A run's records are its futures under `plans/`: the compiled plan (`records.run`), its result and its approvals. Its orders are under
- * `nodes/`, and only their total size and age are kept. A `part` is a parsed key of either sort.
+ * `nodes/`, and only their total size and age are kept.
  */
 import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import { RunRecords, parsePlanOrOrderKey, type ParsedPlanOrOrderKey } from '../../plans/index.ts';
@@ -57,10 +57,8 @@ export class IndexedRun {
   /** The run, or a run of another plan with the same id, still needs a result. */
   get isInProgress(): boolean {
     const { run, duplicateRuns } = this.records;
-    return (
-      run?.state === 'resolved' &&
-      (!this.hasFinished || duplicateRuns.some(({ result }) => !isSettled(result)))
-    );
+    if (run?.state !== 'resolved') return false;
+    return !this.hasFinished || duplicateRuns.some(({ result }) => !isSettled(result));
   }
 
   get isEmpty(): boolean {
@@ -68,16 +66,16 @@ export class IndexedRun {
   }
 
   /** Tracks a record of the run. `future` is undefined if the key was deleted. */
-  setRecord(part: ParsedPlanOrOrderKey, key: string, future: Future | undefined): void {
-    this.records.set(part, future && withoutValue(future));
+  setRecord(parsedKey: ParsedPlanOrOrderKey, key: string, future: Future | undefined): void {
+    this.records.set(parsedKey, future && withoutValue(future));
     if (future === undefined) this.#recordSizes.delete(key);
     else this.#recordSizes.set(key, sizeOf(future));
   }
 
   /** Corrects the size of a record that was first listed without its value. */
   measureRecord(future: Future): void {
-    const known = this.#recordSizes.get(future.key);
-    if (known !== undefined) this.#recordSizes.set(future.key, Math.max(known, sizeOf(future)));
+    const listedSize = this.#recordSizes.get(future.key);
+    if (listedSize !== undefined) this.#recordSizes.set(future.key, Math.max(listedSize, sizeOf(future)));
   }
 
   /** Adds an order, or an order's result, to the totals. */
@@ -117,29 +115,37 @@ export class RunIndex {
   }
 
   /**
-   * Measures what earlier leaders have left, without keeping any of it. Later revisions are counted as the subscription reports them.
-   * Returns the ids of runs for which an earlier leader may have left work: open orders, or encrypted catalogs.
+   * Scans the runs and orders that were stored before this server became leader, and adds their sizes to the index. Orders after
+   * `upToRevision` are not added, because the subscription reports those.
+   *
+   * Returns the ids of the runs that may still need cleaning up: those with unfinished orders, or with encrypted catalogs to delete.
    */
   *measureStoredRuns(store: StoreClient, upToRevision: number): Coroutine<ReadonlySet<string>> {
-    /** The id of the run, by the key of the order. A result is listed after its order. */
-    const openOrders = new Map<string, string>();
-    const withCatalogs = new Set<string>();
+    const runIdByOpenOrder = new Map<string, string>();
+    const runsWithCatalogs = new Set<string>();
     const visit = (future: Future): void => {
-      const part = parsePlanOrOrderKey(future.key);
-      if (part === undefined) return;
-      if (!('order' in part)) {
-        this.get(part.run)?.measureRecord(future);
-        if (part.kind === 'run' && mayHaveCatalogs(future)) withCatalogs.add(part.run);
-        return;
+      const parsedKey = parsePlanOrOrderKey(future.key);
+      if (parsedKey === undefined) return;
+      const runId = parsedKey.run;
+      if ('order' in parsedKey) {
+        if (future.revision <= upToRevision) this.getOrAdd(runId).addToOrderTotals(future);
+        // The scan visits an order first, and then its result.
+        if (parsedKey.kind === 'order') runIdByOpenOrder.set(parsedKey.order, runId);
+        else if (closesOrder(future)) runIdByOpenOrder.delete(parsedKey.order);
+      } else {
+        this.get(runId)?.measureRecord(future);
+        if (parsedKey.kind === 'run' && mayHaveCatalogs(future)) runsWithCatalogs.add(runId);
       }
-      if (future.revision <= upToRevision) this.getOrAdd(part.run).addToOrderTotals(future);
-      if (part.kind === 'order') openOrders.set(part.order, part.run);
-      else if (closesOrder(future)) openOrders.delete(part.order);
     };
     yield* store.scan([runRecordsPattern, allOrdersPattern], { values: true }, visit);
-    // A run whose orders are already deleted is not worth loading for its catalogs, which expire anyway.
-    const recent = [...withCatalogs].filter((id) => this.get(id)?.oldestOrderAtMs !== undefined);
-    return new Set([...openOrders.values(), ...recent]);
+
+    const runsToCleanUp = new Set(runIdByOpenOrder.values());
+    for (const runId of runsWithCatalogs) {
+      // A run whose orders are already deleted is not worth loading for its catalogs, which expire anyway.
+      const hasOrders = this.get(runId)?.oldestOrderAtMs !== undefined;
+      if (hasOrders) runsToCleanUp.add(runId);
+    }
+    return runsToCleanUp;
   }
 }
 

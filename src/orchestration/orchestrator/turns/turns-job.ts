@@ -88,8 +88,8 @@ export class TurnsJob implements Job {
       this.#changedTurns.delete(turn);
       const participants = this.#queues.get(turn);
       const queue = holdersAndWaiters(participants);
-      if (!queue.every(hasTurn))
-        this.#context.driver.spawnUnlessRunning(`explain ${turn}`, this.#explainWaits(turn));
+      const hasWaiters = !queue.every(hasTurn);
+      if (hasWaiters) this.#context.driver.spawnUnlessRunning(`explain ${turn}`, this.#explainWaits(turn));
       const abandoned = participants.filter(({ futures }) => isHolderLostBeforeStart(futures));
       if (abandoned.length === 0 && nextToGrant(queue).length === 0) return;
 
@@ -97,11 +97,13 @@ export class TurnsJob implements Job {
       // These programs lost their sessions before they started any work, so their places and grants are taken back.
       for (const participant of abandoned)
         successes.push(yield* this.#write(participant, reclaimTurn(participant.futures)));
-      // Read the queue again before granting: a subscription skips replaced states, so it may have omitted a node that is ahead.
+      // Read the queue again before granting: a subscription that lags reports only each key's latest change, so a node that is ahead
+      // may still be missing from `queue`.
       const currentQueue = yield* this.#readQueue(turn);
       for (const participant of nextToGrant(currentQueue))
-        successes.push(yield* this.#grant(participant, currentQueue));
-      yield* sleep(successes.every(Boolean) || this.#changedTurns.has(turn) ? batchMs : retryMs);
+        successes.push(yield* this.#grantOrDequeue(participant, currentQueue));
+      const shouldBackOff = successes.includes(false) && !this.#changedTurns.has(turn);
+      yield* sleep(shouldBackOff ? retryMs : batchMs);
     }
   }
 
@@ -112,14 +114,14 @@ export class TurnsJob implements Job {
     return queueFor(turn, [...turnFutures, ...requests]);
   }
 
-  /** Returns false if the node is still waiting. */
-  *#grant(participant: TurnParticipant, queue: readonly TurnParticipant[]): Coroutine<boolean> {
+  /** Grants the turn, or removes a long-disconnected node from the queue. Returns whether either was written. */
+  *#grantOrDequeue(participant: TurnParticipant, queue: readonly TurnParticipant[]): Coroutine<boolean> {
     const { key, state, producerGoneSinceMs } = participant.granted;
     const { atMost } = participant.request;
     assert(state === 'pending', `${key} would be granted although it is ${state}`);
     assert(queue.indexOf(participant) < atMost, `${key} would be granted beyond its limit of ${atMost}`);
-    if (producerGoneSinceMs === undefined)
-      return yield* this.#write(participant, grantTurn(participant.futures));
+    const isConnected = producerGoneSinceMs === undefined;
+    if (isConnected) return yield* this.#write(participant, grantTurn(participant.futures));
     // The node is disconnected, and would not use the turn. Skipping it is unsafe, because another leader could be granting it the turn. So
     // the queue waits for a while, and then the node's request is rejected.
     const nowMs = yield* this.#context.store.clusterTimeMs();
@@ -153,16 +155,19 @@ export class TurnsJob implements Job {
     yield* this.#write(participant, explainWait(participant.futures, value));
   }
 
-  /** Writes with the rights of the turn's requester, which for a plan step is the run's author. Returns whether it succeeded. */
-  *#write(
-    { granted, planRequest, atWork }: TurnParticipant,
-    operations: readonly Operation[],
-  ): Coroutine<boolean> {
+  /** The identity that asked for the turn. */
+  #requesterOf({ granted, planRequest, atWork }: TurnParticipant): Actor {
+    const runAuthor = this.#actorOfRun(planRequest?.run ?? '');
+    if (granted.producer !== orchestratorName) return granted.producer;
+    // The orchestrator wrote `granted` on behalf of a plan run's author, or else of a program on the node.
+    const onBehalfOf = runAuthor ?? atWork?.producer;
+    return onBehalfOf || orchestratorName;
+  }
+
+  /** Writes with the rights of the turn's requester. Returns whether it succeeded. */
+  *#write(participant: TurnParticipant, operations: readonly Operation[]): Coroutine<boolean> {
     const { store, logger } = this.#context;
-    // The requester is normally the producer of `granted`. If that is the orchestrator, use the run's author, or else the node's program.
-    const indirectRequester = this.#actorOfRun(planRequest?.run ?? '') ?? atWork?.producer;
-    const actor =
-      granted.producer === orchestratorName && indirectRequester ? indirectRequester : granted.producer;
+    const actor = this.#requesterOf(participant);
     const outcome = yield* store.write(actor, operations);
     if (outcome.kind === 'refused' && !this.#hasWarnedOfRefusal) {
       this.#hasWarnedOfRefusal = true;

@@ -21,6 +21,9 @@ import type { ApprovalRule } from '../plan.ts';
 import { readAnswer, type Question, type StoredQuestion } from './questions.ts';
 import { eligibleText, ruleText } from './rule.ts';
 
+/** Such as `alice+ops@example.com`, where `user` is `alice`. */
+const mailAddress = /^(?<user>.+?)(?:\+[^@]*)?@.*$/s;
+
 /**
  * Normalises a principal by dropping its realm, case, mail domain and `+tag`, so that one person cannot approve twice. Mistaking
  * two people for one only costs an extra approval.
@@ -29,7 +32,7 @@ export const personOf = (principal: string): string =>
   decodedName(principal.slice(principal.indexOf(':') + 1))
     .normalize('NFKC')
     .toLowerCase()
-    .replace(/^(.+?)(?:\+[^@]*)?@.*$/s, '$1');
+    .replace(mailAddress, '$<user>');
 
 /** What determines who may answer. */
 export interface EligibilityContext {
@@ -72,13 +75,17 @@ export const withNextAnswer = (
     .toSorted((one, other) => one.future.revision - other.future.revision);
   if (next === undefined) return undefined;
   const { by, future } = next;
-  const ignored = question.ignored.filter((one) => one.by !== by);
-  const evaluated = { ...question, judgedUpTo: future.revision, ignored };
+  // A new answer replaces the same principal's earlier one, so that one is no longer listed as ignored.
+  const ignoredOfOthers = question.ignored.filter((one) => one.by !== by);
+  const advancedQuestion = { ...question, judgedUpTo: future.revision, ignored: ignoredOfOthers };
   const ignore = (reason: string): StoredQuestion => ({
-    ...evaluated,
+    ...advancedQuestion,
     news: { kind: 'ignored', by },
-    ignored: [...ignored, { by, reason: shortened(reason, reasonLengthMax) }].slice(-ignoredAnswersMax),
+    ignored: [...ignoredOfOthers, { by, reason: shortened(reason, reasonLengthMax) }].slice(
+      -ignoredAnswersMax,
+    ),
   });
+
   const author = future.author === undefined ? undefined : decodeAuthor(future.author);
   if (author === undefined || `${author.realm}:${author.name}` !== by)
     return ignore(
@@ -88,15 +95,17 @@ export const withNextAnswer = (
   if (answer?.question !== question.id) return ignore('it is not an answer to the current question');
   const ineligibility = ineligibilityOf(author, eligibility);
   if (ineligibility !== undefined) return ignore(ineligibility);
+
   if (answer.refusal !== undefined)
     return {
-      ...evaluated,
+      ...advancedQuestion,
       news: { kind: 'refused', by },
       refusal: { by, reason: shortened(answer.refusal, reasonLengthMax) },
     };
-  const same = question.approvedBy.find((one) => personOf(one) === personOf(by));
-  if (same !== undefined) return ignore(`${same} has already approved, and each person counts once`);
-  return { ...evaluated, news: { kind: 'approved', by }, approvedBy: [...question.approvedBy, by] };
+  const samePerson = question.approvedBy.find((one) => personOf(one) === personOf(by));
+  if (samePerson !== undefined)
+    return ignore(`${samePerson} has already approved, and each person counts once`);
+  return { ...advancedQuestion, news: { kind: 'approved', by }, approvedBy: [...question.approvedBy, by] };
 };
 
 /** The approval's outcome: one refusal decides it, or else enough approvals. Undefined while answers are missing. */

@@ -1,6 +1,9 @@
 /**
  * Reads the keyword `approve`: a question, or a map that adds a rule to it.
  *
+ *     approve: Deploy?
+ *     approve: { question: Deploy?, users: [agents:alice, agents:bob], count: 2 }
+ *
  * `reportProblem` records an error at the value's line in the plan file, and returns undefined.
  */
 import { canonicalPrincipal, isSegment, parsePrincipal } from '../../../protocol/scopes/index.ts';
@@ -11,18 +14,25 @@ import { forMessage } from './problems.ts';
 /** The items of `users` or `roles`. An empty list or an unset parameter is an error, because it could open the approval to everyone. */
 const namesOf = (approve: YamlPart, keyword: string): readonly YamlPart[] => {
   const items = approve.field(keyword)?.items() ?? [];
-  if (items.length === 0 && isMap(approve.value) && Object.hasOwn(approve.value, keyword))
+  // `field` returns undefined for a null value too, so look for the keyword itself.
+  const hasKeyword = isMap(approve.value) && Object.hasOwn(approve.value, keyword);
+  if (hasKeyword && items.length === 0)
     approve.reportProblem(`${keyword} is empty: list at least one, or omit it`);
   return items;
 };
 
+/** Whether this is REALM:NAME, with a name that can be a segment of a key. */
+const fitsInKey = (principal: string): boolean => isSegment(parsePrincipal(principal)?.name ?? '');
+
 const userOf = (item: YamlPart): string | undefined => {
   const text = item.text();
   if (text === undefined) return undefined;
-  // Use the name as written if it fits in a key, and otherwise its encoded form.
-  const user = [text, canonicalPrincipal(text)].find((one) => isSegment(parsePrincipal(one)?.name ?? ''));
-  // Refuse wildcards and lists: once encoded, they would pass as a valid name that nobody has.
-  if (user !== undefined && !/[*,]/.test(text)) return user;
+  // `canonicalPrincipal` encodes the characters that a key cannot contain.
+  const encodedText = canonicalPrincipal(text);
+  const user = fitsInKey(text) ? text : encodedText;
+  // Once encoded, a wildcard or a list would pass as a valid name that nobody has.
+  const isWildcardOrList = /[*,]/.test(text);
+  if (fitsInKey(user) && !isWildcardOrList) return user;
   return item.reportProblem(`${forMessage(text)} is not a user: write REALM:NAME, such as agents:alice`);
 };
 
@@ -43,10 +53,9 @@ export const approvalWork = (approve: YamlPart): Step['work'] | undefined => {
       .field('count')
       ?.reportProblem(`is ${count}, but only ${users.length} may answer: lower it, or add users`);
   const question = approve.field('question');
-  const text =
-    question === undefined
-      ? approve.reportProblem('has no question: add one, such as question: Deploy?')
-      : question.text();
+  if (question === undefined)
+    return approve.reportProblem('has no question: add one, such as question: Deploy?');
+  const text = question.text();
   return text === undefined
     ? undefined
     : { kind: 'approve', text, rule: { users, roles, count, requesterMayAnswer } };

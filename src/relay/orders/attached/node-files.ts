@@ -50,11 +50,13 @@ export interface Transferred extends Pick<OrderResult, 'outcome' | 'data'> {
 
 const descriptorPath = (descriptor: number): string => `/proc/self/fd/${descriptor}`;
 
-/** Returns a check that gives the reason to refuse an open file outside `directories`, and undefined for any other. */
-const locationCheckFor = (
-  directories: readonly string[] | undefined,
-): NonNullable<ReadOptions['refusal']> => {
-  const realDirectories = directories?.flatMap((directory) => {
+/** Returns the reason to refuse an open file, or undefined to accept it. */
+type FileCheck = (descriptor: number) => string | undefined;
+
+/** A check that refuses files outside `directories`. */
+const locationCheckFor = (directories: readonly string[] | undefined): FileCheck => {
+  if (directories === undefined) return () => undefined;
+  const realDirectories = directories.flatMap((directory) => {
     try {
       return [realpathSync(directory)];
     } catch {
@@ -62,12 +64,11 @@ const locationCheckFor = (
     }
   });
   return (descriptor) =>
-    realDirectories === undefined || isWithin(readlinkSync(descriptorPath(descriptor)), realDirectories)
-      ? undefined
-      : notInDirectories;
+    isWithin(readlinkSync(descriptorPath(descriptor)), realDirectories) ? undefined : notInDirectories;
 };
 
 export interface Upload extends Placement {
+  /** Allows the upload to replace a directory that has other contents. */
   readonly replace?: true;
 }
 
@@ -82,6 +83,8 @@ interface UploadContext extends TransferContext {
   readonly staging: (path: string) => void;
 }
 
+const accompaniesShellCommand = ({ uploaded }: UploadContext): boolean => uploaded === undefined;
+
 const isDirectory = (path: string): boolean => {
   try {
     return statSync(path).isDirectory();
@@ -90,18 +93,35 @@ const isDirectory = (path: string): boolean => {
   }
 };
 
-const hasSameContent = async (path: string, content: FileContent, options: ReadOptions): Promise<boolean> => {
+const ownerProblemOf = (descriptor: number, owner: UploadContext['owner']): string | undefined => {
+  const { uid, gid } = fstatSync(descriptor);
+  return owner === undefined || (uid === owner.uid && gid === owner.gid) ? undefined : 'has another owner';
+};
+
+/** Whether the file or tree at `path` already has this content and the requested owner, and lies within the allowed directories. */
+const isUpToDate = async (
+  path: string,
+  content: FileContent,
+  { owner, signal }: UploadContext,
+  locationProblemOf: FileCheck,
+): Promise<boolean> => {
   const existing = lstatSync(path, { throwIfNoEntry: false });
   const couldMatch =
     content.isDirectory === true
       ? existing?.isDirectory()
       : existing?.isFile() && existing.size === content.bytes;
   if (couldMatch !== true) return false;
-  let isComplete = true;
-  const found = await treeContentOf(path, { ...options, skipped: () => (isComplete = false) }).catch(
-    () => undefined,
-  );
-  return found !== undefined && isComplete && isSameContent(found, content);
+  let isFullyRead = true;
+  const options: ReadOptions = {
+    refusal: (descriptor) => locationProblemOf(descriptor) ?? ownerProblemOf(descriptor, owner),
+    signal,
+    skipped: () => {
+      isFullyRead = false;
+    },
+  };
+  // An entry that is refused, skipped or unreadable counts as a difference.
+  const existingContent = await treeContentOf(path, options).catch(() => undefined);
+  return existingContent !== undefined && isFullyRead && isSameContent(existingContent, content);
 };
 
 /** Why the upload must not replace what is there. */
@@ -119,63 +139,63 @@ const obstacleAt = (path: string, { content, replace }: Upload): string | undefi
 };
 
 /**
- * Whether the upload goes inside the destination, or becomes it. `ambiguous`: the destination has the source's name, so it could be an
- * earlier copy or the parent.
+ * Where the files go. For an upload of `build` to `/srv/site`, `inside` is /srv/site/build, and `destination` is /srv/site itself.
+ * An upload of `build` to an existing `/srv/build` is `ambiguous`: that directory could be an earlier copy, or the intended parent.
  */
-const placeOf = (upload: Upload, { uploaded }: UploadContext): 'inside' | 'destination' | 'ambiguous' => {
+const placeOf = (upload: Upload, context: UploadContext): 'inside' | 'destination' | 'ambiguous' => {
   const { name, destination, content } = upload;
   if (destination.endsWith('/')) return 'inside';
   if (!isDirectory(destination)) return 'destination';
-  if (uploaded === undefined || content.isDirectory !== true) return 'inside';
+  if (accompaniesShellCommand(context) || content.isDirectory !== true) return 'inside';
   // Repeating an upload updates the directory that it created, instead of nesting a copy in it.
-  if (uploaded.has(upload)) return 'destination';
+  if (context.uploaded?.has(upload) === true) return 'destination';
   return basename(destination) === name ? 'ambiguous' : 'inside';
 };
 
 const ambiguityProblem = ({ name, destination }: Upload): string =>
   `already exists, and has the source's name: to replace it, upload to ${join(dirname(destination), '/')} with --replace, or replace: true in a plan; to create ${join(destination, name)}, upload to ${destination}/`;
 
-const ownerMismatch = (descriptor: number, { owner }: UploadContext): string | undefined => {
-  const { uid, gid } = fstatSync(descriptor);
-  return owner === undefined || (uid === owner.uid && gid === owner.gid) ? undefined : 'has another owner';
-};
-
 /** Receives the files into a staging directory beside the target, then moves them into place. Skips a target that is up to date. */
 export const receiveUpload = async (upload: Upload, context: UploadContext): Promise<Transferred> => {
-  const { channel, signal, directories, owner, uploaded } = context;
+  const { channel, signal, directories, owner, uploaded, staging: recordStagingPath } = context;
   const { destination, content } = upload;
   const place = placeOf(upload, context);
   const path = place === 'inside' ? join(destination, upload.name) : destination;
   const data = { path, bytes: content.bytes, sum: content.sum, accessChanges: 0 };
-  const refusal = locationCheckFor(directories);
+  const locationProblemOf = locationCheckFor(directories);
   let parentDescriptor: number | undefined;
   let staging: Staging | undefined;
   try {
     parentDescriptor = openSync(dirname(path), constants.O_RDONLY | constants.O_DIRECTORY);
-    const locationProblem = refusal(parentDescriptor);
+    const locationProblem = locationProblemOf(parentDescriptor);
     if (locationProblem !== undefined) throw new TransferError(`${path} ${locationProblem}`);
-    const target = join(descriptorPath(parentDescriptor), basename(path));
-    const mismatch = (descriptor: number) => refusal(descriptor) ?? ownerMismatch(descriptor, context);
-    if (await hasSameContent(target, content, { refusal: mismatch, signal })) {
+    // From here on, files are accessed through the checked descriptor, and `path` only names them.
+    const checkedParent = descriptorPath(parentDescriptor);
+    const target = join(checkedParent, basename(path));
+
+    if (await isUpToDate(target, content, context, locationProblemOf)) {
       await sendNote(channel, { kind: 'ready', isUnchanged: true });
       return { outcome: 'unchanged', text: `${path} is up to date`, data };
     }
     const obstacle = place === 'ambiguous' ? ambiguityProblem(upload) : obstacleAt(target, upload);
     if (obstacle !== undefined) throw new TransferError(`${path} ${obstacle}`);
-    staging = new Staging(descriptorPath(parentDescriptor));
-    context.staging(join(readlinkSync(descriptorPath(parentDescriptor)), staging.name));
+
+    staging = new Staging(checkedParent);
+    recordStagingPath(join(readlinkSync(checkedParent), staging.name));
     // Another user could have swapped in a staging directory of their own.
     if (directories !== undefined) staging.checkOwner();
     staging.checkSpace(content.bytes, path);
     await sendNote(channel, { kind: 'ready' });
     await receiveTree(channel, staging.path, {
-      modeMask: uploaded === undefined ? 0o755 : 0o777,
+      modeMask: accompaniesShellCommand(context) ? 0o755 : 0o777,
       owner,
       expected: content,
     });
     signal.throwIfAborted();
+
     // Find the existing files whose owner or mode the upload changes, to report them.
     const changes = accessChanges(target, staging.path, path);
+    // Record the directory before it appears, so that `placeOf` recognises a repeated upload even after a crash.
     if (place === 'destination' && content.isDirectory === true) uploaded?.add(upload);
     await staging.commit(basename(path), upload.replace === true);
     const remark = changes.count === 0 ? '' : `; changed the access to ${changes.text}`;

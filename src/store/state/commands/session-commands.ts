@@ -1,7 +1,7 @@
 /**
  * Commands that open, close and detach sessions, and what happens when a session ends.
  *
- * A session is attached to one connection of one server. Without one it is detached (`member` is 0), and ends after its grace period.
+ * A session is attached to one connection of one server. Without one it is detached, and ends after its grace period.
  * The pending futures that are tied to it are then rejected.
  */
 import type { Change, Future } from '../../../protocol/index.ts';
@@ -18,6 +18,48 @@ const commandsPerEntry = 1024;
 /** Combines an entry's index and a command's position in it into one number. Later commands have greater numbers. */
 export const logPositionOf = (index: number, position: number): number => index + position / commandsPerEntry;
 
+/** `member` is the id of the session's server. Ids start at 1. */
+const isAttached = (session: Session): boolean => session.member !== 0;
+
+/** Enforces the limits on sessions, if necessary by ending the longest detached one. Returns the failure if there is no room. */
+const makeRoomForSession = (
+  tables: Tables,
+  principal: string,
+  changes: Change[],
+): CommandResult | undefined => {
+  const { sessionsPerPrincipalMax, sessionsMax } = tables.limits;
+  if (tables.sessions.countOf(principal) >= sessionsPerPrincipalMax) {
+    return failed(
+      'LIMIT_EXCEEDED',
+      `${principal} has ${sessionsPerPrincipalMax} sessions: close some, or wait until their grace period has passed`,
+    );
+  }
+  if (tables.sessions.size >= sessionsMax) {
+    const evicted = tables.sessions.longestDetached;
+    if (evicted === undefined)
+      return failed('LIMIT_EXCEEDED', `there are ${sessionsMax} sessions, all in use: close some`);
+    endSession(tables, evicted, changes);
+  }
+  return undefined;
+};
+
+/**
+ * Whether the session was last attached to another connection, as far as this server knows. The same connection opens its session again if
+ * the command is applied twice, or if a server reattaches its sessions.
+ */
+const hasChangedConnection = (
+  session: Session,
+  { member, incarnation }: Origin,
+  connection: number,
+): boolean => {
+  const isLastConnectionKnown = session.lastMember !== 0;
+  const isSameConnection =
+    session.lastMember === member &&
+    session.lastIncarnation === incarnation &&
+    session.lastConnection === connection;
+  return isLastConnectionKnown && !isSameConnection;
+};
+
 /** Creates or resumes a session, and attaches it to the connection at `origin`, the server process that sent the command. */
 export const openSession = (
   tables: Tables,
@@ -27,42 +69,23 @@ export const openSession = (
 ): CommandResult => {
   const { principal, graceMs, connection } = command;
   let session = tables.sessions.find(command.session);
-  const isNew = session === undefined;
-  if (session === undefined && !command.resume) {
-    if (tables.sessions.countOf(principal) >= tables.limits.sessionsPerPrincipalMax) {
-      return failed(
-        'LIMIT_EXCEEDED',
-        `${principal} has ${tables.limits.sessionsPerPrincipalMax} sessions: close some, or wait until their grace period has passed`,
-      );
-    }
-    if (tables.sessions.size >= tables.limits.sessionsMax) {
-      const evicted = tables.sessions.longestDetached;
-      if (evicted === undefined) {
-        return failed(
-          'LIMIT_EXCEEDED',
-          `there are ${tables.limits.sessionsMax} sessions, all in use: close some`,
-        );
-      }
-      endSession(tables, evicted, changes);
-    }
+  const isNewSession = session === undefined;
+  if (isNewSession && !command.resume) {
+    const failure = makeRoomForSession(tables, principal, changes);
+    if (failure !== undefined) return failure;
     session = tables.sessions.create(command.session, principal, graceMs);
   }
   if (session === undefined || session.principal !== principal) {
     return failed('SESSION_EXPIRED', 'the session does not exist: open a new one, with a new id');
   }
+  let connectedAtLogPosition: number | undefined;
+  if (isNewSession || hasChangedConnection(session, origin, connection)) {
+    // If a principal may have only one connection, the servers compare these positions to keep the newest.
+    tables.newConnectionPositions.push(tables.commandPosition);
+    connectedAtLogPosition = logPositionOf(tables.entryIndex, tables.commandPosition);
+  }
   const { member, incarnation } = origin;
-  // The same connection can open its session again: if the command is applied twice, or if a server reattaches its sessions. The `last…`
-  // fields identify the previous connection by server, process (incarnation) and number. If they are unknown (0), it counts as the same.
-  const isNewConnection =
-    isNew ||
-    (session.lastMember !== 0 &&
-      (session.lastMember !== member ||
-        session.lastIncarnation !== incarnation ||
-        session.lastConnection !== connection));
-  // Record where in the log the connection began. If a principal may have only one, the servers compare this to keep the newest.
-  if (isNewConnection) tables.newConnectionPositions.push(tables.commandPosition);
-  const connectedAt = isNewConnection ? logPositionOf(tables.entryIndex, tables.commandPosition) : undefined;
-  tables.sessions.attach(session, { member, incarnation, connection }, graceMs, connectedAt);
+  tables.sessions.attach(session, { member, incarnation, connection }, graceMs, connectedAtLogPosition);
   recordSubject(tables, session, command.subject);
   // Detach at once if the server has left the cluster: the leader would never report it as lost, so the session would never end.
   if (tables.members.isGone(origin.member)) startGracePeriod(tables, session);
@@ -75,7 +98,7 @@ export const closeSession = (tables: Tables, command: CommandOf<'session_close'>
   if (session === undefined || session.principal !== command.principal) return done;
   // A session with tied futures is only detached, so they stay pending for its grace period.
   if ((session.tiedKeys?.size ?? 0) === 0) tables.sessions.remove(session);
-  else if (session.member !== 0) startGracePeriod(tables, session);
+  else if (isAttached(session)) startGracePeriod(tables, session);
   return done;
 };
 
@@ -90,7 +113,7 @@ export const detachSession = (
     session.member === origin.member &&
     session.incarnation === origin.incarnation &&
     session.connection === command.connection;
-  if (attachedThere && session.member !== 0) startGracePeriod(tables, session);
+  if (attachedThere && isAttached(session)) startGracePeriod(tables, session);
   return done;
 };
 
@@ -117,12 +140,8 @@ export const endSession = (tables: Tables, session: Session, changes: Change[]):
     assert(future?.state === 'pending', 'a future that is not pending is tied to a session');
     // If the future's deadline has passed too, it passed before the session ended, so the deadline is the reason.
     const isPastDeadline = stateAt(future, timeMs) !== 'pending';
-    replaceFuture(
-      tables,
-      record,
-      (isPastDeadline ? expired : producerLost)(future, revision + 1, timeMs),
-      changes,
-    );
+    const transition = isPastDeadline ? expired : producerLost;
+    replaceFuture(tables, record, transition(future, revision + 1, timeMs), changes);
   }
   tables.sessions.remove(session);
 };

@@ -16,10 +16,10 @@ import type { SortableKeys } from './row-keys.ts';
  * the patterns of the policies' allow rules.
  */
 const shapesMax = 8;
-/** A shape that was not used in this many uses of other shapes makes room for a new one. */
+/** A shape can be evicted for a new one once this many lookups have passed without using it. */
 const idleLookupsMax = 1000;
 
-/** How many groups a shape may have. With one key each they take about 20 MB. A shape with more has no groups. */
+/** How many groups a shape may have. With one key each they take about 20 MB. Indexing of a shape with more is abandoned. */
 const groupsMax = 100_000;
 
 /**
@@ -34,50 +34,52 @@ class Groups {
   readonly #keys: SortableKeys;
   /** By a name that identifies the group's pattern. A group with a single key is stored as its row. */
   readonly #groups = new Map<string, number | OrderedRows>();
-  /** Keys up to this one are in their groups. '' means none yet, and `undefined` all keys. */
-  #builtUpTo: string | undefined = '';
+  /** The last key that `buildMore` has put into its group. The initial '' sorts before all keys. */
+  #builtUpTo = '';
+  /** True once `buildMore` has reached the end of the keys. */
+  isComplete = false;
   /** True if there would be too many groups. */
   abandoned = false;
   /** The number of the last lookup that used this shape, for eviction. */
-  usedAt = 0;
+  lastLookup = 0;
 
   constructor(shape: KeyShape, keys: SortableKeys) {
     this.shape = shape;
     this.#keys = keys;
   }
 
-  get complete(): boolean {
-    return this.#builtUpTo === undefined;
-  }
-
   /** Puts up to `keysMax` more keys into their groups. */
   buildMore(all: OrderedRows, keysMax: number): void {
-    let left = keysMax;
-    let last = this.#builtUpTo;
-    if (last === undefined || this.abandoned) return;
-    const from = last;
-    // Assume that the scan reaches the end. The callback returns its key to continue, or records its progress and stops.
-    this.#builtUpTo = undefined;
-    all.scan(from, (key, row) => {
-      if (key === from) return key;
-      if (left === 0 || this.abandoned) {
-        this.#builtUpTo = last;
+    if (this.isComplete || this.abandoned) return;
+    const resumeAfter = this.#builtUpTo;
+    let keysLeft = keysMax;
+    let hasStoppedEarly = false;
+    // The callback returns its key to continue the scan, and undefined to stop it.
+    all.scan(resumeAfter, (key, row) => {
+      if (key === resumeAfter) return key;
+      if (keysLeft === 0 || this.abandoned) {
+        hasStoppedEarly = true;
         return undefined;
       }
-      left--;
-      last = key;
+      keysLeft--;
       this.#put(key, row);
+      this.#builtUpTo = key;
       return key;
     });
+    this.isComplete = !hasStoppedEarly;
   }
 
-  /** Keys after `#builtUpTo` are added later, by `buildMore`. */
+  /** Whether adding or deleting this key must update the groups. Keys that `buildMore` has not reached yet are left to it. */
+  #covers(key: string): boolean {
+    return !this.abandoned && (this.isComplete || key <= this.#builtUpTo);
+  }
+
   add(key: string, row: number): void {
-    if (this.#builtUpTo === undefined || key <= this.#builtUpTo) this.#put(key, row);
+    if (this.#covers(key)) this.#put(key, row);
   }
 
   #put(key: string, row: number): void {
-    const name = this.abandoned ? undefined : this.shape.groupOf(key);
+    const name = this.shape.groupOf(key);
     if (name === undefined) return;
     const group = this.#groups.get(name);
     if (group === undefined) {
@@ -96,21 +98,24 @@ class Groups {
   }
 
   delete(key: string, row: number): void {
-    // This key is in no group yet.
-    if (this.#builtUpTo !== undefined && key > this.#builtUpTo) return;
-    const name = this.abandoned ? undefined : this.shape.groupOf(key);
-    const group = name === undefined ? undefined : this.#groups.get(name);
-    if (name === undefined || group === undefined) return;
-    if (typeof group !== 'number') group.delete(key, row);
-    if (typeof group === 'number' || group.size === 0) this.#groups.delete(name);
+    if (!this.#covers(key)) return;
+    const name = this.shape.groupOf(key);
+    if (name === undefined) return;
+    const group = this.#groups.get(name);
+    if (group instanceof OrderedRows) {
+      group.delete(key, row);
+      if (group.size > 0) return;
+    }
+    // The key was the group's only one.
+    this.#groups.delete(name);
   }
 
-  of(name: string): OrderedRows {
+  rowsOf(name: string): OrderedRows {
     return this.#asOrderedRows(this.#groups.get(name));
   }
 
   #asOrderedRows(group: number | OrderedRows | undefined): OrderedRows {
-    if (typeof group === 'object') return group;
+    if (group instanceof OrderedRows) return group;
     const rows = new OrderedRows(this.#keys);
     if (group !== undefined) rows.add(this.#keys.keyOf(group), group);
     return rows;
@@ -172,33 +177,33 @@ export class KeyOrder {
   }
 
   /**
-   * The keys that match the pattern, which must have a `*`. 'making': the groups of this shape are not complete yet, and this
-   * call has added at most `keysMax` keys to them. undefined: this shape has no groups, because there are already `shapesMax`
-   * shapes with groups, or because this one would need more than `groupsMax`.
+   * The rows that match the pattern, which must have a `*`. If the index cannot answer, the result is:
+   * - 'making' while the groups of this shape are being built. Each call adds up to `keysMax` keys to them.
+   * - undefined if the shape cannot be indexed within `shapesMax` and `groupsMax`.
    */
   matching(pattern: Pattern, keysMax: number): OrderedRows | 'making' | undefined {
-    const groups = this.#groupsOf(new KeyShape(pattern));
+    const groups = this.#getOrAddGroups(new KeyShape(pattern));
     if (groups === undefined) return undefined;
     groups.buildMore(this.all, keysMax);
     if (groups.abandoned) return undefined;
-    return groups.complete ? groups.of(groupOfPattern(pattern)) : 'making';
+    return groups.isComplete ? groups.rowsOf(groupOfPattern(pattern)) : 'making';
   }
 
-  #groupsOf(shape: KeyShape): Groups | undefined {
+  #getOrAddGroups(shape: KeyShape): Groups | undefined {
     this.#lookupCount++;
-    let groups = this.#indexedShapes.find((known) => known.shape.id === shape.id);
+    let groups = this.#indexedShapes.find((candidate) => candidate.shape.id === shape.id);
     if (groups === undefined) {
       if (this.#indexedShapes.length >= shapesMax) {
-        const unused = this.#indexedShapes.findIndex(
-          ({ usedAt }) => this.#lookupCount - usedAt > idleLookupsMax,
+        const idleIndex = this.#indexedShapes.findIndex(
+          ({ lastLookup }) => this.#lookupCount - lastLookup > idleLookupsMax,
         );
-        if (unused < 0) return undefined;
-        this.#indexedShapes.splice(unused, 1);
+        if (idleIndex < 0) return undefined;
+        this.#indexedShapes.splice(idleIndex, 1);
       }
       groups = new Groups(shape, this.#keys);
       this.#indexedShapes.push(groups);
     }
-    groups.usedAt = this.#lookupCount;
+    groups.lastLookup = this.#lookupCount;
     return groups;
   }
 }
