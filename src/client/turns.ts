@@ -63,10 +63,17 @@ export interface Turn {
   leave(): Promise<void>;
 }
 
-/** Waits for the turn, retrying transient errors. To abort the wait, the port throws a permanent error, such as CANCELLED. */
-export const takeTurn = async (options: TurnOptions, port: TurnPort): Promise<Turn> => {
-  const { holder = crypto.randomUUID(), processes, isRunning = () => undefined, onTrouble } = options;
-  const program: TurnProgram = { id: holder, request: options, processes };
+/** Carries out a program's intents for one turn. */
+interface TurnDriver {
+  /** Reads the futures and writes the next step, repeatedly, until the program holds the turn, must wait, or is done with it. */
+  readonly apply: (program: TurnProgram, intent: TurnIntent) => Promise<TurnOutcome>;
+  readonly applyWithRetries: (program: TurnProgram, intent: TurnIntent) => Promise<TurnOutcome>;
+  /** Pauses after a transient error, and rethrows any other. */
+  readonly pauseOrThrow: (error: unknown) => Promise<void>;
+}
+
+const createDriver = (options: TurnOptions, port: TurnPort): TurnDriver => {
+  const { isRunning = () => undefined, onTrouble } = options;
   const pauseOrThrow = async (error: unknown): Promise<void> => {
     if (!isTransient(error)) throw error;
     onTrouble?.(error);
@@ -76,57 +83,86 @@ export const takeTurn = async (options: TurnOptions, port: TurnPort): Promise<Tu
     get: port.get.bind(port),
     batch: port.batch?.bind(port) ?? sequentialBatch(port, pauseOrThrow),
   };
-  // Reads the futures and writes the next step, repeatedly, until the program holds the turn, must wait, or is done with it.
-  const applyIntent = (intent: TurnIntent, asProgram = program): Promise<TurnOutcome> =>
+  const apply: TurnDriver['apply'] = (program, intent) =>
     advanceTurn(store, options, async (futures) => {
-      const leftovers = mayTakeOver(futures, asProgram, intent) ? await options.leftoverOrders?.() : [];
-      return turnStep(futures, asProgram, intent, isRunning, leftovers);
+      const leftovers = mayTakeOver(futures, program, intent) ? await options.leftoverOrders?.() : [];
+      return turnStep(futures, program, intent, isRunning, leftovers);
     });
-  const applyIntentWithRetries = async (intent: TurnIntent, asProgram = program): Promise<TurnOutcome> => {
+  const applyWithRetries: TurnDriver['applyWithRetries'] = async (program, intent) => {
     for (;;) {
       try {
-        return await applyIntent(intent, asProgram);
+        return await apply(program, intent);
       } catch (error) {
         await pauseOrThrow(error);
       }
     }
   };
-  const tryToStart = (): Promise<TurnOutcome> => applyIntentWithRetries({ kind: 'start' });
-  const endTurn = async (ending: TurnEnding, asProgram = program): Promise<void> =>
-    void (await applyIntentWithRetries(ending, asProgram));
+  return { apply, applyWithRetries, pauseOrThrow };
+};
 
+/** Waits for the turn, retrying transient errors. To abort the wait, the port throws a permanent error, such as CANCELLED. */
+export const takeTurn = async (options: TurnOptions, port: TurnPort): Promise<Turn> => {
+  const { holder = crypto.randomUUID(), processes } = options;
+  const program: TurnProgram = { id: holder, request: options, processes };
+  const driver = createDriver(options, port);
   try {
-    const grant = await waitUntilHeld(options, port, tryToStart, pauseOrThrow);
+    const grant = await waitUntilHeld(options, port, driver, program);
     return {
       isLeftOver: grant === 'kept',
-      giveBack: () => endTurn({ kind: 'release' }),
-      leave: () => endTurn({ kind: 'leave' }),
-      keep: (reason, { untilReboot = false } = {}) =>
-        endTurn(
-          // A program that `lingers` stays the holder, which blocks the node's other programs.
-          { kind: 'keep', rejection: turnFailure(reason), lingers: untilReboot },
-          { ...program, processes: processes && { ...processes, untilReboot } },
-        ),
+      giveBack: () => endTurn(driver, program, { kind: 'release' }),
+      leave: () => endTurn(driver, program, { kind: 'leave' }),
+      keep: (reason, { untilReboot = false } = {}) => {
+        // To block the node's other programs until the reboot, this one stays the holder (`lingers`), and its processes count as running.
+        const ending: TurnEnding = { kind: 'keep', rejection: turnFailure(reason), lingers: untilReboot };
+        const markedProcesses = processes === undefined ? undefined : { ...processes, untilReboot };
+        return endTurn(driver, { ...program, processes: markedProcesses }, ending);
+      },
     };
   } catch (error) {
     // Leave the queue. If this fails too, the orchestrator cleans up when the session has ended.
-    await applyIntent({ kind: 'leave' }).catch(() => undefined);
+    await driver.apply(program, { kind: 'leave' }).catch(() => undefined);
     throw error;
   }
+};
+
+const endTurn = async (driver: TurnDriver, program: TurnProgram, ending: TurnEnding): Promise<void> => {
+  await driver.applyWithRetries(program, ending);
+};
+
+/** An await for one generation of the future that grants the turn. */
+interface GrantWait {
+  readonly generation: number;
+  /** Also resolves when the future is rejected. */
+  readonly settled: Promise<unknown>;
+  /** Aborted once the await has finished or was cancelled. */
+  readonly ended: AbortSignal;
+  readonly cancel: () => void;
+}
+
+const startGrantWait = (port: TurnPort, key: string, generation: number): GrantWait => {
+  const cancellation = new AbortController();
+  const settled = port.settled(key, generation, cancellation.signal).catch((error: unknown) => {
+    if (!(error instanceof FutureRejectedError)) throw error;
+  });
+  const cancel = (): void => cancellation.abort();
+  // The abort is deferred, so that `settled` wins a race against a pause that `ended` interrupts.
+  const signalEnd = (): void => queueMicrotask(cancel);
+  settled.then(signalEnd, signalEnd);
+  return { generation, settled, ended: cancellation.signal, cancel };
 };
 
 /** Returns how the node got the turn: 'new', 'kept' after an earlier failure, or 'shared' with a plan. */
 const waitUntilHeld = async (
   { node, turn, onWait }: TurnOptions,
   port: TurnPort,
-  tryToStart: () => Promise<TurnOutcome>,
-  pauseOrThrow: (error: unknown) => Promise<void>,
+  driver: TurnDriver,
+  program: TurnProgram,
 ): Promise<string> => {
   const key = turnGrantedKey(node, turn);
   let grantWait: GrantWait | undefined;
   try {
     for (;;) {
-      const outcome = await tryToStart();
+      const outcome = await driver.applyWithRetries(program, { kind: 'start' });
       if (outcome.kind === 'held') return outcome.grant;
       if (outcome.kind === 'refused')
         throw new FutureRejectedError(key, outcome.rejection, outcome.generation);
@@ -137,37 +173,18 @@ const waitUntilHeld = async (
         continue;
       }
       // Each time the node joins the queue, its grant future gets a new generation.
-      if (grantWait?.generation !== outcome.generation) onWait?.('waiting');
-      // Reuse the pending request where possible, because not every port can cancel one.
-      if (grantWait?.generation !== outcome.generation || grantWait.cancellation.signal.aborted) {
-        grantWait?.cancellation.abort();
+      const hasJustQueued: boolean = grantWait?.generation !== outcome.generation;
+      if (hasJustQueued) onWait?.('waiting');
+      // Reuse an await that is still open, because not every port can cancel one.
+      if (grantWait === undefined || hasJustQueued || grantWait.ended.aborted) {
+        grantWait?.cancel();
         grantWait = startGrantWait(port, key, outcome.generation);
       }
       // Wait for the grant, but also poll, because the node can lose its place in the queue without notice.
-      await Promise.race([grantWait.settled, port.pause(turnQueuedMs, grantWait.cancellation.signal)]).catch(
-        pauseOrThrow,
-      );
+      const nextPoll = port.pause(turnQueuedMs, grantWait.ended);
+      await Promise.race([grantWait.settled, nextPoll]).catch(driver.pauseOrThrow);
     }
   } finally {
-    grantWait?.cancellation.abort();
+    grantWait?.cancel();
   }
-};
-
-/** An await for one generation of the future that grants the turn. */
-interface GrantWait {
-  readonly generation: number;
-  readonly cancellation: AbortController;
-  /** Also resolves when the future is rejected. */
-  readonly settled: Promise<unknown>;
-}
-
-const startGrantWait = (port: TurnPort, key: string, generation: number): GrantWait => {
-  const cancellation = new AbortController();
-  const settled = port.settled(key, generation, cancellation.signal).catch((error: unknown) => {
-    if (!(error instanceof FutureRejectedError)) throw error;
-  });
-  // When the await finishes, cancel the pause that races it in `waitUntilHeld`. That is deferred, so that the await wins the race.
-  const stop = (): void => queueMicrotask(() => cancellation.abort());
-  settled.then(stop, stop);
-  return { generation, cancellation, settled };
 };

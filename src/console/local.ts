@@ -19,6 +19,8 @@ const logger: Logger = {
   error: (fields, message) => console.error(`futurestore: ${message}`, fields),
 };
 
+type Routes = NonNullable<Parameters<typeof startServer>[0]['routes']>;
+
 export interface DashboardOptions {
   readonly profile: string;
   readonly tokenFile?: string;
@@ -28,22 +30,20 @@ export interface DashboardOptions {
   readonly port?: number;
   /** How to get a new link, as a sentence. */
   readonly advice: string;
-  /** Only tests set the rest. */
+  /** For tests: replaces the console's parts. */
   readonly parts?: readonly StartPart[];
+  /** For tests: the directory of the built page. */
   readonly files?: string;
 }
 
 /** Connects as the owner of the profile, and serves the page. Works without a cluster, too: the page says what is missing. */
 export const openDashboard = async (options: DashboardOptions): Promise<DashboardServer> => {
-  const { tokenFile, rememberServersIn, port, advice } = options;
+  const { tokenFile, rememberServersIn, advice } = options;
   // Use absolute paths, because the commands that the page shows are copied into other terminals.
   const profile = resolve(options.profile);
-  const commandOptions = [
-    '--profile',
-    profile,
-    ...(tokenFile === undefined ? [] : ['--token-file', resolve(tokenFile)]),
-  ];
-  const restart = (port: number): string =>
+  const commandOptions = ['--profile', profile];
+  if (tokenFile !== undefined) commandOptions.push('--token-file', resolve(tokenFile));
+  const restartCommand = (port: number): string =>
     ['futurestore', 'dashboard', ...commandOptions, '--port', String(port)].map(shellQuote).join(' ');
   const person = persistentPerson(commandOptions, (onStateChange) =>
     connectWithProfile(profile, {
@@ -54,31 +54,33 @@ export const openDashboard = async (options: DashboardOptions): Promise<Dashboar
       onStateChange,
     }),
   );
+  // The source supplies the page's views. Closing it disconnects the person's client.
   const source = person.source();
   const stop = new AbortController();
-  let started: StartedParts | undefined;
+  let startedParts: StartedParts | undefined;
   let server: DashboardServer | undefined;
   const close = async (): Promise<void> => {
     stop.abort();
     await server?.close();
-    await started?.close();
+    await startedParts?.close();
     await source.close();
   };
   try {
     // The parts are the console's features, such as its API. Each adds routes.
-    started = await startParts(options.parts ?? parts, { kind: 'local', logger, signal: stop.signal });
-    const router = new Router(started.routes, logger);
-    const routes: Parameters<typeof startServer>[0]['routes'] = (request, response, isSession) =>
+    startedParts = await startParts(options.parts ?? parts, { kind: 'local', logger, signal: stop.signal });
+    const router = new Router(startedParts.routes, logger);
+    // Every request with a session's secret acts as the profile's owner.
+    const routes: Routes = (request, response, isSession) =>
       router.answer(request, response, async () => {
         if (isSession(bearerOf(request) ?? '')) return person;
         throw new HttpError(401, `this request has no dashboard session. ${advice}`);
       });
-    const running = await startOnPort(port, (port) =>
+    const running = await startOnPort(options.port, (port) =>
       startServer({
         source,
         port,
         advice,
-        restart,
+        restart: restartCommand,
         routes,
         ...(options.files !== undefined && { files: options.files }),
       }),
@@ -91,6 +93,7 @@ export const openDashboard = async (options: DashboardOptions): Promise<Dashboar
   }
 };
 
+/** Without an explicit port, tries the default one, and then any free one. */
 const startOnPort = async (
   port: number | undefined,
   start: (port: number) => Promise<DashboardServer>,

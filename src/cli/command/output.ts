@@ -42,7 +42,7 @@ export const futureAsJson = (future: Future, reveal: boolean): Record<string, un
     ...(future.state === 'resolved' ? { contentType: future.contentType } : {}),
     sensitive: future.sensitive,
     ...(future.sealed === undefined ? {} : { sealedFor: future.sealed.for }),
-    // With a problem, the value is still the ciphertext.
+    // Why a sealed value could not be decrypted. The value is then the ciphertext.
     ...(future.sealed?.problem === undefined ? {} : { sealedProblem: future.sealed.problem }),
     ...(future.rejection === undefined ? {} : { rejection: future.rejection }),
     producer: future.producer,
@@ -78,17 +78,17 @@ export const valueAsCell = (future: Future, lengthMax = 200): string => {
   return escaped.length > lengthMax ? `${escaped.slice(0, lengthMax - 3)}...` : escaped;
 };
 
-/** Whatever can end a line or act on a terminal. A tab cannot. */
-const breaksLine = /[^\P{Cc}\t]|[\p{Zl}\p{Zp}]/u;
+/** Matches what can end a line or act on a terminal: a control character other than tab, or a line or paragraph separator. */
+const breaksLine = /(?!\t)[\p{Control}\p{Line_Separator}\p{Paragraph_Separator}]/u;
 
 /**
- * The whole value at the end of a line. No value can look like another line. A value of one line is printed as it is,
- * with its backslashes and tabs, because scripts read it.
+ * Formats the whole value for one line of output. A value with line breaks or control characters is escaped, so that it cannot fake
+ * another line. Other text is printed as it is, with its backslashes and tabs, because scripts read it.
  */
 export const valueAsLine = ({ value = new Uint8Array() }: Future): string => {
   const text = asText(value);
   if (text === undefined) return `(base64 ${Buffer.from(value).toString('base64')})`;
-  // Whatever `echo` and editors write ends with a newline, and is still one line.
+  // Ignore the final newline that `echo` and editors add.
   const line = text.endsWith('\n') ? text.slice(0, -1) : text;
   return breaksLine.test(line) ? escapeForTerminal(text) : line;
 };
@@ -117,23 +117,22 @@ export const roughDuration = (ms: number): string => {
 export class Table {
   readonly #output: OutputStream;
   readonly #widths: number[];
-  #headings: readonly string[] | undefined;
+  #unwrittenHeadings: readonly string[] | undefined;
 
   constructor(output: OutputStream, headings: readonly string[]) {
     this.#output = output;
-    this.#headings = headings;
+    this.#unwrittenHeadings = headings;
     this.#widths = headings.map((heading) => heading.length);
   }
 
   write(rows: readonly (readonly string[])[]): void {
     for (const row of rows) {
-      row.forEach(
-        (cell, column) => (this.#widths[column] = Math.max(this.#widths[column] ?? 0, cell.length)),
-      );
+      for (const [column, cell] of row.entries())
+        this.#widths[column] = Math.max(this.#widths[column] ?? 0, cell.length);
     }
-    if (this.#headings !== undefined) {
-      this.#output.write(this.#line(this.#headings));
-      this.#headings = undefined;
+    if (this.#unwrittenHeadings !== undefined) {
+      this.#output.write(this.#line(this.#unwrittenHeadings));
+      this.#unwrittenHeadings = undefined;
     }
     if (rows.length > 0) this.#output.write(rows.map((row) => this.#line(row)).join(''));
   }
@@ -152,22 +151,20 @@ export const futureRow = (future: Future, nowMs: number, withValue: boolean): st
   String(future.revision),
   roughDuration(nowMs - future.changedAtMs),
   expiryCell(future, nowMs),
-  ...(withValue
-    ? [
-        future.rejection === undefined
-          ? valueAsCell(future)
-          : escapeForTerminal(rejectionCell(future.rejection)),
-      ]
-    : []),
+  ...(withValue ? [valueOrRejectionCell(future)] : []),
 ];
 
-const rejectionCell = ({ code, message }: { readonly code: string; readonly message: string }): string =>
-  `${code}: ${message}`;
+const valueOrRejectionCell = (future: Future): string => {
+  const { rejection } = future;
+  if (rejection === undefined) return valueAsCell(future);
+  return escapeForTerminal(`${rejection.code}: ${rejection.message}`);
+};
 
+/** When the future's state will end: at its TTL or deadline, or earlier if its disconnected producer then counts as lost. */
 const expiryCell = (future: Future, nowMs: number): string => {
   if (future.state === 'expired') return 'expired';
-  const { deadlineAtMs, producerLostAtMs = Infinity } = future;
-  if (producerLostAtMs < (deadlineAtMs ?? Infinity))
+  const { deadlineAtMs, producerLostAtMs } = future;
+  if (producerLostAtMs !== undefined && producerLostAtMs < (deadlineAtMs ?? Infinity))
     return `${untilThen(producerLostAtMs, nowMs)} (producer gone)`;
   const atMs = future.state === 'pending' ? deadlineAtMs : future.expiresAtMs;
   return atMs === undefined ? '-' : untilThen(atMs, nowMs);
@@ -191,25 +188,40 @@ export const leaderOf = (status: ClusterStatus): MemberStatus | undefined =>
   status.members.find(({ role }) => role === 'leader');
 
 /** When the member was last heard. Some versions do not report this for the answering server itself. */
-const heardCell = ({ id, heardMsAgo }: MemberStatus, answering: number): string => {
-  if (heardMsAgo === undefined) return id === answering ? 'now' : 'never';
+const heardCell = ({ id, heardMsAgo }: MemberStatus, answeringId: number): string => {
+  if (heardMsAgo === undefined) return id === answeringId ? 'now' : 'never';
   return heardMsAgo < 1000 ? 'now' : `${roughDuration(heardMsAgo)} ago`;
 };
 
-const drainedCell = ({ draining }: { readonly draining?: true }): string =>
+const drainingSuffix = ({ draining }: { readonly draining?: true }): string =>
   draining === true ? ', draining' : '';
 
-const backupCell = ({ backupAtMs }: { readonly backupAtMs?: number }, nowMs: number): string =>
-  backupAtMs === undefined ? 'none' : `${roughDuration(nowMs - backupAtMs)} ago`;
+const backupCell = (
+  { id, heardMsAgo, backupAtMs }: MemberStatus,
+  answeringId: number,
+  nowMs: number,
+): string => {
+  const wasNeverHeard = heardMsAgo === undefined && id !== answeringId;
+  if (wasNeverHeard) return 'unknown';
+  return backupAtMs === undefined ? 'none' : `${roughDuration(nowMs - backupAtMs)} ago`;
+};
 
 /** Prints the output of `status`. */
 export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {
-  const hasBackups = status.members.some(({ backupAtMs }) => backupAtMs !== undefined);
   const answering =
     status.members.find(({ id }) => id === status.serverId)?.name ?? `server ${status.serverId}`;
   output.write(
     `cluster ${status.clusterId}  revision ${status.revision}  leader ${leaderOf(status)?.name ?? 'none'}  answered by ${answering}\n`,
   );
+  writeStatusTable(output, status, nowMs);
+  for (const { name, warnings = [] } of status.members)
+    for (const warning of warnings)
+      output.write(`${escapeForTerminal(name)}: ${escapeForTerminal(warning)}\n`);
+  writeOutdatedVersions(output, status);
+};
+
+const writeStatusTable = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {
+  const hasBackups = status.members.some(({ backupAtMs }) => backupAtMs !== undefined);
   const headings = [
     'NAME',
     'ROLE',
@@ -227,7 +239,7 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: 
   new Table(output, headings).write(
     status.members.map((member) => [
       escapeForTerminal(member.name),
-      member.role === '' ? 'unknown' : `${escapeForTerminal(member.role)}${drainedCell(member)}`,
+      member.role === '' ? 'unknown' : `${escapeForTerminal(member.role)}${drainingSuffix(member)}`,
       String(member.term),
       String(member.commitIndex),
       String(member.appliedIndex),
@@ -235,23 +247,21 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: 
       String(member.keys),
       String(member.connections),
       heardCell(member, status.serverId),
-      ...(hasBackups
-        ? [heardCell(member, status.serverId) === 'never' ? 'unknown' : backupCell(member, nowMs)]
-        : []),
+      ...(hasBackups ? [backupCell(member, status.serverId, nowMs)] : []),
       escapeForTerminal(member.version),
       escapeForTerminal(member.agentsUrl),
     ]),
   );
-  for (const { name, warnings = [] } of status.members)
-    for (const warning of warnings)
-      output.write(`${escapeForTerminal(name)}: ${escapeForTerminal(warning)}\n`);
+};
+
+/** Prints a line for each server that is older than the expected version, which is another server's or this command's own. */
+const writeOutdatedVersions = (output: OutputStream, status: ClusterStatus): void => {
   const expected = expectedServerVersion(status);
-  const versionOrigin = status.members.some(({ version }) => version === expected) ? '' : "this command's ";
+  const isRunByServer = status.members.some(({ version }) => version === expected);
+  const expectedText = isRunByServer ? expected : `this command's ${expected}`;
   for (const { name, version } of status.members)
     if (isBehind(version, expected))
-      output.write(
-        `${escapeForTerminal(`${name}: version ${version} is behind ${versionOrigin}${expected}`)}\n`,
-      );
+      output.write(`${escapeForTerminal(`${name}: version ${version} is behind ${expectedText}`)}\n`);
 };
 
 /** Prints the output of `member list`. `answeredBy`: the server whose view it is, if that is known. */
@@ -260,18 +270,18 @@ export const writeMembers = (
   { members, changePending, leader }: MemberList,
   answeredBy: string | undefined,
 ): void => {
-  const leading = members.find(({ id }) => id === leader)?.name;
+  const leaderName = members.find(({ id }) => id === leader)?.name;
   const change = changePending ? '  a change is in progress' : '';
   const answering = answeredBy === undefined ? '' : `  answered by ${escapeForTerminal(answeredBy)}`;
   output.write(
-    `leader ${leading === undefined ? 'none' : escapeForTerminal(leading)}${answering}${change}\n`,
+    `leader ${leaderName === undefined ? 'none' : escapeForTerminal(leaderName)}${answering}${change}\n`,
   );
   const headings = ['ID', 'NAME', 'STANDING', 'WANTED', 'REACHABLE', 'LAG', 'PEERS', 'AGENTS'];
   new Table(output, headings).write(
     members.map((member) => [
       String(member.id),
       escapeForTerminal(member.name),
-      `${member.standing}${drainedCell(member)}`,
+      `${member.standing}${drainingSuffix(member)}`,
       member.wanted,
       member.reachable ? 'yes' : 'no',
       String(member.lag),

@@ -1,11 +1,10 @@
 /** The client for commands that go through this machine's relay: HTTP with JSON over its Unix socket. */
 import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
-import type { ClientRequest, IncomingMessage } from 'node:http';
+import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { createInterface } from 'node:readline';
-import { FutureRejectedError } from '../../client/index.ts';
 import type { Stream, StreamRequest } from '../../client/index.ts';
-import { FuturestoreError, isErrorCode, timerMsMax } from '../../protocol/index.ts';
+import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type {
   ClusterStatus,
   Future,
@@ -18,6 +17,8 @@ import type {
   WriteResult,
 } from '../../protocol/index.ts';
 import type { SubscriptionEvent, FuturesClient } from './environment.ts';
+import { errorFromJson, eventFromJson, futureFromJson, operationAsJson } from './relay-json.ts';
+import type { JsonError, JsonEvent, JsonFuture } from './relay-json.ts';
 import { RelayStream } from './relay-stream.ts';
 
 /** How much longer than the request's own time limit the relay may take to answer. */
@@ -51,77 +52,20 @@ interface AwaitManyOptions {
   readonly signal?: AbortSignal;
 }
 
-interface JsonFuture {
-  readonly key: string;
-  readonly state: Future['state'];
-  readonly generation: number;
-  readonly revision: number;
-  readonly value?: string;
-  readonly valueBase64?: string;
-  readonly contentType?: string;
-  readonly sensitive: boolean;
-  readonly sealedFor?: readonly string[];
-  readonly sealedProblem?: string;
-  readonly rejection?: { readonly code: string; readonly message: string };
-  readonly producer: string;
-  readonly changedAt: string;
-  readonly expiresAt?: string;
-  readonly deadlineAt?: string;
-  readonly producerGoneSince?: string;
-  readonly producerLostAt?: string;
-}
-
 type SealedResult = OperationResult & { readonly sealedFor: readonly string[] };
 
-interface JsonError {
-  readonly code: string;
-  readonly message: string;
-  readonly details?: Readonly<Record<string, unknown>>;
+/** The response to a write. It has no result if the servers did not answer in time, and the write is still in the relay's queue. */
+interface WriteAnswer<Result> {
+  readonly result?: Result;
+  readonly message?: string;
 }
 
-const valueOf = ({ value, valueBase64 }: JsonFuture): { value?: Uint8Array } => {
-  if (value !== undefined) return { value: Buffer.from(value) };
-  return valueBase64 === undefined ? {} : { value: Buffer.from(valueBase64, 'base64') };
+const committedResult = <Result>({ result, message }: WriteAnswer<Result>): Result => {
+  if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
+  return result;
 };
 
-/** The inverse of `futureAsJson`, with which the relay writes futures. */
-const futureFromJson = (json: JsonFuture): Future => ({
-  key: json.key,
-  generation: json.generation,
-  state: json.state,
-  revision: json.revision,
-  ...valueOf(json),
-  contentType: json.contentType ?? '',
-  sensitive: json.sensitive,
-  ...(json.sealedFor === undefined
-    ? {}
-    : {
-        sealed: {
-          for: json.sealedFor,
-          ...(json.sealedProblem === undefined ? {} : { problem: json.sealedProblem }),
-        },
-      }),
-  ...(json.rejection === undefined ? {} : { rejection: json.rejection }),
-  producer: json.producer,
-  changedAtMs: Date.parse(json.changedAt),
-  ...(json.expiresAt === undefined ? {} : { expiresAtMs: Date.parse(json.expiresAt) }),
-  ...(json.deadlineAt === undefined ? {} : { deadlineAtMs: Date.parse(json.deadlineAt) }),
-  ...(json.producerGoneSince === undefined
-    ? {}
-    : { producerGoneSinceMs: Date.parse(json.producerGoneSince) }),
-  ...(json.producerLostAt === undefined ? {} : { producerLostAtMs: Date.parse(json.producerLostAt) }),
-});
-
-const errorOf = ({ code, message, details = {} }: JsonError): FuturestoreError => {
-  if (code === 'FUTURE_REJECTED') {
-    const { key, generation, producer } = details;
-    const rejection = { code: String(details['code']), message: String(details['message']) };
-    return new FutureRejectedError(String(key), rejection, Number(generation), String(producer));
-  }
-  return new FuturestoreError(isErrorCode(code) ? code : 'INTERNAL', message);
-};
-
-/** Suppresses the usual advice for its code, which is about profiles and servers. */
+/** The relay's socket cannot be used. `hasAdvice` stops the command from adding its usual advice about profiles and servers. */
 export class SocketError extends FuturestoreError {
   readonly hasAdvice = true;
 }
@@ -146,36 +90,10 @@ const socketErrorOf = (socket: string, error: NodeJS.ErrnoException, writes: boo
   return new SocketError('UNAVAILABLE', text, { cause: error });
 };
 
-const bodyOf = ({ preconditions, ...operation }: Operation): Readonly<Record<string, unknown>> => {
-  const { ifRevision, ifGeneration, ifAbsent } = preconditions;
-  const conditions = { if_revision: ifRevision, if_generation: ifGeneration, if_absent: ifAbsent };
-  switch (operation.kind) {
-    case 'resolve': {
-      const { key, value, contentType, sensitive, ttlMs, supersede } = operation;
-      const encoded = Buffer.from(value).toString('base64');
-      const settled = { sensitive, ttl_ms: ttlMs, supersede };
-      return { key, value_base64: encoded, content_type: contentType, ...settled, ...conditions };
-    }
-    case 'reject': {
-      const { key, rejection, ttlMs, supersede } = operation;
-      return { key, ...rejection, ttl_ms: ttlMs, supersede, ...conditions };
-    }
-    case 'declare': {
-      const { key, deadlineMs, renew, tied } = operation;
-      return { key, deadline_ms: deadlineMs, renew, tied, ...conditions };
-    }
-    case 'touch':
-      return { key: operation.key, ttl_ms: operation.ttlMs, ...conditions };
-    case 'delete':
-      return { key: operation.key, ...conditions };
-    default:
-      return operation satisfies never;
-  }
-};
-
 export class RelayClient implements FuturesClient {
   readonly #socket: string;
   #state: FuturesClient['state'] = { kind: 'connected' };
+  /** The id of this process's lease (`lifeline` in the API): an open request, by which the relay notices when the process exits. */
   #lease: Promise<string> | undefined;
 
   constructor(socket: string) {
@@ -248,11 +166,13 @@ export class RelayClient implements FuturesClient {
     what: string | { readonly anyOf: readonly string[] },
     { atLeast, timeoutMs, signal }: AwaitManyOptions,
   ): Promise<readonly Future[] | readonly { readonly futures: readonly Future[] }[]> {
-    const call = typeof what === 'string' ? { pattern: what } : { keys: what.anyOf };
-    const body = { ...call, at_least: atLeast, timeout_ms: timeoutMs };
+    const selection = typeof what === 'string' ? { pattern: what } : { keys: what.anyOf };
+    const body = { ...selection, at_least: atLeast, timeout_ms: timeoutMs };
     const answer = await this.#requestJson({ method: 'POST', path: '/v1/await', body, timeoutMs, signal });
     const futures = (answer as { futures: readonly JsonFuture[] }).futures.map(futureFromJson);
-    return typeof what === 'string' ? futures : futures.map((future) => ({ futures: [future] }));
+    if (typeof what === 'string') return futures;
+    // Each key of `anyOf` is an alternative of its own, and gets its own result.
+    return futures.map((future) => ({ futures: [future] }));
   }
 
   async claim(
@@ -279,14 +199,12 @@ export class RelayClient implements FuturesClient {
     const [operation, ...more] = operations;
     if (operation === undefined || more.length > 0)
       throw new FuturestoreError('INVALID_ARGUMENT', 'the relay accepts only one operation at a time');
-    // A tied future is rejected when its producer is gone. Tie it to this process's lease, because the relay's session would outlive it.
+    // A tied future is rejected when its producer is gone. The lease ties it to this process instead of the longer-lived relay.
     const lease = operation.kind === 'declare' && operation.tied ? await this.#ownLease() : undefined;
-    const body = { ...bodyOf(operation), lifeline: lease, timeout_ms: timeoutMs };
+    const body = { ...operationAsJson(operation), lifeline: lease, timeout_ms: timeoutMs };
     const path = `/v1/${operation.kind}`;
     const answer = await this.#requestJson({ method: 'POST', path, body, timeoutMs, writes: true });
-    const { result, message } = answer as { result?: OperationResult; message?: string };
-    // The relay has queued the write, since the servers did not answer in time.
-    if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
+    const result = committedResult(answer as WriteAnswer<OperationResult>);
     return { revision: result.revision, results: [result] };
   }
 
@@ -295,7 +213,7 @@ export class RelayClient implements FuturesClient {
     sealedFor: readonly string[],
     { timeoutMs }: { readonly timeoutMs?: number },
   ): Promise<SealedResult> {
-    const body = { ...bodyOf(operation), sealed_for: sealedFor, timeout_ms: timeoutMs };
+    const body = { ...operationAsJson(operation), sealed_for: sealedFor, timeout_ms: timeoutMs };
     const answer = await this.#requestJson({
       method: 'POST',
       path: '/v1/resolve',
@@ -303,9 +221,7 @@ export class RelayClient implements FuturesClient {
       timeoutMs,
       writes: true,
     });
-    const { result, message } = answer as { result?: SealedResult; message?: string };
-    if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
-    return result;
+    return committedResult(answer as WriteAnswer<SealedResult>);
   }
 
   async waits(
@@ -332,10 +248,8 @@ export class RelayClient implements FuturesClient {
     { from, signal }: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },
   ): AsyncGenerator<SubscriptionEvent, void, undefined> {
     await this.#refreshState();
-    const query = new URLSearchParams([
-      ['from', from],
-      ...patterns.map((one) => ['pattern', one] as [string, string]),
-    ]);
+    const query = new URLSearchParams({ from });
+    for (const pattern of patterns) query.append('pattern', pattern);
     try {
       const response = await this.#open({ method: 'GET', path: `/v1/watch?${query.toString()}`, signal });
       for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
@@ -343,8 +257,9 @@ export class RelayClient implements FuturesClient {
         if (event !== undefined) yield event;
       }
     } catch (error) {
-      // Node.js's errors for an abort or a hang-up are replaced below.
-      if (!signal.aborted && !isHangUp(error)) throw error;
+      // An abort or a hang-up gets a clearer error below.
+      const isExpectedEnd = signal.aborted || isHangUp(error);
+      if (!isExpectedEnd) throw error;
     }
     if (signal.aborted) throw new FuturestoreError('CANCELLED', 'the watch was interrupted');
     throw new FuturestoreError(
@@ -374,9 +289,10 @@ export class RelayClient implements FuturesClient {
     })) as RelayStatus;
   }
 
+  /** The relay's principal, if it is known yet. Throws if the servers have refused the relay's credentials. */
   async identify(): Promise<string | undefined> {
     const { principal, last_error: error } = await this.relayStatus();
-    if (principal === null && error?.code === 'UNAUTHENTICATED') throw errorOf(error);
+    if (principal === null && error?.code === 'UNAUTHENTICATED') throw errorFromJson(error);
     return principal ?? undefined;
   }
 
@@ -413,7 +329,7 @@ export class RelayClient implements FuturesClient {
     return RelayStream.open(response, send, signal);
   }
 
-  /** Undefined if the relay is too old for streams. */
+  /** The public key for which nodes encrypt data that only a run's starter may read. Undefined if the relay is too old for streams. */
   async callerKey(): Promise<string | undefined> {
     try {
       const answer = await this.#requestJson({ method: 'GET', path: '/v1/caller-key', timeoutMs: slackMs });
@@ -424,7 +340,7 @@ export class RelayClient implements FuturesClient {
     }
   }
 
-  /** The id of this process's lease (`lifeline` in the API). When the process exits, the relay rejects the futures declared with it. */
+  /** Returns the lease's id, and opens the lease first if there is none. */
   async #ownLease(): Promise<string> {
     this.#lease ??= this.#openLease();
     return this.#lease;
@@ -437,7 +353,7 @@ export class RelayClient implements FuturesClient {
     try {
       const response = await this.#open({ method: 'POST', path: '/v1/lifeline', body: {} });
       response.once('close', forget);
-      // It must not keep the process from ending.
+      // The open connection must not keep the process from exiting.
       response.socket.unref();
       const [line] = (await once(response, 'data')) as [Buffer];
       return (JSON.parse(line.toString()) as { readonly lifeline: string }).lifeline;
@@ -451,7 +367,7 @@ export class RelayClient implements FuturesClient {
   async #refreshState(): Promise<void> {
     const status = await this.relayStatus();
     if (!status.connected && status.last_error !== undefined)
-      this.#state = { kind: 'waiting', lastError: errorOf(status.last_error) };
+      this.#state = { kind: 'waiting', lastError: errorFromJson(status.last_error) };
   }
 
   async #requestJson(call: RelayRequest): Promise<unknown> {
@@ -467,26 +383,18 @@ export class RelayClient implements FuturesClient {
     if (status >= 200 && status < 300) return response;
     const chunks: Buffer[] = [];
     for await (const chunk of response) chunks.push(chunk as Buffer);
-    throw errorOf(failureIn(Buffer.concat(chunks).toString(), this.#socket, status));
+    throw errorFromJson(failureIn(Buffer.concat(chunks).toString(), this.#socket, status));
   }
 
   #send({ method, path, body, timeoutMs, signal, writes = false }: RelayRequest): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const text = body === undefined || body instanceof Uint8Array ? body : JSON.stringify(body);
+      const payload = body === undefined || body instanceof Uint8Array ? body : JSON.stringify(body);
       const request: ClientRequest = httpRequest({
         socketPath: this.#socket,
         method,
         path,
         agent: false,
-        headers:
-          text === undefined
-            ? {}
-            : {
-                // Tells the relay that this is not the command of the first release, which knows fewer answers.
-                'user-agent': 'futurestore',
-                'content-type': typeof text === 'string' ? 'application/json' : 'application/octet-stream',
-                'content-length': Buffer.byteLength(text),
-              },
+        headers: payload === undefined ? {} : headersFor(payload),
         ...(signal !== undefined && { signal }),
         ...(timeoutMs !== undefined && { timeout: Math.min(timeoutMs + slackMs, timerMsMax) }),
       });
@@ -496,28 +404,32 @@ export class RelayClient implements FuturesClient {
         request.destroy(new FuturestoreError('TIMED_OUT', late));
       });
       request.once('error', (error) => {
-        reject(
-          error instanceof FuturestoreError || signal?.aborted === true
-            ? error
-            : socketErrorOf(this.#socket, error, writes),
-        );
+        const isTimeoutOrAbort = error instanceof FuturestoreError || signal?.aborted === true;
+        reject(isTimeoutOrAbort ? error : socketErrorOf(this.#socket, error, writes));
       });
-      request.end(text);
+      request.end(payload);
     });
   }
 }
 
-/** Distinguishes an unknown route from a node's NOT_FOUND: in every release, the former mentions the OpenAPI document. */
+const headersFor = (payload: string | Uint8Array): OutgoingHttpHeaders => ({
+  // The relay takes a request without a user agent for the first release's command, which does not understand 202 (write queued).
+  'user-agent': 'futurestore',
+  'content-type': typeof payload === 'string' ? 'application/json' : 'application/octet-stream',
+  'content-length': Buffer.byteLength(payload),
+});
+
+/** Whether the relay lacks the route. NOT_FOUND can also come from a node, but only the relay's message mentions the OpenAPI document. */
 const isUnknownRoute = (error: unknown): boolean =>
   error instanceof FuturestoreError &&
   error.code === 'NOT_FOUND' &&
   error.message.includes('/v1/openapi.yaml');
 
 const queryOf = (parameters: Readonly<Record<string, string | number | boolean | undefined>>): string => {
-  const given = Object.entries(parameters).flatMap(([name, value]) =>
-    value === undefined ? [] : [[name, String(value)] as [string, string]],
-  );
-  return given.length === 0 ? '' : `?${new URLSearchParams(given).toString()}`;
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(parameters))
+    if (value !== undefined) query.append(name, String(value));
+  return query.size === 0 ? '' : `?${query.toString()}`;
 };
 
 const failureIn = (text: string, socket: string, status: number): JsonError => {
@@ -529,28 +441,4 @@ const failureIn = (text: string, socket: string, status: number): JsonError => {
   }
   const message = `the process listening on ${socket} is not a relay: it returned HTTP status ${status}`;
   return { code: 'VERSION_NOT_SUPPORTED', message };
-};
-
-type JsonEvent =
-  | ({ readonly kind: 'future' } & JsonFuture)
-  | { readonly kind: 'deleted'; readonly key: string; readonly revision: number }
-  | { readonly kind: 'reset' | 'caught_up' | 'progress' }
-  | { readonly kind: 'ended'; readonly error: JsonError };
-
-/** Undefined for events that a watch does not show. */
-const eventFromJson = (event: JsonEvent): SubscriptionEvent | undefined => {
-  switch (event.kind) {
-    case 'future':
-      return { kind: 'future', key: event.key, revision: event.revision, future: futureFromJson(event) };
-    case 'deleted':
-    case 'reset':
-    case 'caught_up':
-      return event as SubscriptionEvent;
-    case 'progress':
-      return undefined;
-    case 'ended':
-      throw errorOf(event.error);
-    default:
-      return event satisfies never;
-  }
 };

@@ -1,7 +1,7 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
 import { isProgram, isSigned, runTitle, streamsOf } from '../../orchestration/plans/index.ts';
-import type { PlanResult, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
+import type { PlanResult, PlanRun, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
 import type { ExitCode } from '../command/exit-codes.ts';
@@ -31,13 +31,14 @@ const isoTime = (ms: number | undefined): string | undefined =>
 const targetAsJson = (
   { sinceMs, data, isResultOnNode, hasSensitive, ...target }: TargetView,
   fetched: FetchedResult | undefined,
-): object => ({
-  ...target,
-  ...(target.output !== undefined && { output: { ...target.output, ...streamsOf(target.output) } }),
-  // If the store has only a part of a task's result, use the result that was fetched from the node.
-  ...((isResultOnNode ?? hasSensitive) === true ? fetched : { value: data }),
-  since: isoTime(sinceMs),
-});
+): object => {
+  // The store lacks a part of a task's result if that is too large or sensitive. The whole result is then fetched from the node.
+  const isPartialInStore = isResultOnNode === true || hasSensitive === true;
+  const resultFields = isPartialInStore ? fetched : { value: data };
+  const { output } = target;
+  const outputField = output === undefined ? {} : { output: { ...output, ...streamsOf(output) } };
+  return { ...target, ...outputField, ...resultFields, since: isoTime(sinceMs) };
+};
 
 export const runAsJson = (
   { address, endedAtMs }: ShownRun,
@@ -60,68 +61,92 @@ export const runAsJson = (
   };
 };
 
+const writeLines = (output: OutputStream, lines: readonly string[]): void => {
+  output.write(lines.map((line) => `${line}\n`).join(''));
+};
+
+/** Whether the run is an ad hoc command, script or task. Its steps come from no file, so they have no line numbers. */
+const isAdHocProgram = ({ plan }: PlanRun): boolean =>
+  plan.steps.every((step) => {
+    const isFromFile = step.line > 0;
+    return !isFromFile && isProgram(step);
+  });
+
+/** The line that says how the run ended, and after how long. */
+const headlineOf = (
+  { address, endedAtMs = 0 }: ShownRun,
+  { startedAtMs, run }: RunFacts,
+  { outcome, cause }: PlanResult,
+): string => {
+  const duration = roughDuration(endedAtMs - startedAtMs);
+  const headline = `${runHeading(address, runTitle(run.plan))} ${outcomeText[outcome]} after ${duration}`;
+  const isCauseShownWithSteps = outcome === 'failed' && run.plan.steps.length > 0;
+  if (cause === undefined || outcome === 'ok' || isCauseShownWithSteps) return headline;
+  return `${headline}: ${escapeForTerminal(cause)}`;
+};
+
 const writeFinishedRun = (
   output: OutputStream,
-  { address, commandLineReference, endedAtMs = 0 }: ShownRun,
-  { startedAtMs, run }: RunFacts,
+  shownRun: ShownRun,
+  facts: RunFacts,
   view: PlanView,
   result: PlanResult,
   ordersShown?: ReadonlySet<string>,
 ): void => {
-  const { outcome, cause } = result;
-  // False only for an ad hoc command, script or task. The steps of an ad hoc run come from no file, so their line number is 0.
-  const isPlan = run.plan.steps.some((step) => step.line > 0 || !isProgram(step));
-  const outputs = outputLines(view, { run: address.run, commandLineReference, isPlan, shown: ordersShown });
-  const writeOutputs = (): void => void output.write(outputs.map((line) => `${line}\n`).join(''));
-  // Somebody who runs a command wants to see its output.
-  if (!isPlan) writeOutputs();
-  // If the run has steps, the cause of a failure is printed with each step instead.
-  const hasSteps = run.plan.steps.length > 0;
-  const omitsCause = outcome === 'ok' || (outcome === 'failed' && hasSteps);
-  const why = cause === undefined || omitsCause ? '' : `: ${escapeForTerminal(cause)}`;
-  const duration = roughDuration(endedAtMs - startedAtMs);
-  const headline = `${runHeading(address, runTitle(run.plan))} ${outcomeText[outcome]} after ${duration}${why}`;
-  if (!isPlan) {
-    output.write(`${outputs.length > 0 ? '\n' : ''}${headline}: ${nodesDone(view)} ok\n`);
+  const { address, commandLineReference } = shownRun;
+  const { run } = facts;
+  const isAdHoc = isAdHocProgram(run);
+  const nodeOutput = outputLines(view, {
+    run: address.run,
+    commandLineReference,
+    isPlan: !isAdHoc,
+    shown: ordersShown,
+  });
+  const headline = headlineOf(shownRun, facts, result);
+  if (isAdHoc) {
+    // A user who runs a command mainly wants its output, so that comes first, and there is no table of steps.
+    writeLines(output, nodeOutput);
+    const separator = nodeOutput.length > 0 ? '\n' : '';
+    output.write(`${separator}${headline}: ${nodesDone(view)} ok\n`);
     return;
   }
   output.write(`${headline}\n`);
-  if (!hasSteps) return;
   output.write('\n');
   writeSummary(output, result);
-  if (outputs.length > 0) {
+  if (nodeOutput.length > 0) {
     output.write('\nPrinted:\n');
-    writeOutputs();
+    writeLines(output, nodeOutput);
   }
   writeNoopReport(output, view, run);
-  if (outcome !== 'ok' && !run.plan.steps.some(isSigned))
+  // Signed work cannot be resumed, because a signature is valid for only one order per node.
+  if (result.outcome !== 'ok' && !run.plan.steps.some(isSigned))
     output.write(`\nTo resume: futurestore plan resume ${escapeForTerminal(commandLineReference)}\n`);
 };
 
-/** Everything about the run: its summary if it has ended, else all steps and nodes. */
+/** Prints the run's summary if it has ended, and else all steps and nodes. The output of `ordersShown` is not printed again. */
 export const writeRun = (
   output: OutputStream,
-  followed: ShownRun,
+  shownRun: ShownRun,
   { facts, view }: RunState,
   nowMs: number,
   ordersShown?: ReadonlySet<string>,
 ): void => {
-  const { address, waits } = followed;
+  const { address, waits } = shownRun;
   if (view.result !== undefined) {
-    writeFinishedRun(output, followed, facts, view, view.result, ordersShown);
+    writeFinishedRun(output, shownRun, facts, view, view.result, ordersShown);
     return;
   }
   const title = `${runHeading(address, runTitle(facts.run.plan))} running for ${roughDuration(nowMs - facts.startedAtMs)}${windowText(facts.run, nowMs)}`;
   const lines = liveTable({
     view,
-    run: followed.commandLineReference,
+    run: shownRun.commandLineReference,
     title,
     nowMs,
     waits,
     columns: Infinity,
     rows: Infinity,
   });
-  output.write(lines.map((line) => `${line}\n`).join(''));
+  writeLines(output, lines);
 };
 
 export const cancelledLine = ({ run, cancelled }: CancelledRun): string =>

@@ -35,48 +35,61 @@ const namesOf = (nodes: readonly string[]): string => {
   return `${named.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 };
 
-const nodesCell = ({ done, leftOut }: StepResult): string => {
-  const all = done.length + Object.keys(leftOut).length;
-  return all === 0 ? '' : `${done.length} of ${all}`;
-};
+const nodeCount = ({ done, leftOut }: StepResult): number => done.length + Object.keys(leftOut).length;
+
+/** A step without nodes, such as an approval, is neither changed nor unchanged, so its success is shown as 'ok'. */
+const outcomeCell = (step: StepResult): string =>
+  nodeCount(step) === 0 && isOk(step.outcome) ? 'ok' : statusText(step.outcome);
+
+const nodesCell = (step: StepResult): string =>
+  nodeCount(step) === 0 ? '' : `${step.done.length} of ${nodeCount(step)}`;
 
 /** The cause of an unsuccessful step, unless its nodes are listed with their own causes below the table. */
 const causeCell = ({ outcome, leftOut, cause = '' }: StepResult): string =>
   isOk(outcome) || Object.keys(leftOut).length > 0 ? '' : escapeForTerminal(cause);
 
+/** A change that a node has reported in a dry run (`noop`). */
+interface NoopChange {
+  readonly step: string;
+  readonly node: string;
+  readonly description: string;
+}
+
+/** `noop` can be set for the whole run, or for single steps. */
+const noopChangesOf = (view: PlanView, run: PlanRun): readonly NoopChange[] => {
+  const realSteps = run.noop ? [] : run.plan.steps.filter(({ noop }) => !noop);
+  const realStepNames = new Set(realSteps.map(({ name }) => name));
+  const changes: NoopChange[] = [];
+  for (const { name: step, targets } of view.steps) {
+    if (realStepNames.has(step)) continue;
+    for (const { node, status, reason } of targets)
+      if (status === 'changed' && reason !== undefined) changes.push({ step, node, description: reason });
+  }
+  return changes;
+};
+
+/** A Puppet resource with `noop => false` is changed even in a dry run. */
+const wasApplied = ({ description }: NoopChange): boolean => description.includes(changedInSpiteOfNoop);
+
+const writeChanges = (output: OutputStream, title: string, changes: readonly NoopChange[]): void => {
+  if (changes.length === 0) return;
+  output.write(`\n${title}:\n`);
+  for (const { step, node, description } of changes)
+    output.write(
+      `  ${escapeForTerminal(step)}: ${escapeForTerminal(node)}: ${escapeForTerminal(description)}\n`,
+    );
+};
+
+const isUntouched = ({ status }: { readonly status: string }): boolean =>
+  status === 'unchanged' || status === 'skipped';
+
 /** Prints what nodes would have changed without `noop`. This is known only while their orders are in the store. */
-export const writeNoopReport = (
-  output: OutputStream,
-  { steps }: PlanView,
-  { noop: isNoop, plan }: PlanRun,
-): void => {
-  const stepsWithoutNoop = new Set(plan.steps.flatMap(({ name, noop }) => (isNoop || noop ? [] : [name])));
-  // Under noop, the status 'changed' comes with a `reason` that describes what would change.
-  const noopReports = steps.flatMap(({ name: step, targets }) =>
-    targets.flatMap(({ node, status, reason }) =>
-      !stepsWithoutNoop.has(step) && status === 'changed' && reason !== undefined
-        ? [{ step, node, reason }]
-        : [],
-    ),
-  );
-  const changedDespiteNoop = ({ reason }: { readonly reason: string }): boolean =>
-    reason.includes(changedInSpiteOfNoop);
-  const write = (title: string, lines: typeof noopReports): void => {
-    if (lines.length === 0) return;
-    output.write(`\n${title}:\n`);
-    for (const { step, node, reason } of lines)
-      output.write(
-        `  ${escapeForTerminal(step)}: ${escapeForTerminal(node)}: ${escapeForTerminal(reason)}\n`,
-      );
-  };
-  write(
-    'Would change without noop',
-    noopReports.filter((one) => !changedDespiteNoop(one)),
-  );
-  write('Changed despite noop', noopReports.filter(changedDespiteNoop));
-  const isUntouched = ({ status }: { readonly status: string }): boolean =>
-    status === 'unchanged' || status === 'skipped';
-  if (isNoop && steps.every((step) => isUntouched(step) && step.targets.every(isUntouched)))
+export const writeNoopReport = (output: OutputStream, view: PlanView, run: PlanRun): void => {
+  const changes = noopChangesOf(view, run);
+  const simulatedChanges = changes.filter((change) => !wasApplied(change));
+  writeChanges(output, 'Would change without noop', simulatedChanges);
+  writeChanges(output, 'Changed despite noop', changes.filter(wasApplied));
+  if (run.noop && view.steps.every((step) => isUntouched(step) && step.targets.every(isUntouched)))
     output.write('\nNothing was changed (noop).\n');
 };
 
@@ -85,8 +98,7 @@ export const writeSummary = (output: OutputStream, { steps }: PlanResult): void 
   new Table(output, ['STEP', 'OUTCOME', 'OK', ...(hasCauses ? ['CAUSE'] : [])]).write(
     steps.map((step) => [
       escapeForTerminal(step.name),
-      // A step without nodes, such as an approval, is neither changed nor unchanged.
-      nodesCell(step) === '' && isOk(step.outcome) ? 'ok' : statusText(step.outcome),
+      outcomeCell(step),
       nodesCell(step),
       ...(hasCauses ? [causeCell(step)] : []),
     ]),

@@ -16,32 +16,56 @@ export interface HistoryExport {
 
 type Cell = string | number | boolean | undefined;
 
-/** What a spreadsheet would turn into a formula, a number, a date or a boolean. */
-const autoConverted =
-  /^[\s\p{Cc}\p{Cf}]*[=+\-@＝＋－＠]|^[\t\r\n']|^[\s$€£(.]*\d[\d\s.,:/%()-]*(?:e[+-]?\d+|[ap]m)?\s*$|^(?:true|false)$|^[\d\s./-]*(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[\s./-]*\d[\d\s.,/-]*$|^\d+[\s./-]*(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*$/iu;
+const month = '(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*';
 
-/** A spreadsheet that splits at semicolons or tabs starts a new cell there, whatever the quotes say. */
+/** Text that a spreadsheet would evaluate or convert. */
+const autoConvertedPatterns: readonly RegExp[] = [
+  // A formula, even after invisible characters or with a full-width sign: =A1, @SUM(A1)
+  /^[\s\p{Cc}\p{Cf}]*[=+\-@＝＋－＠]/iu,
+  // A leading tab, line break or apostrophe
+  /^[\t\r\n']/iu,
+  // A number, an amount, a numeric date or a time: 1.10, 1e5, $5, 2026-12-26, 9:30pm
+  /^[\s$€£(.]*\d[\d\s.,:/%()-]*(?:e[+-]?\d+|[ap]m)?\s*$/iu,
+  /^(?:true|false)$/iu,
+  // A date with a number after the month: march1, 1 Dec 2026
+  new RegExp(String.raw`^[\d\s./-]*${month}[\s./-]*\d[\d\s.,/-]*$`, 'iu'),
+  // A date that ends with the month: 1-Dec
+  new RegExp(String.raw`^\d+[\s./-]*${month}$`, 'iu'),
+];
+
+/**
+ * Matches the position between a separator and a formula, as in `a;=A1`. A spreadsheet that splits at semicolons or tabs starts a new cell
+ * there, even inside quotes.
+ */
 const formulaInside = /(?<=[;\t\r\n])(?=[ "]*[=+\-@])/g;
 
 /** Quotes a CSV cell. An apostrophe is put before anything that a spreadsheet would evaluate or convert. */
 const cellOf = (value: Cell): string => {
   if (typeof value !== 'string') return String(value ?? '');
   const text = value.replaceAll(formulaInside, "'");
-  return `"${autoConverted.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
+  const prefix = autoConvertedPatterns.some((pattern) => pattern.test(text)) ? "'" : '';
+  return `"${prefix}${text.replaceAll('"', '""')}"`;
 };
 
-const row = (cells: readonly Cell[]): string => `${cells.map(cellOf).join(',')}\r\n`;
+const joinCells = (cells: readonly Cell[]): string => cells.map(cellOf).join(',');
+
+/** Makes a row from parts that are already quoted. */
+const row = (...parts: readonly string[]): string => `${parts.join(',')}\r\n`;
 
 const time = (atMs: number | undefined): string | undefined =>
   atMs === undefined ? undefined : new Date(atMs).toISOString();
 
+/** Who acted, and on what: 'alice (confirm)' for a step, or 'alice (3 nodes)'. */
+const actionText = ({ by, step, nodes }: HistoryAction): string => {
+  if (step !== undefined) return `${by} (${step})`;
+  if (nodes !== undefined) return `${by} (${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'})`;
+  return by;
+};
+
 const actionsText = (actions: readonly HistoryAction[], kind: string): string =>
   actions
     .filter((action) => action.kind === kind)
-    .map(({ by, step, nodes }) => {
-      const what = step ?? (nodes && `${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'}`);
-      return what === undefined ? by : `${by} (${what})`;
-    })
+    .map(actionText)
     .join(', ');
 
 const columns: Readonly<Record<string, (entry: HistoryEntry) => Cell>> = {
@@ -64,53 +88,53 @@ const columns: Readonly<Record<string, (entry: HistoryEntry) => Cell>> = {
   partial: ({ isPartial }) => isPartial,
 };
 
-type Exporter = (
+const nodeColumns = ['node', 'node_status', 'node_cause'];
+const emptyNodeCells = joinCells(nodeColumns.map(() => undefined));
+
+async function* csvChunks(
   database: HistoryDatabase,
   reader: HistoryReader,
   query: HistoryQuery,
-) => AsyncGenerator<string>;
-
-const csv = (hasNodes: boolean): Exporter =>
-  async function* (database, reader, query) {
-    const names = [
-      ...Object.keys(columns),
-      ...(hasNodes ? ['node', 'node_status', 'node_cause'] : []),
-      'parameters',
-    ];
-    // Without the byte-order mark, Excel assumes a legacy encoding.
-    yield `\uFEFF${names.join(',')}\r\n`;
-    for await (const { entry } of matchingEntries(database, reader, query)) {
-      const cells = Object.values(columns)
-        .map((valueOf) => cellOf(valueOf(entry)))
-        .join(',');
-      // Details are large. Only a published plan's run has parameters, and none of them can be sensitive.
-      const details = hasNodes || entry.version !== undefined ? await database.details(entry.id) : undefined;
-      const parametersAndNewline = row([details?.parameters && JSON.stringify(details.parameters)]);
-      if (!hasNodes) {
-        yield `${cells},${parametersAndNewline}`;
-        continue;
-      }
-      const nodeCells = shownDetails(entry, details)
-        .nodes.filter(({ node }) => matchesName(node, query.node))
-        .map(({ node, status, cause }) => [node, status, cause].map(cellOf).join(','));
-      // An entry without nodes still gets a row, with three empty node cells.
-      yield (nodeCells.length === 0 ? [',,'] : nodeCells)
-        .map((node) => `${cells},${node},${parametersAndNewline}`)
-        .join('');
+  format: HistoryFormat,
+): AsyncGenerator<string> {
+  const hasRowPerNode = format === 'csv-nodes';
+  const names = [...Object.keys(columns), ...(hasRowPerNode ? nodeColumns : []), 'parameters'];
+  // Without the byte-order mark, Excel assumes a legacy encoding.
+  yield `\uFEFF${names.join(',')}\r\n`;
+  for await (const { entry } of matchingEntries(database, reader, query)) {
+    const entryCells = joinCells(Object.values(columns).map((valueOf) => valueOf(entry)));
+    // Details are large, so they are read only for nodes or parameters. Only published plans record parameters, and none is sensitive.
+    const isPublishedPlan = entry.version !== undefined;
+    const details = hasRowPerNode || isPublishedPlan ? await database.details(entry.id) : undefined;
+    const parametersCell = cellOf(details?.parameters && JSON.stringify(details.parameters));
+    if (!hasRowPerNode) {
+      yield row(entryCells, parametersCell);
+      continue;
     }
-    // Finally, a row for each period in which the history may be incomplete.
-    for (const { fromMs, untilMs, text } of (await coverageOf(database, query)).gaps) {
-      const gap: Readonly<Record<string, Cell>> = {
-        started: time(fromMs),
-        ended: time(untilMs),
-        status: 'gap',
-        cause: text,
-      };
-      yield row(names.map((name) => gap[name]));
-    }
-  };
+    const nodes = shownDetails(entry, details).nodes.filter(({ node }) => matchesName(node, query.node));
+    const nodeRows = nodes.map(({ node, status, cause }) =>
+      row(entryCells, joinCells([node, status, cause]), parametersCell),
+    );
+    // An entry without nodes still gets a row.
+    yield nodeRows.length > 0 ? nodeRows.join('') : row(entryCells, emptyNodeCells, parametersCell);
+  }
+  // Finally, a row for each period in which the history may be incomplete.
+  for (const { fromMs, untilMs, text } of (await coverageOf(database, query)).gaps) {
+    const gap: Readonly<Record<string, Cell>> = {
+      started: time(fromMs),
+      ended: time(untilMs),
+      status: 'gap',
+      cause: text,
+    };
+    yield row(joinCells(names.map((name) => gap[name])));
+  }
+}
 
-const json: Exporter = async function* (database, reader, query) {
+async function* jsonChunks(
+  database: HistoryDatabase,
+  reader: HistoryReader,
+  query: HistoryQuery,
+): AsyncGenerator<string> {
   // Start with the object that lists the history's gaps, without its closing brace, so that the entries can be streamed into it.
   yield `${JSON.stringify(await coverageOf(database, query)).slice(0, -1)},"entries":[`;
   let separator = '\n';
@@ -119,7 +143,7 @@ const json: Exporter = async function* (database, reader, query) {
     separator = ',\n';
   }
   yield '\n]}\n';
-};
+}
 
 export const exportOf = (
   database: HistoryDatabase,
@@ -132,6 +156,6 @@ export const exportOf = (
   return {
     contentType: isJson ? 'application/json' : 'text/csv; charset=utf-8',
     fileName: `futurestore-history.${isJson ? 'json' : 'csv'}`,
-    chunks: (isJson ? json : csv(format === 'csv-nodes'))(database, reader, query),
+    chunks: isJson ? jsonChunks(database, reader, query) : csvChunks(database, reader, query, format),
   };
 };

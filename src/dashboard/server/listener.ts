@@ -56,6 +56,8 @@ export interface Listener {
 
 export const isReadRequest = ({ method }: IncomingMessage): boolean => method === 'GET' || method === 'HEAD';
 
+const isRefusal = (result: Admit | UpgradeRefusal): result is UpgradeRefusal => typeof result !== 'function';
+
 const refuseUpgrade = (socket: Socket, { status, problem = '' }: UpgradeRefusal): void => {
   socket.end(`HTTP/1.1 ${status} Refused\r\nConnection: close\r\n\r\n${problem}\n`, () => socket.destroy());
 };
@@ -81,16 +83,18 @@ export const startListener = async ({
   const headers = Object.entries(securityHeaders(admission.origin));
   const { restart, unauthenticatedMax } = admission;
   const tabs = new LiveSockets({ version: versionOf(assets), restart, unauthenticatedMax });
-  // The server's own list has neither sockets in their TLS handshake nor upgraded ones.
+  // `close` must destroy all sockets, and Node.js tracks neither those in their TLS handshake nor those that became WebSockets.
   const openSockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => {
-    openSockets.add(socket.setKeepAlive(true, 60_000));
+    socket.setKeepAlive(true, 60_000);
+    openSockets.add(socket);
     socket.once('close', () => openSockets.delete(socket));
   });
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     for (const [name, value] of headers) response.setHeader(name, value);
     const problem = admission.problemOf(request);
-    const asset = assets.get((request.url ?? '').split('?')[0] ?? '');
+    const [path = ''] = (request.url ?? '').split('?');
+    const asset = assets.get(path);
     if (problem !== undefined) admission.forbid(response, problem);
     else if (asset !== undefined && isReadRequest(request)) sendAsset(response, asset);
     else admission.route(request, response);
@@ -100,7 +104,7 @@ export const startListener = async ({
     socket.on('error', () => socket.destroy());
     if (request.url !== livePath || request.method !== 'GET') return refuseUpgrade(socket, { status: 404 });
     const result = await admission.admitSocket(request, socket);
-    if (typeof result !== 'function') refuseUpgrade(socket, result);
+    if (isRefusal(result)) refuseUpgrade(socket, result);
     else if (!socket.destroyed) tabs.upgrade(request, socket, head, result);
   };
   server.on(

@@ -25,6 +25,20 @@ export interface NotificationInputs {
   readonly schedules: readonly KnownSchedule[];
 }
 
+/** Searches all symptoms (the problems that make up an incident), because a kept turn can be part of a failed node's incident. */
+const keptTurnsIn = (incidents: Snapshot['incidents']): readonly KeptTurn[] => {
+  const symptoms = incidents.flatMap((incident) => incident.symptoms);
+  const keptTurns: KeptTurn[] = [];
+  for (const { subject, sinceMs = 0, blocked } of symptoms) {
+    // The subject of a kept turn's symptom is 'turn TURN NODE'.
+    const [kind, turn = '', node = ''] = subject.split(' ');
+    if (kind !== 'turn') continue;
+    const waitingNodes = new NameUnion(blocked);
+    keptTurns.push({ turn, node, sinceMs, waiting: waitingNodes.size });
+  }
+  return keptTurns;
+};
+
 export const notificationInputsOf = (
   { facts, incidents }: Snapshot,
   isWhole: boolean,
@@ -33,13 +47,6 @@ export const notificationInputsOf = (
   nowMs: facts.nowMs,
   isWhole: isWhole && facts.history.isKnown,
   incidents: facts.history.records,
-  // Search all symptoms (the problems that make up an incident), because a kept turn can be part of a failed node's incident.
-  keptTurns: incidents
-    .flatMap(({ symptoms }) => symptoms)
-    .flatMap(({ subject, sinceMs = 0, blocked }) => {
-      // The subject of a kept turn's symptom is 'turn TURN NODE'. `blocked` has the sets of nodes that wait for it.
-      const [kind, turn = '', node = ''] = subject.split(' ');
-      return kind === 'turn' ? [{ turn, node, sinceMs, waiting: new NameUnion(blocked).size }] : [];
-    }),
+  keptTurns: keptTurnsIn(incidents),
   schedules: facts.schedules.known,
 });

@@ -4,6 +4,7 @@ import { certificateParts } from './certificate-parts.ts';
 import { derElementAt, derElementsIn, derTags, firstChildOf } from './der.ts';
 
 const nameConstraintsOid = '2.5.29.30';
+const permittedSubtreesTag = derTags.explicit0;
 
 const constraintsOf = (authority: X509Certificate): Buffer | undefined =>
   certificateParts(authority.raw).extensions.find(({ oid }) => oid === nameConstraintsOid)?.value;
@@ -12,7 +13,7 @@ const constraintsOf = (authority: X509Certificate): Buffer | undefined =>
 export const hasNameConstraints = (authority: X509Certificate): boolean =>
   constraintsOf(authority) !== undefined;
 
-/** "example.com" covers itself and its subdomains, and ".example.com" only the subdomains. */
+/** "example.com" covers itself and its subdomains, and ".example.com" only the subdomains. An empty domain covers all names. */
 const isWithin = (name: string, domain: string): boolean =>
   domain === '' || name === domain || name.endsWith(domain.startsWith('.') ? domain : `.${domain}`);
 
@@ -30,7 +31,9 @@ export const permitsName = (authority: X509Certificate, name: string): boolean =
       .filter(({ tag }) => tag === derTags.dnsName)
       .map(({ content, end }) => bytes.toString('latin1', content, end).toLowerCase());
     const matches = domains.some((domain) => isWithin(name.toLowerCase(), domain));
-    // The permitted list has the tag [0]. If it has no DNS names, it does not restrict them.
-    return subtrees.tag === derTags.explicit0 ? matches || domains.length === 0 : !matches;
+    const isPermittedList = subtrees.tag === permittedSubtreesTag;
+    // A permitted list without DNS names does not restrict them.
+    if (isPermittedList) return matches || domains.length === 0;
+    return !matches;
   });
 };

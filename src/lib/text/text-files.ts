@@ -2,11 +2,13 @@
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
-/** UTF-16 can come without a byte-order mark. The first character of these files is ASCII, so its other byte is zero. */
 const encodingOf = (bytes: Uint8Array): Encoding => {
   const [first, second] = bytes;
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';
+  if (first === 0xff && second === 0xfe) return 'utf-16le';
+  if (first === 0xfe && second === 0xff) return 'utf-16be';
+  // There is no byte-order mark. Assume that the first character is ASCII: in UTF-16, one of its two bytes is then zero.
+  if (first !== 0 && second === 0) return 'utf-16le';
+  if (first === 0 && second !== 0) return 'utf-16be';
   return 'utf-8';
 };
 
@@ -22,8 +24,20 @@ const decoded = (bytes: Uint8Array, encoding: Encoding): string | undefined => {
 export const decodeTextFile = (bytes: Uint8Array): string | undefined =>
   decoded(bytes, encodingOf(bytes))?.replaceAll(/\r\n?/g, '\n');
 
-/** Certificates and keys in binary form begin with a sequence of more than 127 bytes. */
+/** Certificates and keys in binary form begin with the ASN.1 tag SEQUENCE (0x30), and a length in long form (above 0x80). */
 export const isDer = (bytes: Uint8Array): boolean => bytes[0] === 0x30 && (bytes[1] ?? 0) > 0x80;
+
+/** For a file that is not UTF-8: the number of its first invalid line. */
+const firstNonUtf8Line = (bytes: Uint8Array): number => {
+  const newline = 0x0a;
+  let start = 0;
+  for (let line = 1; ; line += 1) {
+    const end = bytes.indexOf(newline, start);
+    const isLastLine = end < 0;
+    if (isLastLine || decoded(bytes.subarray(start, end), 'utf-8') === undefined) return line;
+    start = end + 1;
+  }
+};
 
 /** Why `decodeTextFile` failed. The message is meant to follow the file's name. */
 export const encodingProblem = (bytes: Uint8Array): string => {
@@ -32,19 +46,11 @@ export const encodingProblem = (bytes: Uint8Array): string => {
   if (bytes[0] === 0x1f && bytes[1] === 0x8b) return 'is compressed: unpack it with gunzip';
   // Text has no zero bytes in any encoding but UTF-16, which was tried.
   if (bytes.includes(0)) return 'is a binary file, but text is required';
-  let line = 1;
-  let start = 0;
-  for (;;) {
-    const end = bytes.indexOf(0x0a, start);
-    const bytesOfLine = bytes.subarray(start, end < 0 ? undefined : end);
-    if (end < 0 || decoded(bytesOfLine, 'utf-8') === undefined) break;
-    line += 1;
-    start = end + 1;
-  }
-  return `is not UTF-8 text (see line ${line}): save it as UTF-8`;
+  return `is not UTF-8 text (see line ${firstNonUtf8Line(bytes)}): save it as UTF-8`;
 };
 
-const token = /^[\w-]+\.[\w-]+\.[\w-]+$/;
+const inQuotes = /^(?<quote>["'])(?<content>.*)\k<quote>$/s;
+const jwtPattern = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 
 /**
  * Reads a JWT, without any quotes, "Bearer" prefix or line breaks. An error's message is meant to follow the file's name, and never
@@ -55,10 +61,10 @@ export const readTokenText = (bytes: Uint8Array): string => {
   if (text === undefined) throw new Error(encodingProblem(bytes));
   const bare = text
     .trim()
-    .replace(/^(["'])([^]*)\1$/, '$2')
+    .replace(inQuotes, '$<content>')
     .replace(/^Bearer\s+/i, '')
     .replaceAll(/\s/g, '');
-  if (token.test(bare)) return bare;
+  if (jwtPattern.test(bare)) return bare;
   if (bare === '') throw new Error('is empty: it must contain a token (JWT)');
   if (bare.startsWith('{')) throw new Error('contains JSON: it must contain only the token (JWT)');
   throw new Error('has no token (JWT): expected three parts separated by dots');

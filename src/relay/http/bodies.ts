@@ -40,7 +40,7 @@ const alternatives = v.pipe(
 );
 
 /** The relay keeps a limited number of keys current in its cache. One request may name half of that, so that it cannot evict all others. */
-const followedAtOnceMax = 4_096;
+const cachedKeysPerRequestMax = 4_096;
 
 const awaitBody = v.strictObject({
   keys: v.optional(keys),
@@ -62,7 +62,10 @@ const claimBody = v.strictObject({
 });
 const availableBody = v.strictObject({ alternatives, timeout_ms: timeoutMs });
 const prefetchBody = v.strictObject({
-  keys: v.pipe(v.array(key), v.maxLength(followedAtOnceMax, `must list at most ${followedAtOnceMax} keys`)),
+  keys: v.pipe(
+    v.array(key),
+    v.maxLength(cachedKeysPerRequestMax, `must list at most ${cachedKeysPerRequestMax} keys`),
+  ),
 });
 
 /** Enough for a UUID or a URL. */
@@ -129,10 +132,12 @@ export const parseBody = <Schema extends v.GenericSchema>(
   if (result.success) return result.output;
   const [issue] = result.issues;
   const path = v.getDotPath(issue);
-  const hasCustomMessage = issue.kind === 'validation' || issue.type === 'picklist';
-  if (issue.type === 'strict_object' && issue.expected === 'never')
+  const isUnknownField = issue.type === 'strict_object' && issue.expected === 'never';
+  if (isUnknownField)
     throw invalid(`unknown field ${JSON.stringify(path ?? '').slice(0, 100)}: see /v1/openapi.yaml`);
   if (path !== null && issue.input === undefined) throw invalid(`${path}: is required`);
+  // Valibot's default messages quote the value, so only the messages that the schemas specify are used.
+  const hasCustomMessage = issue.kind === 'validation' || issue.type === 'picklist';
   const what = hasCustomMessage ? issue.message : `must be ${issue.expected ?? 'of another type'}`;
   throw invalid(path === null ? `invalid request body: ${what}` : `${path}: ${what}`);
 };
@@ -181,13 +186,7 @@ const deliveryOf = (body: {
   requestId: body.request_id,
 });
 
-const valueOf = (body: v.InferOutput<typeof resolveBody>): Value => {
-  const { value, value_base64: base64 } = body;
-  const valueFieldCount = [value !== undefined, base64 !== undefined, 'json' in body].filter(Boolean).length;
-  if (valueFieldCount !== 1) throw invalid('exactly one of value, value_base64 and json is required');
-  if (value !== undefined) return value;
-  // The body's parser keeps JSON as text (`ExactJson`) if JavaScript could not hold it exactly.
-  if (base64 === undefined) return body.json instanceof ExactJson ? body.json.text : { json: body.json };
+const decodeBase64 = (base64: string): Uint8Array => {
   const bytes = Buffer.from(base64, 'base64');
   // Node.js skips characters that are not base64, which would change the value.
   if (bytes.toString('base64').replace(/=+$/, '') !== base64.replace(/=+$/, ''))
@@ -195,10 +194,21 @@ const valueOf = (body: v.InferOutput<typeof resolveBody>): Value => {
   return bytes;
 };
 
+const valueOf = (body: v.InferOutput<typeof resolveBody>): Value => {
+  const { value, value_base64: base64 } = body;
+  const valueFieldCount = [value !== undefined, base64 !== undefined, 'json' in body].filter(Boolean).length;
+  if (valueFieldCount !== 1) throw invalid('exactly one of value, value_base64 and json is required');
+  if (value !== undefined) return value;
+  if (base64 !== undefined) return decodeBase64(base64);
+  // The body's parser keeps JSON as text (`ExactJson`) if JavaScript could not hold it exactly.
+  return body.json instanceof ExactJson ? body.json.text : { json: body.json };
+};
+
 const writeParsers = {
   resolve: (body: unknown): WriteRequest => {
     const fields = parseBody(resolveBody, body);
     const { key, ttl_ms: ttlMs, sensitive, supersede } = fields;
+    // `valueOf` returns exact JSON as a string, which would otherwise be stored as plain text.
     const contentType =
       fields.content_type ?? (fields.json instanceof ExactJson ? 'application/json' : undefined);
     const options = withoutUndefined({ ttlMs, contentType, sensitive, supersede, ...conditionsOf(fields) });
@@ -254,15 +264,17 @@ export interface AwaitManyRequest {
 
 export const awaitRequest = (body: unknown): AwaitRequest | AwaitManyRequest => {
   const fields = parseBody(awaitBody, body);
-  const { keys: listedKeys, any_of: anyOf, pattern, at_least: atLeast, timeout_ms: limit } = fields;
-  if ([listedKeys, anyOf, pattern].filter((one) => one !== undefined).length !== 1)
+  const { any_of: anyOf, pattern, at_least: atLeast, least_generation: leastGeneration } = fields;
+  if ([fields.keys, anyOf, pattern].filter((one) => one !== undefined).length !== 1)
     throw invalid('exactly one of keys, any_of and pattern is required');
-  const { least_generation: leastGeneration } = fields;
-  if (pattern === undefined && atLeast === undefined)
-    return { alternatives: anyOf ?? [listedKeys ?? []], leastGeneration, timeoutMs: limit };
-  // With `at_least`, each of the listed keys is an alternative of its own.
-  const what = pattern ?? { anyOf: anyOf ?? listedKeys ?? [] };
-  return { what, options: withoutUndefined({ atLeast, leastGeneration }), timeoutMs: limit };
+  const options = withoutUndefined({ atLeast, leastGeneration });
+  if (pattern !== undefined) return { what: pattern, options, timeoutMs: fields.timeout_ms };
+  const listedKeys = fields.keys ?? [];
+  // With `at_least`, each listed key is an alternative of its own.
+  if (atLeast !== undefined)
+    return { what: { anyOf: anyOf ?? listedKeys }, options, timeoutMs: fields.timeout_ms };
+  // Without it, all listed keys are needed, so they form a single alternative.
+  return { alternatives: anyOf ?? [listedKeys], leastGeneration, timeoutMs: fields.timeout_ms };
 };
 
 export interface ClaimRequest {
@@ -276,7 +288,7 @@ export const claimRequest = (body: unknown): ClaimRequest => {
   return { key, options: withoutUndefined({ as, ttlMs }), timeoutMs: limit };
 };
 
-/** These routes respond before they call the client, which would otherwise validate the keys. */
+/** The client usually validates keys. The routes `available` and `prefetch` respond before they call it, so their keys are checked here. */
 const checkKeys = (requested: readonly string[]): void => {
   for (const one of requested) {
     // The protocol validates only whole requests, so the key is wrapped in one that is never sent.
@@ -288,9 +300,9 @@ const checkKeys = (requested: readonly string[]): void => {
 export const availableRequest = (body: unknown): Omit<AwaitRequest, 'leastGeneration'> => {
   const fields = parseBody(availableBody, body);
   const listedKeys = fields.alternatives.flat();
-  if (listedKeys.length > followedAtOnceMax)
+  if (listedKeys.length > cachedKeysPerRequestMax)
     throw invalid(
-      `alternatives list ${listedKeys.length} keys, but the limit is ${followedAtOnceMax}: split the request`,
+      `alternatives list ${listedKeys.length} keys, but the limit is ${cachedKeysPerRequestMax}: split the request`,
     );
   checkKeys(listedKeys);
   return { alternatives: fields.alternatives, timeoutMs: fields.timeout_ms };

@@ -1,6 +1,7 @@
 /**
  * Declares and settles the results of orders. `order` is always the order's key. The writes go through the relay's `WriteQueue`, which
- * resends them after a reconnect, so none is lost if a server is killed.
+ * resends them after a reconnect, so none is lost if a server is killed. If the response to a declare is lost and the queue then finds the
+ * result pending, it reports the write as committed but `unchanged`. That leaves open who has declared the result.
  *
  * A result has three states:
  * - Pending: the relay has claimed the order.
@@ -27,7 +28,7 @@ export const possiblyStartedResult: OrderResult = {
   runs: [],
 };
 
-/** See `markStarted`. */
+/** The start is marked with a deadline that never comes, because older servers and policies allow no other change to a pending result. */
 const isStarted = (result: Future): boolean => result.deadlineAtMs !== undefined;
 
 export class OrderResultWriter {
@@ -68,30 +69,29 @@ export class OrderResultWriter {
       declareOperation(key, { ifAbsent: true, tied }),
     );
     if (outcome.state === 'committed' && !outcome.result.unchanged) return outcome.result.revision;
-    // This write did not create the result. If an earlier attempt of this relay could have, read the result to find out.
-    const mayBeOurs = isAgain || wasRepeated || outcome.state === 'committed';
-    return mayBeOurs ? this.#claimedRevision(order) : undefined;
+    // The result existed already, or the write failed. The claim can still be this relay's, from an attempt whose response was lost.
+    const wasFoundPending = outcome.state === 'committed';
+    const mayBeOurs = isAgain || wasRepeated || wasFoundPending;
+    return mayBeOurs ? this.#recoverClaim(order) : undefined;
   }
 
   /**
    * Records in the store that the order starts now, and returns the result's new revision. Only one process can do this for a claim.
    * Undefined: the order has ended, or may have been started.
-   *
-   * The mark is a deadline that never comes: older servers and policies allow no other change to a pending result.
    */
   async markStarted(order: string, ifRevision: number): Promise<number | undefined> {
     const options = { ifRevision, deadlineMs: limits.durationMsMax, tied: false };
     for (;;) {
       const outcome = await this.write(declareOperation(orderResultKey(order), options));
-      // Only a write that changed the result proves that this process set the mark. The queue also reports `unchanged` if the response was
-      // lost and it then found the result pending.
+      // Only a write that changed the result proves that this process set the mark.
       if (outcome.state === 'committed' && !outcome.result.unchanged) {
         const { revision } = outcome.result;
         assert(revision > ifRevision, `the start of ${order} has left its result at revision ${revision}`);
         return revision;
       }
       // Retry only if the claim is exactly as it was.
-      if ((await this.#claimedRevision(order)) !== ifRevision) return undefined;
+      const claimRevision = await this.#recoverClaim(order);
+      if (claimRevision !== ifRevision) return undefined;
       await this.#timers.sleep(retryMs, this.#stopping);
     }
   }
@@ -100,7 +100,7 @@ export class OrderResultWriter {
    * Reads the result, and returns its revision if this node has claimed the order and not started it. If the start is already marked, the
    * order must not run again, so this settles it as lost.
    */
-  async #claimedRevision(order: string): Promise<number | undefined> {
+  async #recoverClaim(order: string): Promise<number | undefined> {
     const { client, identity } = this.#uplink;
     const future = await client.get(orderResultKey(order), { signal: this.#stopping });
     if (future?.state !== 'pending' || future.producer !== identity?.principal) return undefined;
@@ -111,14 +111,16 @@ export class OrderResultWriter {
 
   /** Does nothing if another client has settled the result. */
   async settle(order: string, revision: number, result: OrderResult): Promise<void> {
-    await this.#writeUntilKnown(this.#resolve(order, result, { ifRevision: revision }));
+    await this.#writeUntilKnown(this.#settleOperation(order, result, { ifRevision: revision }));
   }
 
   /** Settles the result of an order that will not be executed. An earlier process may have declared the result already. */
   async refuse(order: string, outcome: OrderResult['outcome'], cause: string): Promise<void> {
     const result = { outcome, cause, runs: [] };
-    const written = await this.#writeUntilKnown(this.#resolve(order, result, { ifAbsent: true }));
-    const revision = written.outcome.state === 'failed' ? await this.#claimedRevision(order) : undefined;
+    const written = await this.#writeUntilKnown(this.#settleOperation(order, result, { ifAbsent: true }));
+    if (written.outcome.state !== 'failed') return;
+    // The result probably exists. If it is this node's claim, settle that instead.
+    const revision = await this.#recoverClaim(order);
     if (revision !== undefined) await this.settle(order, revision, result);
   }
 
@@ -149,7 +151,7 @@ export class OrderResultWriter {
     }
   }
 
-  #resolve(
+  #settleOperation(
     order: string,
     result: OrderResult,
     condition: { readonly ifRevision: number } | { readonly ifAbsent: true },

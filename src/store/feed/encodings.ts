@@ -14,7 +14,7 @@ const withOwnValue = (change: Change): Change => {
 /**
  * Encoded changes, shared by all subscriptions that send them at about the same time. Thousands of subscriptions that
  * catch up together read the same futures, and each future is encoded once: 0.1 instead of 0.5 µs for each delivery. Subscriptions of one
- * connection also share a push, because they get the same object.
+ * connection also share one message to the client, because they get the same object.
  *
  * The size is bounded by two generations. When the young one has half of the bytes, it becomes the old one, and the old
  * one is dropped. An encoding that is used again moves to the young one.
@@ -32,18 +32,22 @@ export class Encodings {
     this.#generationBytesMax = bytesMax / 2;
   }
 
-  /** Returns the change with its encoding. `shown` is the future as the reader may see it: without its value if its TTL has ended. */
-  of(change: Change, shown: Future | undefined): SharedChange {
+  /**
+   * Returns the change with its encoding. `visibleFuture` is encoded in place of the change's future: it is the same object, or a copy
+   * without the value if the TTL has ended. It is undefined for a deletion.
+   */
+  of(change: Change, visibleFuture: Future | undefined): SharedChange {
     // Encoding a deletion, which is a key and two numbers, costs less than looking it up.
-    if (change.kind === 'deleted' || shown === undefined) return this.#make(change);
+    if (change.kind === 'deleted' || visibleFuture === undefined) return this.#withEncoding(change);
     const young = this.#young.get(change.key);
     const cached = young ?? this.#old.get(change.key);
-    if (cached !== undefined && this.#isCurrent(cached, change.revision, shown)) {
-      if (young === undefined) this.#cache(change.key, cached);
+    if (cached !== undefined && this.#isCurrent(cached, change.revision, visibleFuture)) {
+      if (young === undefined) this.#addToYoung(change.key, cached);
       return cached;
     }
-    const created = this.#make(withOwnValue(shown === change.future ? change : { ...change, future: shown }));
-    this.#cache(change.key, created);
+    const visibleChange = visibleFuture === change.future ? change : { ...change, future: visibleFuture };
+    const created = this.#withEncoding(withOwnValue(visibleChange));
+    this.#addToYoung(change.key, created);
     return created;
   }
 
@@ -54,23 +58,23 @@ export class Encodings {
     this.#youngBytes = 0;
   }
 
-  #make(change: Change): SharedChange {
+  #withEncoding(change: Change): SharedChange {
     return { change, encoded: this.#encode(change) };
   }
 
   /**
-   * Whether the cached encoding is still valid. Within a revision, what is shown of a future changes only when its TTL ends, and then
-   * its state changes, too.
+   * Whether the cached encoding is still valid. Within a revision, the visible future changes only when its TTL ends, which also
+   * changes its state.
    */
-  #isCurrent(cached: SharedChange, revision: number, shown: Future): boolean {
+  #isCurrent(cached: SharedChange, revision: number, visibleFuture: Future): boolean {
     return (
       cached.change.kind === 'future' &&
-      cached.change.future.state === shown.state &&
+      cached.change.future.state === visibleFuture.state &&
       cached.change.revision === revision
     );
   }
 
-  #cache(key: string, shared: SharedChange): void {
+  #addToYoung(key: string, shared: SharedChange): void {
     // 128 bytes for the map's entry and the objects around the bytes, so that small encodings count as well.
     const bytes = shared.encoded.length + 128;
     if (this.#youngBytes + bytes > this.#generationBytesMax) {

@@ -28,19 +28,19 @@ const refusalOf = (core: Core): DropReason | undefined => {
   return core.isHandingOver ? 'transferring' : undefined;
 };
 
-/** If one proposal does not fit, the ones after it are dropped too, so that none overtakes it. */
+/** If nothing is uncommitted, a proposal of any size fits. */
+const exceedsUncommittedLimit = ({ log, settings }: Core, bytes: number): boolean =>
+  log.uncommittedBytes > 0 && log.uncommittedBytes + bytes > settings.uncommittedBytesMax;
+
+/**
+ * Appends the proposals to the log, or reports them as dropped, by their `token`. If one does not fit, later ones are dropped too, so
+ * that none overtakes it.
+ */
 export const propose = (core: Core, proposals: readonly Proposal[]): void => {
   let refusal = refusalOf(core);
   for (const { token, payload } of proposals) {
-    // If nothing is uncommitted, a proposal of any size fits. `token` identifies a dropped proposal to the caller.
-    const { uncommittedBytes } = core.log;
-    if (
-      refusal === undefined &&
-      uncommittedBytes > 0 &&
-      uncommittedBytes + payload.byteLength > core.settings.uncommittedBytesMax
-    ) {
+    if (refusal === undefined && exceedsUncommittedLimit(core, payload.byteLength))
       refusal = 'too_much_uncommitted';
-    }
     if (refusal === undefined) appendAsLeader(core, 'commands', payload);
     else core.outbox.drop('proposal', token, refusal);
   }
@@ -89,16 +89,17 @@ const sendAppend = (core: Core, peer: Progress, withEntries: boolean): boolean =
 
 const sendPipelined = (core: Core, peer: Progress): void => {
   const { log } = core;
-  let sent = false;
+  let sentEntries = false;
   while (!peer.inflights.full && peer.next <= log.last) {
     if (!sendAppend(core, peer, /* withEntries */ true)) return;
-    sent = true;
+    sentEntries = true;
   }
+  // An append without entries has two uses. First, it delivers a new commit index when no entries are left to carry it.
   const lacksCommit = peer.next > log.last && peer.commitSent < log.commit && !peer.inflights.full;
-  const checksForLoss = peer.needsLossCheck && !sent;
+  // Second, a peer that answers a heartbeat while it is behind may have lost an append. If so, it rejects the next one, even if empty.
+  const mustCheckForLoss = peer.needsLossCheck && !sentEntries;
   peer.needsLossCheck = false;
-  // An append without entries delivers the commit index. If an earlier append was lost, the peer rejects this one, which reveals the loss.
-  if (lacksCommit || checksForLoss) sendAppend(core, peer, /* withEntries */ false);
+  if (lacksCommit || mustCheckForLoss) sendAppend(core, peer, /* withEntries */ false);
 };
 
 /** At the end of an iteration: sends each peer the entries that it lacks, as far as its state and window allow. */
@@ -154,29 +155,36 @@ export const handleAppendResponse = (core: Core, message: MessageOf<'append_resp
   if (peer === undefined) return;
   peer.recentlyActive = true;
   const { outcome } = message;
-  if (outcome.accepted) handleAccepted(core, peer, outcome.matchIndex);
-  // The hint is the last place where the peer's log may agree. Looking it up in this log as well skips a whole term of
-  // either log in one round trip.
-  else peer.reject(outcome.rejectedIndex, core.log.lastIndexOfTerm(outcome.hintIndex, outcome.hintTerm));
+  if (outcome.accepted) {
+    handleAccepted(core, peer, outcome.matchIndex);
+    return;
+  }
+  // The hint is the peer's last entry that may agree with the leader's log. The leader's entries of later terms cannot agree,
+  // so they are skipped at once, instead of one per round trip.
+  const lastPossibleMatch = core.log.lastIndexOfTerm(outcome.hintIndex, outcome.hintTerm);
+  peer.reject(outcome.rejectedIndex, lastPossibleMatch);
+};
+
+/** Puts the peer in state `probe`, but paused, as if the probe had been sent. Its next answer to a heartbeat ends the pause. */
+const probeAfterHeartbeat = (peer: Progress, next: number): void => {
+  peer.becomeProbe(asLogIndex(next));
+  peer.probeSent = true;
 };
 
 /** Appends in flight may be lost, so find out how far the peer's log goes before sending more. */
 export const handleUnreachable = (core: Core, id: MemberId): void => {
   const peer = core.progressOf(id);
   if (peer === undefined || peer.state !== 'replicate') return;
-  peer.becomeProbe(asLogIndex(peer.match + 1));
-  peer.probeSent = true;
+  probeAfterHeartbeat(peer, peer.match + 1);
 };
 
 /**
  * Returns the peer to `probe`. If the snapshot was sent, the probe starts at this log's oldest entry: a peer that has the snapshot accepts
- * it, and any other rejects it and gets another snapshot. The probe waits until the peer answers a heartbeat, so that a failing transfer is
- * not repeated at once.
+ * it, and any other rejects it and gets another snapshot. Waiting for a heartbeat keeps a failing transfer from being repeated at once.
  */
 export const handleSnapshotSent = (core: Core, id: MemberId, ok: boolean): void => {
   const peer = core.progressOf(id);
   if (peer === undefined || peer.state !== 'snapshot') return;
-  const oldest = ok ? core.log.first : peer.match + 1;
-  peer.becomeProbe(asLogIndex(Math.max(peer.match + 1, oldest)));
-  peer.probeSent = true;
+  const firstUnacknowledged = peer.match + 1;
+  probeAfterHeartbeat(peer, ok ? Math.max(firstUnacknowledged, core.log.first) : firstUnacknowledged);
 };

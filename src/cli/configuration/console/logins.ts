@@ -45,25 +45,27 @@ const distinguishedName = () =>
 
 const isBalanced = (filter: string): boolean => filter.split('(').length === filter.split(')').length;
 
-const filter = (expected: string, placeholder: RegExp) =>
+const ldapFilter = (expected: string, placeholder: RegExp) =>
   stringMatching(expected, (text) => /^\(.*\)$/.test(text) && isBalanced(text) && placeholder.test(text));
+
+const isLdapUrlWithoutPath = ({ protocol, hostname, pathname }: URL): boolean =>
+  /^ldaps?:$/.test(protocol) && hostname !== '' && pathname.length <= '/'.length;
 
 export const ldapSection = (files: SettingFiles) =>
   section({
-    url: urlThat(
-      'ldaps://host, or ldap://host for StartTLS',
-      ({ protocol, hostname, pathname }) =>
-        /^ldaps?:$/.test(protocol) && hostname !== '' && pathname.length <= 1,
-    ),
+    url: urlThat('ldaps://host, or ldap://host for StartTLS', isLdapUrlWithoutPath),
     ca: v.exactOptional(files.pem('certificate')),
     bind_dn: v.exactOptional(nonEmptyText("the name of the console's account")),
     bind_password: v.exactOptional(files.secret()),
     user_base: distinguishedName(),
-    user_filter: v.optional(filter('a filter with {name}, such as (uid={name})', /\{name\}/), '(uid={name})'),
+    user_filter: v.optional(
+      ldapFilter('a filter with {name}, such as (uid={name})', /\{name\}/),
+      '(uid={name})',
+    ),
     name_attribute: v.optional(nonEmptyText('the name of an attribute'), 'uid'),
     group_base: distinguishedName(),
     group_filter: v.optional(
-      filter('a filter with {dn} or {name}, such as (member={dn})', /\{(dn|name)\}/),
+      ldapFilter('a filter with {dn} or {name}, such as (member={dn})', /\{(dn|name)\}/),
       '(|(member={dn})(uniqueMember={dn})(memberUid={name}))',
     ),
     nested_groups: v.optional(yesOrNo(), false),
@@ -73,6 +75,7 @@ const actorsExpected = "must be same_names, or a map from CI accounts to people'
 
 /** Maps the CI account that triggered a job to a person, who then counts as the run's requester in approvals. */
 const actors = v.lazy((input) =>
+  // `v.record` would accept an array, so arrays go to the literal, which rejects them.
   typeof input === 'string' || Array.isArray(input)
     ? v.literal('same_names', actorsExpected)
     : v.record(

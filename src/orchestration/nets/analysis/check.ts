@@ -11,6 +11,7 @@ import { enabledTransitions, fireChecked, replay } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
 import { conflictFreeRun } from './conflict-free.ts';
 import { searchDeadlock } from './deadlock-search.ts';
+import type { DeadlockSearch } from './deadlock-search.ts';
 import { provablyTerminates, firedInRuns } from './ending.ts';
 import { findGrowth, indexOfCoveredMarking } from './growth.ts';
 import { bitsFor } from './packed-layout.ts';
@@ -60,6 +61,9 @@ export interface Findings {
 /** The part of time and memory that the search for a deadlock may use; the state space gets the rest. */
 const searchShare = 0.25;
 
+/** The search for runs that fire every transition stops when this fraction of the time is used. */
+const firingShare = 2 * searchShare;
+
 /** The fraction of the time for computing the bounds of places. */
 const boundsShare = 0.1;
 
@@ -90,46 +94,49 @@ const isEnd = (marking: Marking, workflow: Workflow | undefined): boolean =>
   workflow?.end.every((tokens, place) => tokens === marking[place]) === true;
 
 /**
- * A deadlock of the reduced net can leave transitions of the original net enabled. Fires those, and appends them to `trace`. Returns
- * whether that ends in a deadlock.
+ * A deadlock of the reduced net can leave transitions of the original net enabled. Fires transitions in `marking` until none is enabled,
+ * and returns them. Gives up after about four steps per transition, and then returns undefined.
  */
-const fireUntilDead = (net: Incidence, marking: Marking, trace: number[]): boolean => {
-  // If transitions are still enabled after this many steps, the trace is not accepted as leading to a deadlock.
-  for (let steps = 0; steps <= 4 * net.transitionCount; steps += 1) {
+const fireUntilDead = (net: Incidence, marking: Marking): readonly number[] | undefined => {
+  const trace: number[] = [];
+  while (trace.length <= 4 * net.transitionCount) {
     const [next] = enabledTransitions(net, marking);
-    if (next === undefined) return true;
+    if (next === undefined) return trace;
     fireChecked(net, marking, next);
     trace.push(next);
   }
-  return false;
+  return undefined;
 };
 
-/** Implements `findDeadlock`: a trace, false if there is no deadlock, or undefined if that is undecided. */
-const traceToDeadlock = (
+/** Throws `TooManyTokens` if a token count overflows. */
+const searchWithReduction = (
   net: Incidence,
   { memoryBytes, timeUsed }: CheckOptions,
   end?: Marking,
-): readonly number[] | false | undefined => {
+): DeadlockSearch => {
   const limits = { memoryBytes: memoryBytes * searchShare, isTimeOver: () => timeUsed() > searchShare };
-  if (end !== undefined) {
-    // Search the original net. A reduced net has other markings, in which the end could not be told from a deadlock.
-    const search = searchDeadlock(net, { ...limits, end });
-    return search.kind === 'deadlock' ? search.trace : search.kind === 'none' ? false : undefined;
-  }
+  // A net with an end is not reduced. The reduced net has other markings, in which the end could not be told from a deadlock.
+  if (end !== undefined) return searchDeadlock(net, { ...limits, end });
   // Search a smaller net that has a deadlock exactly if this one does.
   const reduction = reduceNet(net);
-  if (reduction.isNeverStuck) return false;
+  if (reduction.isNeverStuck) return { kind: 'none' };
   const search = searchDeadlock(reduction.net, limits);
-  if (search.kind === 'undecided') return undefined;
-  if (search.kind === 'none') return false;
+  if (search.kind !== 'deadlock') return search;
   // Translate the trace back to the original transitions, and verify it on the original net.
   const trace = [
     ...reduction.initialFirings,
     ...search.trace.flatMap((transition) => reduction.steps[transition] ?? []),
   ];
-  const played = replay(net, trace);
-  return !('stuckAt' in played) && fireUntilDead(net, played.marking, trace) ? trace : undefined;
+  const replayed = replay(net, trace);
+  const isInvalidTrace = 'stuckAt' in replayed;
+  if (isInvalidTrace) return { kind: 'undecided' };
+  const remainingSteps = fireUntilDead(net, replayed.marking);
+  if (remainingSteps === undefined) return { kind: 'undecided' };
+  return { kind: 'deadlock', trace: [...trace, ...remainingSteps] };
 };
+
+const deadlockVerdict = (net: Incidence, options: CheckOptions, end?: Marking): DeadlockSearch =>
+  unlessTooManyTokens(() => searchWithReduction(net, options, end)) ?? { kind: 'undecided' };
 
 /**
  * Finds a trace to a deadlock, using reductions and stubborn sets. Returns false if there is none, and undefined if that is undecided. The
@@ -139,7 +146,11 @@ export const findDeadlock = (
   net: Incidence,
   options: CheckOptions,
   end?: Marking,
-): readonly number[] | false | undefined => unlessTooManyTokens(() => traceToDeadlock(net, options, end));
+): readonly number[] | false | undefined => {
+  const verdict = deadlockVerdict(net, options, end);
+  if (verdict.kind === 'deadlock') return verdict.trace;
+  return verdict.kind === 'none' ? false : undefined;
+};
 
 /**
  * Counts initially enabled transitions that share no place and change the marking. Each subset of them leads to a different marking, so n
@@ -165,27 +176,39 @@ const countIndependentTransitions = (net: Incidence): number => {
   return count;
 };
 
-interface Explored {
-  readonly space?: StateSpace;
-  readonly growth?: Trouble;
-}
+type ExplorationResult =
+  | { readonly kind: 'complete'; readonly space: StateSpace }
+  | { readonly kind: 'unbounded'; readonly growth: Trouble }
+  | { readonly kind: 'too large' };
 
-/** Explores the state space. When a place overflows its bit field, restarts with a wider one, unless the net proves to be unbounded. */
+const areAllKnown = (bounds: Int32Array): boolean => bounds.every((bound) => bound < unknownBound);
+
+const capacityOfBits = (bits: number): number => 2 ** Math.min(bitsMax, bits) - 1;
+
+/** How many tokens each place must be able to hold: its bound if that is known, or else enough for its initial tokens and one firing. */
+const initialCapacities = (net: Incidence, bounds: Int32Array): Int32Array => {
+  const largestWeight = net.outputs.weight.reduce((most, weight) => Math.max(most, weight), 1);
+  return bounds.map((bound, place) => {
+    if (bound < unknownBound) return bound;
+    const tokensAfterOneFiring = (net.initial[place] ?? 0) + largestWeight;
+    return capacityOfBits(Math.max(initialBits, bitsFor(tokensAfterOneFiring)));
+  });
+};
+
+/**
+ * Explores the state space until `timeUsed` reaches `timeShare`. Markings are stored with a bit field for each place. When a place
+ * overflows its field, the exploration restarts with a wider one, unless the net proves to be unbounded.
+ */
 const explore = (
   net: Incidence,
   bounds: Int32Array,
   end: Marking | undefined,
   { memoryBytes, timeUsed }: CheckOptions,
   timeShare: number,
-): Explored => {
+): ExplorationResult => {
   const isTimeOver = (): boolean => timeUsed() >= timeShare;
-  const largestWeight = net.outputs.weight.reduce((most, weight) => Math.max(most, weight), 1);
-  const tokensMax = bounds.map((bound, place) =>
-    bound < unknownBound
-      ? bound
-      : 2 ** Math.min(bitsMax, Math.max(initialBits, bitsFor((net.initial[place] ?? 0) + largestWeight))) - 1,
-  );
-  const isProven = bounds.every((bound) => bound < unknownBound);
+  const tokensMax = initialCapacities(net, bounds);
+  const isProven = areAllKnown(bounds);
   for (;;) {
     const space = StateSpace.of(net, {
       memoryBytes,
@@ -194,16 +217,16 @@ const explore = (
       isProven,
       ...(end !== undefined && { end }),
     });
-    const result = space?.explore();
-    if (space === undefined || result === undefined) return {};
-    if (result.kind === 'complete') return { space };
-    if (result.kind !== 'overflow') return {};
+    if (space === undefined) return { kind: 'too large' };
+    const result = space.explore();
+    if (result.kind === 'complete') return { kind: 'complete', space };
+    if (result.kind !== 'overflow') return { kind: 'too large' };
     // Growth proves nothing with priorities: the extra tokens can enable a transition that prevents the repetition.
     const growth = net.priorities === undefined ? growthOnTheWayTo(net, space, result.state) : undefined;
-    if (growth !== undefined) return { growth };
+    if (growth !== undefined) return { kind: 'unbounded', growth };
     const bits = bitsFor(tokensMax[result.place] ?? 0);
-    if (bits >= bitsMax) return {};
-    tokensMax[result.place] = 2 ** Math.min(bitsMax, 2 * bits) - 1;
+    if (bits >= bitsMax) return { kind: 'too large' };
+    tokensMax[result.place] = capacityOfBits(2 * bits);
   }
 };
 
@@ -225,20 +248,38 @@ const growthOnTheWayTo = (net: Incidence, space: StateSpace, state: number): Tro
 const indexesOfZeros = (flags: Uint8Array): number[] =>
   [...flags.keys()].filter((index) => flags[index] === 0);
 
+/** The findings before any analysis. Each method overrides those that it proves. */
+const undecidedFindings = (workflow: Workflow | undefined): Findings => ({
+  states: undefined,
+  statesAtLeastLog2: 0,
+  isBounded: undefined,
+  tokensMax: undefined,
+  hasDeadlock: undefined,
+  deadTransitions: undefined,
+  workflow,
+  isSound: workflow === undefined ? false : undefined,
+  trouble: undefined,
+});
+
+/** The first state from which the final marking is unreachable, if there is one. */
+const firstStateWithoutExit = (space: StateSpace): number | undefined => {
+  const hasFinalState = space.finalState >= 0;
+  const reachesEndByState = space.canReach(hasFinalState ? [space.finalState] : []);
+  const state = reachesEndByState.indexOf(0);
+  return state < 0 ? undefined : state;
+};
+
 const findingsOfSpace = (space: StateSpace, workflow: Workflow | undefined): Findings => {
   const deadTransitions = indexesOfZeros(space.fired);
   const hasDeadlock = space.deadlockState >= 0;
+  const isWorkflow = workflow !== undefined;
+  const stateWithoutExit = isWorkflow ? firstStateWithoutExit(space) : undefined;
+  const isSound = isWorkflow && stateWithoutExit === undefined && deadTransitions.length === 0;
   let trouble: Trouble | undefined;
-  let isSound = workflow !== undefined;
   if (hasDeadlock)
     trouble = { kind: 'deadlock', trace: space.traceTo(space.deadlockState), isShortest: true };
-  if (isSound) {
-    // The first state from which the final one is unreachable. State numbers are -1 if there is no such state.
-    const stateWithoutExit = space.canReach(space.finalState < 0 ? [] : [space.finalState]).indexOf(0);
-    if (stateWithoutExit >= 0)
-      trouble ??= { kind: 'no way to the end', trace: space.traceTo(stateWithoutExit), isShortest: true };
-    isSound = stateWithoutExit < 0 && deadTransitions.length === 0;
-  }
+  else if (stateWithoutExit !== undefined)
+    trouble = { kind: 'no way to the end', trace: space.traceTo(stateWithoutExit), isShortest: true };
   return {
     states: space.count,
     statesAtLeastLog2: Math.floor(Math.log2(space.count)),
@@ -252,7 +293,7 @@ const findingsOfSpace = (space: StateSpace, workflow: Workflow | undefined): Fin
   };
 };
 
-/** The findings for a conflict-free net, for which a single run is enough. Undefined for other nets. */
+/** In a conflict-free net, no transition can disable another, so a single run answers all but the counts. Undefined for other nets. */
 const findingsIfConflictFree = (net: Incidence, workflow: Workflow | undefined): Findings | undefined => {
   const run = unlessTooManyTokens(() => conflictFreeRun(net));
   if (run === undefined) return undefined;
@@ -261,13 +302,10 @@ const findingsIfConflictFree = (net: Incidence, workflow: Workflow | undefined):
   const deadTransitions = indexesOfZeros(fired);
   const reachesEnd = isEnd(run.marking, workflow);
   return {
-    states: undefined,
-    statesAtLeastLog2: 0,
+    ...undecidedFindings(workflow),
     isBounded: true,
-    tokensMax: undefined,
     hasDeadlock: !reachesEnd,
     deadTransitions,
-    workflow,
     isSound: reachesEnd && deadTransitions.length === 0,
     // All runs to the end fire the same transitions, so none is shorter.
     trouble: reachesEnd ? undefined : { kind: 'deadlock', trace: run.trace, isShortest: true },
@@ -281,29 +319,21 @@ const findingsIfTerminating = (
   { timeUsed }: CheckOptions,
 ): Findings | undefined => {
   if (workflow === undefined || !provablyTerminates(net)) return undefined;
-  const fired = unlessTooManyTokens(() => firedInRuns(net, () => timeUsed() > 2 * searchShare));
+  const fired = unlessTooManyTokens(() => firedInRuns(net, () => timeUsed() > firingShare));
   if (fired === undefined || fired.includes(0)) return undefined;
   return {
-    states: undefined,
-    statesAtLeastLog2: 0,
+    ...undecidedFindings(workflow),
     isBounded: true,
-    tokensMax: undefined,
     hasDeadlock: false,
     deadTransitions: [],
-    workflow,
     isSound: true,
-    trouble: undefined,
   };
 };
 
 const unboundedFindings = (trouble: Trouble, workflow: Workflow | undefined): Findings => ({
-  states: undefined,
+  ...undecidedFindings(workflow),
   statesAtLeastLog2: Infinity,
   isBounded: false,
-  tokensMax: undefined,
-  hasDeadlock: undefined,
-  deadTransitions: undefined,
-  workflow,
   isSound: false,
   trouble,
 });
@@ -316,63 +346,68 @@ const checkWithPriorities = (net: Incidence, options: CheckOptions): Findings =>
   const { priorities: _, ...withoutPriorities } = net;
   const workflow = workflowOf(net);
   const bounds = placeBounds(withoutPriorities, () => options.timeUsed() > boundsShare);
-  const isNeverStuck = findDeadlock(withoutPriorities, options, workflow?.end) === false;
-  const { space } = explore(net, bounds, workflow?.end, options, /* timeShare */ 1);
-  if (space !== undefined) return findingsOfSpace(space, workflow);
+  const deadlock = deadlockVerdict(withoutPriorities, options, workflow?.end);
+  const exploration = explore(net, bounds, workflow?.end, options, /* timeShare */ 1);
+  if (exploration.kind === 'complete') return findingsOfSpace(exploration.space, workflow);
   return {
-    states: undefined,
-    statesAtLeastLog2: 0,
-    isBounded: bounds.every((bound) => bound < unknownBound) || undefined,
-    tokensMax: undefined,
-    hasDeadlock: isNeverStuck ? false : undefined,
-    deadTransitions: undefined,
-    workflow,
-    isSound: workflow === undefined ? false : undefined,
-    trouble: undefined,
+    ...undecidedFindings(workflow),
+    isBounded: areAllKnown(bounds) ? true : undefined,
+    hasDeadlock: deadlock.kind === 'none' ? false : undefined,
   };
 };
+
+/** Searches for a deadlock. If there is none, tries to prove soundness without the state space. */
+const findingsOfDeadlockSearch = (
+  net: Incidence,
+  bounds: Int32Array,
+  workflow: Workflow | undefined,
+  options: CheckOptions,
+): Findings => {
+  const findings: Findings = {
+    ...undecidedFindings(workflow),
+    isBounded: areAllKnown(bounds) ? true : undefined,
+  };
+  const verdict = deadlockVerdict(net, options, workflow?.end);
+  if (verdict.kind === 'undecided') return findings;
+  if (verdict.kind === 'none')
+    return findingsIfTerminating(net, workflow, options) ?? { ...findings, hasDeadlock: false };
+  const trouble: Trouble = { kind: 'deadlock', trace: verdict.trace, isShortest: false };
+  return { ...findings, hasDeadlock: true, isSound: false, trouble };
+};
+
+/** Whether all questions are answered, except for the numbers of markings and tokens. */
+const lacksOnlyCounts = ({ isBounded, hasDeadlock, deadTransitions, isSound }: Findings): boolean =>
+  [isBounded, hasDeadlock, deadTransitions, isSound].every((answer) => answer !== undefined);
 
 export const check = (net: Incidence, options: CheckOptions): Findings => {
   if (net.priorities !== undefined) return checkWithPriorities(net, options);
   const workflow = workflowOf(net);
-  // 1. If no transition can disable another, a single run answers everything except the counts of markings and tokens.
+
+  // 1. Try the shortcut for conflict-free nets. A small one continues below, only to have its markings counted.
   const conflictFreeFindings = findingsIfConflictFree(net, workflow);
-  if (conflictFreeFindings !== undefined && net.placeCount > countedPlacesMax) return conflictFreeFindings;
+  const isConflictFree = conflictFreeFindings !== undefined;
+  if (isConflictFree && net.placeCount > countedPlacesMax) return conflictFreeFindings;
+
   // 2. Prove boundedness from the net's structure, or else look for a trace that grows forever.
   const bounds = placeBounds(net, () => options.timeUsed() > boundsShare);
-  const isBounded =
-    conflictFreeFindings !== undefined || bounds.every((bound) => bound < unknownBound) || undefined;
-  const growth =
-    isBounded === undefined
-      ? unlessTooManyTokens(() => findGrowth(net, () => options.timeUsed() > searchShare))
-      : undefined;
-  if (growth !== undefined)
-    return unboundedFindings({ kind: 'growth', ...growth, isShortest: false }, workflow);
-  // 3. Search for a deadlock. If there is none, try to prove soundness without the state space.
-  const deadlock = conflictFreeFindings === undefined ? findDeadlock(net, options, workflow?.end) : undefined;
-  const quickFindings =
-    conflictFreeFindings ?? (deadlock === false ? findingsIfTerminating(net, workflow, options) : undefined);
-
-  // 4. Explore the state space, unless it certainly exceeds the memory.
-  const statesAtLeastLog2 = countIndependentTransitions(net);
-  if (2 ** statesAtLeastLog2 * bytesPerStateMin <= options.memoryBytes) {
-    const share = quickFindings === undefined ? 1 : Math.min(1, options.timeUsed() + countShare);
-    const explored = explore(net, bounds, workflow?.end, options, share);
-    if (explored.space !== undefined) return findingsOfSpace(explored.space, workflow);
-    if (explored.growth !== undefined) return unboundedFindings(explored.growth, workflow);
+  const isProvenBounded = isConflictFree || areAllKnown(bounds);
+  if (!isProvenBounded) {
+    const growth = unlessTooManyTokens(() => findGrowth(net, () => options.timeUsed() > searchShare));
+    if (growth !== undefined)
+      return unboundedFindings({ kind: 'growth', ...growth, isShortest: false }, workflow);
   }
-  // 5. The state space is too large, so report what the quick methods have proven.
-  if (quickFindings !== undefined) return { ...quickFindings, statesAtLeastLog2 };
-  const deadlockVerdict = deadlock === undefined ? undefined : deadlock !== false;
-  return {
-    states: undefined,
-    statesAtLeastLog2,
-    isBounded,
-    tokensMax: undefined,
-    hasDeadlock: deadlockVerdict,
-    deadTransitions: undefined,
-    workflow,
-    isSound: workflow !== undefined && deadlockVerdict !== true ? undefined : false,
-    trouble: deadlock ? { kind: 'deadlock', trace: deadlock, isShortest: false } : undefined,
-  };
+
+  // 3. Answer as much as possible without the state space.
+  const quickFindings = conflictFreeFindings ?? findingsOfDeadlockSearch(net, bounds, workflow, options);
+
+  // 4. Explore the state space. If it is too large, report what the quick methods have proven.
+  const statesAtLeastLog2 = countIndependentTransitions(net);
+  const mayFitInMemory = 2 ** statesAtLeastLog2 * bytesPerStateMin <= options.memoryBytes;
+  if (mayFitInMemory) {
+    const timeShare = lacksOnlyCounts(quickFindings) ? Math.min(1, options.timeUsed() + countShare) : 1;
+    const exploration = explore(net, bounds, workflow?.end, options, timeShare);
+    if (exploration.kind === 'complete') return findingsOfSpace(exploration.space, workflow);
+    if (exploration.kind === 'unbounded') return unboundedFindings(exploration.growth, workflow);
+  }
+  return { ...quickFindings, statesAtLeastLog2 };
 };

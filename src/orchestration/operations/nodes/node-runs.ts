@@ -34,8 +34,7 @@ export const lastFinishedRuns = (runs: readonly NodeRun[]): readonly NodeRun[] =
 export const runKeyOfWaitingRecord = ({ key, record }: StoredRecord): string =>
   nodeRunKey(nodeOfKey(key) ?? '', record.run ?? '');
 
-/** Runs in progress first, then the newest. */
-const byTime = (a: NodeRun, b: NodeRun): number =>
+const runningThenNewest = (a: NodeRun, b: NodeRun): number =>
   Number(b.isRunning) - Number(a.isRunning) || b.changedAtMs - a.changedAtMs;
 
 /** Builds the sorted list of Puppet runs from their futures and waiting records. */
@@ -44,7 +43,7 @@ export const puppetRunsIn = (
   records: readonly StoredRecord[],
 ): readonly NodeRun[] => {
   const waiting = new Map(records.map((stored) => [runKeyOfWaitingRecord(stored), stored]));
-  return futures.map((future) => nodeRun(future, waiting.get(future.key))).sort(byTime);
+  return futures.map((future) => nodeRun(future, waiting.get(future.key))).sort(runningThenNewest);
 };
 
 /** With more nodes than this, one wildcard listing replaces a request per node. */
@@ -59,10 +58,12 @@ export const readPuppetRuns = async (
   const selectedNodes = nodes && new Set(nodes);
   const patterns =
     selectedNodes === undefined || selectedNodes.size > singleReadsMax ? ['*'] : [...selectedNodes];
-  const found = await Promise.all(
+  const listings = await Promise.all(
     patterns.map((node) => listAll(client, nodeRunKey(node, '*'), { timeoutMs, values: true })),
   );
-  const futures = found.flat().filter(({ key }) => selectedNodes?.has(nodeOfKey(key) ?? '') !== false);
+  const isSelected = ({ key }: Future): boolean =>
+    selectedNodes === undefined || selectedNodes.has(nodeOfKey(key) ?? '');
+  const futures = listings.flat().filter(isSelected);
   return futures.length === 0 ? [] : puppetRunsIn(futures, await waitingRecords(client, timeoutMs));
 };
 
@@ -72,16 +73,15 @@ export const outdatedValuesByNode = async (
   runs: readonly NodeRun[],
   timeoutMs: number,
 ): Promise<ReadonlyMap<string, readonly ReplacedValue[]>> => {
-  const last = lastFinishedRuns(runs);
-  const keys = last.flatMap(({ used }) => used.map(({ key }) => key));
-  const states = await readFutureStates(client, keys, timeoutMs);
-  return new Map(
-    last.flatMap(({ node, used }) => {
-      const replaced = used.flatMap(({ key, generation }) => {
-        const present = states.get(key)?.generation ?? 0;
-        return present > generation ? [{ key, generation, present }] : [];
-      });
-      return replaced.length === 0 ? [] : [[node, replaced] as const];
-    }),
-  );
+  const lastRuns = lastFinishedRuns(runs);
+  const usedKeys = lastRuns.flatMap(({ used }) => used.map(({ key }) => key));
+  const states = await readFutureStates(client, usedKeys, timeoutMs);
+  const outdatedByNode = new Map<string, readonly ReplacedValue[]>();
+  for (const { node, used } of lastRuns) {
+    const outdated = used
+      .map(({ key, generation }) => ({ key, generation, present: states.get(key)?.generation ?? 0 }))
+      .filter(({ generation, present }) => present > generation);
+    if (outdated.length > 0) outdatedByNode.set(node, outdated);
+  }
+  return outdatedByNode;
 };

@@ -42,7 +42,7 @@ const answerIn = (future: Future | undefined): RequestAnswer | undefined => {
 };
 
 /** Writes the request. Returns undefined if the key has changed since `stored` was read. */
-const write = async (
+const writeIfUnchanged = async (
   { client, timeoutMs }: OperationContext,
   { key, value }: EncodedRequest,
   stored: Future | undefined,
@@ -89,42 +89,51 @@ const awaitAnswer = async (
   );
 };
 
+/** Throws unless the request that first used this key, whose digest is `storedDigest`, has the same content as this one. */
+const checkSameRequest = (request: EncodedRequest, storedDigest: string): void => {
+  if (storedDigest !== digestOf(request.value))
+    throw new OrchestrationError(
+      'key_reused',
+      'the idempotency key was already used for a request with other parameters or options: use a new key',
+    );
+};
+
 /**
- * Writes the request unless the key already has it, and returns the answer. `isRepeated` means that another call wrote the request. An
- * earlier refusal is overwritten, because a refused request has had no effect.
+ * Writes the request, and returns its answer. Calls with the same idempotency key use the same store key, so the request or its answer may
+ * be there already. `isRepeated` means that another call wrote the request.
  */
 const exchange = async (
   context: OperationContext,
   request: EncodedRequest,
 ): Promise<RequestAnswer & { readonly isRepeated: boolean }> => {
   const { client, timeoutMs } = context;
-  const checkDigest = (digest: string): void => {
-    if (digest !== digestOf(request.value))
-      throw new OrchestrationError(
-        'key_reused',
-        'the idempotency key was already used for a request with other parameters or options: use a new key',
-      );
-  };
   let stored = await client.get(request.key, { timeoutMs });
-  // Each round looks at the key. It returns a usable answer, or else waits for the open request, which it first writes if there is none. If
-  // another call writes first, the key is read again.
-  for (let hasWaited = false, isRepeated = true; ;) {
+  let hasWaited = false;
+  let wroteRequest = false;
+  for (;;) {
+    // 1. The key has an answer. A refusal from before this call is ignored: that request had no effect, so it can be tried again.
     const answer = answerIn(stored);
-    // A refusal counts only if this call has waited for it. An older one is overwritten below.
     if (answer !== undefined && (hasWaited || answer.refusal === undefined)) {
-      checkDigest(answer.digest);
-      return { ...answer, isRepeated };
+      checkSameRequest(request, answer.digest);
+      return { ...answer, isRepeated: !wroteRequest };
     }
-    let openRequest: OpenRequest | undefined = stored;
-    if (stored !== undefined && isOpenRequest(stored)) checkDigest(digestOf(stored.value ?? noBytes));
-    else {
-      openRequest = await write(context, request, stored);
-      isRepeated = openRequest === undefined;
+    // 2. The key has another call's open request. Share its answer.
+    if (stored !== undefined && isOpenRequest(stored)) {
+      checkSameRequest(request, digestOf(stored.value ?? noBytes));
+      stored = await awaitAnswer(context, request.key, stored);
+      hasWaited = true;
+      continue;
     }
-    hasWaited ||= openRequest !== undefined;
-    stored = await (openRequest === undefined
-      ? client.get(request.key, { timeoutMs })
-      : awaitAnswer(context, request.key, openRequest));
+    // 3. The key is free, or has an old refusal. Write the request.
+    const ownRequest: OpenRequest | undefined = await writeIfUnchanged(context, request, stored);
+    wroteRequest = ownRequest !== undefined;
+    if (ownRequest === undefined) {
+      // Another call wrote first.
+      stored = await client.get(request.key, { timeoutMs });
+    } else {
+      stored = await awaitAnswer(context, request.key, ownRequest);
+      hasWaited = true;
+    }
   }
 };
 
@@ -134,6 +143,43 @@ const unknownOutcomeCodes: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'SESSION_EXPIRED',
 ]);
+
+/** Rethrows an error of `exchange`. A denied write, and one with an unknown outcome, get advice on what to do. */
+const rethrowWithAdvice = (error: unknown, plan: string, principal: string): never => {
+  if (error instanceof OrchestrationError || !(error instanceof FuturestoreError)) throw error;
+  if (error.code === 'PERMISSION_DENIED')
+    throw new OrchestrationError(
+      'not_permitted',
+      `${principal} may not make requests for ${plan}: ask for a policy with the rule "start: ${plan}", and with no deny of these keys`,
+    );
+  if (unknownOutcomeCodes.has(error.code))
+    error.message += `; the request may still be carried out within ${formatDuration(requestValidMs)}: check futurestore plan list ${plan}, or repeat it with the same idempotency key`;
+  throw error;
+};
+
+const refusalError = (
+  { reason, problems }: NonNullable<RequestAnswer['refusal']>,
+  { countsActor }: { readonly countsActor: boolean },
+): Error => {
+  if (reason === 'invalid_plan') return new InvalidPlanError(problems);
+  const isLeaderTooOld =
+    countsActor && problems.some((problem) => problem.includes('unknown field "countsActor"'));
+  if (isLeaderTooOld)
+    return new OrchestrationError(
+      reason,
+      "the leader is too old to count this job's actor as a requester, so nothing was started: upgrade all servers",
+    );
+  return new OrchestrationError(reason, problems.join('; '));
+};
+
+const keyForRequest = (plan: string, principal: string, idempotencyKey: string | undefined): string => {
+  const { realm = '', name = '' } = parsePrincipal(principal) ?? {};
+  const id =
+    idempotencyKey === undefined
+      ? randomBytes(16).toString('hex')
+      : idempotentRequestPrefix + digestOf(idempotencyKey);
+  return requestKey({ plan, realm, name, id });
+};
 
 /** Sends a request, and returns its answer. A refusal is thrown as an error. */
 export const sendRequest = async (
@@ -146,41 +192,21 @@ export const sendRequest = async (
   if (idempotencyKey === '') throw new OrchestrationError('invalid_request', 'the idempotency key is empty');
   if (request.kind !== 'cancel' && request.windowMs !== undefined)
     checkPositive('windowMs', request.windowMs);
-  // With `countsActor`, approval rules treat the person who triggered a CI job (its actor) as a requester of the run too. An older leader
-  // refuses this field.
+  // With `countsActor`, approval rules treat the person who triggered a CI job (its actor) as a requester of the run too.
   const countsActor = context.countsActor === true && (request.kind === 'start' || request.kind === 'resume');
   const value = writePlanRequest(countsActor ? { ...request, countsActor } : request);
   const principal = await ownPrincipal(context);
-  const { realm = '', name = '' } = parsePrincipal(principal) ?? {};
-  const id =
-    idempotencyKey === undefined
-      ? randomBytes(16).toString('hex')
-      : idempotentRequestPrefix + digestOf(idempotencyKey);
-  const key = requestKey({ plan, realm, name, id });
-  const { isRepeated, ...answer } = await exchange(context, { key, value }).catch((error: unknown) => {
-    if (error instanceof OrchestrationError || !(error instanceof FuturestoreError)) throw error;
-    if (error.code === 'PERMISSION_DENIED')
-      throw new OrchestrationError(
-        'not_permitted',
-        `${principal} may not make requests for ${plan}: ask for a policy with the rule "start: ${plan}", and with no deny of these keys`,
-      );
-    if (unknownOutcomeCodes.has(error.code))
-      error.message += `; the request may still be carried out within ${formatDuration(requestValidMs)}: check futurestore plan list ${plan}, or repeat it with the same idempotency key`;
-    throw error;
-  });
+  const key = keyForRequest(plan, principal, idempotencyKey);
+  const { isRepeated, ...answer } = await exchange(context, { key, value }).catch((error: unknown) =>
+    rethrowWithAdvice(error, plan, principal),
+  );
   // Delete a preview's answer at once: forms request many, and they must not use up the limit on stored requests.
   if (request.kind === 'preview')
     await context.client
       .batch([deleteOperation(key)], { timeoutMs: context.timeoutMs })
       .catch(() => undefined);
   const { refusal, run = '' } = answer;
-  if (refusal?.reason === 'invalid_plan') throw new InvalidPlanError(refusal.problems);
-  if (countsActor && refusal?.problems.some((problem) => problem.includes('unknown field "countsActor"')))
-    throw new OrchestrationError(
-      refusal.reason,
-      "the leader is too old to count this job's actor as a requester, so nothing was started: upgrade all servers",
-    );
-  if (refusal !== undefined) throw new OrchestrationError(refusal.reason, refusal.problems.join('; '));
+  if (refusal !== undefined) throw refusalError(refusal, { countsActor });
   if (isRepeated)
     warn(context, `this idempotency key has already started run ${run}, so no other run is started`);
   return answer;
@@ -208,11 +234,11 @@ export interface StartPublishedRequest {
 
 export const startPublished = async (
   context: OperationContext,
-  { plan, parameters: given = {}, noop = false, windowMs, idempotencyKey }: StartPublishedRequest,
+  { plan, parameters: unsorted = {}, noop = false, windowMs, idempotencyKey }: StartPublishedRequest,
 ): Promise<StartedRun> => {
   // The same parameters in another order are the same request.
   const parameters = Object.fromEntries(
-    Object.entries(given).toSorted(([one], [other]) => (one < other ? -1 : 1)),
+    Object.entries(unsorted).toSorted(([one], [other]) => (one < other ? -1 : 1)),
   );
   const request = { kind: 'start', parameters, noop, ...(windowMs !== undefined && { windowMs }) } as const;
   return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));

@@ -1,6 +1,6 @@
 import type { Operation } from '../../../protocol/index.ts';
 
-/** Other clients' writes wait behind each batch. Their 99th percentile is 16 ms with 32 operations, and 40 to 60 ms with 255. */
+/** Other clients' writes wait behind each batch. Their p99 latency is 16 ms with batches of 32, and 40 to 60 ms with 255. */
 const operationsMax = 32;
 const bytesMax = 64 * 1024;
 
@@ -14,13 +14,15 @@ export const inBatches = (
   let bytes = 0;
   for (const operation of operations) {
     const size = operation.key.length + (operation.kind === 'resolve' ? operation.value.length : 0);
-    if (batch.length === 0 || batch.length === countMax || bytes + size > bytesMax) {
-      batch = [];
+    const isFull = batch.length === countMax || bytes + size > bytesMax;
+    if (isFull && batch.length > 0) {
       batches.push(batch);
+      batch = [];
       bytes = 0;
     }
     batch.push(operation);
     bytes += size;
   }
+  if (batch.length > 0) batches.push(batch);
   return batches;
 };

@@ -33,7 +33,7 @@ interface SearchNode {
   readonly event: Event | undefined;
 }
 
-/** The memory per visited state, apart from the snapshot and its key in the visited set, which are equally long. */
+/** The memory of the objects around each visited state. */
 const stateOverheadBytes = 200;
 
 export const search = (
@@ -43,7 +43,9 @@ export const search = (
   const first: SearchNode = { snapshot: simulation.initial, from: undefined, event: undefined };
   const visited = new Set([simulation.keyOf(first.snapshot)]);
   const executed = new Set<string>();
-  const statesMax = memoryBytes / (2 * first.snapshot.length + stateOverheadBytes);
+  // A state is stored twice: as its snapshot, and as an equally long key in `visited`.
+  const bytesPerState = 2 * first.snapshot.length + stateOverheadBytes;
+  const statesMax = memoryBytes / bytesPerState;
   let frontier = [first];
   while (frontier.length > 0) {
     const nextFrontier: SearchNode[] = [];
@@ -72,16 +74,18 @@ export const search = (
  * moves are tried, since all other moves can still follow.
  */
 const movesToTry = (simulation: Simulation, { progress, failures }: Moves): readonly Move[] => {
-  const isMoveOfJob = ({ event }: Move, job: unknown): boolean => 'job' in event && event.job === job;
+  const allMoves = [...progress, ...failures];
   for (const { event } of progress) {
-    if (event.kind === 'orders' || !simulation.isIndependent(event.job)) continue;
-    return [...progress, ...failures].filter((move) => isMoveOfJob(move, event.job));
+    if (event.kind === 'orders') continue;
+    const { job } = event;
+    if (simulation.isIndependent(job))
+      return allMoves.filter((move) => move.event.kind !== 'orders' && move.event.job === job);
   }
+  // Likewise, if the due orders are all for independent jobs, only issuing them is tried. An `orders` move is always listed first.
   const [first] = progress;
-  // The same applies to new orders for independent jobs.
   if (first?.event.kind === 'orders' && first.event.jobs.every((job) => simulation.isIndependent(job)))
     return [first];
-  return [...progress, ...failures];
+  return allMoves;
 };
 
 const pathTo = (end: SearchNode): readonly Event[] => {

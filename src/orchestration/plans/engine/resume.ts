@@ -36,43 +36,55 @@ export const resumedRun = (run: PlanRun, id: string, result: PlanResult, started
   return { ...rest, resumes, requesters: [...new Set([...(run.requesters ?? []), startedBy])] };
 };
 
-/** By step, the targets that the resumed run need not repeat. */
-const doneAfter = ({ plan, resumes }: PlanRun, { steps }: PlanResult): Resumes['done'] => {
+/** The nodes on which a step has handled a failure, or has tried to. */
+const nodesWithRecovery = ({ plan }: PlanRun, result: PlanResult): ReadonlySet<string> => {
   const recoverySteps = new Set(plan.steps.filter(isRecoveryStep).map(({ name }) => name));
-  const recoveredNodes = new Set(
-    steps
-      .filter(({ name }) => recoverySteps.has(name))
-      .flatMap(({ done, leftOut }) => [
-        ...done,
-        ...Object.keys(leftOut).filter((node) => leftOut[node]?.outcome !== 'skipped'),
-      ]),
-  );
-  // Steps whose results other steps use must run again, because results are deleted with their orders.
-  const valueSources = new Set(
-    plan.steps.flatMap(({ only = [], values = [] }) => [...only, ...values].map(({ step }) => step)),
-  );
-  const repeated = new Set(plan.steps.flatMap(({ name, repeatOnResume }) => (repeatOnResume ? name : [])));
-  // Add the targets that were done in still earlier runs, because a step that its condition has skipped lists none.
-  const inherited = new Map(Object.entries(resumes?.done ?? {}));
-  return Object.fromEntries(
-    steps
-      .filter(({ name }) => !valueSources.has(name) && !repeated.has(name))
-      .map(({ name, done }) => [
-        name,
-        [...new Set([...done, ...(inherited.get(name) ?? [])])].filter((node) => !recoveredNodes.has(node)),
-      ]),
-  );
+  const nodes = new Set<string>();
+  for (const { name, done, leftOut } of result.steps) {
+    if (!recoverySteps.has(name)) continue;
+    for (const node of done) nodes.add(node);
+    for (const [node, { outcome }] of Object.entries(leftOut)) if (outcome !== 'skipped') nodes.add(node);
+  }
+  return nodes;
+};
+
+/** The names of the steps that run again even where they succeeded. */
+const stepsToRepeat = ({ plan }: PlanRun): ReadonlySet<string> => {
+  const names = new Set<string>();
+  for (const { name, repeatOnResume, only = [], values = [] } of plan.steps) {
+    if (repeatOnResume) names.add(name);
+    // A step whose result is compared or used as a parameter must run again, because results are deleted with their orders.
+    for (const reference of [...only, ...values]) names.add(reference.step);
+  }
+  return names;
+};
+
+/** By step, the targets that the resumed run need not repeat. */
+const doneAfter = (run: PlanRun, result: PlanResult): Resumes['done'] => {
+  const recoveredNodes = nodesWithRecovery(run, result);
+  const repeatedSteps = stepsToRepeat(run);
+  const doneInEarlierRuns = new Map(Object.entries(run.resumes?.done ?? {}));
+  const doneByStep = new Map<string, readonly string[]>();
+  for (const step of result.steps) {
+    if (repeatedSteps.has(step.name)) continue;
+    // If this run skipped the step because of its condition, `step.done` lacks the targets that earlier runs have finished.
+    const done = new Set([...step.done, ...(doneInEarlierRuns.get(step.name) ?? [])]);
+    doneByStep.set(
+      step.name,
+      [...done].filter((node) => !recoveredNodes.has(node)),
+    );
+  }
+  return Object.fromEntries(doneByStep);
 };
 
 /** The steps that have made a change so far, among those that a `changed` or `unchanged` condition tests. */
 const changedSteps = ({ plan, resumes }: PlanRun, { steps }: PlanResult): readonly string[] => {
-  const tested = new Set(
-    plan.steps.flatMap(({ when }) =>
-      when.flatMap(({ is, steps: names }) => (is === 'changed' || is === 'unchanged' ? names : [])),
-    ),
-  );
+  const changeConditions = plan.steps
+    .flatMap(({ when }) => when)
+    .filter(({ is }) => is === 'changed' || is === 'unchanged');
+  const testedSteps = new Set(changeConditions.flatMap((condition) => condition.steps));
   const changed = new Set([...(resumes?.changed ?? []), ...steps.filter(hasChanged).map(({ name }) => name)]);
-  return [...tested].filter((name) => changed.has(name));
+  return [...testedSteps].filter((name) => changed.has(name));
 };
 
 /** Whether the step changed any target. A successful step is judged by its outcome, because large results omit `unchanged`. */
@@ -82,44 +94,53 @@ const hasChanged = ({ outcome, done, unchanged = [] }: StepResult): boolean =>
 /** By step, the unfinished targets whose `only` comparisons stay true in the resumed run. See `dueTargets`. */
 const dueAfter = ({ plan, resumes }: PlanRun, result: PlanResult): NonNullable<Resumes['due']> => {
   const stepsWithComparisons = new Set(
-    plan.steps.flatMap(({ name, only }) => (only === undefined ? [] : name)),
+    plan.steps.filter(({ only }) => only !== undefined).map(({ name }) => name),
   );
-  const inherited = new Map(Object.entries(resumes?.due ?? {}));
-  return Object.fromEntries(
-    result.steps.flatMap((step) => {
-      if (!stepsWithComparisons.has(step.name)) return [];
-      const due = new Set([
-        ...(inherited.get(step.name) ?? []),
-        ...(step.due ?? unsuccessfulOrderedTargets(step, result)),
-      ]);
-      for (const node of step.done) due.delete(node);
-      return due.size === 0 ? [] : [[step.name, [...due]]];
-    }),
-  );
+  const dueInEarlierRuns = new Map(Object.entries(resumes?.due ?? {}));
+  const dueByStep = new Map<string, readonly string[]>();
+  for (const step of result.steps) {
+    if (!stepsWithComparisons.has(step.name)) continue;
+    // Older servers do not record `due` in a result.
+    const dueInThisRun = step.due ?? unsuccessfulOrderedTargets(step, result);
+    const due = new Set([...(dueInEarlierRuns.get(step.name) ?? []), ...dueInThisRun]);
+    for (const node of step.done) due.delete(node);
+    if (due.size > 0) dueByStep.set(step.name, [...due]);
+  }
+  return Object.fromEntries(dueByStep);
 };
 
-/**
- * The unsuccessful targets that had an order. This replaces `due`, which older servers do not record. A target without an order is
- * recognised by its outcome: skipped, or cancelled or timed out together with the run.
- */
-const unsuccessfulOrderedTargets = ({ leftOut }: StepResult, { outcome }: PlanResult): readonly string[] => {
-  const withoutOrder = new Set<Outcome>(['skipped', outcome === 'timed_out' ? outcome : 'cancelled']);
-  return Object.entries(leftOut).flatMap(([node, end]) => (withoutOrder.has(end.outcome) ? [] : node));
+/** The unsuccessful targets that had an order. A target without an order was either skipped, or stopped together with the run. */
+const unsuccessfulOrderedTargets = ({ leftOut }: StepResult, result: PlanResult): readonly string[] => {
+  const stoppedWithRun: Outcome = result.outcome === 'timed_out' ? 'timed_out' : 'cancelled';
+  return Object.entries(leftOut)
+    .filter(([, { outcome }]) => outcome !== 'skipped' && outcome !== stoppedWithRun)
+    .map(([node]) => node);
 };
 
-/** Whether the target started any order of the step. */
-const hasStarted = ({ attempt, neverBegun: missedLatestOrder, last: workResult }: TargetState): boolean => {
-  // If the work has succeeded, the missed order was only the reboot or the check.
-  const missedWholeAttempt = missedLatestOrder === true && !isOk(workResult?.outcome ?? 'skipped');
-  return attempt > (missedWholeAttempt ? 1 : 0);
+const isSuccess = (outcome: Outcome | undefined): boolean => outcome !== undefined && isOk(outcome);
+
+/** Whether the node has started the step's work. `attempt` counts the orders for that work, including one that the node never started. */
+const hasStarted = (target: TargetState): boolean => {
+  const missedLatestOrder = target.neverBegun === true;
+  // If the work has succeeded, the missed order was only for the reboot or health check that follows it.
+  const workSucceeded = isSuccess(target.last?.outcome);
+  const startedAttempts = missedLatestOrder && !workSucceeded ? target.attempt - 1 : target.attempt;
+  return startedAttempts > 0;
 };
 
 const mayHaveChanged = (target: TargetState | undefined): boolean =>
   target !== undefined && hasStarted(target) && target.outcome !== 'unchanged';
 
+/** The node whose result in `source` is compared for `node`. If a step has a single target, that target's result applies to all nodes. */
+const sourceNodeFor = (node: string, source: Step): string =>
+  source.targets.length === 1 ? (source.targets[0] ?? node) : node;
+
 /**
- * The unfinished targets of a step whose comparisons were true, and for which the run itself may have changed the compared values since.
- * Comparing again would mistake half-done work for work that is not needed. All other targets are compared again, with fresh values.
+ * Computes `due` for a step's result when a run ends: the unfinished targets whose comparisons were true, and for which the run itself may
+ * have changed the compared values since. A resumed run compares all other targets again, with fresh values.
+ *
+ * For example, `probe` reads the version, `install` upgrades it, and `restart` runs only where `probe` found an old version. If the run
+ * stops after `install`, a new probe would find the new version, but `restart` is still due.
  */
 export const dueTargets = (
   { step, targets }: StepState,
@@ -127,27 +148,28 @@ export const dueTargets = (
 ): readonly string[] => {
   const byName = new Map(stepStates.map((state) => [state.step.name, state]));
   const stepByName = (name: string): StepState | undefined => byName.get(name);
-  const isCompared = ({ name }: Step): boolean => step.only?.some((one) => one.step === name) === true;
-  const comparedSteps = stepStates.filter((state) => isCompared(state.step));
-  const laterSteps = stepStates
-    .slice(stepStates.findIndex((state) => isCompared(state.step)))
-    .filter((state) => !isCompared(state.step));
+  // The sources are the steps whose results are compared, such as `probe`.
+  const sourceNames = new Set(step.only?.map((comparison) => comparison.step));
+  const isSource = (state: StepState): boolean => sourceNames.has(state.step.name);
+  const sources = stepStates.filter(isSource);
+  const firstSourceIndex = stepStates.findIndex(isSource);
+  const laterSteps = stepStates.slice(firstSourceIndex).filter((state) => !isSource(state));
+
+  const comparisonsWereTrue = (node: string): boolean => {
+    const sourcesSucceeded = sources.every((source) =>
+      isSuccess(source.targets.get(sourceNodeFor(node, source.step))?.outcome),
+    );
+    const hasAllValues = sourcesSucceeded && omittedValueProblem(step, stepByName, node) === undefined;
+    return hasAllValues && failedComparison(step, stepByName, node) === undefined;
+  };
+  const valuesMayHaveChanged = (node: string): boolean => {
+    const involvedNodes = [node, ...sources.map((source) => sourceNodeFor(node, source.step))];
+    return laterSteps.some((later) => involvedNodes.some((one) => mayHaveChanged(later.targets.get(one))));
+  };
   return step.targets.filter((node) => {
     const target = targets.get(node);
-    if (target === undefined || (target.outcome !== undefined && isOk(target.outcome))) return false;
+    if (target === undefined || isSuccess(target.outcome)) return false;
     if (hasStarted(target)) return true;
-    // For each compared step, the node whose result is tested: this node, or that step's only target.
-    const sourceNodes = comparedSteps.map(
-      ({ step: { targets: nodes } }) => (nodes.length === 1 ? nodes[0] : node) ?? node,
-    );
-    // Due if the compared values are available, all comparisons are true, and a later step may have changed the nodes involved.
-    return (
-      comparedSteps.every((state, index) =>
-        isOk(state.targets.get(sourceNodes[index] ?? node)?.outcome ?? 'skipped'),
-      ) &&
-      omittedValueProblem(step, stepByName, node) === undefined &&
-      failedComparison(step, stepByName, node) === undefined &&
-      laterSteps.some((state) => [node, ...sourceNodes].some((one) => mayHaveChanged(state.targets.get(one))))
-    );
+    return comparisonsWereTrue(node) && valuesMayHaveChanged(node);
   });
 };

@@ -13,33 +13,48 @@ export const readParameter = (text: string, what: string): RecordReadResult<Para
 /** The limit of Ruby's parser. */
 const depthMax = 100;
 
-/** Removes comments, and the backslashes of unknown escapes, as Ruby's parser does. */
+/** A backslash before a character that JSON does not allow there. */
+const unknownEscape = /^\\[^"\\/bfnrtu]/;
+
+/**
+ * Bolt uses Ruby's parser, which accepts comments and unknown escapes. This replaces each comment with a space, and drops the backslash of
+ * each unknown escape: `"a\qb"` becomes `"aqb"`.
+ */
 const asStandardJson = (text: string): string => {
-  const marks = /"|\\[^]|\/[*/]/g;
+  // A token is a quote, a backslash with the character after it, or the start of a comment.
+  const tokens = /"|\\.|\/[*/]/gs;
   const parts: string[] = [];
-  let from = 0;
+  let copyFrom = 0;
+  const replaceRange = (start: number, end: number, replacement: string): void => {
+    parts.push(text.slice(copyFrom, start), replacement);
+    copyFrom = end;
+  };
   let isInString = false;
-  for (let found = marks.exec(text); found !== null; found = marks.exec(text)) {
-    const [mark] = found;
-    if (mark === '"') isInString = !isInString;
-    else if (isInString && /^\\[^"\\/bfnrtu]/.test(mark)) {
-      parts.push(text.slice(from, found.index));
-      from = found.index + 1;
-    } else if (!isInString && mark.startsWith('/')) {
-      const close = mark === '/*' ? '*/' : '\n';
-      const end = text.indexOf(close, marks.lastIndex);
-      if (end < 0) break;
-      parts.push(text.slice(from, found.index), ' ');
-      from = end + close.length;
-      marks.lastIndex = from;
+  for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
+    const [token] = match;
+    if (token === '"') {
+      isInString = !isInString;
+    } else if (isInString) {
+      if (unknownEscape.test(token)) replaceRange(match.index, match.index + 1, '');
+    } else if (token === '/*' || token === '//') {
+      const terminator = token === '/*' ? '*/' : '\n';
+      const terminatorIndex = text.indexOf(terminator, tokens.lastIndex);
+      // An unterminated comment stays in the text, so that the parser rejects it.
+      if (terminatorIndex < 0) break;
+      const commentEnd = terminatorIndex + terminator.length;
+      replaceRange(match.index, commentEnd, ' ');
+      tokens.lastIndex = commentEnd;
     }
   }
-  return parts.join('') + text.slice(from);
+  return parts.join('') + text.slice(copyFrom);
 };
 
-/** Undefined if the text is not JSON. Of a repeated member, the last one applies. */
-export const readTaskJson = (written: string): ParameterValue | undefined => {
-  const text = asStandardJson(written);
+/**
+ * Undefined if the text is not JSON. If an object repeats a key, the last value applies. Long numbers keep all their digits, and 4.0 stays
+ * a float.
+ */
+export const readTaskJson = (source: string): ParameterValue | undefined => {
+  const text = asStandardJson(source);
   try {
     const limits = { depthMax, valuesMax: Infinity, allowsRepeats: true };
     return v.parse(exactJsonData, parseJson(text, limits, writtenNumbersIn(text)));

@@ -3,8 +3,7 @@
  * can be tied to a session and are rejected when it ends. A session is attached while it has a connection to a server, and detached
  * otherwise. A detached session ends after its grace period, by a command in the log and never by a server's own clock.
  *
- * A session's `member` is the id of that server, or 0 while it is detached. Its `row` is the number by which indexes and timers refer to
- * it.
+ * A session's `row` is the number by which indexes and timers refer to it.
  */
 import { Counts } from '../../../lib/collections/index.ts';
 import { assert } from '../assert.ts';
@@ -17,6 +16,9 @@ import { decodeSession, encodeSession, sessionPrefix, type LoadedSession } from 
 import { checkRecord, type StateTable, type WriteRecord } from './state-table.ts';
 import type { SessionId, Subject } from '../types.ts';
 
+/** A session's `member` is the id of the server that it is attached to, or this value while it is detached. */
+const noMember = 0;
+
 /** Bounds the search in `newerSessionElsewhere`, which only matters for principals that are limited to one connection. */
 const comparedSessionsMax = 64;
 
@@ -28,8 +30,10 @@ export interface Attachment {
 }
 
 /** A sort key: the time of detachment, zero-padded to the 16 digits of a safe integer, and then the id. */
-const detachedKey = (session: Session): string =>
-  `${String(session.expiresAtMs - session.graceMs).padStart(16, '0')}/${session.id}`;
+const detachedKey = (session: Session): string => {
+  const detachedAtMs = session.expiresAtMs - session.graceMs;
+  return `${String(detachedAtMs).padStart(16, '0')}/${session.id}`;
+};
 
 export class SessionTable implements StateTable {
   readonly prefix = sessionPrefix;
@@ -78,18 +82,19 @@ export class SessionTable implements StateTable {
   }
 
   /**
-   * The principal's session at another server with the newest connection, if that is newer than this session's. `undefined`
-   * also for principals with more than `comparedSessionsMax` sessions.
+   * Finds a session of the same principal that has connected to another server after this session connected. Of several, it returns the
+   * newest. A principal with more than `comparedSessionsMax` attached sessions is not searched.
    */
   newerSessionElsewhere(session: Session): Session | undefined {
-    const others = this.#attachedByPrincipal.get(session.principal);
-    if (!(others instanceof Set) || others.size > comparedSessionsMax) return undefined;
-    let newest: Session | undefined;
-    for (const other of others) {
+    const attached = this.#attachedByPrincipal.get(session.principal);
+    const hasSeveral = attached instanceof Set;
+    if (!hasSeveral || attached.size > comparedSessionsMax) return undefined;
+    let newest = session;
+    for (const other of attached) {
       if (other.member === session.member) continue;
-      if (other.connectedAtLogPosition > (newest ?? session).connectedAtLogPosition) newest = other;
+      if (other.connectedAtLogPosition > newest.connectedAtLogPosition) newest = other;
     }
-    return newest;
+    return newest === session ? undefined : newest;
   }
 
   /** How many sessions the principal has. */
@@ -121,20 +126,18 @@ export class SessionTable implements StateTable {
     connectedAt?: number,
   ): void {
     assert(member > 0, 'a session is attached to no member');
-    this.#unindex(session);
+    this.#clearAttachmentAndExpiry(session);
     if (connectedAt !== undefined) session.connectedAtLogPosition = connectedAt;
-    // Unlike `member`, `incarnation` and `connection`, these three survive a detachment.
-    session.lastMember = member;
-    session.lastIncarnation = incarnation;
-    session.lastConnection = connection;
-    this.#indexByPrincipal(session);
     session.graceMs = graceMs;
     session.member = member;
     session.incarnation = incarnation;
     session.connection = connection;
-    let attached = this.#attachedByMember.get(member);
-    if (attached === undefined) this.#attachedByMember.set(member, (attached = new Set()));
-    attached.add(session);
+    // These copies survive a detachment. They show whether a server later attaches the same connection again, or a new one.
+    session.lastMember = member;
+    session.lastIncarnation = incarnation;
+    session.lastConnection = connection;
+    this.#indexByPrincipal(session);
+    this.#indexByMember(session);
     this.markChanged(session);
   }
 
@@ -147,7 +150,7 @@ export class SessionTable implements StateTable {
 
   /** Detaches the session, which starts its grace period. */
   detach(session: Session, expiresAtMs: number): void {
-    this.#unindex(session);
+    this.#clearAttachmentAndExpiry(session);
     session.expiresAtMs = expiresAtMs;
     this.#detached.add(detachedKey(session), session.row);
     this.timers.add(session.row, expiresAtMs);
@@ -157,7 +160,7 @@ export class SessionTable implements StateTable {
   /** The caller has already settled the futures that were tied to it. */
   remove(session: Session): void {
     assert((session.tiedKeys?.size ?? 0) === 0, 'a session is removed with pending futures tied to it');
-    this.#unindex(session);
+    this.#clearAttachmentAndExpiry(session);
     this.#sessions.delete(session.id);
     this.#sessionsByRow[session.row] = undefined;
     this.#freeRows.push(session.row);
@@ -191,6 +194,12 @@ export class SessionTable implements StateTable {
     this.#changed.push(session);
   }
 
+  #indexByMember(session: Session): void {
+    const attached = this.#attachedByMember.get(session.member) ?? new Set<Session>();
+    attached.add(session);
+    this.#attachedByMember.set(session.member, attached);
+  }
+
   #indexByPrincipal(session: Session): void {
     const others = this.#attachedByPrincipal.get(session.principal);
     if (others === undefined) this.#attachedByPrincipal.set(session.principal, session);
@@ -198,14 +207,14 @@ export class SessionTable implements StateTable {
     else this.#attachedByPrincipal.set(session.principal, new Set([others, session]));
   }
 
-  /** Clears the session's attachment or expiry time, and removes it from the corresponding indexes. */
-  #unindex(session: Session): void {
-    if (session.member !== 0) {
-      const others = this.#attachedByPrincipal.get(session.principal);
-      if (others instanceof Set && others.size > 1) others.delete(session);
+  /** Leaves the session neither attached nor detached, and removes it from the indexes of both states. */
+  #clearAttachmentAndExpiry(session: Session): void {
+    if (session.member !== noMember) {
+      const attached = this.#attachedByPrincipal.get(session.principal);
+      if (attached instanceof Set && attached.size > 1) attached.delete(session);
       else this.#attachedByPrincipal.delete(session.principal);
       this.#attachedByMember.get(session.member)?.delete(session);
-      session.member = 0;
+      session.member = noMember;
       session.incarnation = 0;
       session.connection = 0;
     }
@@ -229,9 +238,11 @@ export class SessionTable implements StateTable {
     for (const session of changed) {
       session.hasChanged = false;
       const current = this.#sessions.get(session.id);
-      // If a session of the same id was opened since, it has changed, too, and is written itself.
-      if (current !== undefined && current !== session) continue;
-      write(`${this.prefix}${session.id}`, current && encodeSession(current));
+      // A removed session's id may have been reused. The new session is in this list too, and its record replaces the old one.
+      const wasReplaced = current !== undefined && current !== session;
+      if (wasReplaced) continue;
+      // Writing `undefined` deletes the record of a removed session.
+      write(`${this.prefix}${session.id}`, current === undefined ? undefined : encodeSession(current));
     }
   }
 
@@ -249,7 +260,7 @@ export class SessionTable implements StateTable {
   finishLoad(): void {
     for (const loaded of this.#loaded.values()) {
       const session = this.create(loaded.id, loaded.principal, loaded.graceMs);
-      if (loaded.member === 0) this.detach(session, loaded.expiresAtMs);
+      if (loaded.member === noMember) this.detach(session, loaded.expiresAtMs);
       else this.attach(session, loaded, loaded.graceMs);
       session.answeredBelow = loaded.answeredBelow;
       session.subject = loaded.subject;
