@@ -2,8 +2,8 @@
  * The changes that a subscription has received and its reader has not taken. Only the latest state of each key is kept, in
  * the order of revisions, so a slow reader skips the states in between.
  *
- * A `reset` empties the buffer, because the present state follows. `caught_up` is returned after all keys that were in the
- * buffer when the server said it, even if their states are newer by then.
+ * The reader also gets two marker events. `reset` replaces all buffered changes, because the server then sends the whole state again.
+ * `caught_up` follows the keys that were buffered when the server reported that the initial state was complete.
  *
  * A position is a point in the cluster's history: its id, its epoch (which changes with a restore) and a revision. The buffer tracks two
  * positions: how far the server has sent, and how far the reader has read.
@@ -72,7 +72,12 @@ export class ChangeBuffer {
     return this.#readerPosition;
   }
 
-  /** The server begins to send. What was received before stays valid, except after a reset. */
+  /**
+   * Called each time the server accepts the subscription. `how` says what the server sends next:
+   * - `present_state`: the whole state, for a new subscription.
+   * - `reset`: the whole state again, because it cannot continue from the requested position.
+   * - `continued`: the changes after `position`.
+   */
   startedAt(position: Position, how: 'present_state' | 'reset' | 'continued'): void {
     this.#startPosition = position;
     switch (how) {
@@ -85,6 +90,7 @@ export class ChangeBuffer {
         this.#isCaughtUpPending = false;
         this.#entriesBeforeCaughtUp = 0;
         this.#isResetPending = true;
+        // Nothing of the new state has been received yet.
         this.#receivedPosition = { ...position, revision: 0 };
         return;
       case 'continued':
@@ -119,36 +125,37 @@ export class ChangeBuffer {
 
   /** All changes up to this revision have been received. */
   markReceivedUpTo(revision: number): void {
-    const base = this.#receivedPosition ?? this.#startPosition;
-    if (base === undefined || (this.#receivedPosition !== undefined && base.revision >= revision)) return;
-    this.#receivedPosition = { ...base, revision };
+    if (this.#receivedPosition !== undefined && this.#receivedPosition.revision >= revision) return;
+    const clusterAndEpoch = this.#receivedPosition ?? this.#startPosition;
+    if (clusterAndEpoch === undefined) return;
+    this.#receivedPosition = { ...clusterAndEpoch, revision };
     this.#updateReaderPosition();
   }
 
+  /** Removes and returns the reader's next event. */
   shift(): SubscriptionEvent | undefined {
     if (this.#isResetPending) {
       this.#isResetPending = false;
       this.#updateReaderPosition();
-      return { kind: 'reset', position: this.#position() };
+      return { kind: 'reset', position: this.#requireReaderPosition() };
     }
     if (this.#isCaughtUpPending && this.#entriesBeforeCaughtUp === 0) {
       this.#isCaughtUpPending = false;
-      return { kind: 'caught_up', position: this.#position() };
+      return { kind: 'caught_up', position: this.#requireReaderPosition() };
     }
-    // Takes only the first entry, which is the oldest.
-    for (const [key, entry] of this.#entries) {
-      this.#entries.delete(key);
-      this.#bytes -= entry.bytes;
-      if (entry.beforeCaughtUp) this.#entriesBeforeCaughtUp -= 1;
-      this.#updateReaderPosition();
-      const { change } = entry;
-      if (change.kind === 'deleted') return { kind: 'deleted', key, revision: change.revision };
-      return { kind: 'future', key, revision: change.revision, future: change.future };
-    }
-    return undefined;
+    const oldest: Entry | undefined = this.#entries.values().next().value;
+    if (oldest === undefined) return undefined;
+    const { change } = oldest;
+    const { key, revision } = change;
+    this.#entries.delete(key);
+    this.#bytes -= oldest.bytes;
+    if (oldest.beforeCaughtUp) this.#entriesBeforeCaughtUp -= 1;
+    this.#updateReaderPosition();
+    if (change.kind === 'deleted') return { kind: 'deleted', key, revision };
+    return { kind: 'future', key, revision, future: change.future };
   }
 
-  #position(): Position {
+  #requireReaderPosition(): Position {
     assert(this.#readerPosition !== undefined, 'a subscription that has events has a position');
     return this.#readerPosition;
   }
@@ -161,15 +168,11 @@ export class ChangeBuffer {
     const first = this.#entries.values().next().value;
     // Changes of one write share a revision. The position stays before it until the reader has all of them.
     const revision = first === undefined ? received.revision : first.change.revision - 1;
-    // Keep the same object if the position is unchanged.
     const current = this.#readerPosition;
-    if (
+    const isUnchanged =
       current?.revision === revision &&
       current.epoch === received.epoch &&
-      current.clusterId === received.clusterId
-    ) {
-      return;
-    }
-    this.#readerPosition = { ...received, revision };
+      current.clusterId === received.clusterId;
+    if (!isUnchanged) this.#readerPosition = { ...received, revision };
   }
 }

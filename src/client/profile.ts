@@ -36,7 +36,7 @@ export interface Profile {
  * `relay` is the socket of this machine's relay. Only the command uses it; the library connects to the servers. `orders` and `facts` are
  * for the relay. `readers_ca` is the CA of those for whom values are sealed.
  */
-const settings = [
+const settingNames = [
   'endpoints',
   'ca',
   'cert',
@@ -50,7 +50,15 @@ const settings = [
   'facts',
   'login',
 ] as const;
-type Setting = (typeof settings)[number];
+type Setting = (typeof settingNames)[number];
+
+/** A parsed profile whose settings are not validated yet. */
+interface Document {
+  readonly file: string;
+  readonly settings: ReadonlyMap<string, unknown>;
+  /** For error messages: prefixes a setting's name, or a message about the setting, with its line number. */
+  readonly located: YamlFile['located'];
+}
 
 /** Far more than a profile needs: it has about four lines. */
 const profileBytesMax = 64 * 1024;
@@ -65,23 +73,18 @@ const invalid = (file: string, problems: readonly string[]): FuturestoreError =>
  */
 export function loadProfile(file: string, hasToken = false): Profile {
   const document = parseDocument(file);
-  const { settings: given } = document;
-  const problems = [...given.keys()]
+  const { settings } = document;
+  const problems = [...settings.keys()]
     .filter((name) => !isSetting(name))
     .map((name) => unknownSetting(document, name));
   const endpoints = endpointsOf(document, problems);
   const ca = pemOf(document, 'ca', 'certificate', problems);
   const tokenFile = tokenFileOf(document, problems);
   const login = loginOf(document, problems);
-  const withoutCertificate =
-    (hasToken || tokenFile !== undefined || given.has('login')) && !given.has('cert') && !given.has('key');
-  const certAndKey = withoutCertificate
-    ? {}
-    : {
-        cert: pemOf(document, 'cert', 'certificate', problems),
-        key: pemOf(document, 'key', 'private key', problems),
-      };
-  const route = networkSettingsOf(document, problems);
+  const usesTokens = hasToken || tokenFile !== undefined || settings.has('login');
+  const usesCertificate = !usesTokens || settings.has('cert') || settings.has('key');
+  const certAndKey = usesCertificate ? certAndKeyOf(document, problems) : {};
+  const networkSettings = networkSettingsOf(document, problems);
   if (problems.length > 0) throw invalid(file, problems);
   return {
     endpoints,
@@ -89,13 +92,20 @@ export function loadProfile(file: string, hasToken = false): Profile {
     ...certAndKey,
     ...(tokenFile !== undefined && { tokenFile }),
     ...(login && { login }),
-    ...route,
+    ...networkSettings,
   };
 }
 
-function loginOf({ settings: given, located }: Document, problems: string[]): ConsoleLogin | undefined {
-  if (!given.has('login')) return undefined;
-  const { url, secret, ca, proxy } = (given.get('login') ?? {}) as Readonly<Record<string, unknown>>;
+function certAndKeyOf(document: Document, problems: string[]): Pick<Profile, 'cert' | 'key'> {
+  return {
+    cert: pemOf(document, 'cert', 'certificate', problems),
+    key: pemOf(document, 'key', 'private key', problems),
+  };
+}
+
+function loginOf({ settings, located }: Document, problems: string[]): ConsoleLogin | undefined {
+  if (!settings.has('login')) return undefined;
+  const { url, secret, ca, proxy } = (settings.get('login') ?? {}) as Readonly<Record<string, unknown>>;
   const problem = proxy === undefined ? undefined : proxyProblem(proxy);
   if (problem !== undefined) problems.push(`${located('login.proxy')}: ${problem}`);
   if (typeof url === 'string' && isConsoleUrl(url) && typeof secret === 'string' && /^[\w-]+$/.test(secret))
@@ -110,13 +120,13 @@ function loginOf({ settings: given, located }: Document, problems: string[]): Co
 }
 
 function networkSettingsOf(
-  { settings: given, located }: Document,
+  { settings, located }: Document,
   problems: string[],
 ): Pick<Profile, 'proxy' | 'learnServers'> {
-  const proxy = given.get('proxy');
+  const proxy = settings.get('proxy');
   const problem = proxy === undefined ? undefined : proxyProblem(proxy);
   if (problem !== undefined) problems.push(`${located('proxy')}: ${problem}`);
-  const learnServers = given.get('learn_servers');
+  const learnServers = settings.get('learn_servers');
   if (learnServers !== undefined && typeof learnServers !== 'boolean')
     problems.push(`${located('learn_servers')} must be true or false`);
   return {
@@ -126,8 +136,8 @@ function networkSettingsOf(
 }
 
 /** The path only. The file is read for each connection, because it changes whenever the token is renewed. */
-function tokenFileOf({ file, settings: given, located }: Document, problems: string[]): string | undefined {
-  const value = given.get('token_file');
+function tokenFileOf({ file, settings, located }: Document, problems: string[]): string | undefined {
+  const value = settings.get('token_file');
   if (value === undefined) return undefined;
   if (typeof value === 'string' && value !== '') return resolve(dirname(file), value);
   problems.push(`${located('token_file')} must name a file that contains a token (JWT)`);
@@ -139,8 +149,8 @@ function tokenFileOf({ file, settings: given, located }: Document, problems: str
  * that uses the relay needs no certificate.
  */
 export function relayOfProfile(file: string): string | undefined {
-  const { settings: given, located } = parseDocument(file);
-  const relay = given.get('relay');
+  const { settings, located } = parseDocument(file);
+  const relay = settings.get('relay');
   if (relay === undefined) return undefined;
   if (typeof relay !== 'string' || relay === '')
     throw invalid(file, [`${located('relay')} must name a socket`]);
@@ -160,72 +170,70 @@ export interface ProfileSection {
 
 /** Reads one setting without validating it. Undefined if the profile doesn't have it. */
 export function sectionOfProfile(file: string, name: Setting): ProfileSection | undefined {
-  const { settings: given, located } = parseDocument(file);
-  if (!given.has(name)) return undefined;
+  const { settings, located } = parseDocument(file);
+  if (!settings.has(name)) return undefined;
   return {
-    value: given.get(name),
+    value: settings.get(name),
     located,
     pathOf: (path) => resolve(dirname(file), path),
     invalid: (problems) => invalid(file, problems),
   };
 }
 
-const isSetting = (name: string): name is Setting => settings.some((setting) => setting === name);
-
-interface Document {
-  readonly file: string;
-  readonly settings: ReadonlyMap<string, unknown>;
-  readonly located: YamlFile['located'];
-}
+const isSetting = (name: string): name is Setting => settingNames.some((setting) => setting === name);
 
 /** Cached, because a command reads its profile several times. */
 let lastParsed: { readonly text: string; readonly document: Document } | undefined;
 
 function parseDocument(file: string): Document {
-  const bytes = readBytes(file);
-  if (typeof bytes === 'string') throw invalid(file, [bytes]);
+  const content = readBytes(file);
+  if (!content.ok) throw invalid(file, [content.problem]);
+  const { bytes } = content;
   const text = decodeTextFile(bytes);
   if (text === undefined) throw invalid(file, [`the file ${encodingProblem(bytes)}`]);
   if (text.length > profileBytesMax) {
     throw invalid(file, [`the file is larger than ${String(profileBytesMax)} bytes: is it a profile?`]);
   }
   if (lastParsed?.document.file === file && lastParsed.text === text) return lastParsed.document;
-  let document: YamlFile;
+  let yaml: YamlFile;
   try {
-    document = parseYaml(text);
+    yaml = parseYaml(text);
   } catch (error) {
     if (error instanceof YamlError) throw invalid(file, [`the file is not valid YAML: ${error.message}`]);
     throw error;
   }
-  const { data, located } = document;
+  const { data, located } = yaml;
   if (!isObject(data)) {
     const found = data === undefined ? 'the file is empty' : 'the file has no settings';
-    throw invalid(file, [`${found}: the settings of a profile are ${settings.join(', ')}`]);
+    throw invalid(file, [`${found}: the settings of a profile are ${settingNames.join(', ')}`]);
   }
   lastParsed = { text, document: { file, settings: new Map(Object.entries(data)), located } };
   return lastParsed.document;
 }
 
-/** Returns the bytes, or an error message. */
-function readBytes(file: string): Uint8Array | string {
+type FileContent =
+  { readonly ok: true; readonly bytes: Uint8Array } | { readonly ok: false; readonly problem: string };
+
+function readBytes(file: string): FileContent {
   try {
-    return readFileSync(file);
+    return { ok: true, bytes: readFileSync(file) };
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-    if (code === 'ENOENT') return `no such file: ${file}`;
-    return `${file} cannot be read (${code})${code === 'EACCES' ? ': run this as root, or as its owner' : ''}`;
+    if (code === 'ENOENT') return { ok: false, problem: `no such file: ${file}` };
+    const advice = code === 'EACCES' ? ': run this as root, or as its owner' : '';
+    return { ok: false, problem: `${file} cannot be read (${code})${advice}` };
   }
 }
 
 function unknownSetting({ located }: Document, name: string): string {
-  const nearest = nearestName(name, settings);
+  const nearest = nearestName(name, settingNames);
   const hint =
-    nearest === undefined ? `valid settings are ${settings.join(', ')}` : `did you mean "${nearest}"?`;
+    nearest === undefined ? `valid settings are ${settingNames.join(', ')}` : `did you mean "${nearest}"?`;
   return located(name, `unknown setting ${JSON.stringify(name.slice(0, 80))}: ${hint}`);
 }
 
-function endpointsOf({ settings: given, located }: Document, problems: string[]): readonly string[] {
-  const value = given.get('endpoints');
+function endpointsOf({ settings, located }: Document, problems: string[]): readonly string[] {
+  const value = settings.get('endpoints');
   if (!Array.isArray(value) || value.length === 0 || value.length > endpointsMax) {
     problems.push(
       `${located('endpoints')} must be a list of 1 to ${String(endpointsMax)} addresses such as wss://host:7421`,
@@ -242,26 +250,32 @@ function endpointsOf({ settings: given, located }: Document, problems: string[])
   return endpoints;
 }
 
+/** The PEM text of a setting, whose value is either a file name or the PEM text itself. */
 function pemOf(
-  { file, settings: given, located }: Document,
+  { file, settings, located }: Document,
   setting: Setting,
   kind: PemKind,
   problems: string[],
 ): string {
-  const value = given.get(setting);
+  const value = settings.get(setting);
   if (typeof value !== 'string' || value === '') {
     problems.push(`${located(setting)} must name a PEM file`);
     return '';
   }
-  // Inline PEM must not be quoted in an error message, because it may be a private key.
   const isInline = value.includes('-----BEGIN');
-  const bytes = isInline ? Buffer.from(value) : readBytes(resolve(dirname(file), value));
-  try {
-    if (typeof bytes !== 'string') return readPem(bytes, kind);
-    problems.push(`${located(setting)}: ${bytes}`);
-  } catch (error) {
-    const problem = errorMessage(error);
-    problems.push(`${located(setting)}: ${isInline ? 'its PEM text' : value} ${problem}`);
+  const content: FileContent = isInline
+    ? { ok: true, bytes: Buffer.from(value) }
+    : readBytes(resolve(dirname(file), value));
+  if (!content.ok) {
+    problems.push(`${located(setting)}: ${content.problem}`);
+    return '';
   }
-  return '';
+  try {
+    return readPem(content.bytes, kind);
+  } catch (error) {
+    // Inline PEM must not be quoted in an error message, because it may be a private key.
+    const subject = isInline ? 'its PEM text' : value;
+    problems.push(`${located(setting)}: ${subject} ${errorMessage(error)}`);
+    return '';
+  }
 }

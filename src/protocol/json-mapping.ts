@@ -2,7 +2,7 @@
  * Converts the messages of agent.proto to and from protobuf's JSON mapping
  * (https://protobuf.dev/programming-guides/json/): names in lowerCamelCase, 64-bit numbers as strings, enums by name,
  * and bytes as base64. When reading, it also accepts the names as in the .proto file, and plain numbers. It is stricter
- * than the mapping demands: it refuses unknown fields, repeated fields, and two members of one oneof.
+ * than the mapping demands: it refuses unknown fields, a field that appears twice, and two members of one oneof.
  */
 import { malformed } from './future-messages.ts';
 import { jsonFields } from './generated/json-fields.js';
@@ -18,17 +18,19 @@ interface NamedField extends JsonField {
 const inSnakeCase = (name: string): string =>
   name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 
-/** The fields of each message, by both of their names. */
-const fieldsByName: ReadonlyMap<string, ReadonlyMap<string, NamedField>> = new Map(
-  Object.entries(jsonFields).map(([message, fields]) => [
-    message,
-    new Map(
-      Object.entries(fields).flatMap(([name, field]) => [
-        [name, { ...field, name }],
-        [inSnakeCase(name), { ...field, name }],
-      ]),
-    ),
-  ]),
+/** Lists each field under both of its names, such as `contentType` and `content_type`. */
+const indexByBothNames = (fields: Readonly<Record<string, JsonField>>): ReadonlyMap<string, NamedField> => {
+  const byName = new Map<string, NamedField>();
+  for (const [name, field] of Object.entries(fields)) {
+    const namedField = { ...field, name };
+    byName.set(name, namedField);
+    byName.set(inSnakeCase(name), namedField);
+  }
+  return byName;
+};
+
+const fieldsByMessage: ReadonlyMap<string, ReadonlyMap<string, NamedField>> = new Map(
+  Object.entries(jsonFields).map(([message, fields]) => [message, indexByBothNames(fields)]),
 );
 
 const base64Pattern = /^[A-Za-z0-9+/_-]*={0,2}$/;
@@ -49,7 +51,7 @@ const stateNames: ReadonlyMap<number, string> = new Map([...states].map(([name, 
 export function messageFromJson(name: MessageName, value: JsonValue, path: string): object {
   if (!(value instanceof Map)) throw malformed(path, 'is not a JSON object');
   const members: JsonObject = value;
-  const fields = fieldsByName.get(name);
+  const fields = fieldsByMessage.get(name);
   const message: Record<string, unknown> = {};
   let oneofField: string | undefined;
   for (const [memberName, member] of members) {
@@ -102,7 +104,7 @@ function valueFromJson(type: JsonField['type'], value: JsonValue, path: string):
   }
 }
 
-/** A number that is too large becomes Infinity. The check of the field then refuses it, with the same text in both codecs. */
+/** A number that is too large becomes Infinity. Validation refuses it later, with the same message for JSON as for protobuf. */
 function numberFromJson(value: JsonValue, max: number, path: string): number {
   const number = typeof value === 'string' && /^-?[0-9]{1,40}$/.test(value) ? Number(value) : value;
   if (typeof number !== 'number') throw malformed(path, 'is not a number');
@@ -112,8 +114,11 @@ function numberFromJson(value: JsonValue, max: number, path: string): number {
 function bytesFromJson(value: JsonValue, path: string): Uint8Array {
   if (typeof value !== 'string' || !base64Pattern.test(value))
     throw malformed(path, 'is not a base64 string');
-  const unpadded = value.replace(/=+$/, '').length;
-  if (unpadded % 4 === 1 || (unpadded < value.length && value.length % 4 !== 0)) {
+  const digitCount = value.replace(/=+$/, '').length;
+  // Base64 has groups of four digits. The last group needs at least two, and padding, which is optional, must fill it exactly.
+  const endsWithLoneDigit = digitCount % 4 === 1;
+  const isBadlyPadded = value.endsWith('=') && value.length % 4 !== 0;
+  if (endsWithLoneDigit || isBadlyPadded) {
     throw malformed(path, 'is not a complete base64 string');
   }
   return Buffer.from(value, 'base64');

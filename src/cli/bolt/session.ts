@@ -32,7 +32,7 @@ export interface NodeAccess {
 interface TemporaryDirectory {
   readonly node: string;
   readonly staged: StagedDirectory;
-  /** `sent`: it may exist on the node. `removed`: the order that did the work has removed it. */
+  /** `staged`: it exists only on this machine. `sent`: it may exist on the node. `removed`: the order that did the work has removed it. */
   state: 'staged' | 'sent' | 'removed';
 }
 
@@ -40,10 +40,12 @@ interface TemporaryDirectory {
 const noOpLine = 'true';
 
 const uuid = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
+/** An absolute path that ends in a UUID, such as `/tmp/UUID`. */
 const temporaryPath = new RegExp(`^/(?:[^/]+/)*${uuid.source}$`);
-/** Bolt's setting `interpreters` puts one of these before a program. Any other word could be a further preparation. */
+/** What Bolt's setting `interpreters` puts before a program, such as `bash` or `python3.11`. */
 const interpreter = /^(?:env|(?:ba|da|k|z)?sh|ruby|python|perl|php|node|pwsh)[\d.]*$/;
 
+/** Whether the words start with this command, and have at least one further argument. */
 const startsWith = (words: readonly string[], ...first: readonly string[]): boolean =>
   words.length > first.length && first.every((word, index) => words[index] === word);
 
@@ -51,7 +53,7 @@ const startsWith = (words: readonly string[], ...first: readonly string[]): bool
 const inLoginShell = (line: string): string => `cd 2>/dev/null; "\${SHELL:-/bin/sh}" -c ${quoted(line)}`;
 
 /** Stages a preparation: `mkdir` is done locally, and `chmod` and `chown` are saved for the node. False for any other line. */
-const stageLine = (staged: StagedDirectory, line: string): boolean => {
+const tryStageLine = (staged: StagedDirectory, line: string): boolean => {
   const words = wordsOf(line) ?? [];
   const last = words.at(-1) ?? '';
   if (startsWith(words, 'mkdir', '-p')) return words.slice(2).every((path) => staged.addDirectory(path));
@@ -62,25 +64,42 @@ const stageLine = (staged: StagedDirectory, line: string): boolean => {
   return isChmod || isChown;
 };
 
-/** Describes a line for the run history. `isFinalUse`: afterwards Bolt only removes the directory, so the same order can do that. */
-const describeLine = (
-  staged: StagedDirectory,
-  line: string,
-): HistoryDescription & { readonly isFinalUse: boolean } => {
+/** Whether the command is exactly `rm -rf PATH`. */
+const isRemovalOf = (path: string, command: string): boolean => {
+  const words = wordsOf(command) ?? [];
+  return words.length === 3 && startsWith(words, 'rm', '-rf') && words[2] === path;
+};
+
+interface DirectoryUse {
+  /** How the line appears in the run history. */
+  readonly description: HistoryDescription;
+  /** After this line, Bolt only removes the directory, so the same order can do that. */
+  readonly isFinalUse: boolean;
+}
+
+/** Recognises what a line does with a temporary directory: finish an upload, run an uploaded program, or anything else. */
+const classifyLine = (staged: StagedDirectory, line: string): DirectoryUse => {
+  // The command without the `sudo`, `env` and `sh -c` that Bolt may have put around it.
   const inner = innerCommand(line);
-  // Without variables or an interpreter, Bolt does not escape a task's path.
-  const words = staged.executables.includes(inner.line) ? [inner.line] : (wordsOf(inner.line) ?? []);
-  const [first = '', , moved = '', destination] = words;
+  // If the command is only a task's path, Bolt does not escape it, so it must not be split into words.
+  const isBarePath = staged.executables.includes(inner.line);
+  const words = isBarePath ? [inner.line] : (wordsOf(inner.line) ?? []);
+
   // Bolt uploads a file into the temporary directory, and then moves it to its destination.
-  if (words.length === 4 && startsWith(words, 'mv', '-f') && staged.sources.has(moved))
-    return { label: `bolt upload ${destination}`, isFinalUse: true };
+  if (words.length === 4 && startsWith(words, 'mv', '-f')) {
+    const [source = '', destination] = words.slice(2);
+    if (staged.sources.has(source))
+      return { description: { label: `bolt upload ${destination}` }, isFinalUse: true };
+  }
+
+  const command = words[0] ?? '';
   const program = words.find((word) => staged.executables.includes(word));
-  if (program === undefined || /^ch(?:mod|own)$/.test(first))
-    return { ...describeCommand(inner), isFinalUse: false };
-  return {
-    ...describeProgram(staged.sources.get(program) ?? program, inner),
-    isFinalUse: first === program || interpreter.test(basename(first)),
-  };
+  if (program === undefined || command === 'chmod' || command === 'chown')
+    return { description: describeCommand(inner), isFinalUse: false };
+  const localFile = staged.sources.get(program) ?? program;
+  // Any other command that names the program could be a further preparation.
+  const runsProgram = command === program || interpreter.test(basename(command));
+  return { description: describeProgram(localFile, inner), isFinalUse: runsProgram };
 };
 
 export class BoltSession {
@@ -89,7 +108,7 @@ export class BoltSession {
   /** Bolt's temporary directories, by the UUID that Bolt has named them with. */
   readonly #directories = new Map<string, TemporaryDirectory>();
 
-  /** `workingDirectory`: Bolt's. */
+  /** Files are staged in `stateDirectory`. Bolt's local paths are relative to `workingDirectory`. */
   constructor(stateDirectory: string, workingDirectory: string) {
     this.#stateDirectory = stateDirectory;
     this.#workingDirectory = workingDirectory;
@@ -99,10 +118,13 @@ export class BoltSession {
   async handle({ node }: Login, request: Request, access: NodeAccess, streams: CallStreams): Promise<number> {
     if (request.kind === 'line') return this.#handleLine(node, request.line, access, streams);
     const { source, destination } = request;
-    const directory = this.#directoryNamedIn(node, request.kind === 'upload' ? destination : source);
+    const pathOnNode = request.kind === 'upload' ? destination : source;
+    const directory = this.#directoryNamedIn(node, pathOnNode);
     if (request.kind === 'upload') {
       const files = { source: resolve(this.#workingDirectory, source), destination };
-      if (directory?.state === 'staged' && directory.staged.addUpload(files.source, destination)) return 0;
+      const wasStaged =
+        directory?.state === 'staged' && directory.staged.addUpload(files.source, destination);
+      if (wasStaged) return 0;
       await this.#sendIfStaged(directory, access, streams);
       return access.run(
         { label: `bolt upload ${destination}`, line: noOpLine, files },
@@ -120,33 +142,28 @@ export class BoltSession {
     const inner = innerCommand(line);
     const directory = this.#directoryNamedIn(node, line);
     if (directory === undefined) {
-      if (this.#stageNewDirectory(node, line)) return 0;
+      if (this.#tryStageNewDirectory(node, line)) return 0;
       return access.run({ ...describeCommand(inner), line: inLoginShell(line) }, streams);
     }
     const { staged, state } = directory;
-    const isCleanup = wordsOf(inner.line)?.join('\0') === ['rm', '-rf', staged.path].join('\0');
-    if (isCleanup) {
+    if (isRemovalOf(staged.path, inner.line)) {
       this.#directories.delete(basename(staged.path));
       staged.discard();
-      if (state !== 'sent') return 0;
+      const mayExistOnNode = state === 'sent';
+      if (!mayExistOnNode) return 0;
       // If the work has failed because the node is offline, Bolt should not wait for it again.
       await access.checkReachable();
       return access.run({ label: 'bolt cleanup', line: inLoginShell(line) }, streams);
     }
-    if (state === 'staged' && stageLine(staged, line)) return 0;
-    const { isFinalUse, ...description } = describeLine(staged, line);
-    if (state !== 'staged') return access.run({ ...description, line: inLoginShell(line) }, streams);
-    return this.#runWithFiles(
-      directory,
-      { ...description, line: inLoginShell(line) },
-      isFinalUse,
-      access,
-      streams,
-    );
+    if (state === 'staged' && tryStageLine(staged, line)) return 0;
+    const { description, isFinalUse } = classifyLine(staged, line);
+    const work = { ...description, line: inLoginShell(line) };
+    if (state !== 'staged') return access.run(work, streams);
+    return this.#runWithFiles(directory, work, access, streams, { removesDirectory: isFinalUse });
   }
 
-  /** False if the line does not create a temporary directory. */
-  #stageNewDirectory(node: string, line: string): boolean {
+  /** Stages the directory that a line such as `mkdir -m 700 /tmp/UUID` creates. False for any other line. */
+  #tryStageNewDirectory(node: string, line: string): boolean {
     const words = wordsOf(line) ?? [];
     const path = words[3] ?? '';
     if (words.length !== 4 || !startsWith(words, 'mkdir', '-m', '700') || !temporaryPath.test(path))
@@ -167,18 +184,24 @@ export class BoltSession {
     { signal }: CallStreams,
   ) {
     if (directory?.state !== 'staged') return;
-    const line = { label: `bolt upload ${directory.staged.path}`, line: noOpLine };
-    if ((await this.#runWithFiles(directory, line, false, access, { signal })) !== 0)
-      throw new Error(`cannot prepare ${directory.staged.path} on ${directory.node}`);
+    const work = { label: `bolt upload ${directory.staged.path}`, line: noOpLine };
+    const exitCode = await this.#runWithFiles(
+      directory,
+      work,
+      access,
+      { signal },
+      { removesDirectory: false },
+    );
+    if (exitCode !== 0) throw new Error(`cannot prepare ${directory.staged.path} on ${directory.node}`);
   }
 
   /** Sends one order that delivers the staged directory, runs the deferred preparations, and then runs `work`. */
   async #runWithFiles(
     directory: TemporaryDirectory,
     work: NodeLine,
-    removesDirectory: boolean,
     access: NodeAccess,
     streams: Partial<CallStreams>,
+    { removesDirectory }: { readonly removesDirectory: boolean },
   ): Promise<number> {
     const { path, localDirectory, deferredLines } = directory.staged;
     // A shell that is killed by a signal skips its EXIT trap, so the second trap turns signals into an exit.

@@ -14,10 +14,19 @@ const ancestorsOf = (path: string): readonly string[] => {
   return parent === path ? [] : [parent, ...ancestorsOf(parent)];
 };
 
+const ownershipProblem = (path: string, { uid }: Stats): string | undefined =>
+  uid === 0 || uid === process.geteuid?.() ? undefined : `${path} is owned by user ${uid}`;
+
+/** Whether other users can replace the entries of a directory. Root's group and this user's own group are trusted. */
+const othersMayReplaceEntries = ({ mode, gid }: Stats): boolean => {
+  if ((mode & sticky) !== 0) return false;
+  if ((mode & allMayWrite) !== 0) return true;
+  const isTrustedGroup = gid === 0 || gid === process.getegid?.();
+  return (mode & groupMayWrite) !== 0 && !isTrustedGroup;
+};
+
 /** How another user could modify the directory's contents. Undefined if only this user and root can, or if it does not exist. */
 export const unsafeDirectoryProblem = (directory: string): string | undefined => {
-  const ownershipProblem = (path: string, { uid }: Stats): string | undefined =>
-    uid === 0 || uid === process.geteuid?.() ? undefined : `${path} is owned by user ${uid}`;
   const found = statSync(directory, { throwIfNoEntry: false });
   if (found === undefined) return undefined;
   if (!found.isDirectory()) return `${directory} is not a directory`;
@@ -33,10 +42,7 @@ export const unsafeDirectoryProblem = (directory: string): string | undefined =>
   // Anyone who can write to an ancestor can replace the directory.
   for (const path of new Set([...ancestorsOf(real), ...ancestorsOf(directory)])) {
     const stats = statSync(path);
-    // Group write access is accepted for root's group and for the user's own.
-    const foreignGroupWrite = stats.gid !== 0 && stats.gid !== process.getegid?.() ? groupMayWrite : 0;
-    if ((stats.mode & sticky) === 0 && (stats.mode & (allMayWrite | foreignGroupWrite)) !== 0)
-      return `other users can write to ${path}`;
+    if (othersMayReplaceEntries(stats)) return `other users can write to ${path}`;
     const problem = ownershipProblem(path, stats);
     if (problem !== undefined) return problem;
   }

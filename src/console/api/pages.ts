@@ -10,16 +10,18 @@ import { HttpError } from '../http/problems.ts';
 import { jsonEndpoint, type Endpoint } from './endpoint.ts';
 import { described, text } from './fields.ts';
 
-type View = NonNullable<ReturnType<ReturnType<ClusterSource['follow']>['view']>>;
+type FollowedTopic = ReturnType<ClusterSource['follow']>;
+type View = NonNullable<ReturnType<FollowedTopic['view']>>;
 
-const loadMs = 30_000;
+const loadTimeoutMs = 30_000;
 
 /** Follows the topic until its view has loaded, and returns that view. */
-const viewOf = async (source: ClusterSource, topic: Topic, signal: AbortSignal): Promise<View> => {
+const loadView = async (source: ClusterSource, topic: Topic, signal: AbortSignal): Promise<View> => {
   const followed = source.follow(topic);
+  // Ends the loop's current wait, when the data changes or the deadline passes.
   let wake = (): void => undefined;
   const unwatch = source.watch(() => wake());
-  const deadline = AbortSignal.any([signal, AbortSignal.timeout(loadMs)]);
+  const deadline = AbortSignal.any([signal, AbortSignal.timeout(loadTimeoutMs)]);
   deadline.addEventListener('abort', () => wake());
   try {
     while (!deadline.aborted) {
@@ -27,7 +29,10 @@ const viewOf = async (source: ClusterSource, topic: Topic, signal: AbortSignal):
       if (view !== undefined) return view;
       await new Promise<void>((resolve) => (wake = resolve));
     }
-    throw new HttpError(503, `the servers did not deliver the data within ${loadMs / 1000} s: try again`);
+    throw new HttpError(
+      503,
+      `the servers did not deliver the data within ${loadTimeoutMs / 1000} s: try again`,
+    );
   } finally {
     unwatch();
     followed.close();
@@ -50,7 +55,7 @@ export const pageEndpoints: readonly Endpoint[] = [
     async ({ person, body: { topic }, signal }) => {
       const problem = problemOfTopic(topic);
       if (problem !== undefined) throw new HttpError(400, problem);
-      const view = await viewOf(person.source(), topic, signal);
+      const view = await loadView(person.source(), topic, signal);
       if (view.kind === 'not-shown') throw new HttpError(404, view.reason);
       return { ...view };
     },
@@ -67,8 +72,8 @@ export const pageEndpoints: readonly Endpoint[] = [
     },
     async ({ person, body: { action }, signal }) => {
       const source = person.source();
-      // Wait until the runs are loaded, because actions look them up.
-      await viewOf(source, { kind: 'plan-runs', window: { from: 0, count: 0 } }, signal);
+      // Wait until the runs are loaded, because actions look them up. The view itself is not needed, so it has no rows.
+      await loadView(source, { kind: 'plan-runs', window: { from: 0, count: 0 } }, signal);
       try {
         return await source.act(action);
       } catch (error) {

@@ -16,8 +16,11 @@ export const cookieOf = ({ headers: { cookie = '' } }: IncomingMessage, name: st
     ?.slice(name.length + 1);
 
 /** Some balancers, such as Azure's Application Gateway, write 192.0.2.1:50001 or [2001:db8::1]:50001. */
-const withoutPort = (entry: string): string =>
-  (/^\[(.+)\](?::\d+)?$/.exec(entry) ?? /^([\d.]+):\d+$/.exec(entry))?.[1] ?? entry;
+const withoutPort = (entry: string): string => {
+  const ipv6InBrackets = /^\[(.+)\](?::\d+)?$/.exec(entry)?.[1];
+  const ipv4BeforePort = /^([\d.]+):\d+$/.exec(entry)?.[1];
+  return ipv6InBrackets ?? ipv4BeforePort ?? entry;
+};
 
 /**
  * The client's IP address. X-Forwarded-For is read from the right, up to the first address that is not a trusted proxy. Earlier entries

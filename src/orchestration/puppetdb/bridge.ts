@@ -4,8 +4,7 @@
  *
  * All its state is in the store, so it can be restarted at any time, and two bridges can run side by side.
  *
- * To claim an order is to declare its result. An order's `run` is the Puppet run that it asks for, or a string that says why the node
- * cannot execute it. Four loops run side by side: they mirror the store, claim orders, update node records, and look for reports.
+ * To claim an order is to declare its result, and to finish it is to resolve that result.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
@@ -47,10 +46,17 @@ export interface BridgeOptions {
 /** An order that was claimed on behalf of its node. */
 type ClaimedOrder = OpenOrder & { readonly run: AgentRun; readonly claim: NonNullable<OpenOrder['claim']> };
 
+interface PeriodicCheck {
+  readonly check: () => Promise<void>;
+  readonly everyMs: number;
+  /** Called every `dueCheckMs` between two checks. If it returns true, the next check starts at once. */
+  readonly isDueEarly?: () => Promise<boolean>;
+}
+
 const defaultNodesEveryMs = 60_000;
 const retryMsMin = 1_000;
 const retryMsMax = 60_000;
-/** How often to look for overdue orders between polls. After a minute, the orchestrator would finish them and blame the node. */
+/** How often to look for overdue orders between polls. Once an order is a minute overdue, the orchestrator ends it and blames the node. */
 const dueCheckMs = 2_000;
 /** The pause before claiming, so that a burst of orders is handled at once. */
 const debounceMs = 50;
@@ -61,7 +67,7 @@ const skewMsMax = 60_000;
 
 export class Bridge {
   readonly #options: BridgeOptions;
-  readonly #isManaged: (node: string) => boolean;
+  readonly #matchesNodePattern: (node: string) => boolean;
   readonly #view = new StoreView();
   /** Answers the PuppetDB queries in node selectors, which commands send through the store. */
   readonly #selectorQueries: SelectorQueries;
@@ -81,7 +87,7 @@ export class Bridge {
     this.#options = options;
     this.#selectorQueries = new SelectorQueries(options);
     const expression = new RegExp(expressionOf(options.nodes));
-    this.#isManaged = (node) => expression.test(node);
+    this.#matchesNodePattern = (node) => expression.test(node);
   }
 
   /** Runs until the signal aborts. Rejects if the store denies a request. */
@@ -93,13 +99,12 @@ export class Bridge {
     const loops = [
       this.#mirrorStore(stopSignal),
       this.#claimOrders(stopSignal),
-      this.#poll((pollSignal) => this.#syncNodeRecords(pollSignal), nodesEveryMs, stopSignal),
-      this.#poll(
-        (pollSignal) => this.#checkReports(pollSignal),
-        intervalMs,
-        stopSignal,
-        () => this.#hasOverdueOrder(stopSignal),
-      ),
+      this.#poll(stopSignal, { check: () => this.#syncNodeRecords(stopSignal), everyMs: nodesEveryMs }),
+      this.#poll(stopSignal, {
+        check: () => this.#checkReports(stopSignal),
+        everyMs: intervalMs,
+        isDueEarly: () => this.#hasOverdueOrder(stopSignal),
+      }),
     ];
     try {
       await Promise.all(loops);
@@ -116,7 +121,8 @@ export class Bridge {
     for await (const event of client.subscribe([nodeRecordKey('*'), ordersOfNodePattern('*')], { signal })) {
       if (client.state.kind === 'connected') this.#principal = client.state.server.principal;
       // The pattern for orders also matches the PuppetDB queries of selectors.
-      if (this.#selectorQueries.handleEvent(event, signal)) continue;
+      const wasSelectorQuery = this.#selectorQueries.handleEvent(event, signal);
+      if (wasSelectorQuery) continue;
       this.#view.applyEvent(event);
       this.#changeCount += 1;
       this.#nextChange.abort();
@@ -124,33 +130,28 @@ export class Bridge {
     }
   }
 
-  /** Calls `check` every `everyMs`, or sooner if `isDueEarly`. Backs off exponentially while PuppetDB fails. */
-  async #poll(
-    check: (signal: AbortSignal) => Promise<void>,
-    everyMs: number,
-    signal: AbortSignal,
-    isDueEarly?: () => Promise<boolean>,
-  ): Promise<never> {
+  /** Repeats a check until the signal aborts. While PuppetDB fails, it backs off exponentially, and logs a repeated error only once. */
+  async #poll(signal: AbortSignal, { check, everyMs, isDueEarly }: PeriodicCheck): Promise<never> {
     const { logger } = this.#options;
     let retryMs = retryMsMin;
-    let problem = '';
+    let lastProblem: string | undefined;
     for (;;) {
       let waitMs = everyMs;
       try {
-        await check(signal);
+        await check();
         retryMs = retryMsMin;
-        problem = '';
+        lastProblem = undefined;
       } catch (error) {
         if (!(error instanceof PuppetDbError)) throw error;
-        if (error.message !== problem) logger.warn({ retryMs }, error.message);
-        problem = error.message;
+        if (error.message !== lastProblem) logger.warn({ retryMs }, error.message);
+        lastProblem = error.message;
         waitMs = retryMs;
         retryMs = Math.min(retryMs * 2, retryMsMax);
       }
-      // Sleep in slices. If the check is due early, the loop ends with no time left to wait.
-      for (; waitMs > dueCheckMs; waitMs -= dueCheckMs) {
+      while (waitMs > dueCheckMs) {
         await sleep(dueCheckMs, undefined, { signal });
-        if ((await isDueEarly?.()) === true) waitMs = dueCheckMs;
+        waitMs -= dueCheckMs;
+        if ((await isDueEarly?.()) === true) waitMs = 0;
       }
       await sleep(waitMs, undefined, { signal });
     }
@@ -159,12 +160,15 @@ export class Bridge {
   /** Measures how far PuppetDB's clock is ahead of cluster time, in order to compare the times of reports and orders. */
   async #measureClock(signal: AbortSignal): Promise<number> {
     const { client, puppetDb, logger } = this.#options;
-    // Errs on the low side, so that a run that starts right after an order is never missed.
+    // The cluster's clock is read second, so any delay makes the result too low. That is the safe side: an order then seems slightly
+    // older, and a Puppet run that starts right after it is never missed.
     const measure = async (): Promise<number> =>
       (await puppetDb.time(signal)) - (await client.clock({ signal }));
-    // Measured twice, because any time spent waiting for a server lowers the result.
+    // Of two measurements, the higher one had less delay.
     const aheadMs = Math.max(await measure(), await measure());
-    if (Math.abs(aheadMs) > skewMsMax && Math.abs(aheadMs - (this.#puppetDbAheadMs ?? 0)) > skewMsMax)
+    const isSkewed = Math.abs(aheadMs) > skewMsMax;
+    const hasSkewChanged = Math.abs(aheadMs - (this.#puppetDbAheadMs ?? 0)) > skewMsMax;
+    if (isSkewed && hasSkewChanged)
       logger.warn(
         { aheadMs },
         'the clocks of PuppetDB and the cluster differ: the bridge compensates, but one of them is wrong',
@@ -183,7 +187,7 @@ export class Bridge {
       client,
       nodeRecordOperations({
         agents,
-        isManaged: this.#isManaged,
+        isManaged: this.#matchesNodePattern,
         nodeRecords,
         principal: this.#principal,
         aheadMs,
@@ -199,7 +203,7 @@ export class Bridge {
       await this.#waitForChangeAfter(seenChangeCount, signal);
       await sleep(debounceMs, undefined, { signal });
       seenChangeCount = this.#changeCount;
-      const orders = this.#managedOrders().filter(({ claim }) => claim === undefined);
+      const orders = this.#ordersOfOwnNodes().filter(({ claim }) => claim === undefined);
       if (orders.length === 0) continue;
       const nowMs = await this.#options.client.clock({ signal });
       const operations = orders.flatMap((order) => this.#claimOperations(order, nowMs));
@@ -216,27 +220,29 @@ export class Bridge {
     signal.throwIfAborted();
   }
 
-  /** The open orders of the nodes that this bridge represents. */
-  #managedOrders(): readonly OpenOrder[] {
+  /** The open orders of the nodes whose node record this bridge has written. */
+  #ordersOfOwnNodes(): readonly OpenOrder[] {
     const { isCurrent, nodeRecords, open } = this.#view;
     return isCurrent ? open.filter(({ node }) => nodeRecords.get(node)?.producer === this.#principal) : [];
   }
 
-  #claimOperations({ key, node, run }: OpenOrder, nowMs: number): readonly Operation[] {
+  /** Claims the order, or fails it at once if a node without a relay cannot execute it. Logs which of the two it does. */
+  #claimOperations({ key, node, run: runOrRefusal }: OpenOrder, nowMs: number): readonly Operation[] {
     const { logger } = this.#options;
-    if (typeof run === 'string') {
-      logger.warn({ order: key }, run);
-      return [resultOperation(key, { outcome: 'failed', cause: run, runs: [] }, { ifAbsent: true })];
+    if (typeof runOrRefusal === 'string') {
+      const cause = runOrRefusal;
+      logger.warn({ order: key }, cause);
+      return [resultOperation(key, { outcome: 'failed', cause, runs: [] }, { ifAbsent: true })];
     }
-    // Too late to start. The order's author ends it, so nothing is written here.
-    if (run.beginByMs < nowMs) return [];
+    // It is too late to start. Such an order is ended by its author, so nothing is written here.
+    if (runOrRefusal.beginByMs < nowMs) return [];
     const schedule = this.#view.nodeRecords.get(node)?.ownSchedule ?? {};
     logger.info({ order: key }, ownScheduleText(node, schedule, nowMs));
-    // Not tied to this session, so that the next process can continue.
+    // The claim outlives this session, so that the bridge can continue after a restart.
     return [declareOperation(orderResultKey(key), { ifAbsent: true, tied: false })];
   }
 
-  /** The orders that this bridge has claimed. That includes nodes that have gained a relay since, because it ignores claimed orders. */
+  /** The orders that this bridge has claimed. They stay with the bridge if their node gains a relay, since relays ignore claimed orders. */
   #claimedOrders(): readonly ClaimedOrder[] {
     const { isCurrent, open } = this.#view;
     return isCurrent ? open.filter(isClaimed).filter(({ claim }) => claim.producer === this.#principal) : [];
@@ -261,11 +267,12 @@ export class Bridge {
       const reports = await this.#reportsByNode([...unfinished], aheadMs, signal);
       const compilations = await puppetDb.compilations([...reports.keys()], signal);
       for (const order of unfinished) {
-        const search = this.#searchFor(order);
-        const orderedAtMs = order.orderedAtMs + aheadMs;
-        const arrived =
-          reports.get(order.node)?.filter(({ receivedAtMs }) => receivedAtMs > orderedAtMs) ?? [];
-        const result = await search.result(arrived, compilations.get(order.node) ?? {}, orderedAtMs, signal);
+        const search = this.#reportSearchOf(order);
+        const orderedAtPuppetDbMs = order.orderedAtMs + aheadMs;
+        const nodeReports = reports.get(order.node) ?? [];
+        const newReports = nodeReports.filter(({ receivedAtMs }) => receivedAtMs > orderedAtPuppetDbMs);
+        const compilation = compilations.get(order.node) ?? {};
+        const result = await search.result(newReports, compilation, orderedAtPuppetDbMs, signal);
         if (result === undefined && !isOverdue(order, nowMs)) continue;
         await writeEach(client, [this.#finishOperation(order, result ?? search.timedOut())], signal);
         unfinished.delete(order);
@@ -275,7 +282,7 @@ export class Bridge {
         const nowMs = await client.clock({ signal });
         const overdue = [...unfinished].filter((order) => isOverdue(order, nowMs));
         const operations = overdue.map((order) =>
-          this.#finishOperation(order, this.#searchFor(order).timedOut(error)),
+          this.#finishOperation(order, this.#reportSearchOf(order).timedOut(error)),
         );
         await writeEach(client, operations, signal);
       }
@@ -296,12 +303,13 @@ export class Bridge {
     return byNode;
   }
 
-  #searchFor({ node, run }: ClaimedOrder): ReportSearch {
+  #reportSearchOf({ node, run }: ClaimedOrder): ReportSearch {
     const search = this.#reportSearches.get(run) ?? new ReportSearch(this.#options.puppetDb, node, run);
     this.#reportSearches.set(run, search);
     return search;
   }
 
+  /** Ends the order's report search, logs the outcome, and returns the operation that stores it. */
   #finishOperation({ key, run, claim }: ClaimedOrder, result: OrderResult): Operation {
     this.#reportSearches.delete(run);
     this.#options.logger.info(

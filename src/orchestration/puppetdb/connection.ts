@@ -28,7 +28,7 @@ export interface Answer {
 
 const defaultTimeoutMs = 30_000;
 const defaultAnswerBytesMax = 16 * 1024 * 1024;
-const quotedMax = 300;
+const excerptLengthMax = 300;
 const certificateAdvice = 'pass a certificate from the Puppet CA with --certificate and --key';
 
 export class Connection {
@@ -58,14 +58,14 @@ export class Connection {
       const response = await this.#send(path, body, AbortSignal.any([signal, timeout]));
       const text = await this.#read(response);
       const { statusCode = 0, headers } = response;
-      if (statusCode !== 200) throw this.#refused(statusCode, text);
+      if (statusCode !== 200) throw this.#statusError(statusCode, text);
       const total = Number(headers['x-records'] ?? Number.NaN);
-      return { json: this.#parsed(text), total: Number.isSafeInteger(total) ? total : undefined };
+      return { json: this.#parseJson(text), total: Number.isSafeInteger(total) ? total : undefined };
     } catch (error) {
       signal.throwIfAborted();
       if (timeout.aborted) throw this.#failure(`did not respond within ${timeoutMs / 1000} s`);
       if (error instanceof Error && 'code' in error && !(error instanceof PuppetDbError))
-        throw this.#unreachable(String(error.code), error.message);
+        throw this.#networkError(String(error.code), error.message);
       throw error;
     }
   }
@@ -111,7 +111,7 @@ export class Connection {
     return Buffer.concat(chunks).toString();
   }
 
-  #parsed(text: string): unknown {
+  #parseJson(text: string): unknown {
     try {
       return JSON.parse(text);
     } catch {
@@ -123,19 +123,19 @@ export class Connection {
     return new PuppetDbError(`PuppetDB at ${this.host} ${what}`);
   }
 
-  #refused(status: number, text: string): PuppetDbError {
-    const excerpt = text.replaceAll(/\s+/g, ' ').trim().slice(0, quotedMax);
-    const quoted = excerpt === '' ? '' : `: ${excerpt}`;
-    if (status === 401 || status === 403)
-      return this.#failure(
-        `denied access to this certificate (HTTP status ${status})${quoted === '' ? ": add its name to PuppetDB's certificate-allowlist" : quoted}`,
-      );
+  #statusError(status: number, text: string): PuppetDbError {
+    const excerpt = text.replaceAll(/\s+/g, ' ').trim().slice(0, excerptLengthMax);
+    if (status === 401 || status === 403) {
+      const detail = excerpt === '' ? "add its name to PuppetDB's certificate-allowlist" : excerpt;
+      return this.#failure(`denied access to this certificate (HTTP status ${status}): ${detail}`);
+    }
     if (status === 404)
       return this.#failure('has no query endpoint (404): check that the URL points to PuppetDB');
+    const quoted = excerpt === '' ? '' : `: ${excerpt}`;
     return this.#failure(`refused the request (HTTP status ${status})${quoted}`);
   }
 
-  #unreachable(code: string, message: string): PuppetDbError {
+  #networkError(code: string, message: string): PuppetDbError {
     if (code === 'ECONNREFUSED') return this.#failure('is not listening: connection refused');
     if (code === 'ENOTFOUND' || code === 'EAI_AGAIN')
       return this.#failure('cannot be found: the host name does not resolve');

@@ -10,9 +10,9 @@ import type { Pattern } from './patterns.ts';
 export interface Principal {
   readonly realm: string;
   readonly name: string;
-  /** Values of the realm's variables. Those with the source 'cn' or 'dns' take their value from `name` instead. */
+  /** Values of the realm's variables. A variable for the certificate's name ('cn' or 'dns') takes its value from `name` instead. */
   readonly variables?: Readonly<Record<string, string>>;
-  /** Values of the variables with the source 'list:'. */
+  /** Values of the realm's multi-valued variables, such as the groups in a token. */
   readonly lists?: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -52,8 +52,8 @@ export interface Scope {
    */
   allowsPattern(verb: Verb, pattern: Pattern | string): boolean;
   /**
-   * The pattern of an allow that contains the given pattern, with its variables bound. undefined: no allow contains it. If
-   * there are several, the result is the one whose first segments are literal rather than `*`.
+   * Finds an allow that covers the whole pattern, and returns that rule's pattern with its variables filled in: for example,
+   * `nodes/web1/**` for `nodes/web1/out/*`. Undefined if there is none. Rules that start with literal segments are preferred to `*`.
    */
   allowanceOf(verb: Verb, pattern: Pattern): string | undefined;
   /**
@@ -75,9 +75,15 @@ export interface Scope {
   mayStart(plan: string): boolean;
   /** The published plans whose runs the principal may read. */
   followedPlans(): readonly string[];
-  /** Whether the principal must not get the key's value if that is sensitive. Only for realms with `capped`, such as a console's. */
+  /**
+   * Whether a sensitive value of this key is withheld, whatever the policies allow. Defined only for a capped realm, such as a console's,
+   * whose principals have fixed restrictions on top of their policies.
+   */
   hidesSensitive?(key: string): boolean;
-  /** The scope without the rules that have `sensitive: false`, if there are any. See `sensitiveRefusal`. */
+  /**
+   * The narrower scope that applies to reading sensitive values. It lacks the allows marked `sensitive: false`, which cover only ordinary
+   * values. Undefined if the principal has no such rule.
+   */
   readonly forSensitive?: Scope | undefined;
   /** The principal's quotas and rate limits. */
   readonly limits: ScopeLimits;

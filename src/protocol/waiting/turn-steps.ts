@@ -2,22 +2,25 @@
  * What a program does next with its node's turn: a pure function of the stored futures and of what the program wants. A turn is a named
  * permit that only a few nodes can have at once.
  *
- * A caller reads the futures, asks `turnStep`, makes the write if there is one, and repeats. Each write names the holder and is conditional
- * on what was read. So a caller never needs the answer to a write: after a lost answer, a lost session or a restore, the next read shows
- * whether it is the holder, and it cannot adopt or release the grant of another. A program goes through these stages:
+ * On each node, one program at a time uses the turn or waits for it: the holder. If its work fails or is left unfinished, the node keeps
+ * the turn, which holds back other nodes. The node's next program takes over such a kept turn, and releases it if it succeeds.
  *
- *     claim    become the node's holder       at_work pending, request names the holder
- *     ask      join the queue                 granted pending; the orchestrator resolves it
- *     start    use the grant                  the holder's phase is 'started'
- *     release, keep or leave
+ * A node has these futures for each turn. A `view` has them as they were read:
  *
- * The holder is the one program of a node that uses the turn or waits for it. A turn is kept if the node still has it after failed or
- * unfinished work. A `view` has the node's futures for the turn, as they were read; `own` is the view of the holder itself:
- *
- *     request   names the holder and its phase. `holder.earlier` is the failure for which the turn was kept before it came
- *     granted   pending: the node is queued; resolved: it has the turn
+ *     request   names the holder and its phase
+ *     granted   pending: the node is queued; resolved (by the orchestrator): it has the turn
  *     atWork    pending: the holder is running; rejected: it has failed, or lost its session
  *     plan      exists while a plan's step needs the turn for this node
+ *
+ * A program goes through three phases, and then ends in one of the ways of `TurnEnding`:
+ *
+ *     claimed   it has become the holder, by declaring `atWork` and writing its id into `request`
+ *     queued    it has joined the queue, by declaring `granted`
+ *     started   it is using the grant
+ *
+ * A caller reads the futures, calls `turnStep`, makes the write if there is one, and repeats. Each write names the holder and is
+ * conditional on what was read. So a caller never needs the answer to a write: after a lost answer, a lost session or a restore, the next
+ * read shows whether it is the holder, and it cannot adopt or release another program's grant.
  */
 import { rejectionCodes } from '../index.ts';
 import type { Operation, Rejection } from '../index.ts';
@@ -65,9 +68,9 @@ export type TurnIntent =
 export type TurnGrant = 'new' | 'kept' | 'shared';
 
 export type TurnOutcome =
-  /** Another program of the node is the holder, or the leftover `order` is still running. */
+  /** Another program of the node is the holder, or the program must wait for `order`, a `LeftoverOrder`. */
   | { readonly kind: 'busy'; readonly order?: string }
-  /** `generation`: of `granted`. */
+  /** The node is waiting for this generation of `granted` to be resolved. */
   | { readonly kind: 'queued'; readonly generation: number }
   /** Only for the intent `queue`: the turn is granted, but not yet used. */
   | { readonly kind: 'ready' }
@@ -89,19 +92,15 @@ export interface LeftoverOrder {
   readonly isOwn: boolean;
 }
 
-/** Whether the program's next step could take over a kept turn. `turnStep` then needs the leftover orders, found after `view` was read. */
-export const mayTakeOver = (view: NodeTurn, { id }: TurnProgram, { kind }: TurnIntent): boolean =>
-  (kind === 'queue' || kind === 'start') &&
-  holderOf(view)?.id !== id &&
-  !isPlanGrant(view.granted) &&
-  reasonKept(view) !== undefined;
-
 const ended: TurnOutcome = { kind: 'ended' };
 /** With nothing left to write, the program is done with the turn. */
 const write = (...operations: readonly Operation[]): TurnStep =>
   operations.length === 0 ? ended : { kind: 'write', operations };
 
-/** Written by a relay that has seen the holder's processes exit. The store uses the same code for a lost session, which proves no exit. */
+/**
+ * Written by a relay that has seen the holder's processes exit. The store uses the same code for a lost session, after which the holder may
+ * still be running, so only the message tells the two apart.
+ */
 export const holderExitedRejection: Rejection = {
   code: rejectionCodes.producerLost,
   message: 'The program that held the turn has exited.',
@@ -126,8 +125,11 @@ export const notReleasedRejection: Rejection = {
   message: 'the program exited without releasing its turn',
 };
 
-/** The node has lost its place through no decision of an operator, and may ask again. */
-const retryableCodes: ReadonlySet<string> = new Set([turnMissedCode, rejectionCodes.producerLost]);
+/** The view of a program that is itself the holder. It is called `own` below. */
+interface HolderView extends NodeTurn {
+  readonly holder: TurnHolder;
+  readonly atWork: TurnFuture;
+}
 
 export const turnStep = (
   view: NodeTurn,
@@ -144,30 +146,26 @@ export const turnStep = (
     case 'start':
       if (own !== undefined) return advanceTowardsStart(own, program, intent.kind);
       if (isBusy(view, isRunning)) return { kind: 'busy' };
-      return claimUnlessOrderRuns(view, program, mayTakeOver(view, program, intent) ? leftovers : []);
+      if (mayTakeOver(view, program, intent)) return takeOverKeptTurn(view, program, leftovers);
+      return claim(view, program, { phase: 'claimed', earlier: reasonKept(view) });
     case 'hold':
       return own === undefined ? ended : confirmHold(own, program);
     case 'release':
     case 'keep':
     case 'leave':
       return own === undefined
-        ? deleteLeftoverRequest(view, program)
+        ? deleteOrphanedRequest(view, program)
         : write(...endTurn(own, intent, program.processes));
     default:
       return intent satisfies never;
   }
 };
 
-/** The view of the program that is the holder. */
-interface HolderView extends NodeTurn {
-  readonly holder: TurnHolder;
-  readonly atWork: TurnFuture;
-}
-
 /** Whether another program of the node uses or awaits the turn. */
 const isBusy = (view: NodeTurn, isRunning: IsRunning): boolean => {
   const holder = holderOf(view);
   const running = holder && isRunning(holder);
+  // While the holder's session is alive, it counts as running unless this machine knows otherwise.
   if (view.atWork?.state === 'pending') return running !== false;
   // A holder that has lost its session still blocks others while its work is running.
   return running === true && holder?.phase === 'started' && view.granted?.state === 'resolved';
@@ -178,12 +176,22 @@ const reasonKept = (view: NodeTurn): Rejection | undefined => {
   const { granted, atWork, plan } = view;
   if (granted?.state !== 'resolved') return undefined;
   const holder = holderOf(view);
-  // A holder that has not started has broken nothing, so only an earlier failure applies.
+  // A holder that has not started has broken nothing, so only the failure that it took over with the turn applies.
   if (holder !== undefined && holder.phase !== 'started') return holder.earlier;
   if (atWork !== undefined) return atWork.rejection ?? holderExitedRejection;
   // A grant that neither a program nor a plan uses was never released.
   return plan === undefined && !isPlanGrant(granted) ? notReleasedRejection : undefined;
 };
+
+/**
+ * Whether the program's next step could take over a kept turn. If so, the caller must look for leftover orders after reading
+ * `view`, and pass them to `turnStep`.
+ */
+export const mayTakeOver = (view: NodeTurn, { id }: TurnProgram, { kind }: TurnIntent): boolean =>
+  (kind === 'queue' || kind === 'start') &&
+  holderOf(view)?.id !== id &&
+  !isPlanGrant(view.granted) &&
+  reasonKept(view) !== undefined;
 
 /** For a program that has not asked for the turn: whether it would find a turn that an earlier one has left. */
 export const turnStatus = (view: NodeTurn, isRunning: IsRunning): 'free' | 'kept' | 'busy' => {
@@ -192,7 +200,12 @@ export const turnStatus = (view: NodeTurn, isRunning: IsRunning): 'free' | 'kept
   return view.plan === undefined ? 'free' : 'busy';
 };
 
-/** `generation` is that of the holder's `atWork`. `planFailure` is why a plan's step failed on the node, which keeps the turn there. */
+/**
+ * What `request` records about the holder, besides its identity:
+ * - `generation`: the generation of `atWork` that belongs to this holder.
+ * - `earlier`: the failure for which the turn was kept when this holder took it over. The holder's success clears it.
+ * - `planFailure`: a failure of a plan's step on this node. The turn stays kept for it even if the holder succeeds.
+ */
 type HolderProgress = Pick<TurnHolder, 'phase' | 'earlier' | 'generation' | 'planFailure'>;
 
 /** The operation that stores the program in `request`, as the holder. */
@@ -210,28 +223,30 @@ const recordHolder = (
 /** Makes the program the node's holder. */
 const claim = (view: NodeTurn, program: TurnProgram, progress: HolderProgress): TurnStep => {
   const { request, granted, atWork } = view;
-  const key = turnAtWorkKey(view.node, view.turn);
-  return write(
-    ...(granted === undefined ? [] : [requireUnchanged(granted)]),
-    // The new generation distinguishes this holder from the previous one.
-    ...(atWork?.state === 'pending'
-      ? [deleteIfUnchanged(atWork), declareIf(key, unchangedSince(undefined), { tied: true })]
-      : [declareIf(key, unchangedSince(atWork), { tied: true })]),
-    // Delete the request first, so that it gets a new revision even if its value is the same. `holderOf` needs that revision if the holder
-    // has no generation yet.
-    ...(request === undefined ? [] : [deleteIfUnchanged(request)]),
-    recordHolder({ ...view, request: undefined }, program, {
-      ...progress,
-      generation: atWork && atWork.generation + 1,
-    }),
-  );
+  const atWorkKey = turnAtWorkKey(view.node, view.turn);
+  const operations: Operation[] = [];
+  if (granted !== undefined) operations.push(requireUnchanged(granted));
+
+  // A new generation of `atWork` distinguishes this holder from the previous one. A pending future must be deleted to get one.
+  if (atWork?.state === 'pending') {
+    operations.push(deleteIfUnchanged(atWork), declareIf(atWorkKey, { ifAbsent: true }, { tied: true }));
+  } else {
+    operations.push(declareIf(atWorkKey, unchangedSince(atWork), { tied: true }));
+  }
+  const generation = atWork === undefined ? undefined : atWork.generation + 1;
+
+  // If the generation is unknown, `holderOf` compares the revisions of `request` and `atWork` instead. So the old request is deleted
+  // first: the new one then gets a new revision even if its value is the same.
+  if (request !== undefined) operations.push(deleteIfUnchanged(request));
+  const viewAfterDelete = { ...view, request: undefined };
+  return write(...operations, recordHolder(viewAfterDelete, program, { ...progress, generation }));
 };
 
 /**
- * Claims the turn, unless a leftover order is running. That order may be the work for which the turn was kept, so a success before it has
- * finished would prove nothing.
+ * Claims a kept turn, unless a leftover order is running. That order may be the work for which the turn was kept, so the program's success
+ * would not show that the node is healthy.
  */
-const claimUnlessOrderRuns = (
+const takeOverKeptTurn = (
   view: NodeTurn,
   program: TurnProgram,
   leftovers: readonly LeftoverOrder[],
@@ -239,38 +254,41 @@ const claimUnlessOrderRuns = (
   const other = leftovers.find(({ isOwn }) => !isOwn);
   if (other !== undefined) return { kind: 'busy', order: other.order };
   const earlier = reasonKept(view);
-  return claim(view, program, {
-    phase: 'claimed',
-    earlier,
-    // The program is itself part of a leftover order, so the turn stays kept even if it succeeds.
-    planFailure: leftovers.length > 0 ? earlier?.message : undefined,
-  });
+  // A program cannot wait for its own order. It may work, but the turn stays kept even if it succeeds.
+  const isPartOfLeftover = leftovers.some(({ isOwn }) => isOwn);
+  const planFailure = isPartOfLeftover ? earlier?.message : undefined;
+  return claim(view, program, { phase: 'claimed', earlier, planFailure });
+};
+
+/** The node has lost its place through no decision of an operator, and may ask again. */
+const retryableCodes: ReadonlySet<string> = new Set([turnMissedCode, rejectionCodes.producerLost]);
+
+/** The rejection with which an operator has removed this request from the queue, if there is one. */
+const operatorRejection = ({ granted, request }: NodeTurn): Rejection | undefined => {
+  if (granted?.rejection === undefined || retryableCodes.has(granted.rejection.code)) return undefined;
+  const isNewerThanRequest = granted.revision > (request?.revision ?? 0);
+  return isNewerThanRequest ? granted.rejection : undefined;
 };
 
 /** The holder's next step towards starting: join the queue, keep waiting, or use the grant. */
 const advanceTowardsStart = (own: HolderView, program: TurnProgram, intent: 'queue' | 'start'): TurnStep => {
-  const { holder, atWork, granted, request } = own;
+  const { holder, atWork, granted } = own;
   const { generation } = atWork;
+  const hasLostSession = atWork.state !== 'pending';
   if (granted?.state === 'resolved') {
-    if (atWork.state !== 'pending' || holder.phase === 'started') return confirmHold(own, program);
+    if (hasLostSession || holder.phase === 'started') return confirmHold(own, program);
     if (intent === 'queue') return { kind: 'ready' };
     const started = recordHolder(own, program, { ...holder, phase: 'started', generation });
     return write(requireUnchanged(granted), requireUnchanged(atWork), started);
   }
   if (holder.phase === 'queued' && granted !== undefined) {
-    // The program is refused only if an operator has rejected the grant after this holder asked for it.
-    const { rejection } = granted;
-    if (
-      rejection !== undefined &&
-      !retryableCodes.has(rejection.code) &&
-      granted.revision > (request?.revision ?? 0)
-    )
-      return { kind: 'refused', generation: granted.generation, rejection };
+    const rejection = operatorRejection(own);
+    if (rejection !== undefined) return { kind: 'refused', generation: granted.generation, rejection };
     if (granted.state === 'pending' && atWork.state === 'pending')
       return { kind: 'queued', generation: granted.generation };
   }
-  // The node is not queued. Claim the turn again if the session was lost, and otherwise join the queue.
-  if (atWork.state !== 'pending') return claim(own, program, { phase: 'claimed' });
+  if (hasLostSession) return claim(own, program, { phase: 'claimed' });
+  // Join the queue.
   return write(
     requireUnchanged(atWork),
     recordHolder(own, program, { phase: 'queued', generation }),
@@ -282,14 +300,20 @@ const advanceTowardsStart = (own: HolderView, program: TurnProgram, intent: 'que
 const confirmHold = (own: HolderView, program: TurnProgram): TurnStep => {
   const { holder, atWork, granted } = own;
   if (granted?.state !== 'resolved') return ended;
-  // The session was lost, and nobody has taken over.
+  // The holder has lost its session, but no other program has taken over, so it claims the turn again in the same phase.
   if (atWork.state !== 'pending') return claim(own, program, holder);
-  // Record new processes, or that the work lasts until a reboot: others use these to tell whether the holder is still running.
-  const hasNewProcess =
-    program.processes?.ids.some((id) => holder.processes?.ids.includes(id) !== true) === true;
-  if (hasNewProcess || (program.processes?.untilReboot === true && holder.processes?.untilReboot !== true))
+  // Other programs use the recorded processes to tell whether the holder is still running.
+  if (hasUnrecordedProcesses(program, holder))
     return write(requireUnchanged(atWork), recordHolder(own, program, holder));
   return { kind: 'held', grant: grantOf(own, holder) };
+};
+
+/** Whether the program has a process, or the flag `untilReboot`, that its stored record lacks. */
+const hasUnrecordedProcesses = ({ processes }: TurnProgram, { processes: recorded }: TurnHolder): boolean => {
+  if (processes === undefined) return false;
+  if (processes.untilReboot === true && recorded?.untilReboot !== true) return true;
+  const recordedIds = recorded?.ids ?? [];
+  return processes.ids.some((id) => !recordedIds.includes(id));
 };
 
 export const grantOf = ({ granted }: NodeTurn, { earlier }: TurnHolder): TurnGrant => {
@@ -297,37 +321,52 @@ export const grantOf = ({ granted }: NodeTurn, { earlier }: TurnHolder): TurnGra
   return earlier === undefined ? 'new' : 'kept';
 };
 
-/** After any of these writes the program is not the holder, unless it lingers. */
+/** The writes that end the program's use of the turn. Afterwards it is no longer the holder, unless it lingers. */
 const endTurn = (own: HolderView, ending: TurnEnding, processes?: TurnProcesses): readonly Operation[] => {
-  const { holder, atWork, granted } = own;
-  if (granted?.state !== 'resolved') return withdraw(own, /* withGrant */ granted?.state === 'pending');
+  const { holder, granted } = own;
+  if (granted?.state !== 'resolved') {
+    const isQueued = granted?.state === 'pending';
+    return withdraw(own, /* ownsGrant */ isQueued);
+  }
   if (ending.kind === 'keep') {
-    // The generation of `atWork` after this write: rejecting a settled future starts a new one.
-    const generation = atWork.generation + (atWork.state === 'pending' ? 0 : 1);
-    const lingering = ending.lingers === true ? { ...holder, generation, processes } : undefined;
-    const { rejection } = ending;
-    // A lingering program stays the holder, and so gets here again. It must not write the same failure for ever.
-    const isFailureRecorded =
-      atWork.rejection?.code === rejection.code &&
-      isObservedExit(atWork.rejection) === isObservedExit(rejection);
-    return lingering !== undefined && isFailureRecorded ? [] : keepTurn(own, granted, rejection, lingering);
+    if (ending.lingers === true) return keepTurnAndLinger(own, granted, ending.rejection, processes);
+    return keepTurn(own, granted, ending.rejection);
   }
   // This program cannot repair a plan's failure. It repairs an earlier program's failure only by working successfully.
   if (holder.planFailure !== undefined) return keepTurn(own, granted, turnFailure(holder.planFailure));
   const hasWorked = ending.kind === 'release' && holder.phase === 'started';
   if (!hasWorked && holder.earlier !== undefined) return keepTurn(own, granted, holder.earlier);
+  // A grant that the program shares with a plan is released by the plan.
   return withdraw(own, !isPlanGrant(granted), hasWorked);
 };
 
-/** The writes that record a failure and leave the turn with the node. */
+/** Like `keepTurn`, but the program stays the holder. Its next step therefore gets here again, and finds nothing left to write. */
+const keepTurnAndLinger = (
+  own: HolderView,
+  granted: TurnFuture,
+  failure: Rejection,
+  processes: TurnProcesses | undefined,
+): readonly Operation[] => {
+  const { holder, atWork } = own;
+  if (isSameKindOfFailure(atWork.rejection, failure)) return [];
+  // `keepTurn` rejects `atWork`, which starts a new generation if that future is already settled.
+  const generation = atWork.state === 'pending' ? atWork.generation : atWork.generation + 1;
+  return keepTurn(own, granted, failure, { ...holder, generation, processes });
+};
+
+/** Compares the codes, but tells an observed exit from a lost session, which share a code. */
+const isSameKindOfFailure = (recorded: Rejection | undefined, failure: Rejection): boolean =>
+  recorded?.code === failure.code && isObservedExit(recorded) === isObservedExit(failure);
+
+/** The writes that record a failure and leave the turn with the node. Without `remainingHolder`, the node then has no holder. */
 const keepTurn = (
   own: HolderView,
   granted: TurnFuture,
   failure: Rejection,
-  holder?: TurnHolder,
+  remainingHolder?: TurnHolder,
 ): readonly Operation[] => {
   const { request, atWork } = own;
-  const value = writeTurnRequest(readTurnRequest(request?.value), holder);
+  const value = writeTurnRequest(readTurnRequest(request?.value), remainingHolder);
   return [
     requireUnchanged(granted),
     rejectIfUnchanged(atWork.key, atWork, failure),
@@ -335,27 +374,29 @@ const keepTurn = (
   ];
 };
 
-/**
- * The writes that remove the holder, and with `withGrant` also `granted`. A queue position or an unused grant stays if a plan has requested
- * the turn too.
- */
-const withdraw = (own: HolderView, withGrant: boolean, hasWorked = false): readonly Operation[] => {
+/** The writes that remove the holder. `ownsGrant`: `granted` is the program's own place in the queue, or its own grant. */
+const withdraw = (own: HolderView, ownsGrant: boolean, hasWorked = false): readonly Operation[] => {
   const { request, granted, atWork, plan } = own;
-  const dropsGrant = withGrant && (hasWorked || plan === undefined);
-  return [
-    ...(granted === undefined ? [] : [dropsGrant ? deleteIfUnchanged(granted) : requireUnchanged(granted)]),
-    ...(dropsGrant || plan === undefined ? deleteEvenIfAbsent(turnWaitReasonKey(own.node, own.turn)) : []),
-    deleteIfUnchanged(atWork),
-    ...(request === undefined ? [] : [deleteIfUnchanged(request)]),
-  ];
+  const planNeedsTurn = plan !== undefined;
+  // A plan that has also requested the turn inherits a place in the queue, or an unused grant.
+  const planInheritsGrant = planNeedsTurn && !hasWorked;
+  const dropsGrant = ownsGrant && !planInheritsGrant;
+  const operations: Operation[] = [];
+  if (granted !== undefined)
+    operations.push(dropsGrant ? deleteIfUnchanged(granted) : requireUnchanged(granted));
+  // The explanation of why the node is queued stays only if a plan may still be waiting.
+  if (dropsGrant || !planNeedsTurn)
+    operations.push(...deleteEvenIfAbsent(turnWaitReasonKey(own.node, own.turn)));
+  operations.push(deleteIfUnchanged(atWork));
+  if (request !== undefined) operations.push(deleteIfUnchanged(request));
+  return operations;
 };
 
 /** Deletes the program's request if a forced release has left it behind. */
-const deleteLeftoverRequest = ({ request, granted, atWork }: NodeTurn, { id }: TurnProgram): TurnStep => {
-  const isUnused = atWork === undefined && granted?.state !== 'resolved' && granted?.state !== 'pending';
-  return isUnused && request !== undefined && readTurnHolder(request.value)?.id === id
-    ? write(deleteIfUnchanged(request))
-    : ended;
+const deleteOrphanedRequest = ({ request, granted, atWork }: NodeTurn, { id }: TurnProgram): TurnStep => {
+  const isInUse = atWork !== undefined || granted?.state === 'resolved' || granted?.state === 'pending';
+  if (isInUse || request === undefined) return ended;
+  return readTurnHolder(request.value)?.id === id ? write(deleteIfUnchanged(request)) : ended;
 };
 
 /** The holder, if it has started and lost its session, and nobody has reported its end. Its work may still be running, or may have failed. */
@@ -373,7 +414,7 @@ export const isHolderLostBeforeStart = (view: NodeTurn): boolean => {
   return phase !== undefined && phase !== 'started' && view.atWork?.state !== 'pending';
 };
 
-/** The writes that end an abandoned holder, as if it had left. If it is still running, it asks again. Empty for all other holders. */
+/** The writes that remove a holder that was lost before it started; none for other holders. If it is still running, it asks again. */
 export const reclaimTurn = (view: NodeTurn): readonly Operation[] => {
   const holder = holderOf(view);
   const { atWork } = view;

@@ -1,8 +1,8 @@
 /**
  * The state of a subscription (patterns, cursor, unsent changes), and of the connection that controls its flow.
  *
- * A cursor is a revision of the source, the replicated state. A change is admitted when it is queued for a subscription and charged to
- * the connection's window, its limit on unsent bytes. It is taken when `Feed.take` returns it for sending.
+ * Changes come from the `FeedSource`, which is the replicated state. Each change is first admitted: it is queued for a subscription, and
+ * counts against the connection's window, a limit on unsent bytes. Later, `Feed.take` takes it from that queue for sending.
  */
 import assert from 'node:assert/strict';
 import type { Position, SharedChange, SubscriptionStart } from '../../protocol/index.ts';
@@ -14,8 +14,8 @@ import { TransientMap } from '../../lib/collections/index.ts';
 export interface Origin {
   readonly cursor: number;
   /**
-   * Deletions up to this revision need not be sent, because the reader has no data yet. 0 if the subscription resumes at
-   * a position.
+   * Deletions up to this revision are not sent. A client that starts without data has never seen the keys that were deleted before it
+   * subscribed. For all other clients it is 0, so that no deletion is skipped.
    */
   readonly base: number;
   /** The requested position is unusable, so the client must drop its data and gets the whole state. */
@@ -26,6 +26,7 @@ export interface Origin {
 const isSameEpoch = (position: Position, source: FeedSource): boolean =>
   position.clusterId === source.clusterId && position.epoch === source.epoch;
 
+/** Whether the client has seen a revision that this server has not applied yet. */
 export const isAhead = (position: Position, source: FeedSource): boolean =>
   isSameEpoch(position, source) && position.revision > source.revision;
 
@@ -51,7 +52,7 @@ export const originOf = (start: SubscriptionStart, source: FeedSource): Origin =
   }
 };
 
-/** The patterns of a subscription. They were checked when it was made. */
+/** Parses a subscription's patterns, which were validated when the client subscribed. */
 export const patternsOf = (texts: string | readonly string[]): readonly Pattern[] =>
   (typeof texts === 'string' ? [texts] : texts).map((text) => {
     const parsed = parsePattern(text);
@@ -63,13 +64,13 @@ export const patternsOf = (texts: string | readonly string[]): readonly Pattern[
 export interface SubscribedPatterns {
   readonly texts: string | readonly string[];
   /**
-   * For each pattern: a wider one that the client is permitted to see. Catching up scans only keys within it, so that its duration reveals
-   * nothing about other keys. '' means no restriction, and `undefined` none for any pattern.
+   * Restricts the scan while catching up, so that its duration reveals nothing about keys that the client may not see. `within[i]` is the
+   * pattern whose keys may be scanned to find the matches of `texts[i]`, or '' if that scan is unrestricted. Undefined if all are.
    */
   readonly within: readonly string[] | undefined;
 }
 
-/** Parses `within`: for each pattern, the wider pattern to which the search is restricted, or undefined if there is none. */
+/** Parses `SubscribedPatterns.within`. An unrestricted entry ('') is not a valid pattern, and so becomes undefined. */
 export const parseWithin = (
   texts: readonly string[] | undefined,
 ): readonly (Pattern | undefined)[] | undefined =>
@@ -82,19 +83,29 @@ export const parseWithin = (
 export interface CatchUpProgress {
   /** Deletions up to this revision need not be sent, see `Origin`. */
   readonly base: number;
-  /** The source's revision when reading began. Beyond it, the subscription has caught up. */
+  /** The client has the whole initial state once the cursor reaches this revision. */
   readonly target: number;
-  /** Whether the client was told that it has the initial state. That happens only once. */
+  /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
   caughtUp: boolean;
-  /** Parsed when they are first needed. */
+  /** The subscription's `texts` and `within`, parsed when they are first needed. */
   patterns: readonly Pattern[] | undefined;
   within: readonly (Pattern | undefined)[] | undefined;
   /** A hint from the source's last scan for its next one: too many keys match to collect and sort them. */
   manyKeys: boolean;
 }
 
-/** For a live subscription that falls behind. Its client may know every key, so `base` is 0 and no deletion is left out. */
-const newCatchUp = (): CatchUpProgress => ({
+/** The progress of a new subscription, which has yet to read its initial state. */
+const initialCatchUp = (base: number, target: number): CatchUpProgress => ({
+  base,
+  target,
+  caughtUp: false,
+  patterns: undefined,
+  within: undefined,
+  manyKeys: false,
+});
+
+/** The progress of a live subscription that falls behind. Its client already has the initial state, and needs every deletion. */
+const repeatedCatchUp = (): CatchUpProgress => ({
   base: 0,
   target: 0,
   caughtUp: true,
@@ -107,12 +118,16 @@ const newCatchUp = (): CatchUpProgress => ({
 export interface PendingChanges {
   /** The changes in revision order. */
   readonly changes: SharedChange[];
-  /** Where the revision that is being admitted starts in `changes` (-1 if there is none), and its size so far. */
+  /**
+   * The index in `changes` where the revision that is being admitted starts, or -1 between revisions. A revision is sent whole or not at
+   * all, so its changes are removed again if they do not all fit.
+   */
   groupStart: number;
+  /** The size of that revision's changes so far. */
   groupBytes: number;
   /** The serial number of the last admitted change, so that a change that matches two patterns is sent once. */
   lastChangeNumber: number;
-  /** Whether it is in its connection's `flushing`. */
+  /** Whether the subscription is listed in its connection's `Flow.flushing`. */
   flushing: boolean;
 }
 
@@ -123,6 +138,18 @@ export const nothingPending = (): PendingChanges => ({
   lastChangeNumber: 0,
   flushing: false,
 });
+
+/** A request that the feed tracks: an await, a subscription, or an answer that was not taken yet. */
+export interface FeedRequest {
+  readonly connection: Connection;
+  readonly request: number;
+  /**
+   * True if the request was answered, ended or cancelled, or if its connection was closed. Then nothing more is sent for
+   * it.
+   */
+  readonly over: boolean;
+  end(): void;
+}
 
 /**
  * One subscription. It is either live and gets its changes as they happen, or it lags and reads on from its cursor, a
@@ -153,10 +180,10 @@ export class Subscription implements FeedRequest {
   ) {
     this.connection = connection;
     this.request = request;
-    this.#patterns =
-      typeof subscribed.texts === 'string' && subscribed.within === undefined ? subscribed.texts : subscribed;
+    const { texts, within } = subscribed;
+    this.#patterns = typeof texts === 'string' && within === undefined ? texts : subscribed;
     this.cursor = origin.cursor;
-    this.reading = { ...newCatchUp(), base: origin.base, target, caughtUp: false };
+    this.reading = initialCatchUp(origin.base, target);
     this.pending = undefined;
   }
 
@@ -176,25 +203,14 @@ export class Subscription implements FeedRequest {
 
   /** The subscription is no longer live, and reads the changes after its cursor from the store. */
   fallBehind(): void {
-    this.reading ??= newCatchUp();
+    this.reading ??= repeatedCatchUp();
   }
 
   /** Whether the store has forgotten deletions that the subscription still needs. Then it cannot continue without a gap. */
   needsCompactedDeletions(source: FeedSource): boolean {
-    return source.forgottenUpTo > Math.max(this.cursor, this.reading?.base ?? 0);
+    const needsDeletionsAfter = Math.max(this.cursor, this.reading?.base ?? 0);
+    return source.forgottenUpTo > needsDeletionsAfter;
   }
-}
-
-/** A request that is not over yet: an await, a subscription, or an answer that was not taken yet. */
-export interface FeedRequest {
-  readonly connection: Connection;
-  readonly request: number;
-  /**
-   * True if the request was answered, ended or cancelled, or if its connection was closed. Then nothing more is sent for
-   * it.
-   */
-  readonly over: boolean;
-  end(): void;
 }
 
 /** A connection's flow control state. */
@@ -272,6 +288,7 @@ export class Connection {
       return;
     }
     stored.delete(entry.request);
+    // Go back to storing a single request without a map.
     if (stored.size === 1) for (const remaining of stored.values()) this.#requests = remaining;
   }
 }

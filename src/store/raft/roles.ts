@@ -17,8 +17,8 @@ export const appendAsLeader = (core: Core, kind: Entry['kind'], payload: Uint8Ar
 };
 
 /**
- * Appends the seal: an empty entry after an election or a change of members. Followers learn the commit index with it. So once the seal is
- * committed, a majority has on disk that the configuration before it is committed.
+ * Appends the seal: an empty entry after an election or a change of members. The message that carries it also carries the commit index.
+ * So once the seal is committed, a majority has recorded on disk that the current configuration is committed.
  */
 export const appendSeal = (core: Core): void => {
   appendAsLeader(core, 'empty', emptyPayload);
@@ -30,10 +30,8 @@ export const becomeFollower = (core: Core, term: Term, leader: MemberId | undefi
   if (term < core.term) violated(`the term would fall from ${core.term} to ${term}`);
   const { leadership } = core;
   if (term !== core.term || leader !== core.leader) {
-    dropForwardedReads(
-      core,
-      leader === undefined && core.leader === undefined ? 'no_leader' : 'lost_leadership',
-    );
+    const staysWithoutLeader = leader === undefined && core.leader === undefined;
+    dropForwardedReads(core, staysWithoutLeader ? 'no_leader' : 'lost_leadership');
   }
   if (term > core.term) {
     core.term = term;
@@ -59,16 +57,16 @@ export const follow = (core: Core, leader: MemberId): void => {
   if (core.leader !== undefined && core.leader !== leader) {
     violated(`members ${core.leader} and ${leader} both lead term ${core.term}: a vote was given twice`);
   }
-  const isNew = core.leader === undefined;
-  if (isNew || core.role !== 'follower') becomeFollower(core, core.term, leader);
-  if (isNew) core.restartElectionTimer();
+  const isNewLeader = core.leader === undefined;
+  if (isNewLeader || core.role !== 'follower') becomeFollower(core, core.term, leader);
+  if (isNewLeader) core.restartElectionTimer();
   core.timeoutsWithoutCampaign = 0;
   core.electionElapsed = 0;
 };
 
 /**
- * This member has not heard the leader for a whole timeout, and forgets it. Otherwise, when the leader of three members
- * fails, the other two would refuse each other their votes out of loyalty to it.
+ * Called when the leader has been silent for a whole timeout. The member forgets that leader, because a member that has one refuses to
+ * vote: otherwise the two survivors of a cluster of three would refuse each other.
  */
 export const becomePreCandidate = (core: Core): void => {
   if (core.role === 'leader') violated(`the leader of term ${core.term} would campaign against itself`);
@@ -127,6 +125,7 @@ export const switchConfiguration = (core: Core, configuration: Configuration): v
   core.configuration = configuration;
   const { leadership } = core;
   if (leadership === undefined) return;
+  // The new configuration needs its own seal, which `membership.ts` appends.
   leadership.sealIndex = undefined;
   leadership.peers = membersOf(configuration)
     .filter((id) => id !== core.id)

@@ -10,13 +10,24 @@ import { isHttpsOrLoopback, section } from './logins.ts';
 const nonEmptyList = <Item extends v.GenericSchema>(item: Item) =>
   v.pipe(v.array(item, 'must be a list, such as [one, two]'), v.minLength(1, 'must not be empty'));
 
+/** Either side of the `@`: no spaces, control characters, or punctuation that has a meaning in mail headers. */
+const addressPart = /[^\s\p{Cc}@<>()[\],;:"\\]+/u;
+const addressPattern = new RegExp(`^${addressPart.source}@${addressPart.source}$`, 'u');
+
 const mailAddress = () =>
   stringMatching('one mail address without a name, such as ops@example.com', (text) =>
-    /^[^\s\p{Cc}@<>()[\],;:"\\]+@[^\s\p{Cc}@<>()[\],;:"\\]+$/u.test(text),
+    addressPattern.test(text),
   );
 
 const isDestinationUrl = (text: string): boolean =>
   !/\s/.test(text) && URL.canParse(text) && isHttpsOrLoopback(new URL(text));
+
+const unknownSettingMessage = (type: string, name: string, validNames: readonly string[]): string => {
+  const suggestion = nearestName(name, validNames);
+  const advice =
+    suggestion === undefined ? `valid settings: ${validNames.join(', ')}` : `did you mean ${suggestion}?`;
+  return `unknown setting for the type ${type} (${advice})`;
+};
 
 const schemasByType = (files: SettingFiles) => {
   const destinationSchema = <const Type extends string, const Entries extends v.ObjectEntries>(
@@ -30,13 +41,9 @@ const schemasByType = (files: SettingFiles) => {
       ca: v.exactOptional(files.pem('certificate')),
       ...typeSpecificEntries,
     };
-    const names = Object.keys(entries);
-    return v.strictObject(entries, ({ input }) => {
-      const suggestion = nearestName(String(input), names);
-      const advice =
-        suggestion === undefined ? `valid settings: ${names.join(', ')}` : `did you mean ${suggestion}?`;
-      return `unknown setting for the type ${type} (${advice})`;
-    });
+    return v.strictObject(entries, ({ input }) =>
+      unknownSettingMessage(type, String(input), Object.keys(entries)),
+    );
   };
   const http = {
     url: v.pipe(
@@ -86,12 +93,10 @@ export const notificationsSection = (files: SettingFiles) => {
   const schemas = schemasByType(files);
   const typeOnlySchema = section({ type: choice(['webhook', 'slack', 'teams', 'mail']) });
   const destination = v.lazy((input) => {
-    const read = v.safeParse(typeOnlySchema, input);
-    // If the type is invalid, report only that.
-    return (read.success ? schemas[read.output.type] : typeOnlySchema) as v.GenericSchema<
-      unknown,
-      Destination
-    >;
+    const parsed = v.safeParse(typeOnlySchema, input);
+    // If the type is invalid, `typeOnlySchema` fails again, and so reports only that problem.
+    const schema = parsed.success ? schemas[parsed.output.type] : typeOnlySchema;
+    return schema as v.GenericSchema<unknown, Destination>;
   });
   const name = stringMatching('a name such as ops-chat', (text) => /^[A-Za-z][\w.-]{0,63}$/.test(text));
   return v.record(name, destination, 'must be a group of destinations, each with its name');

@@ -62,7 +62,7 @@ export class JobThreads {
   }
 
   /** Rejects if the job fails, if it takes longer than `timeoutMs`, or if the server stops. */
-  run<Given extends Job>(job: Given, timeoutMs?: number): Promise<Results[Given['kind']]> {
+  run<SomeJob extends Job>(job: SomeJob, timeoutMs?: number): Promise<Results[SomeJob['kind']]> {
     return this.#withConnection(async (port, connection) => {
       const script = new URL(`../upkeep-thread${extname(import.meta.url)}`, import.meta.url);
       const workerData: JobThreadStart = { job, connection };
@@ -78,7 +78,7 @@ export class JobThreads {
         return await new Promise((resolve, reject) => {
           // Forwards the thread's requests to the port. The thread's only other message is `[tag, result]`, when the job has finished.
           threadLink = new RemoteGateway(worker, port, ([, result]) =>
-            resolve(result as Results[Given['kind']]),
+            resolve(result as Results[SomeJob['kind']]),
           );
           this.#listeners.set(connection, threadLink);
           worker.on('error', reject);
@@ -94,21 +94,25 @@ export class JobThreads {
     });
   }
 
+  /** Passes each of the server's answers to the job that asked for it. */
+  #deliverAnswers(events: readonly GatewayEvent[]): void {
+    for (const [connection, listener] of this.#listeners) {
+      const answers = events.filter((event) => event.kind === 'answer' && event.connection === connection);
+      if (answers.length > 0) listener.deliver(answers);
+    }
+  }
+
+  /** Gives `work` a new connection, and closes it afterwards. To receive answers, `work` adds an entry to `#listeners`. */
   async #withConnection<Result>(work: (port: Port, connection: number) => Promise<Result>): Promise<Result> {
     this.stopping.throwIfAborted();
-    const port = (this.#port ??= this.#member.attachGateway({
+    this.#port ??= this.#member.attachGateway({
       // Jobs are not counted as client connections.
       connections: 0,
-      deliver: (events) => {
-        for (const [connection, listener] of this.#listeners) {
-          const answers = events.filter(
-            (event) => event.kind === 'answer' && event.connection === connection,
-          );
-          if (answers.length > 0) listener.deliver(answers);
-        }
-      },
-    }));
-    const connection = (this.#lastConnection += 1);
+      deliver: (events) => this.#deliverAnswers(events),
+    });
+    const port = this.#port;
+    this.#lastConnection += 1;
+    const connection = this.#lastConnection;
     try {
       return await work(port, connection);
     } finally {

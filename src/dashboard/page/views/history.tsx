@@ -68,13 +68,16 @@ const titleOf = (
         <bdi>{group.title}</bdi>
       </PageLink>
     );
-  const details = [noop === true && 'dry run', nodeStatus && `this node: ${statusText(nodeStatus)}`, cause];
+  const details: string[] = [];
+  if (noop === true) details.push('dry run');
+  if (nodeStatus) details.push(`this node: ${statusText(nodeStatus)}`);
+  if (cause) details.push(cause);
   return (
     <>
       <PageLink to={{ kind: 'past-run', plan, run }}>
         <bdi>{title}</bdi>
       </PageLink>
-      <bdi class="about">{details.filter(Boolean).join(' · ')}</bdi>
+      <bdi class="about">{details.join(' · ')}</bdi>
     </>
   );
 };
@@ -168,24 +171,24 @@ const SearchForm = ({ search }: { readonly search: HistorySearch }): JSX.Element
 interface ResultsProps {
   readonly search: HistorySearch;
   readonly path: string;
-  readonly found: SearchResults;
+  readonly results: SearchResults;
 }
 
-function Results({ search, path, found }: ResultsProps): JSX.Element {
+function Results({ search, path, results }: ResultsProps): JSX.Element {
   // Every history starts somewhere, so the gap before its start gets a footnote instead of a warning.
-  const initialGaps = found.gaps.filter(
+  const initialGaps = results.gaps.filter(
     ({ reason }) => reason === 'before_first_start' || reason === 'retention',
   );
   return (
     <>
       <MissingDataNotice
-        reasons={found.gaps.filter((gap) => !initialGaps.includes(gap)).map(({ text }) => text)}
+        reasons={results.gaps.filter((gap) => !initialGaps.includes(gap)).map(({ text }) => text)}
       />
-      {found.items.length === 0 ? (
+      {results.items.length === 0 ? (
         <Empty title="No runs match" />
       ) : (
         <>
-          <PagedTable key={path} path={path} page={found} label="Runs" columns={columnsFor(search)} />
+          <PagedTable key={path} path={path} page={results} label="Runs" columns={columnsFor(search)} />
           <p class="ways rest">
             Export all matches:
             {Object.entries(formats).map(([format, text]) => (
@@ -207,7 +210,10 @@ function Results({ search, path, found }: ResultsProps): JSX.Element {
 
 export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX.Element {
   const { boltProcess, ...searchWithoutProcess } = search;
-  const path = `/history?${queryOf(search, { limit: '50', ...(boltProcess === undefined && { group: 'bolt' }) })}`;
+  // The runs of each Bolt process are grouped into one row, unless the search is for the runs of one such process.
+  const listOptions: Record<string, string> = { limit: '50' };
+  if (boltProcess === undefined) listOptions['group'] = 'bolt';
+  const path = `/history?${queryOf(search, listOptions)}`;
   const answer = useApiResult<SearchResults>(path);
   // A local dashboard has no history endpoint.
   const isLocal = answer?.ok === false && answer.status === 404;
@@ -230,7 +236,7 @@ export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX
         </Empty>
       ) : (
         <WhenFetched answer={answer}>
-          {(found) => <Results search={search} path={path} found={found} />}
+          {(results) => <Results search={search} path={path} results={results} />}
         </WhenFetched>
       )}
     </>

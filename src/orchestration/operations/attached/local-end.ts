@@ -32,7 +32,7 @@ export interface ProgramOutput {
 
 /** What this machine supplies to the orders of one step, and what it receives from them. */
 export interface LocalEnd {
-  /** How long a node that has not started may be offline. Default: as long as during a transfer. */
+  /** How long a node may be offline before it starts its order. By default, the same limit applies as during a transfer. */
   readonly offlineMsMax?: number | undefined;
   /** The shell command line to run. */
   readonly line?: string;
@@ -62,13 +62,13 @@ const downloadModeMask = 0o755;
 const sendInput = async (
   input: AsyncIterable<Uint8Array>,
   channel: Channel,
-  isOver: () => boolean,
+  hasExited: () => boolean,
 ): Promise<void> => {
   for await (const bytes of input) {
-    if (isOver()) return;
+    if (hasExited()) return;
     await sendBytes(channel, 'data', bytes);
   }
-  if (!isOver()) await sendNote(channel, { kind: 'input_end' });
+  if (!hasExited()) await sendNote(channel, { kind: 'input_end' });
 };
 
 /** Receives a download, and returns its local path. The file name comes from the request, never from the node. */
@@ -102,39 +102,49 @@ const receiveDownload = async (
   }
 };
 
-/** Resolves when this end has sent all that it has to. The stream must stay open until the order has a result. */
+/** Goes through the phases of one order. Afterwards, the caller must keep the channel open until the order has a result. */
 export const exchangeWithNode = async (end: LocalEnd, exchange: Exchange): Promise<void> => {
   const { line, upload, input, download, judge } = end;
   const { node, channel, waitForTransferSlot, reportProgress, fail } = exchange;
   if (line !== undefined) await sendNote(channel, { kind: 'line', line });
-  if (upload !== undefined && (await expectNote(channel, 'ready')).isUnchanged === undefined) {
-    await waitForTransferSlot();
-    await sendTree(channel, upload.path, {
-      mode: upload.mode,
-      progress: (bytes) => reportProgress(bytes, upload.bytes),
-    });
+  if (upload !== undefined) {
+    const ready = await expectNote(channel, 'ready');
+    const nodeHasFiles = ready.isUnchanged === true;
+    if (!nodeHasFiles) {
+      await waitForTransferSlot();
+      await sendTree(channel, upload.path, {
+        mode: upload.mode,
+        progress: (bytes) => reportProgress(bytes, upload.bytes),
+      });
+    }
   }
+
+  // Stdin is sent in the background, while the loop below receives.
   let hasExited = false;
   if (input !== undefined) sendInput(input(), channel, () => hasExited).catch(fail);
   // With nothing to receive, the node expects no verdict.
   if (end.output === undefined && download === undefined) return;
+
   const output = end.output?.(node);
-  let path: string | undefined;
+  let downloadedPath: string | undefined;
   try {
     for (;;) {
       const message = await channel.receive();
       if (message.type !== 'note' && output !== undefined) {
-        for (const part of message.parts) await output[message.type === 'data' ? 'stdout' : 'stderr'](part);
+        const stream = message.type === 'data' ? 'stdout' : 'stderr';
+        for (const part of message.parts) await output[stream](part);
         continue;
       }
-      // Only `exit` is expected, and `size` if a download is still to come.
-      const note = readNote(message, 'exit', ...(download && path === undefined ? (['size'] as const) : []));
-      if (note.kind === 'size') path = download && (await receiveDownload(download, note.bytes, exchange));
-      else {
+      const expectsDownload = download !== undefined && downloadedPath === undefined;
+      // `readNote` throws unless the message is a note of one of the listed kinds.
+      const note = expectsDownload ? readNote(message, 'exit', 'size') : readNote(message, 'exit');
+      if (note.kind === 'exit') {
         hasExited = true;
-        const verdict = { ...judge?.(note.exitCode), ...(path !== undefined && { path }) };
+        const outcome = judge?.(note.exitCode);
+        const verdict = downloadedPath === undefined ? outcome : { ...outcome, path: downloadedPath };
         return await sendNote(channel, { kind: 'verdict', ...verdict });
       }
+      if (download !== undefined) downloadedPath = await receiveDownload(download, note.bytes, exchange);
     }
   } finally {
     output?.close?.();

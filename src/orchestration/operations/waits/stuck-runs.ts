@@ -17,25 +17,21 @@ export const explainStalledRuns = async (
   runs: readonly NodeRun[],
   { timeoutMs, nowMs }: { readonly timeoutMs: number; readonly nowMs: number },
 ): Promise<ReadonlyMap<NodeRun, string>> => {
-  const waiting = new Map(
+  const waitingRunsByKey = new Map(
     runs.filter(({ status }) => status === 'waiting').map((run) => [nodeRunKey(run.node, run.id), run]),
   );
-  if (waiting.size === 0) return new Map();
-  // The waits of other nodes explain why a value is missing.
+  if (waitingRunsByKey.size === 0) return new Map();
+  // Read the records of all nodes, because a value may be missing since its producer is waiting too.
   const records = await waitingRecords(client, timeoutMs);
-  const nodes = await readProducerActivity(client, possibleProducers([], records), {
-    timeoutMs,
-    nowMs,
-    records,
-  });
-  const stalled = await stalledRecords(client, records, nodes, timeoutMs);
-  return new Map(
-    records.flatMap((stored) => {
-      const run = waiting.get(runKeyOfWaitingRecord(stored));
-      const missing = stalled.get(stored.key);
-      if (run === undefined || missing === undefined) return [];
-      const { story: explanation, advice } = missing;
-      return [[run, `stuck: ${explanation}. ${advice}`] as const];
-    }),
-  );
+  const producers = possibleProducers(/* keys */ [], records);
+  const activity = await readProducerActivity(client, producers, { timeoutMs, nowMs, records });
+  const causesByRecordKey = await stalledRecords(client, records, activity, timeoutMs);
+  const explanations = new Map<NodeRun, string>();
+  for (const record of records) {
+    const run = waitingRunsByKey.get(runKeyOfWaitingRecord(record));
+    const cause = causesByRecordKey.get(record.key);
+    if (run !== undefined && cause !== undefined)
+      explanations.set(run, `stuck: ${cause.story}. ${cause.advice}`);
+  }
+  return explanations;
 };

@@ -2,7 +2,7 @@
  * Translates the plan engine's decisions about turns into store operations. A turn is a named permit that `atMost` nodes can hold at once.
  *
  * A step that needs a turn goes through three stages on each node: it joins the turn's queue (`ask`), starts once the turn is granted, and
- * finally releases the turn or, after a failure, leaves it with the node (`keep`). A `seeker` is a node's entry in the queue.
+ * finally releases the turn (`give_back`). A node that has failed keeps the turn instead (`keep`), which holds back other nodes.
  */
 import assert from 'node:assert/strict';
 import type { Operation } from '../../../protocol/index.ts';
@@ -29,16 +29,14 @@ const requestOf = ({ plan, id }: RunIdentity, { atMost }: StepTurn, step: string
   step,
 });
 
-/** Marks a granted turn as used by this step. `participant` is the node's entry in the queue; its `plan` is the step that uses the turn. */
+/** Marks a granted turn as used by this step. The participant is the node's entry in the turn's queue. */
 export const turnStartOperations = (
   run: RunIdentity,
   { seeker: participant, step, turn }: TurnStart,
 ): readonly Operation[] => {
   assert(hasTurn(participant), `${participant.node} would start step ${step} without the turn ${turn.name}`);
-  assert(
-    participant.plan === undefined,
-    `two steps would share the turn ${turn.name} on ${participant.node}`,
-  );
+  const isUsedByAnotherStep = participant.plan !== undefined;
+  assert(!isUsedByAnotherStep, `two steps would share the turn ${turn.name} on ${participant.node}`);
   return assignGrantToPlan(participant.futures, requestOf(run, turn, step));
 };
 
@@ -56,10 +54,7 @@ export const turnMoveOperations = (run: RunIdentity, move: TurnMove): readonly O
     );
   }
   const { node, turn, futures } = move.seeker;
-  // The future `atWork` is pending while a local program shares the step's turn.
-  assert(
-    futures.atWork?.state !== 'pending',
-    `a run would leave the turn ${turn} while a program on ${node} uses it`,
-  );
+  const isUsedByLocalProgram = futures.atWork?.state === 'pending';
+  assert(!isUsedByLocalProgram, `a run would leave the turn ${turn} while a program on ${node} uses it`);
   return move.kind === 'keep' ? keepTurnAfterPlan(futures, move.reason) : releasePlanTurn(futures);
 };

@@ -7,6 +7,9 @@
 import { advancesPerTarget, limitsOf } from '../engine/rules.ts';
 import type { Plan, Step, StepTurn } from '../plan.ts';
 
+/** By step name: the names of the steps that have succeeded before any of its targets starts. */
+type SucceededBefore = ReadonlyMap<string, ReadonlySet<string>>;
+
 /** A dry run needs no turn. */
 const turnOf = ({ turn, noop }: Step): StepTurn | undefined => (noop ? undefined : turn);
 
@@ -16,7 +19,7 @@ const stepsWithSameTurn = ({ steps }: Plan, step: Step): readonly Step[] => {
   return name === undefined ? [] : steps.filter((other) => turnOf(other)?.name === name);
 };
 
-/** The names of the steps that share their turn with another step, while a node may wait for a value in that turn. */
+/** The names of all steps whose turn is used by several steps, at least one of which may wait for a value while holding it. */
 export const stepsThatShareTurns = (
   plan: Plan,
   waitsForValue: (step: Step) => boolean,
@@ -36,45 +39,60 @@ export const stepsThatShareTurns = (
 export const stepsBlockableByKeptTurns = (plan: Plan): readonly string[] => {
   if (plan.steps.every((step) => turnOf(step) === undefined)) return [];
   const succeededBefore = stepsSucceededBefore(plan);
-  /** Whether a node can fail in `other`, and so keep its turn, while `step` still has targets to start. */
-  const canBlock = (other: Step, step: Step): boolean =>
-    // Not if `other` starts only after `step` has finished, because of `require`, `when` or `after`.
-    succeededBefore.get(other.name)?.has(step.name) !== true &&
-    !other.when.some(({ steps }) => steps.includes(step.name)) &&
-    !(other.after.includes(step.name) && waitsForWhole(other, step)) &&
-    // Nor if any failure in `other` keeps `step` from starting anyway.
-    !(succeededBefore.get(step.name)?.has(other.name) === true && limitsOf(other).failuresMaxToSucceed === 0);
-  return plan.steps.flatMap((step) => {
-    const turn = turnOf(step);
-    if (turn === undefined) return [];
-    const others = stepsWithSameTurn(plan, step).filter((other) => other !== step && canBlock(other, step));
-    // The worst case: the step's own targets fail as often as it allows, and all targets of the other steps fail.
-    const ownFailures = Math.min(limitsOf(step).failuresMaxToContinue, step.targets.length - 1);
-    const keptTurnsMax = ownFailures + new Set(others.flatMap(({ targets }) => targets)).size;
-    return keptTurnsMax >= turn.atMost && involvesSeveralNodes([step, ...others]) ? [step.name] : [];
-  });
+  return plan.steps.filter((step) => isBlockable(plan, step, succeededBefore)).map(({ name }) => name);
 };
+
+/** Whether failed nodes can keep all permits of the step's turn while one of its targets has yet to start. */
+const isBlockable = (plan: Plan, step: Step, succeededBefore: SucceededBefore): boolean => {
+  const turn = turnOf(step);
+  if (turn === undefined) return false;
+  const rivals = stepsWithSameTurn(plan, step).filter(
+    (other) => other !== step && canBlock(other, step, succeededBefore),
+  );
+  // Only another node can block a node.
+  if (countNodes([step, ...rivals]) <= 1) return false;
+  // In the worst case, all targets of the rivals fail, and as many of the step's own as it tolerates, except for the one that waits.
+  const ownFailuresMax = Math.min(limitsOf(step).failuresMaxToContinue, step.targets.length - 1);
+  return countNodes(rivals) + ownFailuresMax >= turn.atMost;
+};
+
+/** Whether a node can fail in `other`, and so keep its turn, while `step` still has targets to start. */
+const canBlock = (other: Step, step: Step, succeededBefore: SucceededBefore): boolean => {
+  if (startsAfterEndOf(other, step, succeededBefore)) return false;
+  const stepRequiresOther = succeededBefore.get(step.name)?.has(other.name) === true;
+  // `step` then starts only if `other` succeeds, so `other` must be able to succeed despite a failed node.
+  if (stepRequiresOther) return limitsOf(other).failuresMaxToSucceed !== 0;
+  return true;
+};
+
+/** Whether no target of `step` starts until `earlier` has finished, because of `require`, `when` or `after`. */
+const startsAfterEndOf = (step: Step, earlier: Step, succeededBefore: SucceededBefore): boolean =>
+  succeededBefore.get(step.name)?.has(earlier.name) === true ||
+  step.when.some(({ steps }) => steps.includes(earlier.name)) ||
+  (step.after.includes(earlier.name) && waitsForWhole(step, earlier));
 
 /** Whether every target of `step` waits for all targets of `earlier`. A node that is in both steps normally waits only for itself. */
 const waitsForWhole = (step: Step, earlier: Step): boolean => {
+  if (!advancesPerTarget(step)) return true;
   const targets = new Set(step.targets);
-  return !advancesPerTarget(step) || !earlier.targets.some((node) => targets.has(node));
+  const haveCommonNode = earlier.targets.some((node) => targets.has(node));
+  return !haveCommonNode;
 };
 
-/** By step name: the steps that have succeeded before any of its targets starts. */
-const stepsSucceededBefore = ({ steps }: Plan): ReadonlyMap<string, ReadonlySet<string>> => {
+/** Follows `require` transitively. One pass is enough, because a step can require only steps that are listed before it. */
+const stepsSucceededBefore = ({ steps }: Plan): SucceededBefore => {
   const succeededBefore = new Map<string, ReadonlySet<string>>();
   for (const step of steps) {
-    const names = steps
-      .filter(({ name }) => step.require.includes(name))
-      .flatMap((earlier) => [
-        ...(succeededBefore.get(earlier.name) ?? []),
-        ...(waitsForWhole(step, earlier) ? [earlier.name] : []),
-      ]);
-    succeededBefore.set(step.name, new Set(names));
+    const names = new Set<string>();
+    const requiredSteps = steps.filter(({ name }) => step.require.includes(name));
+    for (const earlier of requiredSteps) {
+      for (const name of succeededBefore.get(earlier.name) ?? []) names.add(name);
+      if (waitsForWhole(step, earlier)) names.add(earlier.name);
+    }
+    succeededBefore.set(step.name, names);
   }
   return succeededBefore;
 };
 
-const involvesSeveralNodes = (steps: readonly Step[]): boolean =>
-  new Set(steps.flatMap(({ targets }) => targets)).size > 1;
+/** The number of distinct nodes that these steps target. */
+const countNodes = (steps: readonly Step[]): number => new Set(steps.flatMap(({ targets }) => targets)).size;

@@ -14,20 +14,24 @@ export const settingsOf = (part: YamlPart, inherited: ProgramSettings = {}): Pro
 
 const userOf = (part: YamlPart | undefined): string | undefined => {
   const name = part?.text();
-  return name === undefined || isUserName(name)
-    ? name
-    : part?.reportProblem(`${forMessage(name)} is not a user name`);
+  if (name === undefined || isUserName(name)) return name;
+  part?.reportProblem(`${forMessage(name)} is not a user name`);
+  return undefined;
 };
 
-/** Other values than strings become JSON. An optional parameter without a value sets no variable. */
-const variablesOf = (part: YamlPart | undefined): Readonly<Record<string, string>> =>
-  Object.fromEntries(
-    (part?.fields() ?? []).flatMap(([name, field]) => {
-      if (!isVariableName(name))
-        field.reportProblem(
-          'a variable name must contain only letters, digits and _, and must not start with a digit',
-        );
-      const value = field.parameterValue(true) ?? null;
-      return value === null ? [] : [[name, typeof value === 'string' ? value : jsonText(value)]];
-    }),
-  );
+/** Values other than strings become JSON. A variable without a value, such as one from an omitted plan parameter, is not set. */
+const variablesOf = (part: YamlPart | undefined): Readonly<Record<string, string>> => {
+  if (part === undefined) return {};
+  const variables = new Map<string, string>();
+  for (const [name, field] of part.fields()) {
+    if (!isVariableName(name))
+      field.reportProblem(
+        'a variable name must contain only letters, digits and _, and must not start with a digit',
+      );
+    // A variable is always a string, so an unquoted `yes` or `off` need not be refused as ambiguous.
+    const value = field.parameterValue(/* isTyped */ true);
+    if (value === undefined || value === null) continue;
+    variables.set(name, typeof value === 'string' ? value : jsonText(value));
+  }
+  return Object.fromEntries(variables);
+};

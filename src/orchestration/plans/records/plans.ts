@@ -55,6 +55,7 @@ const reboot: Schema<RebootWork> = v.pipe(
   v.guard((one) => one.kind === 'reboot', 'must be a reboot'),
 );
 
+/** A `Problem` is the path of the invalid field, and the message. */
 const targetsProblem = ({ work: { kind }, targets }: Step): Problem | undefined => {
   if (kind === 'approve')
     return targets.length > 0 ? [['targets'], 'must be empty for an approval'] : undefined;
@@ -92,16 +93,22 @@ const step = strictObject({
   signedPlan: optional(signedStep),
 });
 
+const stepsReferredToBy = ({ require, after, when, only = [], values = [] }: Step): readonly string[] => [
+  ...require,
+  ...after,
+  ...only.map((comparison) => comparison.step),
+  ...values.map((value) => value.step),
+  ...when.flatMap(({ steps }) => steps),
+];
+
 /** Checks that step names are unique, and that steps refer only to earlier ones, which rules out cycles. */
-const laterStepProblem = (steps: readonly Step[]): Problem | undefined => {
+const stepOrderProblem = (steps: readonly Step[]): Problem | undefined => {
   const earlier = new Set<string>();
-  for (const [index, { name, require, after, when, only = [], values = [] }] of steps.entries()) {
-    const valueSources = [...only, ...values].map(({ step: other }) => other);
-    const named = [...require, ...after, ...valueSources, ...when.flatMap((each) => each.steps)];
-    if (named.some((other) => !earlier.has(other)))
+  for (const [index, current] of steps.entries()) {
+    if (stepsReferredToBy(current).some((name) => !earlier.has(name)))
       return [[index], 'refers to a step that does not come before it'];
-    if (earlier.has(name)) return [[index, 'name'], 'is the name of an earlier step'];
-    earlier.add(name);
+    if (earlier.has(current.name)) return [[index, 'name'], 'is the name of an earlier step'];
+    earlier.add(current.name);
   }
   return undefined;
 };
@@ -111,7 +118,7 @@ const planRun = strictObject({
     name: segment,
     description: optional(text),
     // May be empty: a schedule whose plan cannot start writes a run without steps, so that the failure appears in the list of runs.
-    steps: checked(list(checked(step, targetsProblem)), laterStepProblem),
+    steps: checked(list(checked(step, targetsProblem)), stepOrderProblem),
     timeoutMs: integerFromZero,
   }),
   noop: yesOrNo,
@@ -139,7 +146,7 @@ const planResult = object({
       // The targets that succeeded, and those among them that changed nothing.
       done: nameList,
       unchanged: optional(nameList),
-      // Unfinished targets whose `only` comparisons still count as true in a resumed run.
+      // The unfinished targets that passed the step's `only` comparisons. A resumed run does not test them again.
       due: optional(nameList),
       // The targets that failed or were skipped.
       leftOut: dictionary(object(outcomeFields)),
@@ -147,40 +154,51 @@ const planResult = object({
   ),
 });
 
+const readStoredRun = (value: Uint8Array): RecordReadResult<PlanRun> => readJson(value, 'the run', planRun);
+
+/** Reads the run inside an envelope. A run without an envelope, or an envelope that this version cannot open, is returned as it is. */
+const readUnwrappedRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
+  const outer = readStoredRun(value);
+  if (!outer.ok) return outer;
+  const innerJson = openEnvelope(outer.value.plan);
+  return innerJson === undefined ? outer : readStoredRun(new TextEncoder().encode(innerJson));
+};
+
+/** Rewrites the plan's conditions and `resumes` in a form that older versions can read. `fromStoredRun` reverses this. */
+const toStoredRun = (run: PlanRun): PlanRun => {
+  const plan = toStoredPlan(run.plan);
+  return run.resumes ? { ...run, plan, resumes: toStoredResumes(run.resumes) } : { ...run, plan };
+};
+
+const fromStoredRun = (run: PlanRun): PlanRun => {
+  const plan = fromStoredPlan(run.plan);
+  return run.resumes ? { ...run, plan, resumes: fromStoredResumes(run.resumes) } : { ...run, plan };
+};
+
 /**
  * A run is refused as a whole if it has an unknown field: a newer version could have written a restriction into it. Unknown fields
  * of a result are ignored.
  */
 export const readPlanRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
-  const read = readStoredRun(value);
-  const inner = read.ok ? openEnvelope(read.value.plan) : undefined;
-  const run = inner === undefined ? read : readStoredRun(new TextEncoder().encode(inner));
-  if (!run.ok) return run;
-  const { plan, resumes } = run.value;
-  // Conditions and `resumes` are stored in a form that older versions can read.
-  const decoded = {
-    ...run.value,
-    plan: fromStoredPlan(plan),
-    ...(resumes && { resumes: fromStoredResumes(resumes) }),
-  };
-  return { ...run, value: decoded };
+  const stored = readUnwrappedRun(value);
+  return stored.ok ? { ...stored, value: fromStoredRun(stored.value) } : stored;
 };
-const readStoredRun = (value: Uint8Array): RecordReadResult<PlanRun> => readJson(value, 'the run', planRun);
+
 export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> =>
   readJson(value, 'the result', planResult);
 
 /** Throws INVALID_ARGUMENT if no reader would accept it, or if it is too large for a value. */
-export const writePlanRun = (given: PlanRun): Uint8Array => {
-  const { plan, resumes } = given;
-  const run = { ...given, plan: toStoredPlan(plan), ...(resumes && { resumes: toStoredResumes(resumes) }) };
-  const plain = encodeValidated('run', run, readStoredRun);
-  const requires = requiredFeatures(run);
-  if (requires.length === 0) return plain;
-  const envelope = inEnvelope(plan, new TextDecoder().decode(plain), requires);
+export const writePlanRun = (run: PlanRun): Uint8Array => {
+  const stored = toStoredRun(run);
+  const plain = encodeValidated('run', stored, readStoredRun);
+  const newerFeatures = requiredFeatures(stored);
+  if (newerFeatures.length === 0) return plain;
+  const envelope = inEnvelope(run.plan, new TextDecoder().decode(plain), newerFeatures);
   const wrapped = new TextEncoder().encode(JSON.stringify(envelope));
   // If the envelope makes the run too large, store it unwrapped, although an older server would then fail it.
   return wrapped.length > limits.valueBytesMax ? plain : wrapped;
 };
+
 /** Throws INVALID_ARGUMENT if no reader would accept the result, or if it is too large for a value. */
 export const writePlanResult = (result: PlanResult): Uint8Array =>
   encodeValidated('result', result, readPlanResult);

@@ -12,6 +12,7 @@ export interface RunStart {
   readonly atMs: number;
   /** No node starts later than this after `atMs`. */
   readonly windowMs?: number | undefined;
+  /** The public key of the client that starts the run. It is stored in the content type, because older servers would refuse a new field. */
   readonly callerKey?: string | undefined;
 }
 

@@ -6,20 +6,25 @@
  */
 import { isContiguous, parsePattern, type KeyVerb, type Scope } from '../../../protocol/scopes/index.ts';
 
+/** In place of a pattern to scan within: the server may scan any key. */
 const unrestricted = '';
 
-/** The pattern to scan within, or `unrestricted` if the matches are contiguous, or everything between them is allowed. */
+/**
+ * The pattern to scan within, or `unrestricted` if no hidden key can lie between the matches. That is the case if the requested pattern,
+ * or a wider one that the agent may see, is contiguous: its keys are adjacent in key order, like those of `nodes/web1/**`.
+ */
 const scanPatternFor = (verb: KeyVerb, patternText: string, scope: Scope): string => {
   const requested = parsePattern(patternText);
   if (!requested.ok || isContiguous(requested.pattern)) return unrestricted;
-  // The pattern of the allow rule that covers the request. Without such a rule, '' fails to parse.
-  const allowed = parsePattern(scope.allowanceOf(verb, requested.pattern) ?? '');
-  // If there is no such rule, or a deny excludes some of its keys, scan only the requested pattern itself.
+  const coveringRulePattern = scope.allowanceOf(verb, requested.pattern);
+  if (coveringRulePattern === undefined) return patternText;
+  const allowed = parsePattern(coveringRulePattern);
+  // If a deny rule hides some keys of the wider pattern, scan only the requested pattern itself.
   if (!allowed.ok || !scope.allowsPattern(verb, allowed.pattern)) return patternText;
   return isContiguous(allowed.pattern) ? unrestricted : allowed.pattern.text;
 };
 
-/** An additional field for a list, or for an await of a pattern. */
+/** The `within` field that the gateway adds to a list, or to an await of a pattern. Omitted if the scan is unrestricted. */
 export const searchWithin = (
   verb: 'list' | 'await',
   pattern: string,
@@ -29,7 +34,7 @@ export const searchWithin = (
   return within === unrestricted ? {} : { within };
 };
 
-/** An additional field for a subscription. Omitted if no pattern needs it, which is the common case. */
+/** The `within` field of a subscription, with one entry per pattern. Omitted if no pattern needs it, which is the common case. */
 export const subscribeWithin = (
   patterns: readonly string[],
   scope: Scope | undefined,

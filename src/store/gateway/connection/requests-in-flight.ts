@@ -18,25 +18,33 @@ export const requestTags = { plain: 0, subscribing: 1, opening: 2, answered: 3 }
 /** The tags of a connection's sessions count up from here, so that they differ from all `requestTags`. */
 export const firstSessionTag = 4;
 
-/** A read whose answer waits to be sent. If policies change, it may still have to be withdrawn. */
+/** One of `requestTags`, or the tag of the request's session. */
+type Tag = number;
+
+/** The body of a read. An await of a single key, the usual case, is stored as just that key, which saves 160 bytes. */
+type CompactRead = string | RequestBody;
+
+/** A read whose answer waits to be sent. If policies change, the answer may still have to be withdrawn. */
 interface AnsweredRead {
   readonly read: CompactRead;
 }
 
-/** Most awaits have one key. They are kept as that key, because the objects around it would take 160 bytes. */
-type CompactRead = string | RequestBody;
-
-/** One of `requestTags`, or the tag of the request's session. */
-type Tag = number;
-
 /** A read keeps its body, which is checked again when policies change. Any other request keeps only its tag. */
 type StoredRequest = Tag | CompactRead | AnsweredRead;
 
+const isTag = (entry: StoredRequest): entry is Tag => typeof entry === 'number';
+
+const isAnswered = (entry: StoredRequest): entry is AnsweredRead =>
+  typeof entry === 'object' && 'read' in entry;
+
+const isSubscribe = (read: CompactRead): boolean => typeof read === 'object' && read.kind === 'subscribe';
+
 const compactRead = (body: RequestBody): CompactRead => {
   if (body.kind !== 'await' || body.leastGeneration !== undefined) return body;
-  const [first, ...others] = body.alternatives;
-  const [key, ...more] = first ?? [];
-  return key !== undefined && others.length + more.length === 0 ? key : body;
+  // An await lists alternative sets of keys, so a single key is `[[key]]`.
+  const keys = body.alternatives[0];
+  if (body.alternatives.length !== 1 || keys?.length !== 1) return body;
+  return keys[0] ?? body;
 };
 
 const expandRead = (read: CompactRead): RequestBody =>
@@ -46,13 +54,11 @@ const expandRead = (read: CompactRead): RequestBody =>
 const bytesOfRead = (read: CompactRead): number =>
   typeof read === 'string' ? keyRequestBytes(read) : requestBytes(read);
 
-const isAnswered = (entry: RequestBody | AnsweredRead): entry is AnsweredRead => 'read' in entry;
-
-/** The memory that is still counted for a request when its answer is sent. */
+/** The memory that `finish` releases. `markAnswered` has already released the content of a write, and the patterns of a subscription. */
 const bytesHeldUntilSent = (entry: StoredRequest): number => {
-  if (typeof entry === 'number') return requestOverheadBytes;
-  const read = typeof entry === 'object' && isAnswered(entry) ? entry.read : entry;
-  return typeof read === 'object' && read.kind === 'subscribe' ? requestOverheadBytes : bytesOfRead(read);
+  if (isTag(entry)) return requestOverheadBytes;
+  const read = isAnswered(entry) ? entry.read : entry;
+  return isSubscribe(read) ? requestOverheadBytes : bytesOfRead(read);
 };
 
 export class RequestsInFlight {
@@ -67,9 +73,9 @@ export class RequestsInFlight {
   #subscribingCount = 0;
   #openingCount = 0;
   readonly #memory: HeldMemory;
-  /** Parts of snapshots that were not sent yet. Their number is limited, because they are large. */
+  /** The ids of requests for a part of a snapshot. The gateway limits their number, because the answers are large. */
   #snapshotReads: Set<number> | undefined;
-  /** Lists whose page was not sent yet. */
+  /** The ids of `list` requests. Each is answered with one page. */
   #lists: Set<number> | undefined;
   /** Pages that were sent, and may still be in the socket. */
   #pagesSent = 0;
@@ -121,17 +127,16 @@ export class RequestsInFlight {
   /** Undefined if the request is not in flight. */
   tagOf(request: number): Tag | undefined {
     const entry = this.#requests.get(request);
-    if (entry === undefined || typeof entry === 'number') return entry;
-    if (typeof entry === 'string') return requestTags.plain;
+    if (entry === undefined || isTag(entry)) return entry;
     if (isAnswered(entry)) return requestTags.answered;
-    return entry.kind === 'subscribe' ? requestTags.subscribing : requestTags.plain;
+    return isSubscribe(entry) ? requestTags.subscribing : requestTags.plain;
   }
 
   /** What the request reads, until its answer has been sent; undefined if it is no read, or not in flight. */
   readBodyOf(request: number): RequestBody | undefined {
     const entry = this.#requests.get(request);
-    if (entry === undefined || typeof entry === 'number') return undefined;
-    return expandRead(typeof entry === 'object' && isAnswered(entry) ? entry.read : entry);
+    if (entry === undefined || isTag(entry)) return undefined;
+    return expandRead(isAnswered(entry) ? entry.read : entry);
   }
 
   /** All reads by request id. Requests may end during the iteration. */
@@ -180,20 +185,30 @@ export class RequestsInFlight {
     const tag = this.tagOf(request);
     if (tag === undefined || tag === requestTags.answered) return undefined;
     const read = this.readBodyOf(request);
-    this.#requests.set(request, read === undefined ? requestTags.answered : { read });
+    const answered: Tag | AnsweredRead = read === undefined ? requestTags.answered : { read };
+    this.#requests.set(request, answered);
     if (tag === requestTags.subscribing) {
       this.#subscribingCount -= 1;
-      // Release the memory of the patterns, which the established subscription charges from now on.
-      if (read !== undefined) this.#memory.add(requestOverheadBytes - requestBytes(read));
+      if (read !== undefined) this.#releasePatterns(read);
     }
     if (tag === requestTags.opening) this.#openingCount -= 1;
-    const bytes = this.#writeBytes?.get(request);
-    if (bytes !== undefined) {
-      this.#writeBytes?.delete(request);
-      this.#writeBytesSum -= bytes;
-      this.#memory.add(-bytes);
-    }
+    this.#releaseWriteContent(request);
     return tag;
+  }
+
+  /** Once a subscription is established, its patterns are charged to the subscription instead of the request. */
+  #releasePatterns(subscribe: RequestBody): void {
+    const patternBytes = requestBytes(subscribe) - requestOverheadBytes;
+    this.#memory.add(-patternBytes);
+  }
+
+  /** Does nothing unless the request was added with `beginWrite`. */
+  #releaseWriteContent(request: number): void {
+    const bytes = this.#writeBytes?.get(request);
+    if (bytes === undefined) return;
+    this.#writeBytes?.delete(request);
+    this.#writeBytesSum -= bytes;
+    this.#memory.add(-bytes);
   }
 
   /** Removes a request whose answer has been sent, and releases its memory and its id. */
@@ -203,7 +218,8 @@ export class RequestsInFlight {
     this.#requests.delete(request);
     this.#memory.add(-bytesHeldUntilSent(entry));
     this.#snapshotReads?.delete(request);
-    if (this.#lists?.delete(request) === true) this.#pagesSent += 1;
+    const wasList = this.#lists?.delete(request) === true;
+    if (wasList) this.#pagesSent += 1;
   }
 
   clear(): void {

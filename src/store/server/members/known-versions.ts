@@ -17,7 +17,7 @@ export interface KnownVersionsOptions {
  * Finds a member that may not speak this version of the protocol between servers, and says what to do about it. undefined
  * if all members speak it.
  *
- * A member without a link may run any released version.
+ * The version of an unreachable member is unknown, so it is assumed to be the oldest one.
  */
 export const possiblyOlderMemberProblem = (
   { self, membership }: KnownVersionsOptions,
@@ -34,15 +34,17 @@ export const possiblyOlderMemberProblem = (
 };
 
 /**
- * Finds a member that is known to speak an older version. For features that do no harm to such a server, but do not work on it. So a
- * member that is down does not hold them up.
+ * Like `possiblyOlderMemberProblem`, but ignores unreachable members. It is for features that do not work on an older server but do it no
+ * harm, so that a member that is down does not block them.
  */
 export const knownOlderMemberProblem = (
   { self, membership }: KnownVersionsOptions,
   version: number,
 ): string | undefined => {
-  const older = membership.directory.current.find(
-    ({ id }) => id !== self && (membership.versionOf(id) ?? version) < version,
-  );
+  const older = membership.directory.current.find(({ id }) => {
+    if (id === self) return false;
+    const memberVersion = membership.versionOf(id);
+    return memberVersion !== undefined && memberVersion < version;
+  });
   return older && `${older.name} (member ${older.id}) runs an older version: upgrade all servers`;
 };

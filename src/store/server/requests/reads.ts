@@ -52,10 +52,11 @@ export class Reads {
     this.#isPaused = false;
   }
 
-  /** Returns the reads that may be answered from a state that has applied `index`. */
+  /** Removes and returns the reads that may be answered from a state that has applied `index`. */
   release(index: LogIndex): readonly InFlight[] {
     if (this.#confirmed.length === 0) return [];
     const released: InFlight[] = [];
+    // One pass keeps the batches that must still wait, and moves the reads of all others to `released`.
     this.#confirmed = this.#confirmed.filter((batch) => {
       if (batch.index > index) return true;
       for (const request of batch.requests) if (!request.isFinished) released.push(request);

@@ -1,0 +1,85 @@
+/**
+ * Builds an agent's identity from its proof: an accepted certificate, token, or both.
+ *
+ * The agent's realm defines variables for use in policies. Each takes its value from a source, such as a certificate extension or a claim.
+ */
+import { parseVariableSource } from '../../../protocol/scopes/index.ts';
+import type { Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
+import { listOf } from './claims.ts';
+import type { Realm } from './realm-table.ts';
+import type { ProvenToken } from './tokens.ts';
+import type { Identity, Proof } from './verdicts.ts';
+
+/** A variable with several values, which come from a token's claim, such as its groups. */
+interface ListVariable {
+  readonly variable: string;
+  readonly claim: string;
+}
+
+export const identityOf = (realm: Realm, name: string, proof: Proof): Identity => {
+  const { certificate, token } = proof;
+  return {
+    principal: principalOf(realm, name, proof),
+    credential: credentialOf(realm, name, proof),
+    expiresAtMs: Math.min(certificate?.expiresAtMs ?? Infinity, token?.expiresAtMs ?? Infinity),
+    proof: { ...(certificate && { certificate }), ...(token && { token }) },
+  };
+};
+
+const principalOf = (realm: Realm, name: string, proof: Proof): Principal => {
+  const variables = singleVariableValues(realm.document, proof);
+  const lists = proof.token && listVariableValues(realm.document, proof.token);
+  return { realm: realm.name, name, ...(variables && { variables }), ...(lists && { lists }) };
+};
+
+/** The facts that are compared with the cluster's revocations. */
+const credentialOf = (realm: Realm, name: string, proof: Proof): Credential => {
+  const certificate = proof.certificate && {
+    serial: proof.certificate.serial,
+    issuedAtMs: proof.certificate.issuedAtMs,
+  };
+  const token = proof.token && tokenCredentialOf(proof.token);
+  return { realm: realm.name, name, ...(certificate && { certificate }), ...(token && { token }) };
+};
+
+const tokenCredentialOf = ({ issuedAtMs, id }: ProvenToken): Credential['token'] =>
+  id === undefined ? { issuedAtMs } : { issuedAtMs, id };
+
+/** Omits the variables that stand for the principal's name, which the policies fill in themselves. */
+const singleVariableValues = ({ vars }: RealmDocument, proof: Proof): Principal['variables'] => {
+  const entries: [string, string][] = [];
+  for (const [variable, source] of Object.entries(vars ?? {})) {
+    const value = variableValue(source, proof);
+    if (value !== undefined) entries.push([variable, value]);
+  }
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
+};
+
+const variableValue = (source: string, { certificate, token }: Proof): string | undefined => {
+  const parsed = parseVariableSource(source);
+  switch (parsed?.kind) {
+    case 'extension':
+      return certificate?.extensions.get(parsed.oid);
+    case 'claim':
+      return token?.claims.get(parsed.name);
+    case 'list':
+    case 'name':
+    case undefined:
+      return undefined;
+    default:
+      return parsed satisfies never;
+  }
+};
+
+export const listVariables = ({ vars = {} }: RealmDocument): readonly ListVariable[] =>
+  Object.entries(vars).flatMap(([variable, text]) => {
+    const source = parseVariableSource(text);
+    return source?.kind === 'list' ? [{ variable, claim: source.name }] : [];
+  });
+
+const listVariableValues = (document: RealmDocument, token: ProvenToken): Principal['lists'] => {
+  const entries = listVariables(document).map(
+    ({ variable, claim }) => [variable, listOf(token, claim)] as const,
+  );
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
+};
