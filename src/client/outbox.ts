@@ -1,13 +1,11 @@
 /**
- * The requests that wait to be sent over the present link, and those that were sent and have no answer yet. It also fills
- * the frames. Without a link it is empty, except for writes that have a sequence number: they keep it for the next link.
+ * Queues the client's requests, packs them into frames, and tracks them until they are answered. A `Pending` is a request of the calling
+ * program. A `ControlRequest` is one that the client makes for itself.
  *
- * A `Pending` is a request of the calling program. A `ControlRequest` is one that the client makes for itself.
- *
- * A link is one socket to a server. Its welcome is the server's first message, which states the server's limits and protocol level.
+ * The queues belong to the current link, one socket to a server, and are emptied when that link is lost.
  *
  * Each write gets the next sequence number of the session when it is first sent; until then its `sequence` is 0. The cluster remembers its
- * answers by these numbers, so a resent write is applied only once.
+ * answers by these numbers, and a write keeps its number on the next link, so a resent write is applied only once.
  */
 import { Queue, TransientMap } from '../lib/collections/index.ts';
 import { levelNeeded, limits as protocolLimits } from '../protocol/index.ts';
@@ -22,6 +20,8 @@ const awaitsShare = 0.75;
 const controlReserve = 32;
 /** How many requests a server accepts in one frame. */
 const requestsPerFrameMax = protocolLimits.requestsInFlightPerConnectionMax;
+/** The protocol level that every server understands. */
+const baseLevel = 1;
 
 /** A request that the client itself makes, for its session, subscriptions, cancels or token. It belongs to one link. */
 export interface ControlRequest {
@@ -33,7 +33,7 @@ export interface ControlRequest {
 
 export class Outbox {
   readonly #session: Session;
-  /** Called with a request that can't be sent, and the reason. It must settle the request. */
+  /** Called with a request that can't be sent, and the reason. It must settle the request, which drops it from its queue. */
   readonly #refuse: (pending: Pending, error: FuturestoreError) => void;
   readonly #controls = new Queue<ControlRequest>();
   readonly #writes = new Queue<Pending>();
@@ -45,8 +45,8 @@ export class Outbox {
   #awaitsInFlight = 0;
   #nextId = 1;
   #limits: ProtocolLimits = defaultLimits;
-  /** Undefined until the link has its welcome. */
-  #server: Welcome | undefined;
+  /** The server's first message on this link, with its limits and protocol level. Undefined until it arrives. */
+  #welcome: Welcome | undefined;
 
   constructor(session: Session, refuse: (pending: Pending, error: FuturestoreError) => void) {
     this.#session = session;
@@ -58,9 +58,9 @@ export class Outbox {
     return this.#limits;
   }
 
-  /** The link has its welcome. */
+  /** Call it when the server's welcome arrives. */
   welcomed(server: Welcome): void {
-    this.#server = server;
+    this.#welcome = server;
     this.#limits = server.limits;
   }
 
@@ -111,7 +111,7 @@ export class Outbox {
    * again for the next link.
    */
   clear(): void {
-    this.#server = undefined;
+    this.#welcome = undefined;
     this.#controls.clear();
     this.#writes.clear();
     this.#otherRequests.clear();
@@ -165,13 +165,14 @@ export class Outbox {
     return kind === 'await' ? this.#awaits : this.#otherRequests;
   }
 
+  /** Moves as many control requests to `requests` as fit. Returns the bytes left in the frame. */
   #fillControls(requests: Request[], bytes: number): number {
     let bytesLeft = bytes;
     for (let control = this.#controls.peek(); control !== undefined; control = this.#controls.peek()) {
       if (control.bytes > bytesLeft || requests.length >= requestsPerFrameMax) return bytesLeft;
       this.#controls.shift();
       const { subscription, request } = control;
-      // The subscription has ended or was sent again since.
+      // `subscription.request` is the id of its current request. It differs if the subscription has ended or was queued again.
       if (subscription !== undefined && subscription.request !== request.id) continue;
       bytesLeft -= control.bytes;
       this.#inFlight.set(request.id, control);
@@ -188,36 +189,38 @@ export class Outbox {
     while (this.#inFlight.size < inFlightMax && requests.length < requestsPerFrameMax) {
       const pending = firstQueued(queue);
       if (pending === undefined) return bytesLeft;
-      if (pending.bytes > this.limits.frameBytesMax) {
-        this.#refuse(pending, tooLarge(pending.content, pending.bytes, this.limits.frameBytesMax));
+      const refusal = this.#refusalOf(pending);
+      if (refusal !== undefined) {
+        this.#refuse(pending, refusal);
         continue;
       }
-      // A write's `name` is a session and sequence number that the caller has chosen. Refuse it if that session has been lost.
-      if (pending.name !== undefined && pending.name.session !== this.#session.id) {
-        this.#refuse(pending, writeSessionLostError(pending.content));
-        continue;
-      }
-      const level = levelNeeded(pending.content);
-      // Every server understands level 1. A newer request waits until the welcome states the server's level.
-      if (level > 1) {
-        if (this.#server === undefined) return bytesLeft;
-        const { level: serverLevel = 1, serverName } = this.#server;
-        if (level > serverLevel) {
-          this.#refuse(pending, serverTooOld(pending.content, serverName));
-          continue;
-        }
-      }
+      const mustWaitForServerLevel = this.#welcome === undefined && levelNeeded(pending.content) > baseLevel;
+      if (mustWaitForServerLevel) return bytesLeft;
       if (pending.bytes > bytesLeft) return bytesLeft;
       const isAwait = pending.content.kind === 'await';
       if (isAwait && this.#awaitsInFlight >= awaitsMax) return bytesLeft;
-      const body = this.#bodyOf(pending);
-      if (body === undefined) return bytesLeft;
+      if (pending.content.kind === 'write') {
+        const hasSequence = this.#tryAssignSequence(pending);
+        if (!hasSequence) return bytesLeft;
+      }
       queue.shift();
       bytesLeft -= pending.bytes;
       if (isAwait) this.#awaitsInFlight += 1;
-      requests.push(this.#markInFlight(pending, body, nowMs));
+      requests.push(this.#markInFlight(pending, this.#bodyOf(pending), nowMs));
     }
     return bytesLeft;
+  }
+
+  /** Why the request cannot be sent at all, if there is such a reason. */
+  #refusalOf({ content, bytes, name }: Pending): FuturestoreError | undefined {
+    const { frameBytesMax } = this.limits;
+    if (bytes > frameBytesMax) return tooLarge(content, bytes, frameBytesMax);
+    // A write's `name` is a session and sequence number that the caller has chosen. It cannot be sent in any other session.
+    if (name !== undefined && name.session !== this.#session.id) return writeSessionLostError(content);
+    if (this.#welcome === undefined) return undefined;
+    const { level: serverLevel = baseLevel, serverName } = this.#welcome;
+    const level = levelNeeded(content);
+    return level > baseLevel && level > serverLevel ? serverTooOld(content, serverName) : undefined;
   }
 
   #markInFlight(pending: Pending, body: RequestBody, nowMs: number): Request {
@@ -231,32 +234,36 @@ export class Outbox {
     return { id, timeoutMs: Math.min(pending.timeoutMs, Math.max(1, leftMs)), body };
   }
 
-  /** Undefined: the write must wait, because the server remembers only a limited number of answers. */
-  #bodyOf(pending: Pending): RequestBody | undefined {
-    const { content } = pending;
-    if (content.kind !== 'write') return content;
+  /** Gives a write its sequence number, unless it has one. Fails while the server has too many of this session's answers to remember. */
+  #tryAssignSequence(pending: Pending): boolean {
     if (pending.sequence === 0) {
-      const answersToRemember = this.#session.nextSequence - this.#answeredBelow();
-      if (answersToRemember >= protocolLimits.rememberedAnswersMax) return undefined;
+      const answersToRemember = this.#session.nextSequence - this.#firstUnansweredSequence();
+      if (answersToRemember >= protocolLimits.rememberedAnswersMax) return false;
       pending.sequence = this.#session.takeSequence(pending.name?.sequence);
       this.#unansweredWrites.set(pending.sequence, pending);
     }
-    const { sequence } = pending;
-    // A write with a caller-chosen sequence number may be resent after later ones. It must not acknowledge its own answer.
-    const answeredBelow = Math.min(sequence, this.#answeredBelow());
+    return true;
+  }
+
+  #bodyOf({ content, sequence }: Pending): RequestBody {
+    if (content.kind !== 'write') return content;
+    // `answeredBelow` lets the server forget the answers to all lower numbers. A number that the caller has chosen can be lower than those
+    // of earlier writes, and the server must still keep its answer.
+    const answeredBelow = Math.min(sequence, this.#firstUnansweredSequence());
     return { kind: 'write', sequence, answeredBelow, operations: content.operations };
   }
 
-  /** The lowest sequence number without an answer. The server may forget the answers below it. */
-  #answeredBelow(): number {
+  /** The first key of `#unansweredWrites`, or the next sequence number if all writes are answered. */
+  #firstUnansweredSequence(): number {
     for (const sequence of this.#unansweredWrites.keys()) return sequence;
     return this.#session.nextSequence;
   }
 }
 
+/** The strings that add to a control request's size. */
 const textsOf = (body: RequestBody): readonly string[] => (body.kind === 'authenticate' ? [body.token] : []);
 
-/** The first request in the queue that is still waiting. */
+/** The first request in the queue that is still waiting. Drops those before it, which have settled meanwhile. */
 function firstQueued(queue: Queue<Pending>): Pending | undefined {
   let first = queue.peek();
   while (first !== undefined && first.phase !== 'queued') {

@@ -6,13 +6,13 @@ export const relayLimits = {
   queueEntriesMax: 10_000,
   /** In memory and on disk. A single value may have 1 MiB. */
   queueBytesMax: 64 * 1024 * 1024,
-  /** Outcomes that programs can still ask for. They are on disk too, about 200 bytes each. */
+  /** Outcomes of queued writes that programs can still ask for. They are on disk too, about 200 bytes each. */
   outcomesMax: 1_000,
   cacheEntriesMax: 10_000,
   cacheBytesMax: 64 * 1024 * 1024,
-  /** Beyond this, the least recently requested keys are no longer followed. */
+  /** Cached keys that subscriptions keep up to date. Beyond this, the least recently requested keys are no longer followed. */
   followedKeysMax: 8_192,
-  /** A connection has 1,024 subscriptions. The others are for watches. */
+  /** Keys that were requested together share one subscription. A connection may have 1,024, and the rest are left for watches. */
   followedGroupsMax: 512,
   /** Each can hold 16 MiB of changes that its program has not read. */
   watchesMax: 32,
@@ -24,7 +24,7 @@ export const relayLimits = {
   turnHoldersMax: 64,
   /** Each await of a local program holds a connection. */
   connectionsMax: 512,
-  /** JSON can need six bytes for one (\u0000), so that a file of 1 MiB with control characters fits. */
+  /** Fits the largest value even if JSON escapes each of its bytes as six (\u0000). */
   bodyBytesMax: 6 * protocolLimits.valueBytesMax + 64 * 1024,
   /** All bodies that are being read, together. */
   bodiesBytesMax: 32 * 1024 * 1024,

@@ -44,13 +44,13 @@ export const showSensitiveOption = (): Option =>
 /** When the nodes' output is shown: while they work, or only at the end. Without a timing, the command mainly shows progress. */
 export type OutputTiming = 'live' | 'end';
 
-/** Prints the id of the run, or follows it unless the user has said --no-wait. */
+/** Follows the run, or with --no-wait only prints its id. */
 export const showStartedRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
   { plan, run, title, delays, served }: StartedRun,
   options: ResultOptions & { readonly wait?: boolean },
-  output?: OutputTiming,
+  outputTiming?: OutputTiming,
 ): Promise<void> => {
   const { stdout } = environment;
   const json = options.json === true;
@@ -59,24 +59,34 @@ export const showStartedRun = async (
     else stdout.write(`${run}\n`);
     return;
   }
-  // On a terminal, the table's title shows this.
-  if (!json && output === undefined && stdout.isTTY !== true)
+  // A terminal needs no heading, because its progress table has a title.
+  const showsOnlyProgress = !json && outputTiming === undefined;
+  if (showsOnlyProgress && stdout.isTTY !== true)
     stdout.write(`${runHeading({ plan, run }, title)} started\n`);
   // Each line says when a target without a relay will next run Puppet, which the run has to wait for.
   if (!json) for (const line of delays) stdout.write(`${line}\n`);
   try {
-    await followRun(environment, context, { plan, run }, options, output, served);
+    await followRun(environment, context, { plan, run }, options, outputTiming, served);
   } finally {
     await served?.stop();
   }
 };
 
+/** While a progress display is drawing, other lines must be printed through it. */
+const linePrinter =
+  ({ stdout }: CommandEnvironment, display: RunDisplay | undefined) =>
+  (lines: readonly string[]): void => {
+    if (display !== undefined) display.print(lines);
+    else stdout.write(lines.map((line) => `${line}\n`).join(''));
+  };
+
+/** Shows the run's progress until it finishes, and then its final status. Throws `EndedWith` to set a non-zero exit code. */
 export const followRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
   address: RunAddress,
   options: ResultOptions,
-  output?: OutputTiming,
+  outputTiming?: OutputTiming,
   served?: ServedRun,
 ): Promise<void> => {
   const { client } = context;
@@ -84,40 +94,44 @@ export const followRun = async (
   const interruption = environment.interruption();
   const clock = await clusterClock(context);
   const followedRun = new ShownRun(client, address, connectionOptionsText(options, environment), clock);
+
   // Show no progress where it would mix with data: in JSON, or in the nodes' output when that goes to a pipe or a file.
-  const isQuiet = json || (output !== undefined && environment.stdout.isTTY !== true);
-  const display = isQuiet
-    ? undefined
-    : new RunDisplay(environment, followedRun, client, clock, () => served?.progress.map(transferBar) ?? []);
-  display?.begin();
-  const print = (lines: readonly string[]): void => {
-    if (display !== undefined) display.print(lines);
-    else environment.stdout.write(lines.map((line) => `${line}\n`).join(''));
-  };
-  const liveOutput =
-    output === 'live' && !json ? new LiveOutput(followedRun, new OutputReader(client), print) : undefined;
+  const pipesNodeOutput = outputTiming !== undefined && environment.stdout.isTTY !== true;
+  let display: RunDisplay | undefined;
+  if (!json && !pipesNodeOutput) {
+    const transferBars = (): ReturnType<typeof transferBar>[] => served?.progress.map(transferBar) ?? [];
+    display = new RunDisplay(environment, followedRun, client, clock, transferBars);
+    display.begin();
+  }
+  let liveOutput: LiveOutput | undefined;
+  if (outputTiming === 'live' && !json)
+    liveOutput = new LiveOutput(followedRun, new OutputReader(client), linePrinter(environment, display));
+  // The output is printed in the background while the run is followed.
   const liveOutputDone = liveOutput?.follow(clock);
-  let warnings: readonly string[] | undefined;
+
+  let incompleteOutputWarnings: readonly string[] | undefined;
   try {
     await followedRun.follow(interruption);
-    warnings = await liveOutput?.finish(interruption);
+    incompleteOutputWarnings = await liveOutput?.finish(interruption);
   } catch (error) {
-    if (interruption.aborted && served?.isNeededBy(followedRun.view) === true) {
-      await cancelRun(context, address, 'the command that serves its files and input was interrupted');
-      throw await failure(
-        'CANCELLED',
-        `run ${address.run} was cancelled, because it needs this command to keep running`,
-      );
+    if (!interruption.aborted) {
+      if (error instanceof Error) error.message += `; ${howToReattach(followedRun)}`;
+      throw error;
     }
-    if (interruption.aborted) throw await failure('CANCELLED', howToReattach(followedRun));
-    if (error instanceof Error) error.message += `; ${howToReattach(followedRun)}`;
-    throw error;
+    const runNeedsThisCommand = served?.isNeededBy(followedRun.view) === true;
+    if (!runNeedsThisCommand) throw await failure('CANCELLED', howToReattach(followedRun));
+    await cancelRun(context, address, 'the command that serves its files and input was interrupted');
+    throw await failure(
+      'CANCELLED',
+      `run ${address.run} was cancelled, because it needs this command to keep running`,
+    );
   } finally {
     liveOutput?.abort();
     await liveOutputDone;
     display?.end();
   }
-  for (const warning of warnings ?? []) warningPrinter(environment)(warning);
+
+  for (const warning of incompleteOutputWarnings ?? []) warningPrinter(environment)(warning);
   await writeStatus(environment, context, followedRun, {
     nowMs: clock(),
     json,
@@ -146,15 +160,15 @@ const writeStatus = async (
   if (!json) return writeRun(environment.stdout, followedRun, state, nowMs, shown);
   const results = await taskResults(context, state, { showSensitive });
   const asJson = runAsJson(followedRun, state, results);
-  // `jsonText` keeps the numbers in the results of tasks as they were printed.
+  // Unlike `JSON.stringify`, `jsonText` keeps numbers such as 4.0 as the task printed them.
   environment.stdout.write(`${withoutUnprintable(jsonText(asJson))}\n`);
-  const [first, ...others] = [...results].flatMap(([{ node }, result]) =>
-    'valueProblem' in result ? [`${node}: ${result.valueProblem}`] : [],
-  );
-  if (first !== undefined)
-    warningPrinter(environment)(
-      `a task's result is missing on ${first}${others.length > 0 ? `; and ${others.length} more` : ''}`,
-    );
+  const missingResults: string[] = [];
+  for (const [target, result] of results)
+    if ('valueProblem' in result) missingResults.push(`${target.node}: ${result.valueProblem}`);
+  const [first, ...others] = missingResults;
+  if (first === undefined) return;
+  const more = others.length > 0 ? `; and ${others.length} more` : '';
+  warningPrinter(environment)(`a task's result is missing on ${first}${more}`);
 };
 
 /** Prints the present status of the run. */

@@ -1,7 +1,5 @@
 /**
  * The options `--stdin`, `--raw` and `--output-dir`: this machine's end of a program's input and output.
- *
- * The program runs on one or more nodes. `LocalEnd.input` and `LocalEnd.output` are functions that open the streams for one node.
  */
 import {
   accessSync,
@@ -28,6 +26,10 @@ export interface StreamOptions {
   readonly outputDir?: string;
 }
 
+/** The program runs on one or more nodes. These functions open its streams for one node. */
+type OpenInput = () => AsyncIterable<Uint8Array>;
+type OpenOutput = (node: string) => ProgramOutput;
+
 const chunkBytes = 128 * 1024;
 
 const withWriteErrors = <T>(what: string, work: () => T): T => {
@@ -42,7 +44,7 @@ const withWriteErrors = <T>(what: string, work: () => T): T => {
  * Copies the input to a temporary file, so that several nodes can read it at their own pace. The file is unlinked, so it is gone when
  * this process exits.
  */
-const spoolToFile = async (stdin: AsyncIterable<Uint8Array>): Promise<NonNullable<LocalEnd['input']>> => {
+const spoolToFile = async (stdin: AsyncIterable<Uint8Array>): Promise<OpenInput> => {
   const what = `the input to a temporary file in ${tmpdir()} (TMPDIR)`;
   const directory = withWriteErrors(what, () => mkdtempSync(join(tmpdir(), 'futurestore-')));
   const file = openSync(join(directory, 'input'), 'wx+', 0o600);
@@ -54,22 +56,28 @@ const spoolToFile = async (stdin: AsyncIterable<Uint8Array>): Promise<NonNullabl
   }
   return async function* () {
     const buffer = Buffer.allocUnsafe(Math.min(size, chunkBytes));
-    for (let at = 0; at < size; at += buffer.length)
-      yield buffer.subarray(0, readSync(file, buffer, 0, buffer.length, at));
+    for (let position = 0; position < size; position += buffer.length) {
+      const bytesRead = readSync(file, buffer, 0, buffer.length, position);
+      yield buffer.subarray(0, bytesRead);
+    }
   };
 };
 
-/** A failed write fails the order, which stops the program: `tail -f` must not outlive its reader. */
+/**
+ * Returns a function that writes to the stream, and waits only if the stream's buffer is full. A failed write fails the order, which stops
+ * the program. Otherwise a remote `tail -f` would keep running after the local pipe has closed.
+ */
 const sinkOf =
   (stream: OutputStream, name: string) =>
   (bytes: Uint8Array): Promise<void> =>
     new Promise((written, failed) => {
       const done = (error?: Error | null): void =>
         error ? failed(fileProblem(`cannot write to the caller's ${name}`, error)) : written();
-      if (stream.write(bytes, done) !== false) written();
+      const isBufferFull = stream.write(bytes, done) === false;
+      if (!isBufferFull) written();
     });
 
-const rawOutput = (environment: CommandEnvironment): NonNullable<LocalEnd['output']> => {
+const rawOutput = (environment: CommandEnvironment): OpenOutput => {
   // Let `sinkOf` handle a failed write, which would otherwise be handled for the whole process.
   environment.handleOutputErrors?.();
   return () => ({
@@ -83,7 +91,8 @@ const openOutputFiles = (directory: string): ProgramOutput => {
   const open = (name: string): number =>
     withWriteErrors(what, () => openSync(join(directory, name), 'w', 0o600));
   withWriteErrors(what, () => mkdirSync(directory, { recursive: true }));
-  const [stdout, stderr] = [open('stdout'), open('stderr')];
+  const stdout = open('stdout');
+  const stderr = open('stderr');
   return {
     stdout: (bytes) => withWriteErrors(what, () => writeFileSync(stdout, bytes)),
     stderr: (bytes) => withWriteErrors(what, () => writeFileSync(stderr, bytes)),
@@ -92,7 +101,7 @@ const openOutputFiles = (directory: string): ProgramOutput => {
 };
 
 /** Checks the directory now, because a program's output cannot be had again after it has run. */
-const savedOutput = (workingDirectory: string, outputDir: string): NonNullable<LocalEnd['output']> => {
+const savedOutput = (workingDirectory: string, outputDir: string): OpenOutput => {
   if (outputDir === '')
     throw new UsageError('--output-dir must not be empty: use . for the working directory');
   const directory = resolve(workingDirectory, outputDir);
@@ -104,20 +113,20 @@ const savedOutput = (workingDirectory: string, outputDir: string): NonNullable<L
 };
 
 export const usesStreams = ({ stdin, raw, outputDir }: StreamOptions): boolean =>
-  (stdin ?? raw ?? outputDir) !== undefined;
+  stdin !== undefined || raw !== undefined || outputDir !== undefined;
 
-/** One node gets the input as it comes. */
-const inputFor = async (
-  nodes: readonly string[],
-  stdin: AsyncIterable<Uint8Array>,
-): Promise<NonNullable<LocalEnd['input']>> => (nodes.length === 1 ? () => stdin : spoolToFile(stdin));
+/** A single node reads the standard input directly. Several nodes need a copy. */
+const inputFor = async (nodes: readonly string[], stdin: AsyncIterable<Uint8Array>): Promise<OpenInput> =>
+  nodes.length === 1 ? () => stdin : spoolToFile(stdin);
 
 export const localEndOf = async (
   environment: CommandEnvironment,
   { stdin, raw, outputDir }: StreamOptions,
   nodes: readonly string[],
-): Promise<Pick<LocalEnd, 'input' | 'output'>> => ({
-  ...(raw && { output: rawOutput(environment) }),
-  ...(outputDir !== undefined && { output: savedOutput(environment.workingDirectory, outputDir) }),
-  ...(stdin && { input: await inputFor(nodes, standardInput(environment)) }),
-});
+): Promise<Pick<LocalEnd, 'input' | 'output'>> => {
+  const streams: { input?: OpenInput; output?: OpenOutput } = {};
+  if (raw) streams.output = rawOutput(environment);
+  if (outputDir !== undefined) streams.output = savedOutput(environment.workingDirectory, outputDir);
+  if (stdin) streams.input = await inputFor(nodes, standardInput(environment));
+  return streams;
+};

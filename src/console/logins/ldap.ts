@@ -21,7 +21,7 @@ const nameLengthMax = 256;
  * Returns a handler that rethrows an error as a failure of `step`. An error without an LDAP result code is blamed on the connection
  * instead, since the client connects only at its first request.
  */
-const failedAt =
+const rethrowAs =
   (step: LoginStep) =>
   (error: unknown): never => {
     if (error instanceof LoginError) throw error;
@@ -41,10 +41,10 @@ const startTls = async (client: Client, tlsOptions: ConnectionOptions): Promise<
   await client.startTLS(options).finally(() => clearTimeout(timer));
 };
 
-const accountOf = ({ dn, names: [first] }: User, typed: string): Omit<Account, 'groups'> => ({
-  subject: ldapSubject(first),
-  name: lowerCaseName(first),
-  credentials: { typed, dn, name: lowerCaseName(first) },
+const accountOf = ({ dn, names: [canonicalName] }: User, typed: string): Omit<Account, 'groups'> => ({
+  subject: ldapSubject(canonicalName),
+  name: lowerCaseName(canonicalName),
+  credentials: { typed, dn, name: lowerCaseName(canonicalName) },
 });
 
 export class Ldap implements IdentityProvider {
@@ -62,12 +62,14 @@ export class Ldap implements IdentityProvider {
       throw ldapRefusal('LDAP account', 'the name is empty or too long');
     return this.#withConnection(async (client) => {
       const user = await this.#findUser(client, typed).catch((error: unknown) => {
+        // An attempt with an unknown or inactive account counts too, under the name as typed.
         if (isRefusal(error)) countAttempt(typed.toLowerCase());
         throw error;
       });
       countAttempt(user.names[0]);
       // An empty password must be refused here, because LDAP would accept it as an anonymous bind.
       if (password === '') throw ldapRefusal('LDAP account', 'the password is empty');
+      // Read the groups first, because the bind below switches the connection to the user's identity.
       const groups = await this.#groups(client, user);
       await client.bind(user.dn, password).catch((error: unknown) => {
         if (error instanceof InvalidCredentialsError || error instanceof UnwillingToPerformError)
@@ -75,7 +77,7 @@ export class Ldap implements IdentityProvider {
             'LDAP account',
             `the password of ${user.dn} was refused: ${error.message.trim()}`,
           );
-        failedAt('LDAP account')(error);
+        rethrowAs('LDAP account')(error);
       });
       return { ...accountOf(user, typed), groups };
     });
@@ -93,18 +95,19 @@ export class Ldap implements IdentityProvider {
       throw ldapRefusal('same people', 'the session started before same_people was set');
     return this.#withConnection(async (client) => {
       const user = await this.#findUser(client, typed);
-      if (user.dn !== dn || (name !== undefined && name !== accountOf(user, typed).name))
+      const isSameAccount = user.dn === dn && (name === undefined || name === accountOf(user, typed).name);
+      if (!isSameAccount)
         throw ldapRefusal('LDAP account', `the account has been renamed or replaced, and is now ${user.dn}`);
       return this.#groups(client, user);
     });
   }
 
   #findUser(client: Client, typed: string): Promise<User> {
-    return findUser(client, this.#settings, typed, this.#now()).catch(failedAt('LDAP user'));
+    return findUser(client, this.#settings, typed, this.#now()).catch(rethrowAs('LDAP user'));
   }
 
   #groups(client: Client, user: User): Promise<readonly string[]> {
-    return findGroups(client, this.#settings, user).catch(failedAt('LDAP groups'));
+    return findGroups(client, this.#settings, user).catch(rethrowAs('LDAP groups'));
   }
 
   async #withConnection<Result>(use: (client: Client) => Promise<Result>): Promise<Result> {
@@ -115,16 +118,17 @@ export class Ldap implements IdentityProvider {
       ...(isIP(host) === 0 && { servername: host }),
       ...(ca !== undefined && { ca }),
     };
-    const isPlain = url.startsWith('ldap:');
+    // An ldap: connection is upgraded with StartTLS. An ldaps: connection uses TLS from the start.
+    const usesStartTls = url.startsWith('ldap:');
     const client = new Client({
       url,
       timeout: timeoutMs,
       connectTimeout: timeoutMs,
-      ...(!isPlain && { tlsOptions }),
+      ...(!usesStartTls && { tlsOptions }),
     });
     try {
-      if (isPlain) await startTls(client, tlsOptions).catch(failedAt('LDAP connection'));
-      if (dn !== undefined) await client.bind(dn, password).catch(failedAt('LDAP bind'));
+      if (usesStartTls) await startTls(client, tlsOptions).catch(rethrowAs('LDAP connection'));
+      if (dn !== undefined) await client.bind(dn, password).catch(rethrowAs('LDAP bind'));
       return await use(client);
     } finally {
       await client.unbind().catch(() => undefined);

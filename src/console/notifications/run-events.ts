@@ -2,6 +2,7 @@
 import { ifAllowed, type StoreReader } from '../../orchestration/operations/index.ts';
 import { autoRerunPlanName, readPlanResult, type PlanResult } from '../../orchestration/plans/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
+import type { Future } from '../../protocol/index.ts';
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';
 import { notificationId, pagePathOf, type Notification } from './notification.ts';
 
@@ -16,18 +17,43 @@ const namesText = (names: readonly string[]): string =>
 const isFailure = (outcome: string): boolean =>
   !['changed', 'unchanged', 'skipped', 'cancelled'].includes(outcome);
 
-const failuresOf = (
-  result: PlanResult | undefined,
-): { readonly steps: string[]; readonly nodes: string[] } => {
-  const steps = result?.steps ?? [];
-  const nodes = steps.flatMap(({ leftOut: failedOrSkipped }) =>
-    Object.entries(failedOrSkipped).flatMap(([node, { outcome }]) => (isFailure(outcome) ? [node] : [])),
-  );
-  return {
-    steps: steps.filter(({ outcome }) => isFailure(outcome)).map(({ name }) => name),
-    nodes: [...new Set(nodes)],
-  };
+/** The names of a run's failed steps and nodes. */
+interface Failures {
+  readonly steps: readonly string[];
+  readonly nodes: readonly string[];
+}
+
+const failuresOf = (result: PlanResult): Failures => {
+  const steps: string[] = [];
+  const nodes = new Set<string>();
+  for (const { name, outcome, leftOut: failedOrSkippedNodes } of result.steps) {
+    if (isFailure(outcome)) steps.push(name);
+    for (const [node, nodeResult] of Object.entries(failedOrSkippedNodes))
+      if (isFailure(nodeResult.outcome)) nodes.add(node);
+  }
+  return { steps, nodes: [...nodes] };
 };
+
+/** Undefined if the result is unreadable, or has been replaced since the run ended. */
+const readFailures = (resultFuture: Future | undefined, endedAtMs: number): Failures | undefined => {
+  if (resultFuture?.value === undefined || resultFuture.changedAtMs !== endedAtMs) return undefined;
+  const parsed = readPlanResult(resultFuture.value);
+  return parsed.ok ? failuresOf(parsed.value) : undefined;
+};
+
+/** For example ' in step deploy on web1, web2'. */
+const failuresText = ({ steps, nodes }: Failures): string => {
+  let text = '';
+  if (steps.length > 0) text += ` in ${steps.length === 1 ? 'step' : 'steps'} ${namesText(steps)}`;
+  if (nodes.length > 0) text += ` on ${namesText(nodes)}`;
+  return text;
+};
+
+const failuresData = ({ steps, nodes }: Failures): Notification['data'] => ({
+  failed_steps: steps.slice(0, namesInDataMax),
+  failed_nodes: nodes.slice(0, namesInDataMax),
+  failed_node_count: nodes.length,
+});
 
 /** Undefined for other kinds of event. Failed steps and nodes are named if the run is still stored and is not sensitive. */
 export const notificationOfEvent = async (
@@ -36,16 +62,18 @@ export const notificationOfEvent = async (
 ): Promise<Notification | undefined> => {
   const hasFailed = kind === 'ended' && (outcome === 'failed' || outcome === 'timed_out');
   const needsApproval = kind === 'asked';
-  if (plan === undefined || run === undefined || !(hasFailed || needsApproval)) return undefined;
+  if (!hasFailed && !needsApproval) return undefined;
+  if (plan === undefined || run === undefined) return undefined;
   // Skip failed automatic reruns: like other failed Puppet runs, they are reported as incidents.
   if (plan === autoRerunPlanName && hasFailed) return undefined;
+
   const runFuture = await ifAllowed(client.get(planRunKey(plan, run), { timeoutMs }));
   // A run's id can be used again, so a future that is newer than the event belongs to another run.
   const startedBy = runFuture !== undefined && runFuture.changedAtMs <= atMs ? runFuture.producer : undefined;
   const common = { id: notificationId('event', id, atMs), atMs, path: pagePathOf('plans', plan, run) };
   const data = { plan, run, ...(startedBy !== undefined && { started_by: startedBy }) };
-  const subject = `Run ${run}${startedBy === undefined ? '' : `, started by ${startedBy},`}`;
-  if (!hasFailed)
+  const subject = startedBy === undefined ? `Run ${run}` : `Run ${run}, started by ${startedBy},`;
+  if (needsApproval)
     return {
       ...common,
       type: 'approval.requested',
@@ -53,28 +81,16 @@ export const notificationOfEvent = async (
       text: `${subject} is waiting for approval of step ${step}.`,
       data: { ...data, step },
     };
+
   const resultFuture = await ifAllowed(client.get(planResultKey(plan, run), { timeoutMs }));
-  // Use the result only if it was written at the time of the event, and so has not been replaced.
-  const parsedResult =
-    resultFuture?.changedAtMs === atMs && resultFuture.value !== undefined
-      ? readPlanResult(resultFuture.value)
-      : undefined;
-  const { steps, nodes } = failuresOf(parsedResult?.ok === true ? parsedResult.value : undefined);
-  const ended = outcome === 'failed' ? 'failed' : 'timed out';
-  const where = steps.length === 0 ? '' : ` in ${steps.length === 1 ? 'step' : 'steps'} ${namesText(steps)}`;
+  const failures = readFailures(resultFuture, atMs);
+  const outcomeText = outcome === 'failed' ? 'failed' : 'timed out';
+  const where = failures === undefined ? '' : failuresText(failures);
   return {
     ...common,
     type: 'run.failed',
-    title: `${plan} ${ended}`,
-    text: `${subject} ${ended}${where}${nodes.length === 0 ? '' : ` on ${namesText(nodes)}`}.`,
-    data: {
-      ...data,
-      outcome,
-      ...(parsedResult?.ok === true && {
-        failed_steps: steps.slice(0, namesInDataMax),
-        failed_nodes: nodes.slice(0, namesInDataMax),
-        failed_node_count: nodes.length,
-      }),
-    },
+    title: `${plan} ${outcomeText}`,
+    text: `${subject} ${outcomeText}${where}.`,
+    data: { ...data, outcome, ...(failures !== undefined && failuresData(failures)) },
   };
 };

@@ -1,49 +1,34 @@
 /**
  * Policies: what a principal may do with which keys. Default is deny; deny beats allow.
  *
- * Compiling a document checks it completely and reports every problem with its place. Principals with the same policies
- * share the compiled rules. The scope of a single principal has only the values of its variables.
- *
  * A document has realms, which define variables from a client's certificate or token; policies, which are lists of rules; and bindings,
- * which assign policies to principals. A place is a path in the document. The classes below build on each other:
- * - `CompiledPolicies` finds the policies that are bound to a principal.
- * - `RuleSet` has the rules of one combination of policies, in a trie.
- * - `BoundScope` answers what one principal may do, from its rule sets and variable values.
+ * which assign policies to principals. Compiling it checks it completely, and reports every problem with its place: its path in the
+ * document.
+ *
+ * The compiled document gives each principal a scope, which answers its permission checks. Principals with the same policies share the
+ * compiled rules, a `RuleSet`. A scope only adds the values of its principal's variables.
  */
+import { BoundScope, RuleSet } from './bound-scope.ts';
 import { cappedScope } from './cap.ts';
+import { PolicyError, type PolicyDocument, type PolicyProblem } from './document.ts';
+import { isSegment } from './patterns.ts';
 import {
-  isKeyVerb,
-  jwtAlgorithms,
-  PolicyError,
-  type BindingDocument,
-  type ClusterVerb,
-  type KeyVerb,
-  type PolicyDocument,
-  type PolicyProblem,
-  type RealmDocument,
-  type Verb,
-} from './document.ts';
-import {
-  bindVariables,
-  contains,
-  isSegment,
-  overlaps,
-  parsePattern,
-  widenVariables,
-  type Pattern,
-} from './patterns.ts';
-import { allowed, setKeyQuery, denied, RuleTrie, type VariableValues } from './rule-trie.ts';
+  checkAuthorities,
+  checkBinding,
+  checkListsInPatterns,
+  compileVariables,
+  type Variables,
+} from './realms-and-bindings.ts';
+import type { VariableValues } from './rule-trie.ts';
 import { compileRules } from './rules.ts';
-import type { Decision, Policies, Principal, Scope, ScopeLimits } from './scope.ts';
-import { builtInVariableNames, builtInVariables, planOfOrders } from './start-rule.ts';
-import { checkTokenNames } from './token-names.ts';
-import { parseVariableSource, type VariableSource } from './variable-sources.ts';
+import type { Policies, Principal, Scope } from './scope.ts';
+import { builtInVariableNames, builtInVariables } from './start-rule.ts';
 import type { ReportPolicyProblem, Rule } from './compiled-rule.ts';
 
-type Variables = ReadonlyMap<string, VariableSource>;
-
 interface Binding {
+  /** Undefined if the binding applies in all realms. */
   readonly realm: string | undefined;
+  /** The values that a principal's variables must have. */
   readonly where: readonly (readonly [variable: string, value: string])[];
   readonly policies: readonly string[];
 }
@@ -82,108 +67,6 @@ export function compilePolicies(document: PolicyDocument): Policies {
   return new CompiledPolicies(document, realms, policies);
 }
 
-function checkAuthorities(place: string, { tls, jwt }: RealmDocument, report: ReportPolicyProblem): void {
-  for (const setting of ['issuer', 'crl'] as const) {
-    if (tls?.[setting] === '') report(`${place}.tls.${setting}`, 'is empty');
-  }
-  if (jwt === undefined) return;
-  for (const setting of ['issuer', 'audience', 'keys', 'identity'] as const) {
-    if (jwt[setting] === '') report(`${place}.jwt.${setting}`, 'is empty');
-  }
-  checkTokenNames(`${place}.jwt`, jwt, report);
-  if (jwt.algorithms.length === 0) report(`${place}.jwt.algorithms`, 'must list at least one algorithm');
-  for (const [index, algorithm] of jwt.algorithms.entries()) {
-    if (jwtAlgorithms.some((known) => known === algorithm)) continue;
-    report(
-      `${place}.jwt.algorithms[${index}]`,
-      `'${algorithm}' is not supported: tokens must be signed with one of ${jwtAlgorithms.join(' ')}`,
-    );
-  }
-}
-
-function compileVariables(place: string, realm: RealmDocument, report: ReportPolicyProblem): Variables {
-  const variables = new Map<string, VariableSource>();
-  const identity = realm.tls?.identity ?? 'cn';
-  for (const [name, text] of Object.entries(realm.vars ?? {})) {
-    if (!parsePattern(`\${${name}}`, { variables: true }).ok) {
-      report(
-        `${place}.${name}`,
-        'is not a valid name for a variable: start with a-z, then use a-z, 0-9 and _, at most 32 characters',
-      );
-    }
-    const source = parseVariableSource(text);
-    if (source === undefined) {
-      report(
-        `${place}.${name}`,
-        `'${text}' is not a valid source: use cn, dns, extension:pp_role (or another Puppet extension), oid:1.3.6.1…, claim:NAME, or list:NAME`,
-      );
-      continue;
-    }
-    if (source.kind === 'name' && source.identity !== identity)
-      report(`${place}.${name}`, `'${text}' is not this realm's source of names: use ${identity}`);
-    if (source.kind === 'extension' && realm.tls === undefined)
-      report(`${place}.${name}`, `'${text}' is part of a certificate, but the realm has no tls`);
-    if ((source.kind === 'claim' || source.kind === 'list') && realm.jwt === undefined)
-      report(`${place}.${name}`, `'${text}' is part of a token, but the realm has no jwt`);
-    variables.set(name, source);
-  }
-  // Servers of versions that know only common names would take the wrong name. They refuse the document if a variable has
-  // the source 'dns', so there must be one.
-  if (identity === 'dns' && ![...variables.values()].some(({ kind }) => kind === 'name'))
-    report(place, 'has no variable for the name: add one, for example node: dns');
-  return variables;
-}
-
-/** Reports list variables in patterns. A list has no single value, so an allow would match nothing, and a deny everything. */
-function checkListsInPatterns(
-  realms: ReadonlyMap<string, Variables>,
-  policies: ReadonlyMap<string, readonly Rule[]>,
-  report: ReportPolicyProblem,
-): void {
-  const isList = (name: string): boolean =>
-    [...realms.values()].some((vars) => vars.get(name)?.kind === 'list');
-  for (const { policy, index, patterns } of [...policies.values()].flat())
-    for (const segment of patterns.flatMap(({ segments }) => segments))
-      if (segment.kind === 'variable' && isList(segment.name))
-        report(
-          `policies.${policy}[${index}].on`,
-          `the variable '${segment.name}' is a list, which a pattern cannot use: bind a policy to each value with where`,
-        );
-}
-
-function checkBinding(
-  place: string,
-  { realm, principal, where, policies: names }: BindingDocument,
-  realms: ReadonlyMap<string, Variables>,
-  policies: ReadonlyMap<string, readonly Rule[]>,
-  report: ReportPolicyProblem,
-): void {
-  const applicableRealms = [...realms].filter(([name]) => realm === undefined || name === realm);
-  if (realm !== undefined && !realms.has(realm))
-    report(`${place}.realm`, `there is no realm '${realm}' under realms`);
-  if (principal !== undefined && realm === undefined) {
-    report(`${place}.principal`, 'needs a realm: add one, because the same name can exist in several realms');
-  }
-  if (principal !== undefined && !isSegment(principal)) {
-    report(
-      `${place}.principal`,
-      `'${principal}' is not a principal's name: use one key segment, not a pattern`,
-    );
-  }
-  for (const variable of Object.keys(where ?? {})) {
-    if (applicableRealms.some(([, variables]) => variables.has(variable))) continue;
-    const whose = realm === undefined ? "any realm's vars" : `the vars of realm '${realm}'`;
-    report(`${place}.where.${variable}`, `the variable '${variable}' is not in ${whose}`);
-  }
-  if (where !== undefined && Object.keys(where).length === 0)
-    report(`${place}.where`, 'must list at least one variable: omit where to bind all principals');
-  if (names.length === 0) report(`${place}.policies`, 'must list at least one policy');
-  for (const [index, name] of names.entries()) {
-    if (!policies.has(name))
-      report(`${place}.policies[${index}]`, `there is no policy '${name}' under policies`);
-  }
-}
-
 /** How many combinations of policies are cached. A scope in use keeps its rules even if they leave the cache. */
 const ruleSetsMax = 1024;
 
@@ -191,7 +74,7 @@ class CompiledPolicies implements Policies {
   readonly document: PolicyDocument;
   readonly #realms: ReadonlyMap<string, Variables>;
   readonly #policies: ReadonlyMap<string, readonly Rule[]>;
-  /** The variables of all realms, each with a number. */
+  /** Numbers the variables of all realms, so that a permission check can look up their values in an array. */
   readonly #variableNumbers = new Map(builtInVariableNames.map((name, number) => [name, number]));
   /** The bindings without a principal. */
   readonly #commonBindings: Binding[] = [];
@@ -229,7 +112,7 @@ class CompiledPolicies implements Policies {
     // A principal of an unknown realm has no rules, so it may do nothing.
     if (!this.#realms.has(principal.realm)) return new BoundScope([], [], {});
     const { values, common, own } = this.#applyBindings(principal);
-    // The common policies have a trie of their own, so that many principals can share it. The principal's own trie is small.
+    // The common policies get a separate rule set, so that many principals can share it.
     const ruleSets = [common, own].filter(({ size }) => size > 0).map((names) => this.#ruleSetOf(names));
     const scope = new BoundScope(ruleSets, this.#valuesByNumber(values), values);
     // A capped realm, such as a console's, has a fixed upper bound on its permissions.
@@ -245,22 +128,23 @@ class CompiledPolicies implements Policies {
   #applyBindings(principal: Principal): AppliedBindings {
     const { realm } = principal;
     const variables = this.#realms.get(realm);
-    const values: Record<string, string> = { ...builtInVariables(principal) };
-    for (const [name, { kind }] of variables ?? []) {
-      const value = kind === 'name' ? principal.name : ownProperty(principal.variables, name);
-      if (value !== undefined && kind !== 'list') values[name] = value;
-    }
-    const has = (name: string, value: string): boolean =>
-      variables?.get(name)?.kind === 'list'
-        ? ownProperty(principal.lists, name)?.includes(value) === true
-        : ownProperty(values, name) === value;
-    const common = boundPolicies(this.#commonBindings, realm, has);
-    const own = boundPolicies(this.#principalBindings.get(`${realm} ${principal.name}`) ?? [], realm, has);
+    const values = singleValuesOf(principal, variables);
+    const hasValue = (name: string, value: string): boolean => {
+      const isList = variables?.get(name)?.kind === 'list';
+      if (isList) return ownProperty(principal.lists, name)?.includes(value) === true;
+      return ownProperty(values, name) === value;
+    };
+    const common = boundPolicies(this.#commonBindings, realm, hasValue);
+    const own = boundPolicies(
+      this.#principalBindings.get(`${realm} ${principal.name}`) ?? [],
+      realm,
+      hasValue,
+    );
     for (const policy of common) own.delete(policy);
     return { values, common, own };
   }
 
-  /** The values as an array indexed by variable number, which is the form that `RuleTrie` takes. */
+  /** The values as an array indexed by variable number, for use in patterns. A value that is no valid key segment counts as missing. */
   #valuesByNumber(values: Readonly<Record<string, string>>): VariableValues {
     return Array.from(this.#variableNumbers.keys(), (name) => {
       const value = ownProperty(values, name);
@@ -286,231 +170,28 @@ class CompiledPolicies implements Policies {
 const ownProperty = <T>(values: Readonly<Record<string, T>> | undefined, name: string): T | undefined =>
   values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 
+/** The principal's value for each built-in variable, and for each variable of its realm that is not a list. */
+function singleValuesOf(principal: Principal, variables: Variables | undefined): Record<string, string> {
+  const values: Record<string, string> = { ...builtInVariables(principal) };
+  for (const [name, { kind }] of variables ?? []) {
+    if (kind === 'list') continue;
+    const value = kind === 'name' ? principal.name : ownProperty(principal.variables, name);
+    if (value !== undefined) values[name] = value;
+  }
+  return values;
+}
+
 /** The names of the policies that apply to a principal of the realm with these values, in the order of the bindings. */
 function boundPolicies(
   bindings: readonly Binding[],
   realm: string,
-  has: (variable: string, value: string) => boolean,
+  hasValue: (variable: string, value: string) => boolean,
 ): Set<string> {
   const names = new Set<string>();
   for (const binding of bindings) {
     if (binding.realm !== undefined && binding.realm !== realm) continue;
-    if (!binding.where.every(([variable, value]) => has(variable, value))) continue;
+    if (!binding.where.every(([variable, value]) => hasValue(variable, value))) continue;
     for (const name of binding.policies) names.add(name);
   }
   return names;
-}
-
-/** The rules of some policies, for all principals that have them. */
-class RuleSet {
-  readonly rules: readonly Rule[];
-  readonly trie: RuleTrie;
-  readonly clusterAllows: ReadonlySet<ClusterVerb>;
-  readonly clusterDenies: ReadonlySet<ClusterVerb>;
-  readonly limits: Partial<ScopeLimits>;
-  /** The published plans that the rules allow starting, and those whose runs they allow reading. */
-  readonly starts: ReadonlySet<string>;
-  readonly follows: ReadonlySet<string>;
-  /** The rule set that applies to sensitive values: this one, minus the rules that exclude such values. */
-  readonly forSensitive: RuleSet;
-
-  constructor(rules: readonly Rule[], variables: ReadonlyMap<string, number>) {
-    this.rules = rules;
-    this.trie = new RuleTrie(rules, variables);
-    this.clusterAllows = clusterVerbsOf(rules, 'allow');
-    this.clusterDenies = clusterVerbsOf(rules, 'deny');
-    this.limits = mostGenerous(rules.map(({ limits }) => limits));
-    this.starts = new Set(rules.flatMap(({ starts = [] }) => starts));
-    this.follows = new Set(rules.flatMap(({ follows = [] }) => follows));
-    const unrestricted = rules.filter(({ excludesSensitive }) => excludesSensitive !== true);
-    this.forSensitive = unrestricted.length === rules.length ? this : new RuleSet(unrestricted, variables);
-  }
-}
-
-const clusterVerbsOf = (rules: readonly Rule[], effect: Rule['effect']): ReadonlySet<ClusterVerb> =>
-  new Set(rules.filter((rule) => rule.effect === effect).flatMap((rule) => [...rule.clusterVerbs]));
-
-const unlimited: ScopeLimits = {
-  pending: Number.POSITIVE_INFINITY,
-  keys: Number.POSITIVE_INFINITY,
-  subscriptions: Number.POSITIVE_INFINITY,
-  requestsInFlight: Number.POSITIVE_INFINITY,
-  requestsPerSecond: Number.POSITIVE_INFINITY,
-  storedBytes: Number.POSITIVE_INFINITY,
-  connections: Number.POSITIVE_INFINITY,
-};
-
-/** The highest value of each limit. Limits that no rule gives are left out. */
-function mostGenerous(all: readonly Partial<ScopeLimits>[]): Partial<ScopeLimits> {
-  const highest: { -readonly [Name in keyof ScopeLimits]?: number } = {};
-  for (const limits of all) {
-    for (const name of Object.keys(unlimited) as (keyof ScopeLimits)[]) {
-      const limit = limits[name];
-      if (limit !== undefined) highest[name] = Math.max(highest[name] ?? 0, limit);
-    }
-  }
-  return highest;
-}
-
-class BoundScope implements Scope {
-  /** The narrower scope for sensitive values. Undefined if it is the same as this one. */
-  readonly forSensitive: Scope | undefined;
-  readonly #ruleSets: readonly RuleSet[];
-  readonly #valuesByNumber: VariableValues;
-  readonly #values: Readonly<Record<string, string>>;
-
-  constructor(
-    ruleSets: readonly RuleSet[],
-    valuesByNumber: VariableValues,
-    values: Readonly<Record<string, string>>,
-  ) {
-    this.#ruleSets = ruleSets;
-    this.#valuesByNumber = valuesByNumber;
-    this.#values = values;
-    const narrower = ruleSets.map(({ forSensitive }) => forSensitive);
-    const isSame = narrower.every((ruleSet, index) => ruleSet === ruleSets[index]);
-    this.forSensitive = isSame ? undefined : new BoundScope(narrower, valuesByNumber, values);
-  }
-
-  get limits(): ScopeLimits {
-    return { ...unlimited, ...mostGenerous(this.#ruleSets.map(({ limits }) => limits)) };
-  }
-
-  allows(verb: Verb, key: string): boolean {
-    if (!isKeyVerb(verb)) return this.#allowsCluster(verb);
-    // `setKeyQuery` stores the verb and key in state that all tries share, and `decide` reads them from there.
-    setKeyQuery(verb, key, this.#valuesByNumber);
-    let granted = false;
-    for (const { trie } of this.#ruleSets) {
-      const found = trie.decide(/* deniesOnly */ granted);
-      if (found === denied) return false;
-      if (found === allowed) granted = true;
-    }
-    return granted || this.#followsRun(verb, key);
-  }
-
-  mayStart(plan: string): boolean {
-    return this.#ruleSets.some(({ starts }) => starts.has(plan));
-  }
-
-  followedPlans(): readonly string[] {
-    return [...new Set(this.#ruleSets.flatMap(({ follows }) => [...follows]))];
-  }
-
-  /** Whether this reads the orders of a published plan's run, which a `start` or `follow` rule for that plan allows. */
-  #followsRun(verb: KeyVerb, keyOrPattern: string): boolean {
-    const plan = planOfOrders(verb, keyOrPattern);
-    return plan !== undefined && this.#ruleSets.some(({ follows }) => follows.has(plan));
-  }
-
-  #allowsCluster(verb: ClusterVerb): boolean {
-    return (
-      this.#ruleSets.some(({ clusterAllows }) => clusterAllows.has(verb)) &&
-      !this.#ruleSets.some(({ clusterDenies }) => clusterDenies.has(verb))
-    );
-  }
-
-  allowsPattern(verb: Verb, asked: Pattern | string): boolean {
-    const pattern = typeof asked === 'string' ? patternOrNone(asked) : asked;
-    if (pattern === undefined || !isKeyVerb(verb)) return false;
-    for (const { trie } of this.#ruleSets)
-      if (trie.deniesPart(verb, pattern, this.#valuesByNumber)) return false;
-    for (const { trie } of this.#ruleSets)
-      if (trie.contains(verb, pattern, this.#valuesByNumber)) return true;
-    return this.#followsRun(verb, pattern.text);
-  }
-
-  /** The pattern of an allow rule that contains `pattern`, if there is one. */
-  allowanceOf(verb: Verb, pattern: Pattern): string | undefined {
-    if (!isKeyVerb(verb)) return undefined;
-    for (const { trie } of this.#ruleSets) {
-      const allowance = trie.coveringAllowPattern(verb, pattern, this.#valuesByNumber);
-      if (allowance !== undefined) return allowance;
-    }
-    return undefined;
-  }
-
-  patternsOf(verb: KeyVerb): { readonly allow: readonly Pattern[]; readonly deny: readonly Pattern[] } {
-    const allow: Pattern[] = [];
-    const deny: Pattern[] = [];
-    for (const { rules } of this.#ruleSets) {
-      for (const { effect, keyVerbs, patterns } of rules) {
-        if (!keyVerbs.has(verb)) continue;
-        for (const pattern of patterns) {
-          if (effect === 'deny') deny.push(widenVariables(pattern, this.#values));
-          const bound = effect === 'allow' ? bindVariables(pattern, this.#values) : undefined;
-          if (bound !== undefined) allow.push(bound);
-        }
-      }
-    }
-    return { allow, deny };
-  }
-
-  valueBytesMax(verb: Verb, key: string): number {
-    return this.#highestLimit('valueBytesMax', verb, key);
-  }
-
-  ttlMaxMs(verb: Verb, key: string): number {
-    return this.#highestLimit('ttlMaxMs', verb, key);
-  }
-
-  #highestLimit(quantity: 'valueBytesMax' | 'ttlMaxMs', verb: Verb, key: string): number {
-    if (!isKeyVerb(verb)) return 0;
-    setKeyQuery(verb, key, this.#valuesByNumber);
-    let highest = 0;
-    for (const { trie } of this.#ruleSets) {
-      const found = trie.highestLimit(quantity);
-      // A negative limit means that a rule denies the key.
-      if (found < 0) return 0;
-      highest = Math.max(highest, found);
-    }
-    return highest;
-  }
-
-  explain(verb: Verb, keyOrPattern: string): Decision {
-    const rules = this.#ruleSets.flatMap((ruleSet) => ruleSet.rules);
-    for (const effect of ['deny', 'allow'] as const) {
-      for (const rule of rules) {
-        if (rule.effect !== effect) continue;
-        // Undefined if the rule does not apply. A verb of the cluster has no pattern, so a match is ''.
-        const pattern = isKeyVerb(verb)
-          ? this.#decidingPattern(rule, effect, verb, keyOrPattern)
-          : rule.clusterVerbs.has(verb)
-            ? ''
-            : undefined;
-        if (pattern === undefined) continue;
-        const { policy, index } = rule;
-        return { allowed: effect === 'allow', rule: { policy, index, effect, pattern } };
-      }
-    }
-    return { allowed: false };
-  }
-
-  /** The pattern by which the rule decides, if it does. Compares pattern by pattern, without the trie. */
-  #decidingPattern(
-    rule: Rule,
-    effect: 'allow' | 'deny',
-    verb: KeyVerb,
-    keyOrPattern: string,
-  ): string | undefined {
-    const asked = patternOrNone(keyOrPattern);
-    if (asked === undefined || !rule.keyVerbs.has(verb)) return undefined;
-    const plan = planOfOrders(verb, keyOrPattern);
-    if (plan !== undefined && rule.follows?.includes(plan) === true)
-      return `the orders of the runs of ${plan}`;
-    for (const pattern of rule.patterns) {
-      if (effect === 'deny') {
-        if (overlaps(widenVariables(pattern, this.#values), asked)) return pattern.text;
-        continue;
-      }
-      const bound = bindVariables(pattern, this.#values);
-      if (bound !== undefined && contains(bound, asked)) return pattern.text;
-    }
-    return undefined;
-  }
-}
-
-function patternOrNone(text: string): Pattern | undefined {
-  const parsed = parsePattern(text);
-  return parsed.ok ? parsed.pattern : undefined;
 }

@@ -42,9 +42,8 @@ class WaitRouter {
     const registered = this.#waits.get(key);
     if (registered instanceof Set) {
       registered.delete(wait);
-      if (registered.size > 0) return;
-    } else if (registered !== wait) return;
-    this.#waits.delete(key);
+      if (registered.size === 0) this.#waits.delete(key);
+    } else if (registered === wait) this.#waits.delete(key);
   }
 
   waiting(key: string): Wait | Set<Wait> | undefined {
@@ -83,7 +82,7 @@ export class Waits {
     wait.connection.add(wait);
     wait.connection.waitingKeys += wait.keyCount;
     this.#count += 1;
-    // Most awaits find their values there already. These are never routed.
+    // `evaluate` returns undefined while values are missing. Most awaits are complete at once, and are queued without being routed.
     if (wait.evaluate(source, nowMs) === undefined) this.#route(wait);
     else this.#enqueue(wait);
   }
@@ -101,7 +100,7 @@ export class Waits {
     }
   }
 
-  /** The state was replaced. The next `take`s check every await again. */
+  /** The state was replaced. Queues every await, so that `take` evaluates it again. */
   reevaluateAll(): void {
     for (const connection of this.#connections.all()) {
       for (const entry of connection.requests()) if (entry instanceof Wait) this.#enqueue(entry);

@@ -1,8 +1,11 @@
 /**
  * The log since the last compaction, in memory, and how far it is committed, applied and on this member's disk.
  *
- * Raft's caller does the writing and applying. `applying` is the last entry handed out to be applied, and `submittedToDisk` the last one
- * handed out to be written. Each write has a sequence number. The base is the last compacted entry.
+ * Raft's caller does the writing and the applying, each in two steps:
+ * - `takeUnsaved` hands out entries for a numbered write, and advances `submittedToDisk`. `persisted` then advances `durable`.
+ * - `takeToApply` hands out committed entries, and advances `applying`. `appliedTo` then advances `applied`.
+ *
+ * The base is the last compacted entry.
  *
  * Invariants: base <= applied <= applying <= min(commit, durable); commit <= last; durable <= submittedToDisk <= last; the entries follow
  * base without a gap and their terms never fall.
@@ -50,8 +53,8 @@ export class Log {
   #durable: LogIndex;
   /** The last entry handed out to be written. */
   #submittedToDisk: LogIndex;
-  /** The disk has, or will have, entries from this index on that are no longer in this log. */
-  #truncateFrom: LogIndex | undefined;
+  /** The next write must first delete the disk's entries from this index on, because they were cut off this log. */
+  #pendingTruncation: LogIndex | undefined;
   #outstanding: OutstandingWrite[] = [];
   #bytes: number;
   #uncommittedBytes: number;
@@ -125,14 +128,19 @@ export class Log {
     return this.#truncations;
   }
 
+  /** Where the entry with this index is in `#entries`. */
+  #positionOf(index: LogIndex): number {
+    return index - this.#baseIndex - 1;
+  }
+
   /** undefined if the index is compacted, or beyond the last entry. */
   termAt(index: LogIndex): Term | undefined {
     if (index === this.#baseIndex) return this.#baseTerm;
-    return this.#entries[index - this.#baseIndex - 1]?.term;
+    return this.entryAt(index)?.term;
   }
 
   entryAt(index: LogIndex): Entry | undefined {
-    return this.#entries[index - this.#baseIndex - 1];
+    return this.#entries[this.#positionOf(index)];
   }
 
   matches(index: LogIndex, term: Term): boolean {
@@ -146,11 +154,16 @@ export class Log {
   }
 
   /**
-   * The last index at or below `index` whose term is at most `term`. A log that has `term` at `index` cannot agree with
-   * this one beyond the returned index. Terms below the base are unknown: the result is then an index below the base.
+   * The last index at or below `index` whose term is at most `term`. After a rejected append, this is the last place where this log can
+   * agree with a peer's log that has `term` at `index`.
+   *
+   * Example: if the entries 1 to 5 have the terms 1 1 2 4 4, then index 5 and term 3 give 3.
+   *
+   * The terms of compacted entries are unknown. If the answer is among those entries, the highest candidate is returned.
    */
   lastIndexOfTerm(index: LogIndex, term: Term): LogIndex {
     if (index < this.#baseIndex) return index;
+    // A binary search, since terms never fall. `low` stays just below the base if all known terms are too high.
     let low = this.#baseIndex - 1;
     let high = Math.min(index, this.last);
     while (low < high) {
@@ -181,10 +194,7 @@ export class Log {
     this.#uncommittedBytes += entry.payload.byteLength;
   }
 
-  /**
-   * Cuts off all entries from `index` on. Writes under way may contain some of them. The completion of such a write must
-   * not count for entries that are appended at the same indexes later, even if those are identical.
-   */
+  /** Cuts off all entries from `index` on. */
   truncateFrom(index: LogIndex): void {
     if (index <= this.#commit) {
       violated(
@@ -192,22 +202,27 @@ export class Log {
       );
     }
     if (index > this.last) violated(`truncation from ${index} on, beyond the last entry ${this.last}`);
-    const removed = this.#entries.splice(index - this.#baseIndex - 1);
+    const removed = this.#entries.splice(this.#positionOf(index));
     this.#configurationIndexes = this.#configurationIndexes.filter((at) => at < index);
     const bytes = payloadBytes(removed);
     this.#bytes -= bytes;
     this.#uncommittedBytes -= bytes;
     this.#truncations += 1;
-    // If none of the removed entries was submitted, the disk needs no truncation.
-    if (index > this.#submittedToDisk) return;
+    if (index <= this.#submittedToDisk) this.#scheduleDiskTruncation(index);
+  }
+
+  /** The entries from `index` on were cut off after they had been handed out to be written. */
+  #scheduleDiskTruncation(index: LogIndex): void {
     const kept = asLogIndex(index - 1);
     this.#submittedToDisk = kept;
     if (this.#durable > kept) this.#durable = kept;
+    // When a write of the old entries completes, it must not mark new entries at the same indexes as durable.
     for (const write of this.#outstanding) if (write.lastIndex > kept) write.lastIndex = kept;
-    if (this.#truncateFrom === undefined || index < this.#truncateFrom) this.#truncateFrom = index;
+    if (this.#pendingTruncation === undefined || index < this.#pendingTruncation)
+      this.#pendingTruncation = index;
   }
 
-  /** Returns false if the commit index is not behind `index`. */
+  /** Returns whether the commit index has advanced. */
   commitTo(index: LogIndex): boolean {
     if (index <= this.#commit) return false;
     if (index > this.last) {
@@ -224,8 +239,8 @@ export class Log {
 
   /** The entries `from` to `to`, as many as fit into `bytesMax` of payload. The first one is included whatever its size. */
   slice(from: LogIndex, to: LogIndex, bytesMax: number): readonly Entry[] {
-    const start = from - this.#baseIndex - 1;
-    const limit = to - this.#baseIndex;
+    const start = this.#positionOf(from);
+    const limit = this.#positionOf(to) + 1;
     if (start < 0) violated(`entries from ${from} on are needed, but the first one here is ${this.first}`);
     let end = start;
     let bytes = 0;
@@ -258,30 +273,30 @@ export class Log {
   }
 
   get hasUnsaved(): boolean {
-    return this.#submittedToDisk < this.last || this.#truncateFrom !== undefined;
+    return this.#submittedToDisk < this.last || this.#pendingTruncation !== undefined;
   }
 
-  /** What write `sequence` has to contain. The completion of that write makes all of it durable. */
+  /** Hands out all unsaved changes, for the disk write with this sequence number. The caller reports back with `persisted`. */
   takeUnsaved(sequence: number): Unsaved {
-    const entries = this.#entries.slice(this.#submittedToDisk - this.#baseIndex);
-    const truncateFrom = this.#truncateFrom;
+    const entries = this.#entries.slice(this.#positionOf(this.#submittedToDisk) + 1);
+    const truncateFrom = this.#pendingTruncation;
     this.#submittedToDisk = this.last;
-    this.#truncateFrom = undefined;
+    this.#pendingTruncation = undefined;
     if (entries.length > 0) this.#outstanding.push({ sequence, lastIndex: this.last });
     return { truncateFrom, entries };
   }
 
-  /** Write `sequence` replaces the log with a snapshot at `index`, so no entry needs to be written any more. */
+  /** Records that this disk write replaces the log with a snapshot at `index`, so the unsaved changes no longer need to be written. */
   submitSnapshot(sequence: number, index: LogIndex): void {
     this.#submittedToDisk = this.last;
-    this.#truncateFrom = undefined;
+    this.#pendingTruncation = undefined;
     this.#outstanding.push({ sequence, lastIndex: index });
   }
 
-  /** The write that makes `index` durable: `next` if the entry is not handed out yet, 0 if it is durable already. */
-  writeSequenceOf(index: LogIndex, next: number): number {
+  /** The sequence number of the disk write to wait for until `index` is durable, or 0 if there is no need to wait. */
+  writeSequenceOf(index: LogIndex, nextWriteSequence: number): number {
     if (index <= this.#durable) return 0;
-    if (index > this.#submittedToDisk) return next;
+    if (index > this.#submittedToDisk) return nextWriteSequence;
     for (const write of this.#outstanding) if (write.lastIndex >= index) return write.sequence;
     return violated(`entry ${index} was handed out to be written, but no write under way contains it`);
   }
@@ -292,6 +307,7 @@ export class Log {
     for (const write of this.#outstanding) {
       if (write.sequence > sequence) break;
       done += 1;
+      // A snapshot's index can be beyond the last entry until `restore` is called.
       const reached = asLogIndex(Math.min(write.lastIndex, this.last));
       if (reached > this.#durable) this.#durable = reached;
     }
@@ -314,7 +330,7 @@ export class Log {
     this.#applied = snapshot.index;
     this.#durable = snapshot.index;
     this.#submittedToDisk = snapshot.index;
-    this.#truncateFrom = undefined;
+    this.#pendingTruncation = undefined;
   }
 
   /** Forgets everything up to `index`. */
@@ -348,13 +364,19 @@ export class Log {
 
   /** Throws unless the invariants at the top of this file hold. Checks the newest `entriesMax` entries. */
   check(entriesMax: number): void {
+    this.#checkIndexes();
+    const newest = this.#entries.slice(-entriesMax);
+    this.#checkConfigurationIndexes(newest, this.last - entriesMax);
+    this.#checkEntryOrder(newest);
+    if (this.#entries.length <= entriesMax) this.#checkByteCounts();
+  }
+
+  #checkIndexes(): void {
     const { last } = this;
     const applicable = Math.min(this.#commit, this.#durable);
-    if (!(
-      this.#baseIndex <= this.#applied &&
-      this.#applied <= this.#applying &&
-      this.#applying <= applicable
-    )) {
+    const isOrdered =
+      this.#baseIndex <= this.#applied && this.#applied <= this.#applying && this.#applying <= applicable;
+    if (!isOrdered) {
       violated(
         `base ${this.#baseIndex} <= applied ${this.#applied} <= applying ${this.#applying} <= ` +
           `min(commit ${this.#commit}, durable ${this.#durable}) does not hold`,
@@ -364,21 +386,30 @@ export class Log {
     if (!(this.#durable <= this.#submittedToDisk && this.#submittedToDisk <= last)) {
       violated(`durable ${this.#durable} <= handed ${this.#submittedToDisk} <= last ${last} does not hold`);
     }
-    const from = last - entriesMax;
-    const noted = this.#configurationIndexes.filter((at) => at > from).join();
-    const newest = this.#entries.slice(-entriesMax).filter(({ kind }) => kind === 'configuration');
-    if (newest.map(({ index }) => index).join() !== noted) {
-      violated(`configuration entries after ${from} are listed at [${noted}], but are elsewhere`);
+  }
+
+  /** `newest` are the entries after the index `from`. */
+  #checkConfigurationIndexes(newest: readonly Entry[], from: number): void {
+    const listed = this.#configurationIndexes.filter((at) => at > from);
+    const actual = newest.filter(({ kind }) => kind === 'configuration').map(({ index }) => index);
+    if (actual.join() !== listed.join()) {
+      violated(`configuration entries after ${from} are listed at [${listed.join()}], but are elsewhere`);
     }
+  }
+
+  #checkEntryOrder(newest: readonly Entry[]): void {
+    const firstIndex = this.last - newest.length + 1;
     let term = asTerm(0);
-    for (const [i, entry] of this.#entries.slice(-entriesMax).entries()) {
-      const index = last - Math.min(entriesMax, this.#entries.length) + 1 + i;
+    for (const [offset, entry] of newest.entries()) {
+      const index = firstIndex + offset;
       if (entry.index !== index) violated(`the entry at ${index} has index ${entry.index}`);
       if (entry.term < term) violated(`the term falls from ${term} to ${entry.term} at entry ${index}`);
       term = entry.term;
     }
-    if (this.#entries.length > entriesMax) return;
-    const uncommitted = payloadBytes(this.#entries.slice(this.#commit - this.#baseIndex));
+  }
+
+  #checkByteCounts(): void {
+    const uncommitted = payloadBytes(this.#entries.slice(this.#positionOf(this.#commit) + 1));
     if (uncommitted !== this.#uncommittedBytes) {
       violated(`the count of uncommitted bytes is ${this.#uncommittedBytes}, but should be ${uncommitted}`);
     }

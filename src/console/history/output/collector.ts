@@ -21,12 +21,19 @@ export type CollectorClient = StoreReader & FetchClient & Pick<ArchiveClient, 'c
 
 const timeoutMs = 10_000;
 const runsAtOnce = 50;
-/** The flow-control windows of this many streams fit into the window of one connection. */
+/** Each fetch opens a stream to its node. The flow-control window of one connection has room for this many streams. */
 const nodesAtOnce = 32;
 /** Relays keep output this long. */
 const retryForMs = 3 * dayMs;
 const retryMsMin = 2000;
 const hourMs = 3600 * 1000;
+
+/** The pause between fetches grows with the run's age, up to an hour. Undefined once the relay no longer has the output. */
+const nextRetryAtMs = (endedAtMs: number, nowMs: number): number | undefined => {
+  const ageMs = nowMs - endedAtMs;
+  if (ageMs >= retryForMs) return undefined;
+  return nowMs + Math.min(Math.max(retryMsMin, ageMs / 4), hourMs);
+};
 
 export class OutputCollector {
   readonly #database: HistoryDatabase;
@@ -43,8 +50,10 @@ export class OutputCollector {
   #reasonNotToKeep(id: string, nowMs: number): 'disabled' | 'expired' | undefined {
     const days = this.#settings.retain_days;
     if (days === 0) return 'disabled';
-    // An entry's id starts with its time. The earlier of both clocks applies, so that one wrong clock cannot delete the output.
-    return id < timePrefix(Math.min(nowMs, Date.now()) - days * dayMs) ? 'expired' : undefined;
+    // Use the earlier of the cluster's time and this machine's, so that one clock that runs ahead cannot delete the output.
+    const keptSinceMs = Math.min(nowMs, Date.now()) - days * dayMs;
+    // The id of a history entry starts with its time, so ids sort by age.
+    return id < timePrefix(keptSinceMs) ? 'expired' : undefined;
   }
 
   /** Reads the orders of some finished runs. Returns whether more are waiting. */
@@ -56,16 +65,20 @@ export class OutputCollector {
       const summary = await this.#database.summary(id);
       // A later event can queue a run again. Its output is then already stored, and must not be replaced.
       const isNew = summary !== undefined && (await this.#outputStore.status(id)) === 'queued';
-      const outputsOrProblem = isNew
-        ? (this.#reasonNotToKeep(id, nowMs) ??
-          (await readOutputFromServers(client, summary, this.#settings, nowMs)))
-        : undefined;
+      if (!isNew) {
+        await this.#outputStore.dequeue(id);
+        continue;
+      }
+      const outputsOrProblem =
+        this.#reasonNotToKeep(id, nowMs) ??
+        (await readOutputFromServers(client, summary, this.#settings, nowMs));
+      // Dequeuing also stores the output, or the reason why there is none.
       await this.#outputStore.dequeue(id, outputsOrProblem);
     }
     return ids.length === runsAtOnce;
   }
 
-  /** Applies the retention and the total limit, and asks some nodes. Returns whether more are due. */
+  /** Applies the retention and the total limit, and fetches output from some nodes. Returns whether more fetches are due. */
   async readNodes(client: CollectorClient, logger: Logger): Promise<boolean> {
     const nowMs = await client.clock({ timeoutMs });
     await this.#prune(nowMs);
@@ -77,37 +90,46 @@ export class OutputCollector {
         return output === undefined ? [] : [{ id, output }];
       }),
     );
-    const saved = fetched.flat();
-    const denied = saved.flatMap(({ output }) => output.outputs).find(({ problem }) => problem === 'denied');
-    if (denied !== undefined && nowMs - this.#warnedAtMs >= hourMs) {
-      this.#warnedAtMs = nowMs;
-      logger.warn({ order: denied.order }, `the history lacks output: ${deniedAdvice}`);
-    }
-    await this.#outputStore.finishFetches(fetches, saved);
+    const toSave = fetched.flat();
+    this.#warnHourlyIfDenied(toSave, nowMs, logger);
+    await this.#outputStore.finishFetches(fetches, toSave);
     return fetches.length === nodesAtOnce;
   }
 
-  /** Asks a node for its missing output, and schedules a retry if some is still missing. Undefined if the record has been deleted. */
+  #warnHourlyIfDenied(records: readonly OutputToSave[], nowMs: number, logger: Logger): void {
+    // A node's record has one output for each of its orders.
+    const orderOutputs = records.flatMap(({ output }) => output.outputs);
+    const denied = orderOutputs.find(({ problem }) => problem === 'denied');
+    if (denied === undefined || nowMs - this.#warnedAtMs < hourMs) return;
+    this.#warnedAtMs = nowMs;
+    logger.warn({ order: denied.order }, `the history lacks output: ${deniedAdvice}`);
+  }
+
+  /** Asks a node for its missing output, and returns the node's updated record. Undefined if the record has been deleted. */
   async #fetch(
     client: FetchClient,
     id: string,
     node: string,
     nowMs: number,
   ): Promise<NodeOutput | undefined> {
-    const [kept, summary] = await Promise.all([this.#outputStore.node(id, node), this.#database.summary(id)]);
-    if (kept === undefined || summary === undefined) return undefined;
+    const [record, summary] = await Promise.all([
+      this.#outputStore.node(id, node),
+      this.#database.summary(id),
+    ]);
+    if (record === undefined || summary === undefined) return undefined;
     const { plan, run = '', startedAtMs, endedAtMs = startedAtMs } = summary;
-    // A later run with the same id has overwritten the output on the node.
+    // A run id can be reused, unlike an entry's `id`. The later run has then overwritten the output on the node.
     const isReplaced = (await this.#database.latestRun(plan, run))?.id !== id;
     const outputs = isReplaced
-      ? kept.outputs.map((output) => (needsFetch(output) ? { ...output, problem: 'gone' as const } : output))
-      : await fetchOutputFromNode(client, kept);
-    const ageMs = nowMs - endedAtMs;
-    const isRetried = ageMs < retryForMs && outputs.some(needsFetch);
-    const pauseMs = Math.min(Math.max(retryMsMin, ageMs / 4), hourMs);
-    return { ...kept, outputs, dueAtMs: isRetried ? nowMs + pauseMs : undefined };
+      ? record.outputs.map((output) =>
+          needsFetch(output) ? { ...output, problem: 'gone' as const } : output,
+        )
+      : await fetchOutputFromNode(client, record);
+    const dueAtMs = outputs.some(needsFetch) ? nextRetryAtMs(endedAtMs, nowMs) : undefined;
+    return { ...record, outputs, dueAtMs };
   }
 
+  /** Deletes output, oldest first, until the rest is within the retention and the total limit. */
   async #prune(nowMs: number): Promise<void> {
     for (let id = await this.#outputStore.oldest(); id !== undefined; id = await this.#outputStore.oldest()) {
       const isFull = (await this.#outputStore.totalBytes()) > this.#settings.total_size;

@@ -22,17 +22,17 @@ const tickIntervals = [
 
 /** Evenly spaced round times from 0 to `endMs`, at most `countMax` after the first. */
 export function ticksUntil(endMs: number, countMax: number): readonly number[] {
-  const days = Math.ceil(endMs / countMax / day) * day;
-  const interval = tickIntervals.find((interval) => endMs / interval <= countMax) ?? days;
+  const wholeDaysInterval = Math.ceil(endMs / countMax / day) * day;
+  const interval = tickIntervals.find((candidate) => endMs / candidate <= countMax) ?? wholeDaysInterval;
   return Array.from({ length: Math.floor(endMs / interval) + 1 }, (_, index) => index * interval);
 }
 
-/** For a tick: '0', '30 s', '5 min', '1 h 30'. */
+/** For a tick: '0', '30 s', '1 min 30', '5 min', '1 h 30'. */
 export function tickText(ms: number): string {
   if (ms === 0) return '0';
-  if (ms % minute !== 0)
-    return ms < minute ? `${ms / second} s` : `${Math.floor(ms / minute)} min ${(ms % minute) / second}`;
+  const seconds = (ms % minute) / second;
+  if (seconds !== 0) return ms < minute ? `${ms / second} s` : `${Math.floor(ms / minute)} min ${seconds}`;
   if (ms < hour) return `${ms / minute} min`;
-  const rest = (ms % hour) / minute;
-  return rest === 0 ? `${ms / hour} h` : `${Math.floor(ms / hour)} h ${rest}`;
+  const minutes = (ms % hour) / minute;
+  return minutes === 0 ? `${ms / hour} h` : `${Math.floor(ms / hour)} h ${minutes}`;
 }

@@ -16,29 +16,33 @@ import { openApprovals } from './approvals.ts';
 import { isSnoozed } from './incidents.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/**
- * The tabs in which the viewer has something to see or do. `plans` are those that the viewer's roles name. `allowed` gives the permitted
- * patterns for a verb. It is undefined if the policies cannot be read, and every check of it then passes.
- */
-const areasOf = ({ allowed, may, plans = [], mayStart }: Rights): readonly Area[] => {
+/** Whether the viewer may use the verb on at least one key that matches the pattern. */
+const isPartlyAllowed = ({ allowed: allowedPatternsOf }: Rights, verb: KeyVerb, pattern: string): boolean => {
+  // While the policies are unknown, no tab is hidden for lack of a permission.
+  if (allowedPatternsOf === undefined) return true;
+  const parsed = parsePattern(pattern);
+  if (!parsed.ok) return false;
+  return allowedPatternsOf(verb).some((allowedPattern) => overlaps(allowedPattern, parsed.pattern));
+};
+
+/** The tabs in which the viewer has something to see or do. `plans` are the published plans that the viewer may start or follow. */
+const areasOf = (rights: Rights): readonly Area[] => {
+  const { allowed: allowedPatternsOf, may, plans = [], mayStart } = rights;
   const mayOnSomeKey = (verb: KeyVerb, ...patterns: readonly string[]): boolean =>
-    patterns.some((text) => {
-      const parsed = parsePattern(text);
-      return (
-        allowed?.(verb).some((allowedPattern) => parsed.ok && overlaps(allowedPattern, parsed.pattern)) ??
-        true
-      );
-    });
+    patterns.some((pattern) => isPartlyAllowed(rights, verb, pattern));
+  const arePoliciesUnknown = allowedPatternsOf === undefined;
+  const hasHomePage = plans.length > 0;
   const seesNodes = mayOnSomeKey('subscribe', puppetRunsPattern, nodeRecordKey('*'));
-  const seesCluster = allowed === undefined || may('cluster.status');
+  const seesCluster = arePoliciesUnknown || may('cluster.status');
   // Permission to list only a plan's records does not count, because those have pages of their own.
-  const seesKeys = allowed?.('list').some(({ text }) => !isBelowPlans(text)) ?? true;
+  const seesKeys = arePoliciesUnknown || allowedPatternsOf('list').some(({ text }) => !isBelowPlans(text));
   const isUsable: Readonly<Record<Area, boolean>> = {
-    home: plans.length > 0,
+    home: hasHomePage,
     // A viewer without a home page starts on the Incidents page, so always gets this tab.
-    incidents: seesNodes || seesCluster || seesKeys || plans.length === 0,
+    incidents: seesNodes || seesCluster || seesKeys || !hasHomePage,
     approvals: mayOnSomeKey('resolve', approvalKey('*', '*', '**')),
     runs: mayOnSomeKey('subscribe', planRunKey('*', '*')),
+    // Starting a published plan needs a `start` rule, or the permissions to read the plan and to write a run directly.
     start:
       plans.some((plan) => mayStart?.(plan)) ||
       (mayOnSomeKey('resolve', planRunKey('*', '*')) && mayOnSomeKey('get', publicationKey('*'))),

@@ -4,8 +4,11 @@ import { resolve } from 'node:path';
 import { decodeTextFile, encodingProblem } from '../../../lib/text/index.ts';
 import { OrchestrationError } from '../errors.ts';
 
-/** A `#` starts a comment at the start of a line or after a space, except in quotes. */
-const withoutComment = /^(?:"[^"]*"|'[^']*'|[^#"']|["']|(?<=\S)#)*/;
+const quotedString = /"[^"]*"|'[^']*'/.source;
+const anyButHash = /[^#]/.source;
+const hashInsideWord = /(?<=\S)#/.source;
+/** Matches a line up to its comment. In `role="a #1" web#2 # spare`, only the last `#` starts one. */
+const withoutComment = new RegExp(`^(?:${quotedString}|${anyButHash}|${hashInsideWord})*`);
 
 /** Lists from spreadsheets end their lines with semicolons, and those from YAML files begin them with a dash. */
 const selectorsIn = (text: string): readonly string[] =>

@@ -1,7 +1,7 @@
 /** Turns local scripts and tasks into work for nodes. Their files are stored once, encrypted for the target nodes. */
 import { amountOfBytes } from '../../../lib/text/index.ts';
 import { jsonText, nodeNamesText, sentBytesMax, sentModesName } from '../../plans/index.ts';
-import type { CatalogKey, Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
+import type { CatalogKey, NodeRecord, Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
 import { checksumOf } from '../../work/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -32,23 +32,11 @@ export const scriptWork = (
   };
 };
 
-/**
- * Encrypts and stores the files and secrets, and returns the work with a reference to them. A node that refuses scripts also refuses a
- * task's files, and must have them in its own modules.
- */
-export const sendPayload = async <Work extends ScriptWork | TaskWork>(
-  context: OperationContext,
-  work: Work,
-  { files, modes, secrets = {} }: Payload,
-  { nodes, known: allNodes }: Targets,
-): Promise<Work> => {
-  const nodeRecords = new Map(allNodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
-  // Store nothing if a node does not accept (`takes`) this kind of order. Starting the run then fails with the reason.
-  if (nodes.some((node) => nodeRecords.get(node)?.takes.includes(work.kind) !== true)) return work;
-  const sendsFiles =
-    work.kind === 'script' || nodes.some((node) => nodeRecords.get(node)?.takes.includes('script'));
-  const hasSecrets = Object.keys(secrets).length > 0;
-  if (!sendsFiles && !hasSecrets) return work;
+/** The key with which to encrypt for each node. Throws if a node has published none. */
+const requirePublicKeys = (
+  nodes: readonly string[],
+  nodeRecords: ReadonlyMap<string, NodeRecord | undefined>,
+): Map<string, CatalogKey> => {
   // Despite its name, a node's `catalogKey` is its public key for any payload.
   const publicKeys = new Map<string, CatalogKey>();
   for (const node of nodes) {
@@ -61,20 +49,48 @@ export const sendPayload = async <Work extends ScriptWork | TaskWork>(
       'invalid_request',
       `cannot send files to ${nodeNamesText(nodesWithoutKey)}: the policies do not allow the relay to get shared/futurestore/**`,
     );
+  return publicKeys;
+};
+
+const checkFilesSize = (work: ScriptWork | TaskWork, files: Payload['files']): void => {
   const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
   if (bytes > filesBytesMax)
     throw new OrchestrationError(
       'invalid_request',
       `the files of ${work.name} total ${amountOfBytes(bytes)}: the limit is ${amountOfBytes(filesBytesMax)}`,
     );
-  const contents = sendsFiles ? [...files] : [];
+};
+
+const filesAsBase64 = (files: Payload['files'], modes: Payload['modes']): Record<string, string> => {
+  const contents = [...files];
   // The permission bits travel as one more file, under a reserved name.
-  if (sendsFiles && modes !== undefined)
-    contents.push([sentModesName, Buffer.from(jsonText(Object.fromEntries(modes)))]);
+  if (modes !== undefined) contents.push([sentModesName, Buffer.from(jsonText(Object.fromEntries(modes)))]);
+  return Object.fromEntries(
+    contents.map(([name, content]) => [name, Buffer.from(content).toString('base64')]),
+  );
+};
+
+/** Encrypts and stores the files and secrets, and returns the work with a reference to them. */
+export const sendPayload = async <Work extends ScriptWork | TaskWork>(
+  context: OperationContext,
+  work: Work,
+  { files, modes, secrets = {} }: Payload,
+  { nodes, known: allNodes }: Targets,
+): Promise<Work> => {
+  const nodeRecords = new Map(allNodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
+  const accepts = (node: string, kind: 'script' | 'task'): boolean =>
+    nodeRecords.get(node)?.takes.includes(kind) === true;
+  // Store nothing if a node does not accept this kind of order. Starting the run then fails with the reason.
+  if (!nodes.every((node) => accepts(node, work.kind))) return work;
+  // Only a node that accepts scripts accepts a task's files. Any other node must have the task in its own modules.
+  const sendsFiles = work.kind === 'script' || nodes.some((node) => accepts(node, 'script'));
+  const hasSecrets = Object.keys(secrets).length > 0;
+  if (!sendsFiles && !hasSecrets) return work;
+
+  const publicKeys = requirePublicKeys(nodes, nodeRecords);
+  checkFilesSize(work, files);
   const sent: Sent = {
-    files: Object.fromEntries(
-      contents.map(([name, content]) => [name, Buffer.from(content).toString('base64')]),
-    ),
+    files: sendsFiles ? filesAsBase64(files, modes) : {},
     ...(hasSecrets && { parameters: secrets }),
   };
   const json = jsonText(sent);

@@ -49,21 +49,20 @@ export class Connection {
   }
 
   /**
-   * Each write reopens the session for its `subject`, so the store applies that principal's policies and revocation. The revocation of
-   * a single certificate or token has no effect, because the credential is not known here.
+   * Each write reopens the session for its `subject`, so the store applies that principal's policies, and refuses a revoked principal.
    */
   *write(subject: Principal, operations: readonly Operation[], author?: string): Coroutine<AnswerBody> {
-    const session = (this.#session ??= Buffer.from(this.#options.environment.randomBytes(16)).toString(
-      'hex',
-    ));
-    const sequence = (this.#sequence += 1);
-    const principal = this.#producer;
+    this.#session ??= Buffer.from(this.#options.environment.randomBytes(16)).toString('hex');
+    this.#sequence += 1;
+    const session = this.#session;
+    const sequence = this.#sequence;
     const open: ServerRequestBody = {
       kind: 'session_open',
       session,
-      principal,
+      principal: this.#producer,
       graceMs: sessionGraceMs,
       resume: sequence > 1,
+      // The subject's certificate or token is unknown here, so its name stands in. Revoking a single credential therefore has no effect.
       subject: { principal: subject, credential: subject },
     };
     // The answer is not awaited: the write must follow directly, before another write reopens the session for a different subject.
@@ -73,7 +72,7 @@ export class Connection {
     const answer = yield* this.request({
       kind: 'write',
       session,
-      principal,
+      principal: this.#producer,
       sequence,
       // No write is ever sent again, so the server need not remember its answers to earlier ones.
       answeredBelow: sequence,

@@ -2,19 +2,19 @@
  * Protects a service during a rolling step, which takes its targets (the service's members) down a few at a time, for example to reboot
  * them. It takes none down while more members than `max_failures` are down for another reason.
  *
- * The step has taken a member down only once that member has claimed (started) an order. Until then, the member may be down for another
- * reason, and its order is withdrawn if others go down. An order that ends unclaimed is missed.
+ * Example: a step reboots web1, web2 and web3 one at a time, with `max_failures: 0`, and web3 is offline. web3 is then "in doubt", so web1
+ * waits while web3 is sent a probe: an order that runs the step's health check, or that changes nothing. If the probe passes, web3 is "up"
+ * and web1 starts. If it fails, web3 is "down" and the step stops.
  *
- * A member is up, down or in doubt. It is in doubt if it is silent (offline, or has missed an order), or is due for the step's check. It
- * then gets a probe: an order with that check, or one that changes nothing. Only the stored results of orders decide that a member is down,
- * so every server and every viewer comes to the same conclusion, and a step that has ended stays ended.
+ * Being offline only puts a member in doubt. Only the stored results of orders decide that it is down, so every server and every viewer
+ * comes to the same conclusion, and a step that has ended stays ended.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
 import { isOk, isWithdrawn } from '../orders/order.ts';
 import { isSigned, type Step } from '../plan.ts';
 import { patchTask } from '../tasks/tasks.ts';
 import { type Work } from '../orders/work.ts';
-import type { StateFacts } from './facts.ts';
+import type { OrderFacts, StateFacts } from './facts.ts';
 import { concurrencyOf } from './rules.ts';
 import type { TargetState } from './target-state.ts';
 import * as words from './words.ts';
@@ -24,7 +24,7 @@ export const checkedMembersMax = 32;
 
 type Disruption = Pick<Step, 'work' | 'reboot' | 'turn'>;
 
-/** Whether the step reboots or patches. Its check then tests general health, so it can also probe members that have not started. */
+/** Whether the step reboots or patches. */
 const isMaintenance = ({ work }: Disruption): boolean =>
   work.kind === 'reboot' || (work.kind === 'task' && work.name === patchTask);
 
@@ -43,14 +43,22 @@ export interface Probe {
   readonly atMs: number;
 }
 
-type Health =
-  | { readonly kind: 'up' }
-  /** `probe` is absent while one is under way. */
-  | { readonly kind: 'in doubt'; readonly why: string; readonly probe?: Probe }
-  | { readonly kind: 'down'; readonly why: string };
+interface InDoubt {
+  readonly kind: 'in doubt';
+  readonly why: string;
+  /** The probe to send. Absent if an order that will settle the doubt has already been sent. */
+  readonly probe?: Probe;
+}
+
+interface Down {
+  readonly kind: 'down';
+  readonly why: string;
+}
+
+type Health = { readonly kind: 'up' } | InDoubt | Down;
 
 const up: Health = { kind: 'up' };
-const silent: Health = { kind: 'in doubt', why: words.memberNotResponding };
+const notResponding: InDoubt = { kind: 'in doubt', why: words.memberNotResponding };
 
 /** Why a target must not start yet. */
 interface Hold {
@@ -58,10 +66,10 @@ interface Hold {
   readonly probes: readonly Probe[];
 }
 
-/** An order with which a member would start the step. */
+/** An order for the step's work that its member has not claimed (started) yet. */
 export interface UnclaimedOrder {
   readonly key: string;
-  /** Too many other members have gone down since it was issued. */
+  /** Too many other members have gone down since the order was issued, so it must be withdrawn. */
   readonly isUnsafe: boolean;
 }
 
@@ -69,13 +77,13 @@ export interface UnclaimedOrder {
 export class RollingMembers {
   readonly #maxFailures: number;
   /** The members that are down or in doubt. */
-  readonly #unhealthy = new Map<string, Exclude<Health, { kind: 'up' }>>();
-  /** Members that are offline or have missed an order, and have not claimed one in this step. */
+  readonly #unhealthy = new Map<string, InDoubt | Down>();
+  /** Members that have not started the step, and are offline or have let an order end unclaimed. */
   readonly #silent = new Set<string>();
-  /** Silent members with an open order. They need no probe, because that order shows whether they are up. */
+  /** Silent members with an open order. They are in doubt too, but need no probe: claiming that order will show that they are up. */
   readonly #ordered = new Set<string>();
   readonly unclaimed: readonly UnclaimedOrder[];
-  /** The indexes of targets that have another try, after claiming none of the earlier ones. */
+  /** The indexes of targets that have claimed none of their orders so far, and are due to get another one. */
   readonly retrying: number[] = [];
 
   /**
@@ -89,40 +97,35 @@ export class RollingMembers {
     firstOrderKeys: readonly string[],
   ) {
     this.#maxFailures = step.maxFailures ?? 0;
-    // The round counts the starts and ends of targets so far. It is part of a probe's key, so each such event calls for new probes.
-    const round = states.reduce(
-      (sum, { outcome }, index) =>
-        // 0 for a target without an order, 1 once it has one, and 2 once it has finished.
-        sum +
-        (facts.orders.get(firstOrderKeys[index] ?? '') === undefined ? 0 : outcome === undefined ? 1 : 2),
-      0,
-    );
-    /** By node: the key of its unclaimed order. */
-    const unclaimedKeys = new Map<string, string>();
-    // The members that are offline or down.
-    const unavailable = new Set<string>();
+    const round = probeRoundOf(facts, states, firstOrderKeys);
+    const unclaimedKeyByNode = new Map<string, string>();
+    const offlineOrDown = new Set<string>();
     for (const [index, state] of states.entries()) {
       const node = step.targets[index] ?? '';
       const isOffline = facts.offline?.has(node) === true;
-      if (state.outcome === undefined) {
-        const orders = ordersBeforeStart(facts, step, node);
-        // The member is working on the step.
-        if (orders === undefined) continue;
-        if (isOffline || orders.missed > 0) this.#silent.add(node);
-        if (orders.open !== undefined) unclaimedKeys.set(node, orders.open);
-        else if (state.attempt > 0) this.retrying.push(index);
+      const hasFinished = state.outcome !== undefined;
+      if (!hasFinished) {
+        const claim = claimStatusOf(facts, step, node);
+        // The step itself has taken this member down, so its health does not matter.
+        if (claim.kind === 'claimed') continue;
+        if (isOffline || claim.missedOrders > 0) this.#silent.add(node);
+        if (claim.kind === 'open order') {
+          unclaimedKeyByNode.set(node, claim.key);
+          this.#markOrdered(node);
+          if (isOffline) offlineOrDown.add(node);
+          continue;
+        }
+        if (state.attempt > 0) this.retrying.push(index);
       }
-      // A member with an unclaimed order is not probed, so its health is undefined.
-      const health = unclaimedKeys.has(node) ? undefined : healthOf(facts, step, { node, state, round });
-      if (health?.kind === 'up') continue;
-      if (health === undefined) this.#markOrdered(node);
-      else this.#unhealthy.set(node, health);
-      if (isOffline || health?.kind === 'down') unavailable.add(node);
+      const health = healthOf(facts, step, { node, state, round });
+      if (health.kind === 'up') continue;
+      this.#unhealthy.set(node, health);
+      if (isOffline || health.kind === 'down') offlineOrDown.add(node);
     }
-    this.unclaimed = [...unclaimedKeys].map(([node, key]) => ({
-      key,
-      isUnsafe: unavailable.size - Number(unavailable.has(node)) > this.#maxFailures,
-    }));
+    this.unclaimed = [...unclaimedKeyByNode].map(([node, key]) => {
+      const othersUnavailable = offlineOrDown.has(node) ? offlineOrDown.size - 1 : offlineOrDown.size;
+      return { key, isUnsafe: othersUnavailable > this.#maxFailures };
+    });
   }
 
   /** Whether the step could continue without one more member. */
@@ -133,27 +136,38 @@ export class RollingMembers {
   /** Why no further target starts, if too many members are down. */
   get stopReason(): string | undefined {
     const down = [...this.#unhealthy].filter(([, { kind }]) => kind === 'down');
-    const [node, health] = down[0] ?? [];
-    return down.length > this.#maxFailures && node !== undefined && health !== undefined
-      ? words.memberIsDown(node, health.why, down.length - 1)
-      : undefined;
+    const [first] = down;
+    if (first === undefined || down.length <= this.#maxFailures) return undefined;
+    const [node, { why }] = first;
+    return words.memberIsDown(node, why, down.length - 1);
   }
 
   /** Why the target must wait, with the probes to send. Undefined if it may start; it is then recorded as having an order. */
   holdOrAdmit(node: string): Hold | undefined {
-    const ordered = [...this.#ordered].map((other) => [other, silent] as const);
-    const others = [...this.#unhealthy, ...ordered].filter(([other]) => other !== node);
-    const doubted = others.flatMap(([other, health]) =>
-      health.kind === 'in doubt' ? [{ other, ...health }] : [],
-    );
-    const [first] = doubted;
-    if (others.length > this.#maxFailures && first !== undefined)
-      return {
-        reason: words.waitsForMember(first.other, first.why, doubted.length - 1),
-        probes: doubted.flatMap(({ probe }) => probe ?? []),
-      };
-    this.#markOrdered(node);
-    return undefined;
+    const hold = this.#holdFor(node);
+    if (hold === undefined) this.#markOrdered(node);
+    return hold;
+  }
+
+  /** A target waits while too many other members would be down if all those in doubt turned out to be. */
+  #holdFor(target: string): Hold | undefined {
+    const inDoubt: (InDoubt & { readonly node: string })[] = [];
+    let downCount = 0;
+    for (const [node, health] of this.#unhealthy) {
+      if (node === target) continue;
+      if (health.kind === 'down') downCount += 1;
+      else inDoubt.push({ node, ...health });
+    }
+    for (const node of this.#ordered) if (node !== target) inDoubt.push({ node, ...notResponding });
+
+    const [first] = inDoubt;
+    // With no member in doubt there is nothing to wait for. `stopReason` covers the members that are down.
+    if (first === undefined) return undefined;
+    if (downCount + inDoubt.length <= this.#maxFailures) return undefined;
+    return {
+      reason: words.waitsForMember(first.node, first.why, inDoubt.length - 1),
+      probes: inDoubt.flatMap(({ probe }) => probe ?? []),
+    };
   }
 
   /** Records that the member has an order for the step, which takes the place of a probe. */
@@ -163,18 +177,39 @@ export class RollingMembers {
   }
 }
 
-/** How many orders have ended unclaimed, and the key of the open one. Undefined if the member has claimed one. */
-const ordersBeforeStart = (
+/** Counts the starts and finishes of targets so far. The count is part of a probe's key, so each such event outdates all probes. */
+const probeRoundOf = (
   facts: StateFacts,
-  step: Step,
-  node: string,
-): { readonly missed: number; readonly open?: string } | undefined => {
-  for (let missed = 0; ; missed += 1) {
-    const key = orderKey(node, facts.id, `${step.name}.${missed + 1}`);
+  states: readonly TargetState[],
+  firstOrderKeys: readonly string[],
+): number => {
+  let starts = 0;
+  let finishes = 0;
+  for (const [index, { outcome }] of states.entries()) {
+    const firstOrder = facts.orders.get(firstOrderKeys[index] ?? '');
+    if (firstOrder === undefined) continue;
+    starts += 1;
+    if (outcome !== undefined) finishes += 1;
+  }
+  return starts + finishes;
+};
+
+/** Whether a member has claimed an order for the step's work. `missedOrders` counts the orders that have ended unclaimed. */
+type ClaimStatus =
+  | { readonly kind: 'claimed' }
+  | { readonly kind: 'open order'; readonly key: string; readonly missedOrders: number }
+  | { readonly kind: 'no open order'; readonly missedOrders: number };
+
+/** Reads the member's orders `STEP.1`, `STEP.2`, … up to the first one that it has not missed. */
+const claimStatusOf = (facts: StateFacts, step: Step, node: string): ClaimStatus => {
+  for (let missedOrders = 0; ; missedOrders += 1) {
+    const key = orderKey(node, facts.id, `${step.name}.${missedOrders + 1}`);
     const order = facts.orders.get(key);
-    if (order === undefined) return { missed };
-    if (order.result === undefined) return order.begunAtMs === undefined ? { missed, open: key } : undefined;
-    if (order.neverBegun !== true && !isWithdrawn(order.result)) return undefined;
+    if (order === undefined) return { kind: 'no open order', missedOrders };
+    if (order.result === undefined)
+      return order.begunAtMs === undefined ? { kind: 'open order', key, missedOrders } : { kind: 'claimed' };
+    const wasMissed = order.neverBegun === true || isWithdrawn(order.result);
+    if (!wasMissed) return { kind: 'claimed' };
   }
 };
 
@@ -186,53 +221,87 @@ interface Member {
 
 const healthOf = (facts: StateFacts, step: Step, member: Member): Health => {
   const { outcome, attempt, reason = '', neverBegun } = member.state;
-  if (outcome === undefined || isOk(outcome)) return healthFromProbes(facts, step, member);
-  if (step.maxFailures !== undefined || neverBegun === true) return { kind: 'down', why: reason };
-  // A member that has failed here is not counted as down: it keeps the step's turn, which already holds the others back.
-  return attempt > 0 ? up : healthFromProbes(facts, step, member);
+  const hasFailedOrBeenSkipped = outcome !== undefined && !isOk(outcome);
+  if (hasFailedOrBeenSkipped) {
+    if (step.maxFailures !== undefined || neverBegun === true) return { kind: 'down', why: reason };
+    // A rolling step has no `maxFailures` only if it has a turn. A member whose work has failed keeps that turn, which already holds the
+    // others back, so it is not also counted as down.
+    if (attempt > 0) return up;
+  }
+  return healthFromProbes(facts, step, member);
 };
 
-/** Reads the member's probes of this round in order, until one is decisive, is still running, or has yet to be sent. */
+/**
+ * The check that a probe of the member runs, if any. A step's check usually tests what its work has set up, so it applies only once that
+ * work has succeeded. The check of a reboot or a patch tests general health, so it applies at any time.
+ */
+const checkForProbe = (step: Step, { outcome }: TargetState): Step['check'] => {
+  const hasSucceeded = outcome !== undefined && isOk(outcome);
+  return hasSucceeded || isMaintenance(step) ? step.check : undefined;
+};
+
+/** Replays the member's stored probes of this round. If none is running or shows it to be down, decides whether it needs another. */
 const healthFromProbes = (facts: StateFacts, step: Step, { node, state, round }: Member): Health => {
-  const isDone = state.outcome !== undefined && isOk(state.outcome);
-  const check = isDone || isMaintenance(step) ? step.check : undefined;
+  const check = checkForProbe(step, state);
   const isOffline = facts.offline?.has(node) === true;
-  // Working members are not probed, so a planned retry (`next`) means that the node has missed an order.
-  const isSilent = isOffline || state.next !== undefined;
-  const needsCheck = check !== undefined && step.targets.length <= checkedMembersMax;
-  const keyOf = (number: number): string => orderKey(node, facts.id, `${step.name}.probe${round}.${number}`);
+  // This member is not working on the step, so only a missed order can be the reason for a planned retry (`next`).
+  const hasMissedOrder = state.next !== undefined;
+  const isSilent = isOffline || hasMissedOrder;
+  const needsRoutineCheck = check !== undefined && step.targets.length <= checkedMembersMax;
+  const { probeOrders, nextKey } = storedProbes(facts, step, node, round);
+
+  let needsProbe = isSilent || needsRoutineCheck;
   let why = isSilent ? words.memberNotResponding : words.memberCheckRunning;
-  let [failedChecks, atMs, needsProbe] = [0, 0, isSilent || needsCheck];
-  for (let number = 1; ; number += 1) {
-    const order = facts.orders.get(keyOf(number));
-    if (order === undefined) {
-      if (!needsProbe) return up;
-      const work = check?.work ?? reachabilityProbeWork(step);
-      return { kind: 'in doubt', why, probe: { key: keyOf(number), work, noop: check === undefined, atMs } };
+  let failedChecks = 0;
+  let nextProbeAtMs = 0;
+  for (const { result, begunAtMs, endedAtMs = 0, neverBegun } of probeOrders) {
+    if (result === undefined) {
+      const hasResponded = begunAtMs !== undefined || failedChecks > 0;
+      return hasResponded ? { kind: 'in doubt', why } : notResponding;
     }
-    const { result, begunAtMs, endedAtMs = 0 } = order;
-    if (result === undefined)
-      return {
-        kind: 'in doubt',
-        why: begunAtMs === undefined && failedChecks === 0 ? words.memberNotResponding : why,
-      };
-    needsProbe = true;
-    if (isWithdrawn(result)) continue;
+    if (isWithdrawn(result)) {
+      needsProbe = true;
+      continue;
+    }
     const cause = words.causeSentence(result.cause, result.outcome);
-    if (order.neverBegun === true || result.outcome === 'lost') return { kind: 'down', why: cause };
+    if (neverBegun === true || result.outcome === 'lost') return { kind: 'down', why: cause };
     if (check === undefined || isOk(result.outcome)) {
-      // The probe has passed. Another is needed only if the node is offline now.
+      // The probe has passed: without a check, any response does. Another is needed only if the node is offline now.
       needsProbe = isOffline;
       continue;
     }
-    [why, failedChecks, atMs] = [words.checkFailed(cause), failedChecks + 1, endedAtMs + check.trySleepMs];
+    why = words.checkFailed(cause);
+    failedChecks += 1;
     if (failedChecks >= check.tries) return { kind: 'down', why };
+    needsProbe = true;
+    nextProbeAtMs = endedAtMs + check.trySleepMs;
+  }
+
+  if (!needsProbe) return up;
+  const work = check?.work ?? reachabilityProbeWork(step);
+  const probe = { key: nextKey, work, noop: check === undefined, atMs: nextProbeAtMs };
+  return { kind: 'in doubt', why, probe };
+};
+
+/** The member's orders `STEP.probeROUND.1`, `STEP.probeROUND.2`, …, and the key that the next one would get. */
+const storedProbes = (
+  facts: StateFacts,
+  step: Step,
+  node: string,
+  round: number,
+): { readonly probeOrders: readonly OrderFacts[]; readonly nextKey: string } => {
+  const probeOrders: OrderFacts[] = [];
+  for (;;) {
+    const key = orderKey(node, facts.id, `${step.name}.probe${round}.${probeOrders.length + 1}`);
+    const order = facts.orders.get(key);
+    if (order === undefined) return { probeOrders, nextKey: key };
+    probeOrders.push(order);
   }
 };
 
 /**
  * The work of a probe without a check. It is sent with `noop`, and any response shows that the node is up, even a refusal. Signed work is
- * replaced with the command `true`, because the probe would use up its signature.
+ * replaced with the command `true`, because the probe would use up its signature. So is an approval, which no node can execute.
  */
 const reachabilityProbeWork = (step: Step): Work =>
   step.work.kind === 'approve' || isSigned(step) ? { kind: 'command', command: 'true' } : step.work;

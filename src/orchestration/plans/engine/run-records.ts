@@ -1,14 +1,15 @@
 /**
  * Collects the futures of one run, and parses them into `RunFacts`, the input of the plan engine.
  *
- * `part` is a parsed key, which says what part of its run a future is. A simple approval step has one future, its confirmation (kind
- * `approval`). A step with a rule about who must approve has an `answer` per person, and a `question` in which the orchestrator tallies
- * them.
+ * An approval step is stored in one of two ways:
+ * - A simple step has one future, of kind `approval`. Resolving it confirms the step.
+ * - A step with a rule about who must approve has an `answer` per person, and a `question` in which the orchestrator tallies them.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
 import {
   parsePlanKey,
+  type ParsedPlanKey,
   type ParsedPlanOrOrderKey,
   parsePlanOrOrderKey,
 } from '../../../protocol/keys/index.ts';
@@ -38,13 +39,16 @@ interface PlanFutures {
   readonly plan: string;
   run?: Future | undefined;
   result?: Future | undefined;
-  /** Confirmations, questions and answers, by `approvalId`. */
+  /** The futures of kind `approval`, `question` and `answer`, by `approvalId`. */
   readonly approvals: Map<string, Future>;
 }
 
-/** Unique within a run: the step with the person (`by`) for an answer, and otherwise the step with the kind. */
+/** Unique within a run. For the step deploy: 'deploy approval', 'deploy question', or for an answer 'deploy REALM:NAME'. */
 const approvalId = (part: { readonly kind: string; readonly step: string; readonly by?: string }): string =>
   `${part.step} ${part.by ?? part.kind}`;
+
+/** Empty while the run is in progress. */
+type RunEnd = Pick<RunFacts, 'result' | 'endedAtMs'>;
 
 /** A later run of another plan that has the same id. */
 export interface DuplicateRun {
@@ -62,15 +66,25 @@ export class RunRecords {
   readonly #plans = new Map<string, PlanFutures>();
   /** The futures of the plan whose run was written first. */
   #owningPlan: PlanFutures | undefined;
+  /** These two are caches, which `set` clears. */
   #parsedRun: RecordReadResult<PlanRun> | undefined;
-  #parsedResult: Pick<RunFacts, 'result' | 'endedAtMs'> | undefined;
+  #parsedResult: RunEnd | undefined;
 
-  /** `future` is undefined if it was deleted. */
+  /** Records a change. `part` is the parsed key, which says what part of the run has changed. `future` is undefined if it was deleted. */
   set(part: ParsedPlanOrOrderKey, future: Future | undefined): void {
     if ('order' in part) {
       this.#orders.set(part.order, part.kind === 'order' ? 'order' : 'result', future);
       return;
     }
+    this.#setPlanFuture(part, future);
+    if (part.kind === 'run') {
+      this.#owningPlan = planWithFirstRun(this.#plans.values());
+      this.#parsedRun = undefined;
+    }
+    this.#parsedResult = undefined;
+  }
+
+  #setPlanFuture(part: ParsedPlanKey, future: Future | undefined): void {
     const { plan } = part;
     const futures: PlanFutures = this.#plans.get(plan) ?? { plan, approvals: new Map() };
     this.#plans.set(plan, futures);
@@ -78,13 +92,8 @@ export class RunRecords {
     else if (part.kind === 'run') futures.run = future;
     else if (future === undefined) futures.approvals.delete(approvalId(part));
     else futures.approvals.set(approvalId(part), future);
-    if (futures.run === undefined && futures.result === undefined && futures.approvals.size === 0)
-      this.#plans.delete(plan);
-    if (part.kind === 'run') {
-      this.#owningPlan = planWithFirstRun(this.#plans.values());
-      this.#parsedRun = undefined;
-    }
-    this.#parsedResult = undefined;
+    const isEmpty = futures.run === undefined && futures.result === undefined && futures.approvals.size === 0;
+    if (isEmpty) this.#plans.delete(plan);
   }
 
   get run(): Future | undefined {
@@ -120,50 +129,61 @@ export class RunRecords {
 
   /** Later runs of other plans with the same id. */
   get duplicateRuns(): readonly DuplicateRun[] {
-    return [...this.#plans.values()].flatMap(({ run, result, approvals }) =>
-      run === undefined || run === this.run ? [] : [{ run, result, approvals: [...approvals.values()] }],
-    );
+    const duplicates: DuplicateRun[] = [];
+    for (const { run, result, approvals } of this.#plans.values())
+      if (run !== undefined && run !== this.run)
+        duplicates.push({ run, result, approvals: [...approvals.values()] });
+    return duplicates;
   }
 
   /** Futures below plans that have no run with this id. */
   get futuresWithoutRun(): readonly Future[] {
-    return [...this.#plans.values()].flatMap(({ run, result, approvals }) =>
-      run === undefined ? [...(result === undefined ? [] : [result]), ...approvals.values()] : [],
-    );
+    const orphans: Future[] = [];
+    for (const { run, result, approvals } of this.#plans.values()) {
+      if (run !== undefined) continue;
+      if (result !== undefined) orphans.push(result);
+      for (const approval of approvals.values()) orphans.push(approval);
+    }
+    return orphans;
   }
 
   /** Undefined if there is no run, or `problem` is set. */
   get facts(): RunFacts | undefined {
     const { run, plan = '', result } = this.#owningPlan ?? {};
-    const read = this.#readRun();
-    if (run === undefined || read?.ok !== true) return undefined;
+    const parsed = this.#readRun();
+    if (run === undefined || parsed?.ok !== true) return undefined;
     // The caller key identifies the client that started the run. It is stored as a parameter of the content type.
     const callerKey = callerKeyOf(run.contentType);
+    this.#parsedResult ??= readResult(result);
     return {
       ...(callerKey !== undefined && { callerKey }),
-      run: read.value,
+      run: parsed.value,
       plan,
       id: parsePlanKey(run.key)?.run ?? '',
       startedAtMs: run.changedAtMs,
-      ...(this.#parsedResult ??= readResult(result)),
+      ...this.#parsedResult,
       orders: this.#orders.facts,
-      ...this.#approvalFacts(run, read.value),
+      ...this.#approvalFacts(run, parsed.value),
     };
   }
 
+  /** By step: the decision of each approval that has one, and the tally of each that has a rule. */
   #approvalFacts(run: Future, { plan }: PlanRun): Pick<RunFacts, 'approvals' | 'questions'> {
     const approvals = new Map<string, Approval>();
     const questions = new Map<string, Question>();
     for (const future of this.approvals) {
       const part = parsePlanKey(future.key);
       if (part?.kind !== 'approval' && part?.kind !== 'question') continue;
-      const step = plan.steps.find(({ name }) => name === part.step);
-      const rule = step && approvalRuleOf(step);
+      const confirmation = part.kind === 'approval' ? approvalOf(future) : undefined;
       const question = part.kind === 'question' ? readQuestion(future, run) : undefined;
       if (question !== undefined) questions.set(part.step, question);
-      // A step with an approval rule depends only on its question. Anything written to its confirmation key is ignored.
-      const confirmation = part.kind === 'approval' ? approvalOf(future) : undefined;
-      const approval = rule === undefined ? confirmation : question && approvalBy(rule, question);
+
+      const step = plan.steps.find(({ name }) => name === part.step);
+      const rule = step && approvalRuleOf(step);
+      const tallyResult =
+        rule !== undefined && question !== undefined ? approvalBy(rule, question) : undefined;
+      // A step with a rule ignores a simple confirmation, which would bypass the rule.
+      const approval = rule === undefined ? confirmation : tallyResult;
       if (approval !== undefined) approvals.set(part.step, approval);
     }
     return { approvals, ...(questions.size > 0 && { questions }) };
@@ -171,14 +191,14 @@ export class RunRecords {
 
   /** The run's plan, without the cost of `facts`. */
   get plan(): PlanRun['plan'] | undefined {
-    const read = this.#readRun();
-    return read?.ok === true ? read.value.plan : undefined;
+    const parsed = this.#readRun();
+    return parsed?.ok === true ? parsed.value.plan : undefined;
   }
 
   /** Why the run can't be read. */
   get problem(): string | undefined {
-    const read = this.#readRun();
-    return read === undefined || read.ok ? undefined : read.problem;
+    const parsed = this.#readRun();
+    return parsed === undefined || parsed.ok ? undefined : parsed.problem;
   }
 
   #readRun(): RecordReadResult<PlanRun> | undefined {
@@ -198,18 +218,18 @@ const planWithFirstRun = (all: Iterable<PlanFutures>): PlanFutures | undefined =
 };
 
 /** Reads the run's result. A rejected result future counts as a cancellation or a timeout. */
-const readResult = (future: Future | undefined): Pick<RunFacts, 'result' | 'endedAtMs'> => {
+const readResult = (future: Future | undefined): RunEnd => {
   if (future === undefined || future.state === 'pending') return {};
   const { state, value = noBytes, rejection, changedAtMs: endedAtMs } = future;
-  const end = (outcome: PlanResult['outcome'], cause: string): Pick<RunFacts, 'result' | 'endedAtMs'> => ({
+  const end = (outcome: PlanResult['outcome'], cause: string): RunEnd => ({
     result: { outcome, cause, steps: [] },
     endedAtMs,
   });
   if (state === 'resolved') {
-    const read = readPlanResult(value);
-    return read.ok
-      ? { result: read.value, endedAtMs }
-      : end('cancelled', words.unreadable('result', read.problem));
+    const parsed = readPlanResult(value);
+    return parsed.ok
+      ? { result: parsed.value, endedAtMs }
+      : end('cancelled', words.unreadable('result', parsed.problem));
   }
   const timedOut = rejection?.code === rejectionCodes.deadlineExceeded;
   return end(timedOut ? 'timed_out' : 'cancelled', rejection?.message ?? words.resultExpired);

@@ -13,7 +13,7 @@ import {
   isNodePath,
   lastPathSegment,
 } from '../orders/file-work.ts';
-import type { FileWork } from '../orders/file-work.ts';
+import type { FileWork, UploadWork } from '../orders/file-work.ts';
 import type { YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
 
@@ -26,6 +26,9 @@ export interface LocalFiles {
 const noCallerMessage =
   'needs a machine that stays connected during the run, which a schedule or a published plan does not have: use futurestore plan run, or manage the file in a class';
 
+const exampleDestinations = { upload: '/etc/motd', download: 'logs' } as const;
+
+/** The action's keyword holds the source, as in `upload: files/motd`. Returns undefined after reporting an unusable step. */
 export const fileWork = (
   action: FileWork['action'],
   step: YamlPart,
@@ -38,31 +41,34 @@ export const fileWork = (
   const destinationField = step.field('destination');
   const destination = destinationField?.text();
   if (destinationField === undefined)
-    step.reportProblem(`has no destination: add one, such as destination: ${examples[action]}`);
+    step.reportProblem(`has no destination: add one, such as destination: ${exampleDestinations[action]}`);
   if (files === undefined) return sourceField?.reportProblem(noCallerMessage);
   if (source === undefined || destination === undefined) return undefined;
+
   if (action === 'download') {
     if (!isNodePath(source) || lastPathSegment(source) === '')
       return sourceField?.reportProblem(
         `${forMessage(source)} must be ${nodePathDescription}, and not / itself`,
       );
-    if (isDownloadDirectory(destination)) return { ...common, action, source, destination };
-    return destinationField?.reportProblem(
-      `${forMessage(destination)} must be a relative path without . or ..: it is created in the directory downloads`,
-    );
+    if (!isDownloadDirectory(destination))
+      return destinationField?.reportProblem(
+        `${forMessage(destination)} must be a relative path without . or ..: it is created in the directory downloads`,
+      );
+    return { ...common, action, source, destination };
   }
-  const resolvedSource = files.sourceOf(source);
-  if (typeof resolvedSource === 'string') return sourceField?.reportProblem(resolvedSource);
+
+  const sourceOrProblem = files.sourceOf(source);
+  if (typeof sourceOrProblem === 'string') return sourceField?.reportProblem(sourceOrProblem);
   if (!isNodePath(destination))
     return destinationField?.reportProblem(`${forMessage(destination)} must be ${nodePathDescription}`);
+  return { ...common, action, ...sourceOrProblem, destination, ...readUploadOptions(step) };
+};
+
+const readUploadOptions = (step: YamlPart): Pick<UploadWork, 'replace' | 'mode' | 'owner'> => {
   const replace = step.field('replace')?.flag() === true;
   const mode = checkedText(step.field('mode'), isFileMode, fileModeDescription);
   const owner = checkedText(step.field('owner'), isFileOwner, fileOwnerDescription);
   return {
-    ...common,
-    action,
-    ...resolvedSource,
-    destination,
     ...(replace && { replace }),
     ...(mode !== undefined && { mode }),
     ...(owner !== undefined && { owner }),
@@ -79,5 +85,3 @@ const checkedText = (
     ? text
     : field?.reportProblem(`${forMessage(text)} must be ${expected}`);
 };
-
-const examples = { upload: '/etc/motd', download: 'logs' } as const;

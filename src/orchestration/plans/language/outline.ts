@@ -16,14 +16,15 @@ export interface Item {
   readonly content?:
     | { readonly kind: 'step'; readonly draft: StepDraft }
     | { readonly kind: 'plan'; readonly group: SubPlan }
-    /** Its command is an optional parameter that has no value. */
+    /** A step that is skipped, because its command is an optional parameter that has no value. */
     | { readonly kind: 'nothing' };
-  /** If absent, the step requires all steps above it, unless it has conditions. */
+  /** The steps that it names with the keyword `require`. If absent, it requires all steps above it, unless it has `when`. */
   readonly require?: readonly string[];
+  /** Conditions on the outcomes of earlier steps, such as `smoke.failed`. They decide whether the whole step runs. */
   readonly when: readonly OutcomeTest[];
-  /** The comparisons that must hold for a target to do the work. */
+  /** Conditions on the results of earlier steps, such as `build.data.version == 2`. They decide for each target whether it runs. */
   readonly only: readonly Comparison[];
-  /** The steps whose values it uses. */
+  /** The steps whose results it uses, in comparisons or as parameters. */
   readonly valueSources: readonly string[];
 }
 
@@ -37,37 +38,39 @@ interface SubPlan {
 }
 
 /** Whether the item compiles to no step, because all its commands are optional parameters without a value. */
-const isEmpty = ({ content }: Item): boolean =>
-  content?.kind === 'nothing' ||
-  (content?.kind === 'plan' && content.group.items.length > 0 && content.group.items.every(isEmpty));
+const isSkipped = ({ content }: Item): boolean => {
+  if (content?.kind !== 'plan') return content?.kind === 'nothing';
+  const { items } = content.group;
+  return items.length > 0 && items.every(isSkipped);
+};
 
-/** The steps that must finish before the item starts, apart from those in its conditions. */
+/** The steps that must finish before the item starts, apart from those in `when`. Without `require` or `when`: all steps above it. */
 export const requiredBy = (item: Item, items: readonly Item[]): readonly string[] => {
   if (item.require !== undefined) return [...new Set([...item.require, ...item.valueSources])];
   if (item.when.length > 0) return item.valueSources;
   return items.filter(({ index }) => index < item.index).map(({ name }) => name);
 };
 
-/** Checks that `other` produces a result for every target that uses it. */
-const checkValueSource = (reference: YamlPart, { content }: Item, other: Item): void => {
-  const source = other.content?.kind === 'step' ? other.content.draft : undefined;
+/** Checks that `producer` has a result for every target of `consumer`. Problems are reported at `reference`. */
+const checkValueSource = (reference: YamlPart, consumer: Item, producer: Item): void => {
+  // An invalid or skipped producer is reported elsewhere.
+  if (producer.content === undefined || producer.content.kind === 'nothing') return;
+  const source = producer.content.kind === 'step' ? producer.content.draft : undefined;
   if (source === undefined || !isProgram(source)) {
     reference.reportProblem(
-      `step ${other.name} has no result to use: only commands, scripts and tasks have one`,
+      `step ${producer.name} has no result to use: only commands, scripts and tasks have one`,
     );
     return;
   }
-  const targets = content?.kind === 'step' ? content.draft.targets : [];
+  const targets = consumer.content?.kind === 'step' ? consumer.content.draft.targets : [];
   const uncovered = targets.find((node) => !source.targets.includes(node));
   if (source.targets.length > 1 && uncovered !== undefined)
     reference.reportProblem(
-      `${forMessage(uncovered)} has no result in step ${other.name}, which runs on ${source.targets.length} other nodes: add it to that step's targets, or run that step on one node, whose result all nodes then use`,
+      `${forMessage(uncovered)} has no result in step ${producer.name}, which runs on ${source.targets.length} other nodes: add it to that step's targets, or run that step on one node, whose result all nodes then use`,
     );
 };
 
-/** Reports duplicate names, references to unknown steps, and conditions on later steps. */
-const checkNames = (items: readonly Item[]): void => {
-  const names = items.map(({ name }) => name);
+const checkUniqueNames = (items: readonly Item[]): void => {
   for (const { name, index, part } of items) {
     const first = items.find((other) => other.name === name);
     if (first !== undefined && first.index < index)
@@ -75,34 +78,44 @@ const checkNames = (items: readonly Item[]): void => {
         .field('name')
         ?.reportProblem(`the step on line ${first.part.line} has the same name: rename one of them`);
   }
-  for (const item of items) {
-    const { name, index, part, require = [], when, valueSources } = item;
-    const others = names.filter((other) => other !== name);
-    for (const other of require) {
-      if (other === name) part.field('require')?.reportProblem('the step requires itself');
-      else if (!names.includes(other))
-        part
-          .field('require')
-          ?.reportProblem(`there is no step ${forMessage(other)}: ${nameSuggestion(other, others)}`);
-    }
-    for (const step of [...when.map((test) => test.step), ...valueSources]) {
-      const other = items.find((candidate) => candidate.name === step);
-      const reference = part.field('when') ?? part;
-      if (other === undefined)
-        reference.reportProblem(`there is no step ${forMessage(step)}: ${nameSuggestion(step, others)}`);
-      else if (other.index >= index)
-        reference.reportProblem(`step ${step} must come before this step: move it up`);
-      else if (isEmpty(other) && !isEmpty(item))
-        reference.reportProblem(`step ${step} is skipped because its command has no value: set the command`);
-      else if (valueSources.includes(step) && other.content !== undefined && other.content.kind !== 'nothing')
-        checkValueSource(reference, item, other);
-    }
+};
+
+const unknownStepProblem = (step: string, referrer: Item, items: readonly Item[]): string => {
+  const otherNames = items.map(({ name }) => name).filter((name) => name !== referrer.name);
+  return `there is no step ${forMessage(step)}: ${nameSuggestion(step, otherNames)}`;
+};
+
+const checkRequire = (item: Item, items: readonly Item[]): void => {
+  const field = item.part.field('require');
+  for (const step of item.require ?? []) {
+    if (step === item.name) field?.reportProblem('the step requires itself');
+    else if (!items.some(({ name }) => name === step))
+      field?.reportProblem(unknownStepProblem(step, item, items));
   }
 };
 
-/** Sorts the items topologically, and reports cycles. */
+/** Checks the steps whose outcome or result the item uses. */
+const checkUsedSteps = (item: Item, items: readonly Item[]): void => {
+  const reference = item.part.field('when') ?? item.part;
+  const usedSteps = [...item.when.map((test) => test.step), ...item.valueSources];
+  for (const step of usedSteps) {
+    const producer = items.find(({ name }) => name === step);
+    if (producer === undefined) reference.reportProblem(unknownStepProblem(step, item, items));
+    else if (producer.index >= item.index)
+      reference.reportProblem(`step ${step} must come before this step: move it up`);
+    else if (isSkipped(producer) && !isSkipped(item))
+      reference.reportProblem(`step ${step} is skipped because its command has no value: set the command`);
+    else if (item.valueSources.includes(step)) checkValueSource(reference, item, producer);
+  }
+};
+
+/** Sorts the items topologically, and reports invalid references and cycles. */
 export const sortedByDependencies = (items: readonly Item[]): readonly Item[] => {
-  checkNames(items);
+  checkUniqueNames(items);
+  for (const item of items) {
+    checkRequire(item, items);
+    checkUsedSteps(item, items);
+  }
   const byName = new Map(items.map((item) => [item.name, item]));
   const sorted = new Set<Item>();
   const path: Item[] = [];
@@ -132,8 +145,9 @@ const reportCycle = (cycle: readonly Item[], items: readonly Item[]): void => {
     const why = item.require?.includes(next) === true ? 'requires' : 'comes after';
     return `${item.name} ${why} ${next}`;
   });
-  const isImplied = cycle.some((item) => item.require === undefined && requiredBy(item, items).length > 0);
-  first?.part.reportProblem(
-    `these steps wait for each other: ${links.join(', ')}${isImplied ? '. A step without require waits for all steps above it' : ''}`,
+  const hasImplicitDependency = cycle.some(
+    (item) => item.require === undefined && requiredBy(item, items).length > 0,
   );
+  const hint = hasImplicitDependency ? '. A step without require waits for all steps above it' : '';
+  first?.part.reportProblem(`these steps wait for each other: ${links.join(', ')}${hint}`);
 };

@@ -15,7 +15,7 @@ import type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from
 import { sortedByDependencies } from './outline.ts';
 import type { Item } from './outline.ts';
 import { substitute, namesDeclared, valuesOf } from './parameters.ts';
-import type { PlanArguments } from './parameters.ts';
+import type { PlanArguments, Values } from './parameters.ts';
 import { isMap, alreadyReported, YamlPart, readUnquoted } from './parts.ts';
 import { forMessage } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
@@ -33,10 +33,10 @@ export interface PlanFile {
 export interface PlanSources {
   /** Undefined if there is no plan of this name. */
   readonly read: (name: string) => PlanFile | undefined;
-  /** `plan`: the file of the plan that names the script. Absent: there are no scripts. */
-  readonly script?: (file: string, plan: string) => ReturnType<Programs['scriptOf']>;
-  /** `plan`: the file of the plan that names the source. Absent: no caller stays connected, so no file can be transferred. */
-  readonly upload?: (path: string, plan: string) => ReturnType<LocalFiles['sourceOf']>;
+  /** Reads a script that `planFile` names. Absent if this source has no scripts. */
+  readonly script?: (file: string, planFile: string) => ReturnType<Programs['scriptOf']>;
+  /** Finds a file that `planFile` uploads. Absent if no client stays connected during the run to transfer files. */
+  readonly upload?: (path: string, planFile: string) => ReturnType<LocalFiles['sourceOf']>;
   /** Absent: there are no tasks. */
   readonly task?: Programs['taskOf'];
 }
@@ -65,16 +65,27 @@ export interface FoundPlan {
   readonly items: readonly Item[];
 }
 
+/** What the steps of one plan file have in common. */
+interface FileScope {
+  readonly parameterValues: Values;
+  readonly parameterNames: readonly string[];
+  /** As written in the file, so not necessarily strings. */
+  readonly stepNames: ReadonlySet<unknown>;
+  readonly timeoutMs: number;
+  /** The names of the enclosing plans, and last of this one. */
+  readonly planStack: readonly string[];
+}
+
 export class PlanReader {
   readonly problems: PlanProblem[] = [];
   /** The sensitive parameters of each task, which must not be stored in the plan. */
   readonly secrets = new Map<Work, TaskValues['secrets']>();
-  readonly #sources: PlanSources;
   /** What must be fetched before the targets of all steps are known. */
   readonly wanted: MissingSelectorData[] = [];
+  readonly #sources: PlanSources;
   readonly #nodes: readonly KnownNode[];
   readonly #selectorData: SelectorData | undefined;
-  /** By the name of the plan. Undefined: it can't be read. */
+  /** The parsed files by plan name. An invalid file is cached as undefined, so that its problems are reported once. */
   readonly #files = new Map<string, YamlPart | undefined>();
   readonly #hooks: ReaderHooks;
   #stepCount = 0;
@@ -97,41 +108,40 @@ export class PlanReader {
   }
 
   /**
-   * Reads a plan: resolves its parameters from the `given` arguments, substitutes them into each step, parses the steps, and sorts them.
-   * Undefined if the file is missing or unreadable. `outer` names the enclosing plans, if this is a sub-plan.
+   * Reads a plan: resolves its parameters from the arguments, substitutes them into each step, parses the steps, and sorts them. Undefined
+   * if the file is missing or unreadable.
    */
-  readPlan(name: string, given: PlanArguments, outer: readonly string[]): FoundPlan | undefined {
-    const root = this.#readFile(name, given.part);
+  readPlan(
+    name: string,
+    planArguments: PlanArguments,
+    enclosingPlans: readonly string[],
+  ): FoundPlan | undefined {
+    const root = this.#readFile(name, planArguments.part);
     if (root === undefined) return undefined;
     root.reportUnknownKeys(planKeywords, (keyword) =>
       keyword === 'return' ? noExpressionsAdvice : undefined,
     );
     const description = root.field('description')?.text();
-    const timeoutMs = root.field('timeout')?.duration(1);
-    const values = valuesOf(root, given, this.#hooks.isUnknown);
-    const parameterNames = namesDeclared(root);
-    const steps = root.field('steps');
-    const parts = steps?.items() ?? [];
-    if (parts.length === 0)
-      (steps ?? root).reportProblem('the plan has no steps: add them as a list under steps');
-    const stepNames = new Set(parts.map((part) => part.field('name')?.value));
-    const items = parts.flatMap((part, index) => {
-      // The limit has been reported once, and the rest could be very long.
-      if (this.#stepCount > stepsMax) return [];
-      const stepLabel = part.field('name')?.value;
-      const step = part.copyWith({
-        where: `step ${typeof stepLabel === 'string' ? forMessage(stepLabel) : index + 1}`,
-      });
-      if (!isMap(step.value))
-        return step.reportProblem('must be a map with a name, such as - name: web') ?? [];
-      warnOfEmptyKeywords(step);
-      const withValues = step.copyWith({ value: substitute(step, values, parameterNames, stepNames) });
-      const finalStep = this.#hooks.step?.(withValues) ?? withValues;
-      const item = hasNoCommand(step, finalStep)
-        ? emptyItem(finalStep, index)
-        : this.#readItem(finalStep, index, timeoutMs ?? defaultPlanTimeoutMs, [...outer, name]);
-      return item ?? [];
-    });
+    const timeoutMs = root.field('timeout')?.duration(/* minMs */ 1);
+    const parameterValues = valuesOf(root, planArguments, this.#hooks.isUnknown);
+    const stepsField = root.field('steps');
+    const entries = stepsField?.items() ?? [];
+    if (entries.length === 0)
+      (stepsField ?? root).reportProblem('the plan has no steps: add them as a list under steps');
+    const scope: FileScope = {
+      parameterValues,
+      parameterNames: namesDeclared(root),
+      stepNames: new Set(entries.map((entry) => entry.field('name')?.value)),
+      timeoutMs: timeoutMs ?? defaultPlanTimeoutMs,
+      planStack: [...enclosingPlans, name],
+    };
+    const items: Item[] = [];
+    for (const [index, entry] of entries.entries()) {
+      // `#readItem` has reported that the plan has too many steps.
+      if (this.#stepCount > stepsMax) break;
+      const item = this.#substituteAndRead(entry, index, scope);
+      if (item !== undefined) items.push(item);
+    }
     return {
       file: root.file,
       ...(description !== undefined && { description }),
@@ -142,8 +152,7 @@ export class PlanReader {
 
   /** `reference` is where an outer plan names this one. A missing file is reported there. */
   #readFile(name: string, reference: YamlPart | undefined): YamlPart | undefined {
-    const cached = this.#files.get(name);
-    if (cached !== undefined || this.#files.has(name)) return cached;
+    if (this.#files.has(name)) return this.#files.get(name);
     const found = isSegment(name) ? this.#sources.read(name) : undefined;
     if (found === undefined) {
       const message = `there is no plan ${forMessage(name)}`;
@@ -156,13 +165,23 @@ export class PlanReader {
     return root;
   }
 
-  /** Parses one step or sub-plan, with its dependencies. `planStack` names the current plan and those that enclose it. */
-  #readItem(
-    step: YamlPart,
-    index: number,
-    timeoutMs: number,
-    planStack: readonly string[],
-  ): Item | undefined {
+  /** Substitutes the parameters into one entry of the list of steps, and parses the result. */
+  #substituteAndRead(entry: YamlPart, index: number, scope: FileScope): Item | undefined {
+    const rawName = entry.field('name')?.value;
+    const label = typeof rawName === 'string' ? forMessage(rawName) : index + 1;
+    const original = entry.copyWith({ where: `step ${label}` });
+    if (!isMap(original.value))
+      return original.reportProblem('must be a map with a name, such as - name: web');
+    warnOfEmptyKeywords(original);
+    const value = substitute(original, scope.parameterValues, scope.parameterNames, scope.stepNames);
+    const substituted = original.copyWith({ value });
+    const step = this.#hooks.step?.(substituted) ?? substituted;
+    if (isCommandAnUnsetParameter(original, step)) return emptyItem(step, index);
+    return this.#readItem(step, index, scope);
+  }
+
+  /** Parses one step or sub-plan, with its dependencies. */
+  #readItem(step: YamlPart, index: number, { timeoutMs, planStack }: FileScope): Item | undefined {
     this.#stepCount += 1;
     if (this.#stepCount > stepsMax)
       return step.reportProblem(
@@ -171,21 +190,23 @@ export class PlanReader {
     const name = stepName(step, index + 1);
     const part = name === undefined ? step : step.copyWith({ where: `step ${name}` });
     const kind = kindOfStep(part);
-    const content =
-      kind === 'plan' ? this.#readSubPlan(part, planStack) : kind && this.#readDraft(part, kind, timeoutMs);
+    let content: Item['content'];
+    if (kind === 'plan') content = this.#readSubPlan(part, planStack);
+    else if (kind !== undefined) content = this.#readDraft(part, kind, timeoutMs);
+    // A step without a valid name is dropped only now, so that the problems of its content are reported too.
     if (name === undefined) return undefined;
     const require = part.field('require')?.texts();
     // `when` has two forms: an outcome test (`smoke.failed`) decides for the whole step, and a comparison of results for each target.
     const { outcomeTests, comparisons } = readWhen(part.field('when'));
+    if (comparisons.length > 0 && (kind === 'plan' || kind === 'approve')) {
+      const what = kind === 'plan' ? 'a sub-plan' : 'an approval';
+      part
+        .field('when')
+        ?.reportProblem(`a comparison cannot be used on ${what}, only on a step with targets`);
+    }
+    // A step uses the results of earlier steps in comparisons, and in parameters such as `url: $build.url`.
     const resultParameters = content?.kind === 'step' ? (content.draft.values ?? []) : [];
-    if (kind === 'plan' && comparisons.length > 0)
-      part
-        .field('when')
-        ?.reportProblem('a comparison cannot be used on a sub-plan, only on a step with targets');
-    if (kind === 'approve' && comparisons.length > 0)
-      part
-        .field('when')
-        ?.reportProblem('a comparison cannot be used on an approval, only on a step with targets');
+    const stepsWithUsedResults = new Set([...comparisons, ...resultParameters].map((use) => use.step));
     return {
       name,
       index,
@@ -194,8 +215,7 @@ export class PlanReader {
       ...(require !== undefined && { require }),
       when: outcomeTests,
       only: comparisons,
-      // The earlier steps whose results this one uses.
-      valueSources: [...new Set([...comparisons, ...resultParameters].map((value) => value.step))],
+      valueSources: [...stepsWithUsedResults],
     };
   }
 
@@ -206,6 +226,7 @@ export class PlanReader {
       nodes: this.#nodes,
       select: (targets) => this.#select(targets),
       timeoutMs,
+      // These two return a string to report a problem.
       scriptOf: (file) => this.#sources.script?.(file, step.file) ?? `there is no file ${forMessage(file)}`,
       taskOf: (name) => this.#sources.task?.(name) ?? `there is no task ${forMessage(name)}`,
       keepSecret: (work, parameters) => this.secrets.set(work, parameters),
@@ -226,17 +247,13 @@ export class PlanReader {
     const noop = step.field('noop')?.flag() ?? false;
     const catchErrors = step.field('catch_errors')?.flag() ?? false;
     const parameters = step.field('parameters')?.fields() ?? [];
-    // The outer plan's missing parameter has already been reported.
-    if (
-      part === undefined ||
-      name === undefined ||
-      parameters.some(([, { value }]) => value === alreadyReported)
-    )
-      return undefined;
-    if (planStack.includes(name))
-      return part.reportProblem(
-        `the plans include each other in a cycle: ${[...planStack.slice(planStack.indexOf(name)), name].join(', ')}`,
-      );
+    if (part === undefined || name === undefined) return undefined;
+    // Substitution leaves the marker `alreadyReported` where the outer plan has no value for a parameter.
+    if (parameters.some(([, { value }]) => value === alreadyReported)) return undefined;
+    if (planStack.includes(name)) {
+      const cycle = [...planStack.slice(planStack.indexOf(name)), name];
+      return part.reportProblem(`the plans include each other in a cycle: ${cycle.join(', ')}`);
+    }
     if (planStack.length >= nestingMax)
       return part.reportProblem(`plans can be nested at most ${nestingMax} levels deep`);
     const found = this.readPlan(name, { values: new Map(parameters), part }, planStack);
@@ -255,7 +272,7 @@ export const parsePlanFile = ({ file, content }: PlanFile, problems: PlanProblem
   }
   try {
     const { data, lineOf } = parseYaml(text, readUnquoted);
-    const root = new YamlPart({ file, lineOf, problems }, data, '', '');
+    const root = new YamlPart({ file, lineOf, problems }, data, /* path */ '', /* where */ '');
     if (isMap(root.value)) return root;
     return root.reportProblem(
       data === undefined ? 'the file is empty' : 'the file is not a plan: it must be a map with steps',
@@ -271,17 +288,20 @@ export const parsePlanFile = ({ file, content }: PlanFile, problems: PlanProblem
  * Warns of keywords whose value was probably forgotten. It takes the step before substitution, because an optional parameter may
  * legitimately leave a keyword empty.
  */
-const warnOfEmptyKeywords = (written: YamlPart): void => {
-  for (const [keyword, part] of written.fields()) {
+const warnOfEmptyKeywords = (original: YamlPart): void => {
+  for (const [keyword, part] of original.fields()) {
     if (['description', 'parameters', 'arguments'].includes(keyword)) continue;
     if (part.value === null) part.reportWarning('has no value, so it has no effect');
+    // The keys below `apply` are class names, not keywords.
     else if (keyword !== 'apply' && isMap(part.value)) warnOfEmptyKeywords(part);
   }
 };
 
-/** Whether the step's command is an optional parameter without a value. `written` is the step before substitution. */
-const hasNoCommand = (written: YamlPart, { value }: YamlPart): boolean =>
-  written.field('command') !== undefined && isMap(value) && value['command'] === null;
+/** Whether the step has a command in the file, which substitution has replaced with null: an optional parameter without a value. */
+const isCommandAnUnsetParameter = (original: YamlPart, substituted: YamlPart): boolean =>
+  original.field('command') !== undefined &&
+  isMap(substituted.value) &&
+  substituted.value['command'] === null;
 
 /** The item for a step without a command. It does nothing, but other steps may require it. */
 const emptyItem = (part: YamlPart, index: number): Item | undefined => {

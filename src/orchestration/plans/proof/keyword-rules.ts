@@ -2,45 +2,50 @@
  * Limits how a requester, the user who starts a published plan, can influence each keyword of a step.
  *
  * Before a plan is published, it is compiled with a placeholder for each of the requester's parameters. Where a keyword's value contains a
- * placeholder, the keyword's rule accepts it, refuses it, or requests one compilation (a variant) for each listed value. Values are listed
- * if the parameter's type enumerates them, as an Enum does; `review.domainOf` returns them as `choices`.
+ * placeholder, the keyword's rule accepts it, refuses it, or requests one compilation (a variant) for each possible value.
+ *
+ * Example: `run_as: $user` is refused if `user` is a String. If it is an `Enum['app', 'www']`, whose values are listed, the plan is
+ * compiled once with each of the two.
  *
  * The table at the end is exhaustive, so a new keyword does not compile until it has a rule.
  */
 import type { Keyword } from '../language/keywords.ts';
-import { isList, isMap } from '../language/parts.ts';
+import { alreadyReported, isList, isMap } from '../language/parts.ts';
 import type { YamlPart } from '../language/parts.ts';
 import { hasPlaceholder, parametersIn, placeholderStart, wholeParameter } from './placeholders.ts';
 import { enumAdvice } from './review.ts';
 import type { ProofFindings } from './review.ts';
 
 /**
- * Gets a value of the plan file (`part`) that contains a placeholder, records its findings in `review`, and returns what the compiler reads
- * instead. `review.refuse` and `review.requestVariants` return a marker for which the compiler reports no further error. It is the same for
- * all parameters, hence `.at(0)` below.
+ * Gets a value of the plan file (`part`) that contains a placeholder, adds to `findings`, and returns what the compiler reads
+ * instead. For the marker `alreadyReported`, the compiler reports no further error.
  */
-type Rule = (part: YamlPart, review: ProofFindings) => unknown;
+type Rule = (part: YamlPart, findings: ProofFindings) => unknown;
 
-const applyRule = (rule: Rule, part: YamlPart, review: ProofFindings): unknown =>
-  hasPlaceholder(part.raw) ? rule(part, review) : part.raw;
+/** `part.raw` is the value in the form that the compiler reads, so returning it accepts the value unchanged. */
+const applyRule = (rule: Rule, part: YamlPart, findings: ProofFindings): unknown =>
+  hasPlaceholder(part.raw) ? rule(part, findings) : part.raw;
+
+const hasListedValues = (parameter: string, findings: ProofFindings): boolean =>
+  findings.domainOf(parameter).choices !== undefined;
 
 /** No parameter of the requester may affect the value. */
-const fixedOnly: Rule = (part, review) =>
-  parametersIn(part.raw)
-    .map((name) => review.refuse(part, name, 'must not decide this', 'write the value in the plan'))
-    .at(0);
+const fixedOnly: Rule = (part, findings) => {
+  for (const name of parametersIn(part.raw))
+    findings.refuse(part, name, 'must not decide this', 'write the value in the plan');
+  return alreadyReported;
+};
 
 /** Requests one compilation per listed value. A parameter without listed values is refused, with `fix` as the advice. */
 const listedOrRefused =
   (fix: string): Rule =>
-  (part, review) =>
-    parametersIn(part.raw)
-      .map((name) =>
-        review.domainOf(name).choices === undefined
-          ? review.refuse(part, name, 'could choose this freely', fix)
-          : review.requestVariants(name),
-      )
-      .at(0);
+  (part, findings) => {
+    for (const name of parametersIn(part.raw)) {
+      if (hasListedValues(name, findings)) findings.requestVariants(name);
+      else findings.refuse(part, name, 'could choose this freely', fix);
+    }
+    return alreadyReported;
+  };
 
 /** The requester picks one of the values that the type lists, and the plan is analysed with each of them. */
 const listedOnly = listedOrRefused(enumAdvice);
@@ -52,56 +57,66 @@ const anyText: Rule = ({ raw }) => raw;
 const checkedLater: Rule = ({ raw }) => raw;
 
 /** Allows an integer parameter with an upper bound, and analyses the plan with that maximum. */
-const bounded: Rule = (part, review) => {
+const bounded: Rule = (part, findings) => {
   const name = wholeParameter(part.value);
-  const max = name === undefined ? undefined : review.domainOf(name).max;
-  return max ?? listedOrRefused('give it bounds, such as Integer[1, 5]')(part, review);
+  const max = name === undefined ? undefined : findings.domainOf(name).max;
+  return max ?? listedOrRefused('give it bounds, such as Integer[1, 5]')(part, findings);
 };
 
 const eachItem =
   (rule: Rule): Rule =>
-  (part, review) =>
-    isList(part.value) ? part.items().map((item) => applyRule(rule, item, review)) : rule(part, review);
+  (part, findings) =>
+    isList(part.value) ? part.items().map((item) => applyRule(rule, item, findings)) : rule(part, findings);
 
-/**
- * A rule for a map, with `rules` by key and `others` for the remaining keys. `whole` applies if the value is no map, such as a lone
- * parameter, through which the requester could choose the keys.
- */
+/** The rules for a keyword that takes a map. The default is `listedOnly`. */
+interface MapRules {
+  readonly byKey?: Readonly<Record<string, Rule>>;
+  readonly otherKeys?: Rule;
+  /** Applies to the whole value if it is not written as a map, as in `env_vars: $variables`. */
+  readonly notAMap?: Rule;
+}
+
 const mapRule =
-  (rules: Readonly<Record<string, Rule>>, others = listedOnly, whole = listedOnly): Rule =>
-  (part, review) => {
-    if (!isMap(part.value)) return whole(part, review);
-    const ruleOf = (name: string): Rule => (Object.hasOwn(rules, name) ? rules[name] : undefined) ?? others;
-    return Object.fromEntries(
-      part.fields().map(([name, field]) => [name, applyRule(ruleOf(name), field, review)]),
-    );
+  ({ byKey = {}, otherKeys = listedOnly, notAMap = listedOnly }: MapRules): Rule =>
+  (part, findings) => {
+    if (!isMap(part.value)) return notAMap(part, findings);
+    const entries = part.fields().map(([key, field]) => {
+      const ownRule = Object.hasOwn(byKey, key) ? byKey[key] : undefined;
+      return [key, applyRule(ownRule ?? otherKeys, field, findings)] as const;
+    });
+    return Object.fromEntries(entries);
   };
 
 /** For `parameters` and `env_vars`: the requester may supply the values, but not invent the names. */
-const namedValues = mapRule({}, checkedLater, listedOrRefused('name each key in the plan'));
+const namedValues = mapRule({
+  otherKeys: checkedLater,
+  notAMap: listedOrRefused('name each key in the plan'),
+});
 /** For `apply`: a list of class names, or of maps from a class name to its parameters. */
-const classes = eachItem(mapRule({}, namedValues));
+const classes = eachItem(mapRule({ otherKeys: namedValues }));
 
 /** A parameter that is the whole command must have listed values. */
-const command: Rule = (part, review) =>
-  (wholeParameter(part.value) === undefined ? checkedLater : listedOnly)(part, review);
+const command: Rule = (part, findings) => {
+  const isWholeCommand = wholeParameter(part.value) !== undefined;
+  return isWholeCommand ? listedOnly(part, findings) : checkedLater(part, findings);
+};
 
 /** Matches a comparison with an earlier step's result up to its operator, as in `build.data.version ==`. */
 const comparisonStart = /^\s*[\w-]+\.(?:output|data(?:\.[\w-]+)+) *[=!]=/;
 
 /** The right side of a comparison may be any text, since it only decides whether a node has something to do. */
-const condition: Rule = (part, review) => {
-  const [before = ''] = typeof part.value === 'string' ? part.value.split(placeholderStart) : [];
-  return (comparisonStart.test(before) ? anyText : listedOnly)(part, review);
+const condition: Rule = (part, findings) => {
+  if (typeof part.value !== 'string') return listedOnly(part, findings);
+  const [beforePlaceholder = ''] = part.value.split(placeholderStart);
+  const isOnRightSide = comparisonStart.test(beforePlaceholder);
+  return isOnRightSide ? part.raw : listedOnly(part, findings);
 };
 
 /** The requester may write any selector if the publication has its own limit for nodes. */
-const targets: Rule = (part, review) => {
-  const hasUnlistedValues = parametersIn(part.raw).some(
-    (name) => review.domainOf(name).choices === undefined,
-  );
-  if (hasUnlistedValues && review.limitsNodes) return part.raw;
-  return listedOrRefused(`limit the publication with --nodes, or ${enumAdvice}`)(part, review);
+const targets: Rule = (part, findings) => {
+  const hasUnlistedValues = parametersIn(part.raw).some((name) => !hasListedValues(name, findings));
+  if (hasUnlistedValues && findings.limitsNodes) return part.raw;
+  return listedOrRefused(`limit the publication with --nodes, or ${enumAdvice}`)(part, findings);
 };
 
 const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish'>, Rule>> = {
@@ -111,11 +126,11 @@ const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish'>, Rule>> = {
   when: eachItem(condition),
   catch_errors: listedOnly,
   plan: listedOnly,
-  approve: mapRule({ question: anyText }, fixedOnly, anyText),
+  approve: mapRule({ byKey: { question: anyText }, otherKeys: fixedOnly, notAMap: anyText }),
   apply: classes,
   agent: listedOnly,
   restart: listedOnly,
-  reboot: mapRule({ message: anyText }),
+  reboot: mapRule({ byKey: { message: anyText } }),
   command,
   script: listedOnly,
   task: listedOnly,
@@ -130,9 +145,11 @@ const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish'>, Rule>> = {
   parameters: namedValues,
   env_vars: namedValues,
   run_as: listedOnly,
-  check: mapRule({ apply: classes, parameters: namedValues, command, env_vars: namedValues, tries: bounded }),
+  check: mapRule({
+    byKey: { apply: classes, parameters: namedValues, command, env_vars: namedValues, tries: bounded },
+  }),
   targets,
-  turn: mapRule({ at_most: bounded }),
+  turn: mapRule({ byKey: { at_most: bounded } }),
   wait_for_all: listedOnly,
   repeat_on_resume: listedOnly,
   concurrency: bounded,
@@ -144,6 +161,6 @@ const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish'>, Rule>> = {
   noop: listedOnly,
 };
 
-/** Applies the rules to a step. Returns the step for the compiler, and records violations in `review`. */
-export const reviewedStep = (step: YamlPart, review: ProofFindings): YamlPart =>
-  step.copyWith({ value: applyRule(mapRule(rules), step, review) });
+/** Applies the rules to a step. Returns the step for the compiler, and records violations in `findings`. */
+export const reviewedStep = (step: YamlPart, findings: ProofFindings): YamlPart =>
+  step.copyWith({ value: applyRule(mapRule({ byKey: rules }), step, findings) });

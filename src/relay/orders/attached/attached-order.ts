@@ -60,8 +60,9 @@ const withShellLine = async (command: Command, sum: string, channel: Channel): P
   const { line } = await expectNote(channel, 'line');
   if (createHash('sha256').update(line).digest('hex') !== sum)
     throw new TransferError('the shell line does not match the checksum in the order');
-  // Its first line is a comment, which only salts the checksum.
-  return { ...command, arguments: [...command.arguments, line.slice(line.indexOf('\n') + 1)] };
+  // The caller puts a comment and a newline before the shell line, only to salt the checksum.
+  const withoutSalt = line.slice(line.indexOf('\n') + 1);
+  return { ...command, arguments: [...command.arguments, withoutSalt] };
 };
 
 /**
@@ -75,13 +76,14 @@ const readUntilVerdict = async (
 ): Promise<Verdict> => {
   for (;;) {
     const message = await channel.receive();
-    if (message.type === 'data') for (const part of message.parts) await input?.write(part);
-    else {
-      const note = readNote(message, 'input_end', 'ready', 'verdict');
-      if (note.kind === 'verdict') return note;
-      if (note.kind === 'ready') onReady();
-      else input?.end();
+    if (message.type === 'data') {
+      for (const part of message.parts) await input?.write(part);
+      continue;
     }
+    const note = readNote(message, 'input_end', 'ready', 'verdict');
+    if (note.kind === 'verdict') return note;
+    if (note.kind === 'ready') onReady();
+    if (note.kind === 'input_end') input?.end();
   }
 };
 
@@ -119,7 +121,17 @@ const uploadBookkeeping = ({ directory: orderDirectory, command }: AttachedOrder
   };
 };
 
-/** Runs those of the five phases that the order has. */
+/** The account whose files the order transfers, if its program runs as another user than the relay. */
+const accountForTransfer = ({
+  attached,
+  command,
+}: AttachedOrder): ReturnType<typeof accountOf> | undefined => {
+  const hasTransfer = attached.upload !== undefined || attached.download !== undefined;
+  const user = command?.runAs?.user;
+  return hasTransfer && user !== undefined ? accountOf(user) : undefined;
+};
+
+/** An order is a plain upload, a plain download, or a program that may have both. Each skips the phases below that it does not need. */
 const exchange = async (order: AttachedOrder, link: CallerLink): Promise<OrderResult> => {
   const { attached } = order;
   const { lineSum, upload, download, directories: allowedDirectories } = attached;
@@ -127,75 +139,79 @@ const exchange = async (order: AttachedOrder, link: CallerLink): Promise<OrderRe
   const context = { channel, signal: link.failed, directories: allowedDirectories };
 
   // 1. Receive the shell line.
-  const command =
-    order.command && lineSum !== undefined
-      ? await withShellLine(order.command, lineSum, channel)
-      : order.command;
+  let { command } = order;
+  if (command !== undefined && lineSum !== undefined)
+    command = await withShellLine(command, lineSum, channel);
 
-  // 2. Receive the upload. Files belong to the user that the program runs as, unless the upload names an owner.
-  const hasTransfer = (upload ?? download) !== undefined;
-  const programUser = hasTransfer ? command?.runAs && accountOf(command.runAs.user) : undefined;
-  const bookkeeping = uploadBookkeeping(order);
-  const owner = upload?.owner === undefined ? programUser : ownerOf(upload.owner);
-  let transferred = upload && (await receiveUpload(upload, { ...context, owner, ...bookkeeping }));
-  // An upload without a program is complete once the files are in place, so it needs no verdict.
-  if (command === undefined && transferred !== undefined) return transferResult(transferred, order);
+  // 2. Receive the upload.
+  const programUser = accountForTransfer(order);
+  let lastTransfer: Transferred | undefined;
+  if (upload !== undefined) {
+    const bookkeeping = uploadBookkeeping(order);
+    const owner = upload.owner === undefined ? programUser : ownerOf(upload.owner);
+    lastTransfer = await receiveUpload(upload, { ...context, owner, ...bookkeeping });
+    // A plain upload is complete once the files are in place, so it needs no verdict.
+    if (command === undefined) return reportTransfer(lastTransfer, order);
+  }
 
   // 3. Run the program. With `raw`, its output goes to the caller instead of the node's disk.
-  const input = attached.input && new InputPipe(join(order.directory, fifos.stdin));
+  const input = attached.input ? new InputPipe(join(order.directory, fifos.stdin)) : undefined;
   const { verdict, whenReady } = listenToCaller(channel, input, link);
-  const raw = attached.raw && outputToCaller(channel);
-  const programResult =
-    command &&
-    (await order
-      .run(command, { input: input?.readDescriptor, raw }, link.failed)
-      .finally(() => input?.close()));
-  // A caller that receives nothing sends no verdict.
-  const callerReceivesNothing = raw === undefined && download === undefined;
-  if (programResult !== undefined && callerReceivesNothing && !link.failed.aborted) return programResult;
+  let programResult: OrderResult | undefined;
+  if (command !== undefined) {
+    const raw = attached.raw ? outputToCaller(channel) : undefined;
+    const streams = { input: input?.readDescriptor, raw };
+    programResult = await order.run(command, streams, link.failed).finally(() => input?.close());
+    // A caller that receives nothing sends no verdict. If the link has failed, continue to phase 5, which reports that failure.
+    const callerReceivesNothing = raw === undefined && download === undefined;
+    if (callerReceivesNothing && !link.failed.aborted) return programResult;
+  }
 
   // 4. Send the download.
   const hasProgramFailed = programResult !== undefined && !isOk(programResult.outcome);
   if (download !== undefined && !hasProgramFailed)
-    transferred = await asUser(programUser, () =>
-      sendDownload(resolve(programUser?.home ?? homedir(), download), context, whenReady),
-    );
+    lastTransfer = await asUser(programUser, () => {
+      const source = resolve(programUser?.home ?? homedir(), download);
+      return sendDownload(source, context, whenReady);
+    });
 
   // 5. Report the exit, to which the caller replies with its verdict.
   const exitCode = programResult?.exitCode;
   try {
     await sendNote(channel, { kind: 'exit', ...(exitCode !== undefined && { exitCode }) });
-    return combinedResult(order, programResult, transferred, await verdict);
+    const callerVerdict = await verdict;
+    if (programResult !== undefined) return finalProgramResult(programResult, lastTransfer, callerVerdict);
+    if (lastTransfer === undefined) throw new TransferError('the order has no work');
+    return reportTransfer(withSavedPath(lastTransfer, callerVerdict), order);
   } catch (error) {
     return { ...programResult, ...failedResultOf(error) };
   }
 };
 
-/** The order's result, from its program, its transfer and the verdict. `path` is where the caller has stored a download. */
-const combinedResult = (
-  order: AttachedOrder,
-  programResult: OrderResult | undefined,
-  transferred: Transferred | undefined,
-  { path, ...overrides }: Verdict,
+/** Applies the transfer's problems and the caller's verdict to the program's result. A verdict cannot turn a failure into a success. */
+const finalProgramResult = (
+  programResult: OrderResult,
+  transfer: Transferred | undefined,
+  { outcome, cause }: Verdict,
 ): OrderResult => {
-  // Skipped files fail the copy, as with scp, because Bolt shows no output of a successful copy.
-  if (programResult !== undefined && transferred !== undefined && Number(transferred.data?.['skipped']) > 0)
-    return { ...programResult, outcome: 'failed', cause: transferred.text };
-  if (programResult !== undefined) return withVerdict(programResult, overrides);
-  if (transferred === undefined) throw new TransferError('the order has no work');
-  return transferResult(
-    { ...transferred, data: { ...transferred.data, ...(path !== undefined && { path }) } },
-    order,
-  );
+  // A download that has skipped files fails the order, as with scp. Bolt shows no output of a successful copy, so nobody would notice.
+  const skippedFiles = Number(transfer?.data?.['skipped'] ?? 0);
+  if (transfer !== undefined && skippedFiles > 0)
+    return { ...programResult, outcome: 'failed', cause: transfer.text };
+  const result = { ...programResult };
+  if (outcome !== undefined && isOk(programResult.outcome)) result.outcome = outcome;
+  if (cause !== undefined) result.cause = cause;
+  return result;
 };
 
-const withVerdict = (programResult: OrderResult, { outcome, cause }: Verdict): OrderResult => ({
-  ...programResult,
-  ...(outcome !== undefined && isOk(programResult.outcome) && { outcome }),
-  ...(cause !== undefined && { cause }),
+/** Adds the path at which the caller has saved the download. */
+const withSavedPath = (download: Transferred, { path }: Verdict): Transferred => ({
+  ...download,
+  data: { ...download.data, ...(path !== undefined && { path }) },
 });
 
-const transferResult = ({ text, ...result }: Transferred, { print }: AttachedOrder): OrderResult => {
+/** Prints the summary of a plain upload or download as the order's output, and returns the order's result. */
+const reportTransfer = ({ text, ...result }: Transferred, { print }: AttachedOrder): OrderResult => {
   const line = Buffer.from(`${text}\n`);
   print(line);
   return { ...result, runs: [], output: { text: line.toString(), bytes: line.length } };

@@ -11,7 +11,7 @@ import type {
 /** A connection that is refused because of its identity, or because its principal has too many. */
 export interface RefusedConnection {
   readonly stage: RefusalStage;
-  /** 'realm:name', if at least that was proved. */
+  /** 'realm:name', if the client has proved its identity. */
   readonly principal: string | undefined;
   readonly problem: string;
   readonly remote: string | undefined;
@@ -38,8 +38,9 @@ export class RefusalLog {
 
   /** Records a refusal that has nothing to do with the agent's identity. */
   socketRefused(stage: RefusalStage, problem: string, remote: string | undefined): void {
-    const suppressed = this.#count(stage);
-    if (suppressed === undefined) return;
+    this.#options.metrics.connectionRefused(stage);
+    if (!this.#budget.admits(this.#options.clock.nowMs())) return;
+    const suppressed = this.#takeSuppressedField();
     this.#options.logger.info({ stage, problem, remote, ...suppressed }, 'refused a connection');
   }
 
@@ -51,8 +52,9 @@ export class RefusalLog {
     code,
     connection,
   }: RefusedConnection): void {
-    const suppressed = this.#count(stage);
-    if (suppressed === undefined) return;
+    this.#options.metrics.connectionRefused(stage);
+    if (!this.#budget.admits(this.#options.clock.nowMs())) return;
+    const suppressed = this.#takeSuppressedField();
     this.#options.logger.warn(
       {
         audit: 'turned_away',
@@ -68,10 +70,8 @@ export class RefusalLog {
     );
   }
 
-  /** Counts the refusal. Returns extra fields for its log line, or undefined if the rate limit suppresses the line. */
-  #count(stage: RefusalStage): { readonly suppressed?: number } | undefined {
-    this.#options.metrics.connectionRefused(stage);
-    if (!this.#budget.admits(this.#options.clock.nowMs())) return undefined;
+  /** The log field that says how many lines the rate limit has dropped since the last one, if any. */
+  #takeSuppressedField(): { readonly suppressed?: number } {
     const suppressed = this.#budget.takeSuppressed();
     return suppressed > 0 ? { suppressed } : {};
   }

@@ -50,6 +50,12 @@ const diskSchema = v.strictObject({
 const diskKey = (member: number): string => `${member}/disk`;
 const acknowledgedKey = (member: number): string => `${member}/told`;
 
+/** 3 for `3/disk`. Undefined for any other kind of key. */
+const memberOfDiskKey = (key: string): number | undefined => {
+  const member = Number(/^([1-9]\d*)\/disk$/.exec(key)?.[1]);
+  return Number.isSafeInteger(member) ? member : undefined;
+};
+
 const asBytes = (content: unknown): Uint8Array => Buffer.from(JSON.stringify(content));
 
 /** The record about the peer's present incarnation. The `disk` record must exist already, or be written together with this one. */
@@ -100,14 +106,15 @@ export const decodePeerRecords = (
 ): ReadonlyMap<number, RememberedPeer> => {
   const peers = new Map<number, RememberedPeer>();
   for (const [key, bytes] of records) {
-    const member = Number(/^([1-9]\d*)\/disk$/.exec(key)?.[1]);
-    if (!Number.isSafeInteger(member)) continue;
-    const { run: incarnation, diskId, lineage, ...disk } = decodeRecord(key, bytes, diskSchema);
+    const member = memberOfDiskKey(key);
+    if (member === undefined) continue;
+    const { run: incarnation, diskId, lineage, before, isOneLine } = decodeRecord(key, bytes, diskSchema);
     const toldKey = acknowledgedKey(member);
     // Both records are first written together. If this one is missing, the empty bytes fail to decode, which reports the damage.
     const now = decodeRecord(toldKey, records.get(toldKey) ?? new Uint8Array(), acknowledgedSchema);
     peers.set(member, {
-      ...disk,
+      before,
+      isOneLine,
       incarnation,
       lineage: lineage.runs,
       diskId: Buffer.from(diskId, 'hex'),

@@ -24,17 +24,18 @@ export interface SnapshotsOptions {
   readonly onStaged: (from: MemberId, term: Term, point: SnapshotPoint) => void;
 }
 
+/** Each part of a snapshot is both written to disk (`staging`) and loaded into a new state in memory (`store`). */
+interface IncomingSnapshot {
+  readonly from: MemberId;
+  readonly staging: SnapshotStaging;
+  readonly store: Store;
+  readonly progressLog: ProgressLog;
+}
+
 export class Snapshots {
   readonly #options: SnapshotsOptions;
   readonly #sending = new Set<MemberId>();
-  #incoming:
-    | {
-        readonly from: MemberId;
-        readonly staging: SnapshotStaging;
-        readonly store: Store;
-        readonly log: ProgressLog;
-      }
-    | undefined;
+  #incoming: IncomingSnapshot | undefined;
   /** Raft has not decided about the staged snapshot yet, or the disk is activating it. */
   #isAwaitingInstall = false;
   /** Parts are taken one at a time, even if they come on different links. */
@@ -48,8 +49,8 @@ export class Snapshots {
     if (this.#sending.has(to)) return;
     this.#sending.add(to);
     this.#stream(to, term).then(
-      () => this.#sent(to, undefined),
-      (error: unknown) => this.#sent(to, error),
+      () => this.#finishSending(to, undefined),
+      (error: unknown) => this.#finishSending(to, error),
     );
   }
 
@@ -71,7 +72,7 @@ export class Snapshots {
     }
   }
 
-  #sent(to: MemberId, error: unknown): void {
+  #finishSending(to: MemberId, error: unknown): void {
     this.#sending.delete(to);
     const ok = error === undefined;
     if (ok) this.#options.logger.info({ peer: to }, 'the peer accepted the snapshot');
@@ -98,8 +99,8 @@ export class Snapshots {
     if (part.number === 0) {
       await this.#discard();
       const staging = await this.#options.storage.stageSnapshot(point);
-      const log = new ProgressLog(this.#options, 'still receiving a snapshot');
-      this.#incoming = { from, staging, store: new Store(this.#options.storeOptions), log };
+      const progressLog = new ProgressLog(this.#options, 'still receiving a snapshot');
+      this.#incoming = { from, staging, store: new Store(this.#options.storeOptions), progressLog };
       this.#options.logger.info({ peer: from, index: point.index }, 'receiving a snapshot');
     }
     const incoming = this.#incoming;
@@ -110,8 +111,9 @@ export class Snapshots {
     }
     try {
       await incoming.staging.add(part, (records) => incoming.store.load(records));
-      incoming.log.report(() => ({ peer: from, parts: part.number + 1 }));
+      incoming.progressLog.report(() => ({ peer: from, parts: part.number + 1 }));
       if (!incoming.staging.complete) return;
+      // That was the last part. Finishing a large state takes long, so it is spread over several iterations.
       const steps = incoming.store.finishLoadInSteps();
       while (steps.next().done !== true) await this.#nextIteration();
     } catch (error) {
@@ -129,6 +131,7 @@ export class Snapshots {
     if (isAccepted) return;
     this.#isAwaitingInstall = false;
     const discarded = this.#discard();
+    // The next snapshot's parts wait until this one has been discarded.
     this.#receiveQueue = this.#receiveQueue.then(() => discarded);
   }
 

@@ -7,7 +7,7 @@
 import type { Change } from '../../../protocol/index.ts';
 import { limits } from '../../../protocol/index.ts';
 import { unreachable } from '../assert.ts';
-import { dueAtMsOf, type ExpiryGroup } from '../records/key-record.ts';
+import { dueAtMsOf, type ExpiryGroup, type Session } from '../records/key-record.ts';
 import { recordEvents } from './events.ts';
 import { requestHash } from './request-hash.ts';
 import { done, failed } from './results.ts';
@@ -82,8 +82,8 @@ const applyWrite = (tables: Tables, command: CommandOf<'write'>, changes: Change
   const remembered = session.answers?.get(sequence);
   const hash = requestHash(command.operations);
   if (remembered !== undefined) {
-    // Refuse a sequence number that is reused for other operations. A hash of 0 means that none was recorded. Servers of the first release
-    // return the remembered answer instead. Neither response changes the state, so a mixed cluster does not diverge.
+    // Refuse a sequence number that is reused for other operations. An answer that was stored without a hash has 0, and is not checked.
+    // Servers of the first release lack this check. It changes no state, so a mixed cluster does not diverge.
     if (remembered.requestHash !== 0 && remembered.requestHash !== hash) return sequenceReused(sequence);
     return remembered.answer;
   }
@@ -93,8 +93,19 @@ const applyWrite = (tables: Tables, command: CommandOf<'write'>, changes: Change
       `the session has ${limits.rememberedAnswersMax} unconfirmed responses: confirm the received ones with answered_below`,
     );
   }
-  // A new key's generations start above `generationFloor`, so that a deleted and forgotten key never repeats one.
-  const { revision, timeMs, generationFloor } = tables.counters;
+  return applyNewWrite(tables, command, session, hash, changes);
+};
+
+/** Checks the permissions of a write that the session has not seen before, executes it, and remembers its answer. */
+const applyNewWrite = (
+  tables: Tables,
+  command: CommandOf<'write'>,
+  session: Session,
+  hash: number,
+  changes: Change[],
+): CommandResult => {
+  const { principal, sequence, operations } = command;
+  const { strictQuotas } = tables.access;
   let quota: QuotaCheck | undefined;
   // Once the log has policies or revocations, each write is checked against them here, in addition to the gateway's check.
   if (tables.access.hasReplicatedRules) {
@@ -102,39 +113,30 @@ const applyWrite = (tables: Tables, command: CommandOf<'write'>, changes: Change
     if (subject === undefined) return identityNotRecorded;
     const permissions = tables.access.permissionsOf(subject, session.cachedPermissions);
     session.cachedPermissions = permissions;
-    const refusal = tables.access.refusal(permissions, command.operations, principal);
+    const refusal = tables.access.refusal(permissions, operations, principal);
     if (refusal !== undefined) {
       const answer = { kind: 'failed', failure: refusal } as const;
       tables.sessions.rememberAnswer(session, sequence, answer, hash);
       return answer;
     }
-    if (permissions.limits !== undefined)
-      quota = new QuotaCheck(
-        principal,
-        permissions.limits,
-        tables.futures.usage.of(principal),
-        tables.access.strictQuotas,
-      );
+    if (permissions.limits !== undefined) {
+      const usage = tables.futures.usage.of(principal);
+      quota = new QuotaCheck(principal, permissions.limits, usage, strictQuotas);
+    }
   }
-  const { strictQuotas } = tables.access;
+
+  // A new key's generations start above `generationFloor`, so that it never repeats a generation of a deleted key with the same name.
+  const { revision: lastRevision, timeMs, generationFloor } = tables.counters;
   const context = {
     nowMs: timeMs,
-    revision: revision + 1,
-    // The session's copy of the string, so that all its futures share it.
+    revision: lastRevision + 1,
+    // Equal to `principal`. Using the session's string saves memory, because all its futures then share one copy.
     principal: session.principal,
     session,
     strictQuotas,
     authorship: command.authorship,
   };
-  const answer = write(
-    tables.futures,
-    generationFloor,
-    command.operations,
-    context,
-    revision,
-    changes,
-    quota,
-  );
+  const answer = write(tables.futures, generationFloor, operations, context, lastRevision, changes, quota);
   // A write can carry audit events, such as who started or approved a run.
   if (command.events !== undefined && answer.kind === 'written')
     recordEvents(tables, command.events, answer.result, changes);
@@ -147,6 +149,9 @@ const sequenceReused = (sequence: number): CommandResult =>
     'STALE_REQUEST',
     `sequence number ${sequence} of this session was used for a different write: the client has an older copy of its data, and must open a new session`,
   );
+
+/** `member` is the id of the server to which the session's client is connected, or 0 for none. */
+const isAttachedToServer = (session: Session): boolean => session.member !== 0;
 
 /** Expires the listed futures and detached sessions, except those that have changed since or are not due yet. */
 const expire = (
@@ -167,7 +172,7 @@ const expire = (
     group ??= tables.expiries.begin(revision + 1, timeMs);
     tables.futures.expire(
       record,
-      // The future is no longer tied to a session, nor charged to a principal other than its producer.
+      // An expired future is tied to no session. Without a `payer`, it counts against its producer's quota.
       { future, lastGeneration, createdRevision, tied: undefined, payer: undefined },
       group,
     );
@@ -175,8 +180,7 @@ const expire = (
   }
   for (const { session: id, atMs } of sessions) {
     const session = tables.sessions.find(id);
-    // `member` is 0 while a session is detached. Otherwise its client has reconnected.
-    if (session === undefined || session.member !== 0) continue;
+    if (session === undefined || isAttachedToServer(session)) continue;
     if (session.expiresAtMs !== atMs || atMs > timeMs) continue;
     endSession(tables, session, changes);
   }
