@@ -41,20 +41,22 @@ export const nodeAccess = (
   };
   return {
     checkReachable: () => checkReachable(context, login.node, pause),
-    // The optional `judge` derives the outcome for the run history from the whole standard output, which is collected for it.
-    run: async ({ judge, ...work }, { stdout = ignore, stderr = ignore, ...streams }) => {
+    run: async (nodeLine, streams) => {
+      // The optional `judgeOutput` derives the outcome for the run history from the whole standard output, which is collected for it.
+      const { judge: judgeOutput, ...work } = nodeLine;
+      const { stdout = ignore, stderr = ignore, ...otherStreams } = streams;
       const stdoutChunks: Uint8Array[] = [];
       const result = await runShell(context, {
         ...orderOptions,
         ...work,
-        ...streams,
+        ...otherStreams,
         stderr,
         stdout: (bytes) => {
-          if (judge !== undefined) stdoutChunks.push(bytes.slice());
+          if (judgeOutput !== undefined) stdoutChunks.push(bytes.slice());
           return stdout(bytes);
         },
         judge: (exitCode) => {
-          const verdict = judge?.(Buffer.concat(stdoutChunks));
+          const verdict = judgeOutput?.(Buffer.concat(stdoutChunks));
           // A verdict cannot turn a non-zero exit code into a success. Undefined leaves the outcome to the exit code.
           return exitCode === 0 || verdict?.outcome === 'failed' ? verdict : undefined;
         },

@@ -26,38 +26,55 @@ export interface EventNote {
 /** The orchestrator's principal, and so the producer of everything that it writes. */
 export const orchestratorName = 'system:orchestrator';
 
+/** The part of an event that its key does not show. `by` is set if the orchestrator records another principal's decision. */
 type EventDetails = Pick<EventFields, 'kind' | 'outcome'> & { readonly by?: string };
 
-/** The start of a value. The orchestrator writes the members that events need first, so that a large result need not be parsed. */
-const valuePrefixOf = (operation: Operation): string =>
-  operation.kind === 'resolve' ? String.fromCharCode(...operation.value.subarray(0, 320)) : '';
+/** The orchestrator starts its JSON values with the fields that events need, so only this much of a large value has to be read. */
+const prefixBytes = 320;
 
+const valuePrefixOf = (operation: Operation): string =>
+  operation.kind === 'resolve' ? String.fromCharCode(...operation.value.subarray(0, prefixBytes)) : '';
+
+/** Reads `ok` from a result that starts with `{"outcome":"ok"`. */
 const outcomeOf = (operation: Operation): string | undefined =>
   /^\{"outcome":"([a-z_]{1,16})"/.exec(valuePrefixOf(operation))?.[1];
 
 /** The event for a run's result. An unknown outcome is recorded as 'failed'. */
-const ended = (operation: Operation): EventDetails => ({
-  kind: 'ended',
-  outcome:
-    ['ok', 'timed_out', 'cancelled'].find((candidate) => candidate === outcomeOf(operation)) ?? 'failed',
-});
-
-/**
- * The event for an update of a question, the future in which the orchestrator tracks an approval. Its value starts with the field `news`,
- * which says what has changed.
- */
-const questionDetails = (operation: Operation): EventDetails | undefined => {
-  const [, kind, by] =
-    /^\{"news":\{"kind":"(asked|approved|refused)"(?:,"by":"([^"]+)")?/.exec(valuePrefixOf(operation)) ?? [];
-  if (kind === 'asked') return { kind };
-  return (kind === 'approved' || kind === 'refused') && by !== undefined ? { kind, by } : undefined;
+const ended = (operation: Operation): EventDetails => {
+  const outcome = outcomeOf(operation);
+  if (outcome === 'ok' || outcome === 'timed_out' || outcome === 'cancelled')
+    return { kind: 'ended', outcome };
+  return { kind: 'ended', outcome: 'failed' };
 };
 
-const orchestratorDetails = ({ kind }: ParsedPlanKey, operation: Operation): EventDetails | undefined => {
+/**
+ * A question is the future in which the orchestrator tracks an approval. Its value starts with the latest change, such as
+ * `{"news":{"kind":"asked"` or `{"news":{"kind":"approved","by":"people:alice"`.
+ */
+const questionNews = /^\{"news":\{"kind":"(asked|approved|refused)"(?:,"by":"([^"]+)")?/;
+
+const questionDetails = (operation: Operation): EventDetails | undefined => {
+  const [, kind, by] = questionNews.exec(valuePrefixOf(operation)) ?? [];
+  if (kind === 'asked') return { kind };
+  const isDecision = kind === 'approved' || kind === 'refused';
+  return isDecision && by !== undefined ? { kind, by } : undefined;
+};
+
+const orchestratorDetails = (parsedKey: ParsedPlanKey, operation: Operation): EventDetails | undefined => {
   if (operation.kind !== 'resolve') return undefined;
-  if (kind === 'run') return { kind: 'started' };
-  if (kind === 'result') return ended(operation);
-  return kind === 'question' ? questionDetails(operation) : undefined;
+  if (parsedKey.kind === 'run') return { kind: 'started' };
+  if (parsedKey.kind === 'result') return ended(operation);
+  return parsedKey.kind === 'question' ? questionDetails(operation) : undefined;
+};
+
+const settles = ({ kind }: Operation): boolean => kind === 'resolve' || kind === 'reject';
+
+const createsRun = (operations: readonly Operation[], { plan, run }: ParsedPlanKey): boolean => {
+  const runKey = planRunKey(plan, run);
+  return operations.some(
+    (operation) =>
+      operation.key === runKey && operation.kind === 'resolve' && operation.preconditions.ifAbsent === true,
+  );
 };
 
 /** The event for a write to a run's keys by anyone but the orchestrator. */
@@ -66,19 +83,21 @@ const personDetails = (
   operation: Operation,
   operations: readonly Operation[],
 ): EventDetails => {
-  const { kind } = operation;
-  if (kind !== 'resolve' && kind !== 'reject') return { kind: 'altered' };
-  if (parsedKey.kind === 'approval') return { kind: kind === 'resolve' ? 'approved' : 'refused' };
-  if (parsedKey.kind === 'answer') return { kind: 'answered' };
-  if (parsedKey.kind !== 'result')
-    return { kind: parsedKey.kind === 'run' && kind === 'resolve' ? 'started' : 'altered' };
-  // Writing a run's result cancels the run, unless the same write creates it, as for a schedule whose plan cannot start.
-  const runKey = planRunKey(parsedKey.plan, parsedKey.run);
-  const createsRun = operations.some(
-    (candidate) =>
-      candidate.key === runKey && candidate.kind === 'resolve' && candidate.preconditions.ifAbsent === true,
-  );
-  return createsRun ? ended(operation) : { kind: 'cancelled' };
+  if (!settles(operation)) return { kind: 'altered' };
+  const isResolve = operation.kind === 'resolve';
+  switch (parsedKey.kind) {
+    case 'run':
+      return { kind: isResolve ? 'started' : 'altered' };
+    case 'approval':
+      return { kind: isResolve ? 'approved' : 'refused' };
+    case 'answer':
+      return { kind: 'answered' };
+    case 'result':
+      // Writing the result cancels a run. But a schedule whose plan cannot start writes the run and its result together.
+      return createsRun(operations, parsedKey) ? ended(operation) : { kind: 'cancelled' };
+    default:
+      return { kind: 'altered' };
+  }
 };
 
 const runEvent = (
@@ -92,15 +111,14 @@ const runEvent = (
     by === orchestratorName
       ? orchestratorDetails(parsedKey, operation)
       : personDetails(parsedKey, operation, operations);
-  return (
-    details && {
-      by,
-      ...details,
-      plan: parsedKey.plan,
-      run: parsedKey.run,
-      ...('step' in parsedKey && { step: parsedKey.step }),
-    }
-  );
+  if (details === undefined) return undefined;
+  return {
+    by,
+    ...details,
+    plan: parsedKey.plan,
+    run: parsedKey.run,
+    ...('step' in parsedKey && { step: parsedKey.step }),
+  };
 };
 
 /** The event for a change to a published plan, or for a denied request to run it. An accepted request gets its run's event instead. */
@@ -110,21 +128,42 @@ const publicationEvent = (by: string, operation: Operation): EventFields | undef
   if (request !== undefined && kind === 'resolve' && operation.contentType === refusedContentType)
     return { by, kind: 'denied', plan: request.plan };
   const plan = planOfPublication(key);
-  // Without `renew`, a declare leaves the published value in place. With it, the value is gone, as after a delete or a reject.
-  if (plan === undefined || (kind === 'declare' && !operation.renew)) return undefined;
-  return { by, kind: kind === 'resolve' ? 'published' : kind === 'touch' ? 'altered' : 'withdrawn', plan };
+  if (plan === undefined) return undefined;
+  if (kind === 'resolve') return { by, kind: 'published', plan };
+  if (kind === 'touch') return { by, kind: 'altered', plan };
+  if (kind === 'declare' && !operation.renew) return undefined;
+  // A delete, a reject and a declare with `renew` all remove the published value.
+  return { by, kind: 'withdrawn', plan };
 };
 
-/** The event for a cancelled order. A result that the node reports, or the PuppetDB bridge on its behalf, is not a cancellation. */
+/** A principal has the form `REALM:NAME`. */
+const nameOf = (principal: string): string => principal.slice(principal.indexOf(':') + 1);
+
+/** The event for a cancelled order. To cancel an order is to settle its result in place of the node. */
 const orderEvent = (by: string, operation: Operation): EventFields | undefined => {
-  const parsedKey =
-    operation.kind === 'resolve' || operation.kind === 'reject' ? parseOrderKey(operation.key) : undefined;
-  // Requests for a node's output look like order results, with a `~` in the run id. They cause no event.
-  if (parsedKey?.kind !== 'order_result' || parsedKey.run.includes('~')) return undefined;
-  const isWrittenByNode = by.slice(by.indexOf(':') + 1) === parsedKey.node;
-  // A result without a readable outcome, such as a rejection, counts as 'cancelled'.
-  const isReport = isWrittenByNode || (outcomeOf(operation) ?? 'cancelled') !== 'cancelled';
-  return isReport ? undefined : { by, kind: 'cancelled', run: parsedKey.run, node: parsedKey.node };
+  if (!settles(operation)) return undefined;
+  const parsedKey = parseOrderKey(operation.key);
+  if (parsedKey?.kind !== 'order_result') return undefined;
+  const { run, node } = parsedKey;
+  // Requests for a node's output look like order results, with a `~` in the run id.
+  if (run.includes('~')) return undefined;
+  if (nameOf(by) === node) return undefined;
+  // The PuppetDB bridge reports outcomes on a node's behalf. A cancellation has the outcome 'cancelled', or none if it is a rejection.
+  const outcome = outcomeOf(operation);
+  const isCancellation = outcome === 'cancelled' || outcome === undefined;
+  return isCancellation ? { by, kind: 'cancelled', run, node } : undefined;
+};
+
+/** The event for one of a write's operations. Most keys are ruled out without being parsed. */
+const eventOf = (
+  by: string,
+  operation: Operation,
+  operations: readonly Operation[],
+): EventFields | undefined => {
+  const { key } = operation;
+  if (key.startsWith('plans/')) return runEvent(by, operation, operations) ?? publicationEvent(by, operation);
+  if (key.endsWith('/result') && by !== orchestratorName) return orderEvent(by, operation);
+  return undefined;
 };
 
 /** The notes for a write by the principal `by`. Undefined if there are none, as for nearly all writes. */
@@ -135,13 +174,12 @@ export const eventNotesOf = (
   let notes: EventNote[] | undefined;
   let index = 0;
   for (const operation of operations) {
-    const { key } = operation;
-    let fields: EventFields | undefined;
-    if (key.startsWith('plans/'))
-      fields = runEvent(by, operation, operations) ?? publicationEvent(by, operation);
-    else if (key.endsWith('/result') && by !== orchestratorName) fields = orderEvent(by, operation);
-    if (fields !== undefined)
-      (notes ??= []).push({ operation: index, fields: JSON.stringify(fields).slice(1, -1) });
+    const event = eventOf(by, operation, operations);
+    if (event !== undefined) {
+      const jsonWithoutBraces = JSON.stringify(event).slice(1, -1);
+      notes ??= [];
+      notes.push({ operation: index, fields: jsonWithoutBraces });
+    }
     index += 1;
   }
   return notes;

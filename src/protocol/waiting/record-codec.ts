@@ -1,8 +1,12 @@
 /**
  * Reads, validates and writes the JSON of waiting records.
  *
- * In such a record, a blocked program lists its `waits`, and the keys that it `owes`: those that it will settle afterwards. An owed key's
- * `after` has the indexes of the waits that block it. The cluster detects deadlocks from these records.
+ * In such a record, a blocked program lists its `waits`, and the keys that it `owes`: those that it will settle afterwards. The cluster
+ * detects deadlocks from these records. This program will settle `url` once wait number 0, for both `host` and `port`, has finished:
+ *
+ *     { "waits": [{ "sets": [["host", "port"]] }], "owes": [{ "key": "url", "after": [0] }] }
+ *
+ * In the schemas, `converted` transforms a value, and `checked` adds a rule that returns any problem: a message, or `[path, message]`.
  */
 import * as v from 'valibot';
 import { FuturestoreError } from '../index.ts';
@@ -38,18 +42,20 @@ const loneSurrogates = /\p{Surrogate}/gu;
 export function shortened(text: string): string {
   const { textLengthMax } = recordLimits;
   if (text.length <= textLengthMax) return text;
-  const half = (textLengthMax - 1) >> 1;
+  const half = Math.floor((textLengthMax - 1) / 2);
   const halves = `${text.slice(0, half)}…${text.slice(-half)}`;
+  // The cuts may have split surrogate pairs.
   return halves.replaceAll(loneSurrogates, '');
 }
 
 const shortText = optional(converted(text, shortened));
 const sourceLocationFields = { what: shortText, file: shortText, line: optional(wholeNumber(0)) };
 
-/** Any number. Its range depends on another field, so the enclosing object's rule checks it. */
+/** A number whose range depends on another field, so an enclosing object's rule checks it. Other types become NaN, and fail that check. */
 const numberCheckedLater = converted(v.unknown(), (json) => (typeof json === 'number' ? json : Number.NaN));
 
-const keySets = checked(list(list(futureKey, 1, keysMax), 1, setsMax), (sets) => {
+const keySet = list(futureKey, 1, keysMax);
+const keySets = checked(list(keySet, 1, setsMax), (sets) => {
   const keys = sets.reduce((sum, set) => sum + set.length, 0);
   return keys > keysMax ? `have ${keys} keys in total, more than ${keysMax}` : undefined;
 });
@@ -68,11 +74,11 @@ const storedWaitSchema = checked(
     ...sourceLocationFields,
   }),
   ({ sets, pattern, at_least: atLeast = 1 }) => {
-    const problem = rangeProblem(atLeast, 1, sets?.length);
+    const problem = rangeProblem(atLeast, 1, sets?.length ?? Infinity);
     if (problem !== undefined) return [['at_least'], problem];
-    return (sets === undefined) === (pattern === undefined)
-      ? 'must have either sets or a pattern'
-      : undefined;
+    const hasSets = sets !== undefined;
+    const hasPattern = pattern !== undefined;
+    return hasSets === hasPattern ? 'must have either sets or a pattern' : undefined;
   },
 );
 
@@ -99,23 +105,22 @@ const waitIndexProblem = ({ waits, owes }: WaitingRecord): Problem | undefined =
   for (const [index, { after = [] }] of owes.entries()) {
     const tooMany = lengthProblem(after.length, 0, waits.length);
     if (tooMany !== undefined) return [['owes', index, 'after'], tooMany];
-    for (const [at, wait] of after.entries()) {
-      const problem = rangeProblem(wait, 0, waits.length - 1);
-      if (problem !== undefined) return [['owes', index, 'after', at], problem];
+    for (const [position, waitIndex] of after.entries()) {
+      const problem = rangeProblem(waitIndex, 0, waits.length - 1);
+      if (problem !== undefined) return [['owes', index, 'after', position], problem];
     }
   }
   return undefined;
 };
 
+const storedRecordSchema = object({
+  run: optional(segment),
+  waits: list(waitSchema, 1, waitsMax),
+  owes: optional(list(owedSchema, 0, owesMax)),
+});
+
 const recordSchema = checked<WaitingRecord>(
-  converted(
-    object({
-      run: optional(segment),
-      waits: list(waitSchema, 1, waitsMax),
-      owes: optional(list(owedSchema, 0, owesMax)),
-    }),
-    (record) => ({ ...record, owes: record.owes ?? [] }),
-  ),
+  converted(storedRecordSchema, (record) => ({ ...record, owes: record.owes ?? [] })),
   waitIndexProblem,
 );
 

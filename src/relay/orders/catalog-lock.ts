@@ -13,8 +13,8 @@ import { readFileIfThere } from './task.ts';
 const pollMs = 200;
 
 /**
- * A run of Puppet that waits for the lock asks `ps` about this process, several times. It fails if the process ends in between. So the
- * process stays for a while after it has released the lock.
+ * How long this process stays alive after it has released the lock. A Puppet run that waits for the lock calls `ps` on the holder several
+ * times, and fails if the holder exits between two calls.
  */
 const lingerMs = 3_000;
 
@@ -31,13 +31,14 @@ export const becomesFree = async (file: string, signal: AbortSignal): Promise<bo
 export const takeLock = async (file: string, signal: AbortSignal): Promise<(() => void) | undefined> => {
   // Before Puppet's first run there is no directory for it.
   mkdirSync(dirname(file), { recursive: true });
-  let staleHolder: string | undefined;
+  // A lock file that names no Puppet process is stale, or was just created and is still empty. So it is removed only if the next poll finds
+  // the same content.
+  let suspectContent: string | undefined;
   while (!tryLock(file)) {
-    const holder = readFileIfThere(file) ?? '';
-    // A lock is stale only if two polls see the same content, because a file that was just created is still empty.
-    if (isPuppet(holder)) staleHolder = undefined;
-    else if (staleHolder === holder) removeIfThere(file);
-    else staleHolder = holder;
+    const content = readFileIfThere(file) ?? '';
+    if (isPuppet(content)) suspectContent = undefined;
+    else if (content === suspectContent) removeIfThere(file);
+    else suspectContent = content;
     await sleep(pollMs);
     if (signal.aborted) return undefined;
   }

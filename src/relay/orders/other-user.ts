@@ -15,10 +15,15 @@ interface Account {
   readonly shell: string;
 }
 
-interface Launch extends Pick<Command, 'program' | 'arguments'> {
-  readonly environment: Readonly<Record<string, string | undefined>>;
+type Variables = Readonly<Record<string, string | undefined>>;
+
+interface Invocation extends Pick<Command, 'program' | 'arguments'> {
+  readonly environment: Variables;
   /** Absent: the relay's user. The program can open /dev/stdin and /dev/stderr only if they belong to this account. */
   readonly account?: Account;
+}
+
+interface Launch extends Invocation {
   /** Where the program's files are. */
   readonly files: string;
   /** Called when the program has exited. */
@@ -35,6 +40,11 @@ const systemProgram = (name: string): string => {
 
 const lookUpTimeoutMs = 30_000;
 
+/** For example `deploy:x:1001:1001:Deploy user:/home/deploy:/bin/bash`. */
+const passwdEntry = /^(?<name>[^:]+):[^:]*:(?<uid>\d+):(?<gid>\d+):[^:]*:(?<home>[^:]*):(?<shell>.*)/;
+/** For example `staff:x:50:alice,bob`. */
+const groupEntry = /^[^:]+:[^:]*:(?<gid>\d+):/;
+
 /** Looks up a user with getent, so that users of LDAP and other directories are found. */
 export const accountOf = (user: string): Account => {
   const found = spawnSync(systemProgram('getent'), ['passwd', user], {
@@ -43,8 +53,8 @@ export const accountOf = (user: string): Account => {
   });
   // getent exits with 2 if there is no such entry.
   if (found.status === 2) throw new Error(`this node has no user ${user}`);
-  const [, name, uid, gid, home = '', shell = ''] =
-    /^([^:]+):[^:]*:(\d+):(\d+):[^:]*:([^:]*):(.*)/.exec(found.status === 0 ? found.stdout : '') ?? [];
+  const entry = found.status === 0 ? passwdEntry.exec(found.stdout) : undefined;
+  const { name, uid, gid, home = '', shell = '' } = entry?.groups ?? {};
   if (name === undefined)
     throw new Error(`the user ${user} could not be looked up: try getent passwd ${user} on the node`);
   return { name, uid: Number(uid), gid: Number(gid), home, shell: shell === '' ? '/bin/sh' : shell };
@@ -59,7 +69,8 @@ export const ownerOf = (owner: string): Pick<Account, 'uid' | 'gid'> => {
     encoding: 'utf8',
     timeout: lookUpTimeoutMs,
   });
-  const gid = found.status === 0 ? /^[^:]+:[^:]*:(\d+):/.exec(found.stdout)?.[1] : undefined;
+  const entry = found.status === 0 ? groupEntry.exec(found.stdout) : undefined;
+  const { gid } = entry?.groups ?? {};
   if (gid === undefined)
     throw new Error(`the group ${group} was not found: try getent group ${group} on the node`);
   return { uid: account.uid, gid: Number(gid) };
@@ -68,7 +79,8 @@ export const ownerOf = (owner: string): Pick<Account, 'uid' | 'gid'> => {
 /** Runs `work` with the account's effective ids. That affects the whole process, so only an order's own process may call it. */
 export const asUser = async <T>(account: Account | undefined, work: () => Promise<T>): Promise<T> => {
   if (account === undefined || account.uid === process.geteuid?.()) return work();
-  const [groups = [], gid = 0] = [process.getgroups?.(), process.getegid?.()];
+  const previousGroups = process.getgroups?.() ?? [];
+  const previousGid = process.getegid?.() ?? 0;
   const { stdout } = spawnSync(systemProgram('id'), ['-G', account.name], {
     encoding: 'utf8',
     timeout: lookUpTimeoutMs,
@@ -79,9 +91,10 @@ export const asUser = async <T>(account: Account | undefined, work: () => Promis
   try {
     return await work();
   } finally {
+    // Only root can change its ids, so the previous user was root.
     process.seteuid?.(0);
-    process.setegid?.(gid);
-    process.setgroups?.(groups);
+    process.setegid?.(previousGid);
+    process.setgroups?.(previousGroups);
   }
 };
 
@@ -100,59 +113,84 @@ const copyFiles = (from: string, directory: string, { uid, gid }: Account): void
   chmodSync(directory, 0o711);
 };
 
-/**
- * Prepares the launch of an order's command. `directory` is the order's own, with the script's or task's files. With `runAs`, these are
- * copied to `runAs.directory`. Throws if the program cannot run as that user.
- */
-export const prepareLaunch = (
-  { program, arguments: args, environment, runAs, tells: outputKind }: Command,
-  directory: string,
-): Launch => {
-  const files = join(directory, filesDirectoryName);
-  // Commands, scripts and tasks, which have an `outputKind`, get /etc/environment. Puppet must behave as it does as a service.
-  const siteVariables = outputKind === undefined ? {} : siteEnvironment();
-  const asRelayUser = {
-    program,
-    arguments: args,
-    environment: { ...siteVariables, ...programEnvironment(process.env), ...environment },
-  };
-  if (runAs === undefined) return { ...asRelayUser, files, cleanUp: () => undefined };
-  const account = accountOf(runAs.user);
+/** Creates `directory` with a copy of the files for the user. Returns the function that removes it. */
+const createTemporaryCopy = (files: string, directory: string, account: Account): (() => void) => {
+  // This fails if another user has already created the directory.
+  mkdirSync(directory, { mode: 0o700 });
+  // Unlike `rmSync`, rm cannot be led elsewhere by a user who replaces a directory with a link meanwhile.
+  const remove = (): void =>
+    void spawnSync(systemProgram('rm'), ['-rf', '--', directory], { stdio: 'ignore' });
+  try {
+    copyFiles(files, directory, account);
+  } catch (error) {
+    remove();
+    throw error;
+  }
+  return remove;
+};
+
+const relayUserInvocation = (command: Command, siteVariables: Variables): Invocation => ({
+  program: command.program,
+  arguments: command.arguments,
+  environment: { ...siteVariables, ...programEnvironment(process.env), ...command.environment },
+});
+
+/** Wraps the command in setpriv, because Node.js's own way to change the user drops the supplementary groups. */
+const otherUserInvocation = (
+  command: Command,
+  siteVariables: Variables,
+  account: Account,
+  orderDirectory: string,
+): Invocation => {
   const { name, uid, gid, home, shell } = account;
-  const isRelayUser = uid === process.getuid?.();
-  if (!isRelayUser && process.getuid?.() !== 0)
+  if (process.getuid?.() !== 0)
     throw new Error(`the relay cannot run programs as ${name}, because it does not run as root`);
-  // Uses setpriv, because Node.js's own way to change the user drops the supplementary groups.
-  const asOtherUser = !isRelayUser && {
+  const inherited = Object.entries(process.env).filter(([variable]) => inheritedVariables.test(variable));
+  return {
     program: systemProgram('setpriv'),
-    arguments: [`--reuid=${uid}`, `--regid=${gid}`, '--init-groups', '--', program, ...args],
-    account,
+    arguments: [
+      `--reuid=${uid}`,
+      `--regid=${gid}`,
+      '--init-groups',
+      '--',
+      command.program,
+      ...command.arguments,
+    ],
     environment: {
       ...siteVariables,
-      ...Object.fromEntries(
-        Object.entries(process.env).filter(([variable]) => inheritedVariables.test(variable)),
-      ),
+      ...Object.fromEntries(inherited),
       // Identifies the program as part of this order.
-      [orderMarkerVariable]: directory,
+      [orderMarkerVariable]: orderDirectory,
       HOME: home,
       USER: name,
       LOGNAME: name,
       SHELL: shell,
-      ...environment,
+      ...command.environment,
     },
+    account,
   };
-  const launch = { ...asRelayUser, ...asOtherUser, files: join(runAs.directory, filesDirectoryName) };
-  if (!existsSync(files)) return { ...launch, cleanUp: () => undefined };
-  // This fails if somebody else has made the directory.
-  mkdirSync(runAs.directory, { mode: 0o700 });
-  // Unlike `rmSync`, rm cannot be led elsewhere by a user who replaces a directory with a link meanwhile.
-  const cleanUp = (): void =>
-    void spawnSync(systemProgram('rm'), ['-rf', '--', runAs.directory], { stdio: 'ignore' });
-  try {
-    copyFiles(files, runAs.directory, account);
-  } catch (error) {
-    cleanUp();
-    throw error;
-  }
-  return { ...launch, cleanUp };
+};
+
+const noCleanUp = (): void => undefined;
+
+/**
+ * Prepares the launch of an order's command. The script's or task's files, if any, are in `orderDirectory`. With `runAs`, they are
+ * copied to `runAs.directory`. Throws if the program cannot run as that user.
+ */
+export const prepareLaunch = (command: Command, orderDirectory: string): Launch => {
+  const { runAs } = command;
+  const files = join(orderDirectory, filesDirectoryName);
+  // Commands, scripts and tasks get the variables in /etc/environment. Puppet does not, because it must behave as it does as a service.
+  const isCommandScriptOrTask = command.tells !== undefined;
+  const siteVariables = isCommandScriptOrTask ? siteEnvironment() : {};
+  if (runAs === undefined)
+    return { ...relayUserInvocation(command, siteVariables), files, cleanUp: noCleanUp };
+
+  const account = accountOf(runAs.user);
+  const isRelayUser = account.uid === process.getuid?.();
+  const invocation = isRelayUser
+    ? relayUserInvocation(command, siteVariables)
+    : otherUserInvocation(command, siteVariables, account, orderDirectory);
+  const cleanUp = existsSync(files) ? createTemporaryCopy(files, runAs.directory, account) : noCleanUp;
+  return { ...invocation, files: join(runAs.directory, filesDirectoryName), cleanUp };
 };

@@ -5,10 +5,18 @@
  * It has a checksum of the payload, and the key of the header's MAC. That key is derived one-way from the file key, so it decrypts
  * nothing.
  */
-import { createHash, createHmac, hkdfSync } from 'node:crypto';
+import { createHash, hkdfSync } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
 import * as v from 'valibot';
 import { FuturestoreError } from '../../protocol/index.ts';
+import {
+  ageMagic,
+  hasValidMac,
+  headerLength,
+  readSection,
+  replaceSection,
+  sectionName,
+} from './age-header.ts';
 import { damagedFile } from './damage.ts';
 import type { Damage } from './damage.ts';
 import { checkedInfo } from './snapshot-info.ts';
@@ -17,10 +25,6 @@ import type { SnapshotFileInfo, SnapshotFileSummary } from './snapshot-info.ts';
 /** Loaded only for encrypted files, because no server needs it. */
 const loadAge = () => import('age-encryption');
 
-const ageMagic = 'age-encryption.org/v1\n';
-const sectionName = 'futurestore/snapshot';
-/** The start of the header's last line, which holds its MAC. */
-const lastLineStart = '\n---';
 /** The most recipients of a file. The largest kind of key uses 5 KB of the header. */
 const publicKeysMax = 20;
 /** Keeps a damaged header from filling the memory. */
@@ -35,22 +39,6 @@ interface Section extends SnapshotFileSummary {
   readonly headerKey: string;
 }
 
-/** Encodes a section's body as age does: base64 in lines of 64 characters, and a shorter one at the end, which can be empty. */
-const bodyOf = (text: string): string =>
-  `${Buffer.from(text).toString('base64').replace(/=+$/, '').replace(/.{64}/g, '$&\n')}\n`;
-
-const headerMac = (header: string, headerKey: Uint8Array): string => {
-  const covered = header.slice(0, header.indexOf(lastLineStart) + lastLineStart.length);
-  return createHmac('sha256', headerKey).update(covered).digest('base64').replace(/=+$/, '');
-};
-
-/** The length of the header if all of it is there. */
-const headerLength = (start: Buffer): number | undefined => {
-  const lastLine = start.indexOf(lastLineStart);
-  const end = lastLine < 0 ? -1 : start.indexOf('\n', lastLine + lastLineStart.length);
-  return end < 0 ? undefined : end + 1;
-};
-
 /** Where the content of a snapshot file goes. */
 export interface Output {
   write(bytes: Uint8Array): Promise<void>;
@@ -59,7 +47,55 @@ export interface Output {
   discard(): Promise<void>;
 }
 
-/** An output that encrypts for the public keys. `append` must write to the end of `file`. */
+interface WrittenFile {
+  readonly header: string | undefined;
+  readonly bytes: number;
+  /** The checksum of everything after the header. */
+  readonly sha256: string;
+}
+
+/** Appends age's output to the file, until the stream ends. */
+const appendAll = async (
+  ciphertext: AsyncIterable<Uint8Array>,
+  append: (bytes: Uint8Array) => Promise<void>,
+): Promise<WrittenFile> => {
+  const payloadHash = createHash('sha256');
+  let header: string | undefined;
+  let bytes = 0;
+  let fileStart = Buffer.alloc(0);
+  for await (const piece of ciphertext) {
+    await append(piece);
+    bytes += piece.length;
+    if (header !== undefined) {
+      payloadHash.update(piece);
+      continue;
+    }
+    // Collect pieces until they contain the whole header.
+    fileStart = Buffer.concat([fileStart, piece]);
+    const length = headerLength(fileStart);
+    if (length === undefined) continue;
+    header = fileStart.toString('latin1', 0, length);
+    payloadHash.update(fileStart.subarray(length));
+  }
+  return { header, bytes, sha256: payloadHash.digest('hex') };
+};
+
+/** The fields of our section that are not known before the file is written. */
+type LateFields = Pick<Section, 'records' | 'bytes' | 'sha256' | 'headerKey'>;
+
+const longestLateFields: LateFields = {
+  records: Number.MAX_SAFE_INTEGER,
+  bytes: Number.MAX_SAFE_INTEGER,
+  sha256: '0'.repeat(64),
+  headerKey: '0'.repeat(64),
+};
+
+/**
+ * An output that encrypts for the public keys. `append` must write to the end of `file`.
+ *
+ * The header comes first in the file, but our section describes what follows. So the header is written with a placeholder that reserves
+ * enough space, and `finish` overwrites it in place.
+ */
 export const encryptedOutput = async (
   file: FileHandle,
   append: (bytes: Uint8Array) => Promise<void>,
@@ -73,86 +109,50 @@ export const encryptedOutput = async (
     );
   }
   const { Encrypter, Stanza } = await loadAge();
-  const sectionOf = (fields: Pick<Section, 'records' | 'bytes' | 'sha256' | 'headerKey'>): string =>
+  const sectionJson = (fields: LateFields): string =>
     JSON.stringify({ ...info, encryptedFor: publicKeys, ...fields } satisfies Section);
-  // The header is written first, and again when the checksum is known. It must not change its length.
-  const zeroHex = '0'.repeat(64);
-  const longestNumber = Number.MAX_SAFE_INTEGER;
-  const placeholder = sectionOf({
-    records: longestNumber,
-    bytes: longestNumber,
-    sha256: zeroHex,
-    headerKey: zeroHex,
-  });
+  const placeholder = sectionJson(longestLateFields);
+
   let headerKey = Buffer.alloc(0);
   const encrypter = new Encrypter();
   for (const key of publicKeys) encrypter.addRecipient(key);
-  // A pseudo-recipient, which lets us see the file key and add our section (a stanza, in age's terms) to the header.
+  // A pseudo-recipient, which `encrypt` calls with the file key. It derives the MAC's key as age does, and adds our section (a stanza).
   encrypter.addRecipient({
     wrapFileKey: (fileKey) => {
       headerKey = Buffer.from(hkdfSync('sha256', fileKey, '', 'header', 32));
       return [new Stanza([sectionName], Buffer.from(placeholder))];
     },
   });
+
   const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
-  const encrypted = await encrypter.encrypt(readable);
-  const input = writable.getWriter();
-  const sha256 = createHash('sha256');
-  let header: string | undefined;
-  let bytes = 0;
-  // In the background: append age's output to the file, keep its header, and hash everything after the header.
-  const written = (async () => {
-    let start = Buffer.alloc(0);
-    for await (const piece of encrypted) {
-      await append(piece);
-      bytes += piece.length;
-      if (header !== undefined) {
-        sha256.update(piece);
-        continue;
-      }
-      start = Buffer.concat([start, piece]);
-      const length = headerLength(start);
-      if (length === undefined) continue;
-      header = start.toString('latin1', 0, length);
-      sha256.update(start.subarray(length));
-    }
-  })();
-  // The next write reports the error.
-  written.catch(() => undefined);
+  const ciphertext = await encrypter.encrypt(readable);
+  const plaintext = writable.getWriter();
+  const backgroundWrite = appendAll(ciphertext, append);
+  // Avoid an unhandled rejection: the next `write` or `finish` reports the error.
+  backgroundWrite.catch(() => undefined);
   /** If the stream fails because the file could not be written, throws the file's error instead. */
-  const withWriteError = async (done: Promise<void>): Promise<void> => {
+  const withWriteError = async (streamOperation: Promise<void>): Promise<void> => {
     try {
-      await done;
+      await streamOperation;
     } catch (error) {
-      await written;
+      await backgroundWrite;
       throw error;
     }
   };
   return {
-    write: (content) => withWriteError(input.write(content)),
+    write: (content) => withWriteError(plaintext.write(content)),
     finish: async (records) => {
-      await withWriteError(input.close());
-      await written;
+      await withWriteError(plaintext.close());
+      const { header, bytes, sha256 } = await backgroundWrite;
       if (header === undefined) throw new Error('age wrote no header');
-      const section = sectionOf({
-        records,
-        bytes,
-        sha256: sha256.digest('hex'),
-        headerKey: headerKey.toString('hex'),
-      });
-      // Put the real section in place of the placeholder, recompute the MAC, and overwrite the header.
-      const headerWithSection = header.replace(
-        bodyOf(placeholder),
-        bodyOf(section.padEnd(placeholder.length)),
-      );
-      const lastLine = headerWithSection.lastIndexOf(lastLineStart) + lastLineStart.length;
-      const finalHeader = `${headerWithSection.slice(0, lastLine)} ${headerMac(headerWithSection, headerKey)}\n`;
+      const section = sectionJson({ records, bytes, sha256, headerKey: headerKey.toString('hex') });
+      const finalHeader = replaceSection(header, placeholder, section, headerKey);
       await file.write(Buffer.from(finalHeader, 'latin1'), 0, header.length, 0);
       return bytes;
     },
     discard: async () => {
-      await input.abort().catch(() => undefined);
-      await written.catch(() => undefined);
+      await plaintext.abort().catch(() => undefined);
+      await backgroundWrite.catch(() => undefined);
     },
   };
 };
@@ -172,10 +172,10 @@ export const readAgeHeader = async (file: FileHandle, path: string): Promise<Hea
   const length = headerLength(start);
   if (length === undefined) throw damage('its header is truncated');
   const header = start.toString('latin1', 0, length);
-  const [, body] = header.split(`\n-> ${sectionName}\n`);
-  if (body === undefined) return { length };
-  const section = sectionFrom(body, damage);
-  if (!header.endsWith(`${lastLineStart} ${headerMac(header, Buffer.from(section.headerKey, 'hex'))}\n`))
+  const json = readSection(header);
+  if (json === undefined) return { length };
+  const section = parseSection(json, damage);
+  if (!hasValidMac(header, Buffer.from(section.headerKey, 'hex')))
     throw damage('its header has a wrong checksum');
   return { length, section };
 };
@@ -191,13 +191,9 @@ const ownFields = v.object({
   encryptedFor: v.array(word),
 });
 
-/** `body` begins with the section, and more of the header follows. */
-const sectionFrom = (body: string, damage: Damage): Section => {
-  const lines = body.split('\n');
-  // The section ends with its first line of fewer than 64 characters.
-  const text = lines.slice(0, lines.findIndex((line) => line.length < 64) + 1).join('');
+const parseSection = (json: string, damage: Damage): Section => {
   try {
-    const fields: unknown = JSON.parse(Buffer.from(text, 'base64').toString());
+    const fields: unknown = JSON.parse(json);
     return { ...checkedInfo(fields), ...v.parse(ownFields, fields) };
   } catch (error) {
     throw damage('its header is malformed', error);
@@ -209,7 +205,7 @@ export const verifyEncrypted = async (
   file: FileHandle,
   path: string,
   { length, section }: Header,
-  onRead: (share: number) => void,
+  onRead: (fractionRead: number) => void,
 ): Promise<SnapshotFileSummary> => {
   if (section === undefined) {
     throw new FuturestoreError(
@@ -237,7 +233,7 @@ export const verifyEncrypted = async (
   return summary;
 };
 
-/** A sequential source of file content. */
+/** File content, with the methods of a `FileHandle`. It is read from start to end, so an implementation may ignore `position`. */
 export interface Input {
   read(
     buffer: Buffer,
@@ -247,6 +243,18 @@ export interface Input {
   ): Promise<{ readonly bytesRead: number }>;
   close(): Promise<void>;
 }
+
+const streamOf = (file: FileHandle): ReadableStream<Uint8Array> => {
+  let at = 0;
+  return new ReadableStream<Uint8Array>({
+    pull: async (controller) => {
+      const { buffer, bytesRead } = await file.read(Buffer.alloc(pieceBytes), 0, pieceBytes, at);
+      at += bytesRead;
+      if (bytesRead === 0) controller.close();
+      else controller.enqueue(buffer.subarray(0, bytesRead));
+    },
+  });
+};
 
 /** The plain content of an encrypted file, and its size. Throws CONFIGURATION_INVALID if no key opens the file. */
 export const decryptedInput = async (
@@ -275,32 +283,24 @@ export const decryptedInput = async (
       throw error instanceof FuturestoreError ? error : damagedFile(path, 'it cannot be decrypted', error);
     }
   };
-  const { size } = await file.stat();
-  let at = 0;
-  const encrypted = new ReadableStream<Uint8Array>({
-    pull: async (controller) => {
-      const { buffer, bytesRead } = await file.read(Buffer.alloc(pieceBytes), 0, pieceBytes, at);
-      at += bytesRead;
-      if (bytesRead === 0) controller.close();
-      else controller.enqueue(buffer.subarray(0, bytesRead));
-    },
-  });
+  const { size: encryptedSize } = await file.stat();
+  const encrypted = streamOf(file);
   return reportingDamage(async () => {
     const content = await decrypter.decrypt(encrypted);
     const reader = content.getReader();
-    let next: Uint8Array = Buffer.alloc(0);
+    let unread: Uint8Array = Buffer.alloc(0);
     return {
-      size: content.size(size),
+      size: content.size(encryptedSize),
       input: {
         read: async (buffer, offset, length) => {
-          while (next.length === 0) {
+          while (unread.length === 0) {
             const { done, value } = await reportingDamage(() => reader.read());
             if (done) return { bytesRead: 0 };
-            next = value;
+            unread = value;
           }
-          const bytesRead = Math.min(length, next.length);
-          buffer.set(next.subarray(0, bytesRead), offset);
-          next = next.subarray(bytesRead);
+          const bytesRead = Math.min(length, unread.length);
+          buffer.set(unread.subarray(0, bytesRead), offset);
+          unread = unread.subarray(bytesRead);
           return { bytesRead };
         },
         close: async () => {

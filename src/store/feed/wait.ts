@@ -1,18 +1,18 @@
 /**
  * One await for explicit keys, and the rules for when it completes.
  *
- * An await lists alternatives. Each is a set of keys, and is complete when all of them have values. A slot is one key of one
- * alternative. A value is usable if it has not expired, and its generation is at least `leastGeneration`. `source` is the store's state.
+ * An await lists alternatives: `[[a, b], [a, c]]` waits for a and b, or for a and c. An alternative is complete when all its keys have
+ * usable values: ones that have not expired, and whose generation is at least `leastGeneration`.
  */
 import type { Future } from '../../protocol/index.ts';
 import type { FeedSource } from './types.ts';
 import type { Connection, FeedRequest } from './subscription.ts';
 
-/**
- * How an await ends: with all futures of one alternative, or of as many as it needs; or with the one that was rejected.
- */
+/** How an await ends. */
 export interface Verdict {
+  /** The index of the first complete alternative, or of the one with the rejected future. */
   readonly alternative: number;
+  /** The values that satisfy the await, or the one rejected future that makes it fail. */
   readonly futures: readonly Future[];
 }
 
@@ -24,22 +24,26 @@ interface Condition {
   readonly leastGeneration: number;
   /** How many alternatives must be complete. `undefined`: one, and a rejection ends the await at once. */
   readonly atLeast: number | undefined;
-  /** For each slot, in order: whether its key has a usable value. */
+  /** Whether each slot's key has a usable value. A slot is an index into the flattened alternatives, so `[[a, b], [a, c]]` has four. */
   readonly isSlotSatisfied: boolean[];
   /** For each alternative: how many of its slots have no usable value yet. */
   readonly missingCounts: number[];
 }
 
-/** The condition for one key in any generation, the usual case, is the key itself. That saves 300 bytes of arrays. */
+/** The usual await is for one key in any generation. Its condition is stored as just that key, which saves 300 bytes of arrays. */
+type SingleKey = string;
+
+const isSingleKey = (condition: SingleKey | Condition): condition is SingleKey =>
+  typeof condition === 'string';
+
 const conditionOf = (
   alternatives: Alternatives,
   leastGeneration: number,
   atLeast: number | undefined,
-): string | Condition => {
-  const [first, ...otherAlternatives] = alternatives;
-  const [key, ...otherKeys] = first ?? [];
-  const isOneKeyInAnyGeneration = otherAlternatives.length + otherKeys.length + leastGeneration === 0;
-  if (key !== undefined && isOneKeyInAnyGeneration) return key;
+): SingleKey | Condition => {
+  const onlyAlternative = alternatives.length === 1 ? alternatives[0] : undefined;
+  const onlyKey = onlyAlternative?.length === 1 ? onlyAlternative[0] : undefined;
+  if (onlyKey !== undefined && leastGeneration === 0) return onlyKey;
   return {
     alternatives,
     leastGeneration,
@@ -59,18 +63,18 @@ export interface WaitDescription {
 }
 
 /**
- * One await. Its counters follow the changes of its keys and show when it *seems* complete. Then `evaluate` reads all keys
- * and decides, because a value may have expired meanwhile, and that is not always a change.
+ * One await. `noteChange` cheaply counts which keys have values, and reports when the await seems complete. `evaluate` then reads all keys
+ * again and decides, because a value can pass its expiry time before the store reports that as a change.
  */
 export class Wait implements FeedRequest {
   readonly connection: Connection;
   readonly request: number;
-  readonly #condition: string | Condition;
-  /** Cluster time when it came. In seconds, which fit into a small integer: milliseconds would take 16 bytes more. */
+  readonly #condition: SingleKey | Condition;
+  /** Cluster time when the await arrived. In seconds, which fit into a small integer: milliseconds would take 16 bytes more. */
   readonly sinceS: number;
   /**
-   * `routed`: registered for changes of all its keys. `queued`: the next `Feed.take` evaluates it. One field instead of three saves 16
-   * bytes.
+   * The feed sets this. An await is `routed` once it is registered for the changes of its keys, and `queued` while an `evaluate` is due.
+   * One field uses 16 bytes less than three booleans.
    */
   phase: 'new' | 'queued' | 'routed' | 'routed_and_queued' | 'over' = 'new';
 
@@ -106,12 +110,12 @@ export class Wait implements FeedRequest {
   }
 
   get keyCount(): number {
-    return typeof this.#condition === 'string' ? 1 : this.#condition.isSlotSatisfied.length;
+    return isSingleKey(this.#condition) ? 1 : this.#condition.isSlotSatisfied.length;
   }
 
   describe(): WaitDescription {
     const condition = this.#condition;
-    if (typeof condition === 'string') return { alternatives: [[condition]] };
+    if (isSingleKey(condition)) return { alternatives: [[condition]] };
     const { alternatives, leastGeneration, atLeast } = condition;
     return {
       alternatives,
@@ -122,14 +126,14 @@ export class Wait implements FeedRequest {
 
   /** Visits the key of each slot, so a key can be visited more than once. */
   eachKey(visit: (key: string) => void): void {
-    if (typeof this.#condition === 'string') visit(this.#condition);
+    if (isSingleKey(this.#condition)) visit(this.#condition);
     else for (const keys of this.#condition.alternatives) for (const key of keys) visit(key);
   }
 
   /** Reads all keys as they are at `nowMs` and corrects the counters. Returns how the await ends, if it does. */
   evaluate(source: FeedSource, nowMs: number): Verdict | undefined {
     const condition = this.#condition;
-    if (typeof condition === 'string') {
+    if (isSingleKey(condition)) {
       const future = freshOf(condition, source, nowMs);
       const ends = future !== undefined && (this.isSatisfiedBy(future) || this.isRejectedBy(future));
       return ends ? { alternative: 0, futures: [future] } : undefined;
@@ -159,17 +163,17 @@ export class Wait implements FeedRequest {
   noteChange(key: string, future: Future | undefined): boolean {
     const isSatisfied = this.isSatisfiedBy(future);
     const condition = this.#condition;
-    if (typeof condition === 'string') return isSatisfied;
-    let complete = 0;
+    if (isSingleKey(condition)) return isSatisfied;
+    let completeCount = 0;
     let slot = 0;
     for (let alternative = 0; alternative < condition.alternatives.length; alternative += 1) {
       for (const candidate of condition.alternatives[alternative] ?? []) {
         if (candidate === key) updateSlot(condition, slot, alternative, isSatisfied);
         slot += 1;
       }
-      if (condition.missingCounts[alternative] === 0) complete += 1;
+      if (condition.missingCounts[alternative] === 0) completeCount += 1;
     }
-    return complete >= (condition.atLeast ?? 1);
+    return completeCount >= (condition.atLeast ?? 1);
   }
 
   /** Whether the future has a usable value. The caller must have applied its TTL, with `source.fresh`. */
@@ -194,17 +198,16 @@ const verdictOf = (
   if (atLeast === undefined) return first ?? rejected[0];
   if (first !== undefined && complete.length >= atLeast) {
     // A key can be in several alternatives.
-    const futures = new Map(
-      complete.flatMap((verdict) => verdict.futures.map((future) => [future.key, future])),
-    );
-    return { alternative: first.alternative, futures: [...futures.values()] };
+    const futuresByKey = new Map<string, Future>();
+    for (const { futures } of complete) for (const future of futures) futuresByKey.set(future.key, future);
+    return { alternative: first.alternative, futures: [...futuresByKey.values()] };
   }
-  // A rejection ends the await only if too few alternatives remain.
-  return alternatives.length - rejected.length < atLeast ? rejected[0] : undefined;
+  const canStillComplete = alternatives.length - rejected.length >= atLeast;
+  return canStillComplete ? undefined : rejected[0];
 };
 
-const hasRequiredGeneration = ({ generation }: Future, condition: string | Condition): boolean =>
-  typeof condition === 'string' || generation >= condition.leastGeneration;
+const hasRequiredGeneration = ({ generation }: Future, condition: SingleKey | Condition): boolean =>
+  isSingleKey(condition) || generation >= condition.leastGeneration;
 
 /** The key's future as of `nowMs`: expired if its TTL has ended. */
 const freshOf = (key: string, source: FeedSource, nowMs: number): Future | undefined => {

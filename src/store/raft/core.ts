@@ -39,8 +39,8 @@ export interface Leadership {
   heartbeatElapsed: number;
   transfer: Transfer | undefined;
   /**
-   * The index of an empty entry that this leader appended after it had applied the current configuration. A member that
-   * has this entry on disk also has on disk that the configuration is committed. undefined: not appended yet.
+   * After applying a configuration, the leader appends an empty entry, the seal. A member that writes the seal to disk also records that
+   * the configuration is committed. Undefined until the current configuration's seal is appended.
    */
   sealIndex: LogIndex | undefined;
 }
@@ -86,7 +86,7 @@ export class Core {
   leader: MemberId | undefined;
   leadership: Leadership | undefined;
   pendingSnapshot: PendingSnapshot | undefined;
-  /** The configurations up to this index are settled: a leader reported that a quorum has on disk that they are committed. */
+  /** The index up to which a leader has reported the configurations as settled: a quorum has recorded their commit on disk. */
   settledTo = asLogIndex(0);
   /** The answers in the present campaign. */
   readonly votes = new Map<MemberId, boolean>();
@@ -97,7 +97,7 @@ export class Core {
    * a quorum answers.
    */
   electionElapsed = 0;
-  /** Election timeouts since a leader was heard in which this member did not campaign: it may not, or not yet. */
+  /** How many election timeouts this member has let pass without campaigning, since it last heard a leader. */
   timeoutsWithoutCampaign = 0;
   /**
    * This member has acknowledged the log up to `acknowledgedIndex` to the leader of `acknowledgedTerm`, or will do so once
@@ -154,8 +154,8 @@ export class Core {
   }
 
   /**
-   * A campaign can fail because votes were split, or because a member that heard the leader a moment longer refused. The
-   * next attempt comes after half the usual timeout: by then there is no leader that it could disturb.
+   * Schedules the next attempt, in case this campaign fails: votes may be split, or a voter may still believe that the leader is alive.
+   * Half the usual timeout is enough, because by then there is no leader that a campaign could disturb.
    */
   startCampaignTimer(): void {
     this.electionElapsed = 0;

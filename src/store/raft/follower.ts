@@ -12,12 +12,15 @@ import type { Entry, LogIndex, MemberId, Message } from './types.ts';
 
 type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
 
+const hasAcknowledged = (core: Core, index: LogIndex): boolean =>
+  core.acknowledgedTerm === core.term && core.acknowledgedIndex >= index;
+
 /** Tells the leader that the logs match up to `matchIndex`, once these entries are on disk, and remembers having done so. */
 const acknowledgeUpTo = (core: Core, to: MemberId, matchIndex: LogIndex): void => {
-  if (core.acknowledgedTerm !== core.term || core.acknowledgedIndex < matchIndex) {
+  if (!hasAcknowledged(core, matchIndex)) {
     core.acknowledgedIndex = matchIndex;
+    core.acknowledgedTerm = core.term;
   }
-  core.acknowledgedTerm = core.term;
   core.sendWhenDurable(to, { kind: 'append_response', outcome: { accepted: true, matchIndex } }, matchIndex);
 };
 
@@ -41,6 +44,15 @@ const mergeEntries = (core: Core, entries: readonly Entry[]): void => {
   }
 };
 
+/** The rejection has a hint for the leader: the last index at which the logs may still agree. */
+const rejectAppend = (core: Core, message: MessageOf<'append_request'>): void => {
+  const { log } = core;
+  const hintIndex = log.lastIndexOfTerm(message.previousIndex, message.previousTerm);
+  const hintTerm = log.termAt(hintIndex) ?? message.previousTerm;
+  const outcome = { accepted: false, rejectedIndex: message.previousIndex, hintIndex, hintTerm } as const;
+  core.send(message.from, { kind: 'append_response', outcome });
+};
+
 export const handleAppendRequest = (core: Core, message: MessageOf<'append_request'>): void => {
   follow(core, message.from);
   // A snapshot is about to replace the log, so none of its entries may be acknowledged.
@@ -49,33 +61,29 @@ export const handleAppendRequest = (core: Core, message: MessageOf<'append_reque
   const { entries } = message;
   const lastNew = asLogIndex(message.previousIndex + entries.length);
   if (lastNew <= log.commit) return acknowledgeUpTo(core, message.from, log.commit);
-  // Committed entries are the same on every member, and may be compacted here. `known` counts those in the message, which are skipped.
+  // `known` is how many of the message's entries are already committed here. They are skipped, because they may have been compacted.
+  // Committed entries are the same on every member, so if there are any, the logs match without a check.
   const known = Math.max(log.commit - message.previousIndex, 0);
   if (known === 0 && !log.matches(message.previousIndex, message.previousTerm)) {
-    // Reject, with a hint at the last index where the logs may still agree.
-    const hintIndex = log.lastIndexOfTerm(message.previousIndex, message.previousTerm);
-    const hintTerm = log.termAt(hintIndex) ?? message.previousTerm;
-    const outcome = { accepted: false, rejectedIndex: message.previousIndex, hintIndex, hintTerm } as const;
-    return core.send(message.from, { kind: 'append_response', outcome });
+    return rejectAppend(core, message);
   }
   mergeEntries(core, known === 0 ? entries : entries.slice(known));
   // A server that has just joined learns the cluster's members from these entries.
   adoptFirstConfiguration(core);
   const commitBefore = log.commit;
   log.commitTo(asLogIndex(Math.min(message.commit, lastNew)));
-  // This message only moved the commit index, and the log was acknowledged before: an answer would tell the leader nothing
-  // new. If the earlier answer was lost, the leader asks again (with a probe, or after a heartbeat). That message does not
-  // move the commit index, so it is answered.
+  // A message that only moves the commit index needs no second acknowledgement. This is safe even if the first one was lost: the leader
+  // then sends another request, which no longer moves the commit index and so is answered.
   const onlyMovedCommit = entries.length === 0 && log.commit > commitBefore;
-  if (onlyMovedCommit && core.acknowledgedTerm === core.term && core.acknowledgedIndex >= lastNew) return;
+  if (onlyMovedCommit && hasAcknowledged(core, lastNew)) return;
   acknowledgeUpTo(core, message.from, lastNew);
 };
 
-/** A commit index beyond the last entry dates from before this member lost its disk, and is ignored. */
 export const handleHeartbeatRequest = (core: Core, message: MessageOf<'heartbeat_request'>): void => {
   follow(core, message.from);
   // The leader reports up to which index membership changes are final.
   if (message.settledTo > core.settledTo) core.settledTo = message.settledTo;
+  // A commit index beyond the log's end is ignored: it refers to entries that this member had before it lost its disk.
   if (core.pendingSnapshot === undefined && message.commit <= core.log.last)
     core.log.commitTo(message.commit);
   if (message.needsNoAnswer) return;
@@ -93,8 +101,9 @@ export const handleInstallSnapshot = (core: Core, message: MessageOf<'install_sn
     log.commitTo(index);
     return acknowledgeUpTo(core, message.from, index);
   }
-  // `sequence` is set when that write is handed out. Entries that were not submitted to the disk yet will never be written.
+  // The next disk write installs the snapshot. `sequence` gets that write's number when it is submitted.
   core.pendingSnapshot = { snapshot: message.snapshot, sequence: undefined };
+  // Entries that have not been submitted to the disk yet will never be written.
   withdrawAnswers(core, asLogIndex(log.submittedToDisk + 1));
   core.sendAfterWrite(
     message.from,
@@ -106,8 +115,10 @@ export const handleInstallSnapshot = (core: Core, message: MessageOf<'install_sn
 /** Call after a write. If a snapshot was in it, the snapshot replaces the log. */
 export const finishInstall = (core: Core): void => {
   const { pendingSnapshot } = core;
-  if (pendingSnapshot?.sequence === undefined || pendingSnapshot.sequence > core.outbox.persistedSequence)
-    return;
+  if (pendingSnapshot === undefined) return;
+  const { sequence } = pendingSnapshot;
+  const isOnDisk = sequence !== undefined && sequence <= core.outbox.persistedSequence;
+  if (!isOnDisk) return;
   core.pendingSnapshot = undefined;
   core.log.restore(pendingSnapshot.snapshot);
   core.baseConfiguration = pendingSnapshot.snapshot.configuration;

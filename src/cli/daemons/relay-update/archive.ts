@@ -24,17 +24,25 @@ const syncDirectory = async (path: string): Promise<void> => {
   }
 };
 
+/** Adds the directories above the file, up to the first one that is already in the set. */
+const addAncestors = (directories: Set<string>, file: string): void => {
+  for (let above = dirname(file); !directories.has(above); above = dirname(above)) directories.add(above);
+};
+
 /** Syncs all files and directories, so that a power failure cannot leave an empty file in the new version. */
 export const unpackFiles = async (archive: Uint8Array, directory: string): Promise<void> => {
   const unpacked = await promisify(gunzip)(archive, { maxOutputLength: bytesMax });
-  let offset = unpacked.indexOf('\n') + 1;
-  const directories = new Set([dirname(directory), directory]);
-  for (const [path, length] of JSON.parse(unpacked.toString('utf8', 0, offset)) as [string, number][]) {
+  const listBytes = unpacked.indexOf('\n') + 1;
+  const list = JSON.parse(unpacked.toString('utf8', 0, listBytes)) as [path: string, length: number][];
+  // Every directory that gets a new entry must be synced, including the parent of `directory`.
+  const directoriesToSync = new Set([dirname(directory), directory]);
+  let offset = listBytes;
+  for (const [path, length] of list) {
     const file = join(directory, path);
-    for (let above = dirname(file); !directories.has(above); above = dirname(above)) directories.add(above);
+    addAncestors(directoriesToSync, file);
     await mkdir(dirname(file), { recursive: true });
     await writeFile(file, unpacked.subarray(offset, offset + length), { flush: true });
     offset += length;
   }
-  for (const path of directories) await syncDirectory(path);
+  for (const path of directoriesToSync) await syncDirectory(path);
 };

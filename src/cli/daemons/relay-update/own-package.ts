@@ -22,14 +22,14 @@ const runtimeExtensions = new Set([
   '.svg',
 ]);
 
-/** The program's other dependencies are bundled into `dist`. */
-const unbundled = ['classic-level', 'preact'];
+/** The direct dependencies that are packed separately. All others are bundled into `dist`. */
+const unbundledDependencies = ['classic-level', 'preact'];
 
-interface PackageLocation {
-  readonly source: string;
-  /** The directory in the archive: '' for the program itself, or a path that ends with a slash. */
-  readonly archivePath: string;
-}
+/** The program's own directory in the archive. Every other directory's archive path ends with a slash. */
+const archiveRoot = '';
+
+/** Maps each package's archive path, such as `node_modules/preact/`, to its source: its directory on this machine. */
+type Layout = Map<string, string>;
 
 interface Manifest {
   readonly dependencies?: Readonly<Record<string, string>>;
@@ -47,39 +47,39 @@ const findPackage = (name: string, directory: string): string | undefined => {
   return parent === directory ? undefined : findPackage(name, parent);
 };
 
-/** The archive paths at which Node.js would look for a package that is imported from `archivePath`, nearest first. */
-const lookupPaths = (name: string, archivePath: string): readonly string[] => {
-  const own = `${archivePath}node_modules/${name}/`;
-  if (archivePath === '') return [own];
-  const above = archivePath.slice(0, archivePath.lastIndexOf('node_modules/'));
-  return [own, ...lookupPaths(name, above)];
+/** Like `findPackage`, but within the archive: the source of the package that an import from `archivePath` would get. */
+const findInLayout = (layout: Layout, name: string, archivePath: string): string | undefined => {
+  const source = layout.get(`${archivePath}node_modules/${name}/`);
+  if (source !== undefined || archivePath === archiveRoot) return source;
+  const enclosingPackage = archivePath.slice(0, archivePath.lastIndexOf('node_modules/'));
+  return findInLayout(layout, name, enclosingPackage);
 };
 
-/** Places the program and all its dependencies. Packages are hoisted, unless two versions conflict. */
-const layOutPackages = (root: string): readonly PackageLocation[] => {
-  const sourceByArchivePath = new Map<string, string>([['', root]]);
-  // The map grows while it is walked.
-  for (const [archivePath, source] of sourceByArchivePath) {
+/** Hoists a dependency to the top of the archive. If its importer would find another version, it is nested inside the importer instead. */
+const placeDependency = (layout: Layout, importerPath: string, name: string, source: string): void => {
+  const visibleSource = findInLayout(layout, name, importerPath);
+  if (visibleSource === undefined) layout.set(`node_modules/${name}/`, source);
+  else if (visibleSource !== source) layout.set(`${importerPath}node_modules/${name}/`, source);
+};
+
+/** Places the program and all its dependencies. */
+const layOutPackages = (root: string): Layout => {
+  const layout: Layout = new Map<string, string>([[archiveRoot, root]]);
+  // The loop also visits the packages that it adds, and so reaches indirect dependencies.
+  for (const [archivePath, source] of layout) {
     const { dependencies = {}, optionalDependencies = {} } = manifestIn(source);
     const names =
-      archivePath === '' ? unbundled : Object.keys({ ...dependencies, ...optionalDependencies }).sort();
+      archivePath === archiveRoot
+        ? unbundledDependencies
+        : Object.keys({ ...dependencies, ...optionalDependencies }).sort();
     for (const name of names) {
-      const neededSource = findPackage(name, source);
-      if (neededSource === undefined) {
-        if (Object.hasOwn(optionalDependencies, name)) continue;
+      const dependencySource = findPackage(name, source);
+      if (dependencySource !== undefined) placeDependency(layout, archivePath, name, dependencySource);
+      else if (!Object.hasOwn(optionalDependencies, name))
         throw new Error(`${name} is missing on this machine: reinstall futurestore`);
-      }
-      const candidates = lookupPaths(name, archivePath);
-      const visibleSource = candidates
-        .map((one) => sourceByArchivePath.get(one))
-        .find((one) => one !== undefined);
-      // Hoist the package to the top if no version of it is visible from here. Otherwise nest it, unless that version is the right one.
-      const destination = visibleSource === undefined ? candidates.at(-1) : candidates[0];
-      if (visibleSource !== neededSource && destination !== undefined)
-        sourceByArchivePath.set(destination, neededSource);
     }
   }
-  return [...sourceByArchivePath].map(([archivePath, source]) => ({ archivePath, source }));
+  return layout;
 };
 
 /** Whether this directory has native binaries for a system other than Linux. */
@@ -98,21 +98,22 @@ const addFiles = (files: Map<string, Uint8Array>, source: string, archivePath: s
   }
 };
 
+const addProgramFiles = (files: Map<string, Uint8Array>, source: string): void => {
+  for (const file of ['package.json', 'puppet/bolt_plugin.json'])
+    files.set(file, readFileSync(join(source, file)));
+  // The Puppet module's tasks and plans are built in, so they work without the module.
+  for (const part of ['dist', 'proto', 'puppet/orchestration', 'puppet/tasks'])
+    addFiles(files, join(source, part), `${part}/`);
+};
+
 /** `root`: the directory with the program's package.json. */
 export const ownFiles = (root: string): Files => {
   const files = new Map<string, Uint8Array>();
-  for (const { archivePath, source } of layOutPackages(root)) {
-    if (archivePath !== '') {
-      addFiles(files, source, archivePath);
-      continue;
-    }
-    for (const file of ['package.json', 'puppet/bolt_plugin.json'])
-      files.set(file, readFileSync(join(source, file)));
-    // The Puppet module's tasks and plans are built in, so they work without the module.
-    for (const part of ['dist', 'proto', 'puppet/orchestration', 'puppet/tasks'])
-      addFiles(files, join(source, part), `${part}/`);
+  for (const [archivePath, source] of layOutPackages(root)) {
+    if (archivePath === archiveRoot) addProgramFiles(files, source);
+    else addFiles(files, source, archivePath);
   }
   // Omit the output of `npm run package`.
-  const own = [...files].filter(([path]) => !path.startsWith('dist/packages/'));
-  return new Map(own.sort(([one], [other]) => (one < other ? -1 : 1)));
+  const entries = [...files].filter(([path]) => !path.startsWith('dist/packages/'));
+  return new Map(entries.sort(([path], [otherPath]) => (path < otherPath ? -1 : 1)));
 };

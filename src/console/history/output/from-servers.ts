@@ -1,14 +1,11 @@
 /**
- * Finds the orders of a finished run, and takes from their results what the servers have of the output: its last 4 KiB.
- *
- * Output that must still be fetched from the node gets the problem `pending`. `isExpected` says that the node should have some.
- *
- * An `OutputSource` describes one order: its key (`order`), its step, node and phase (`origin`), and what the servers still have of it
- * (`stored`). The phase is absent for the step's main work, and otherwise names a follow-up, such as its check.
+ * Builds the history's first records of a finished run's output, from what the servers have: the last 4 KiB in each order's result.
+ * Output that is incomplete gets the problem `pending`, and the console fetches it from the node later.
  */
 import { expectsOutput, ifAllowed, listAll, outputSources } from '../../../orchestration/operations/index.ts';
 import type { OutputSource, StoreReader } from '../../../orchestration/operations/index.ts';
-import { isOk, isOutcome, planView, readRunFacts, type Step } from '../../../orchestration/plans/index.ts';
+import { isOk, isOutcome, planView, readRunFacts } from '../../../orchestration/plans/index.ts';
+import type { RunFacts, Step, TargetStatus, TargetView } from '../../../orchestration/plans/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { orderKey, orderResultKey, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
 import type { OutputSettings } from '../../settings.ts';
@@ -31,17 +28,16 @@ const timeoutMs = 10_000;
 const isPrivate = ({ work }: Step): boolean => {
   if (work.kind !== 'command' && work.kind !== 'script') return false;
   const { raw, line, input } = work.attached ?? {};
-  return (raw ?? line ?? input) === true;
+  return raw === true || line === true || input === true;
 };
 
-const pendingOutput = ({ order, origin: { node: _node, ...origin } }: OutputSource): ArchivedOutput => ({
-  ...origin,
-  order,
-  text: '',
-  omittedBytes: 0,
-  problem: 'pending',
-});
+/** An empty record for the order that `source` describes. Records are grouped by node, so they do not repeat its name. */
+const pendingOutput = (source: OutputSource): ArchivedOutput => {
+  const { node: _node, ...origin } = source.origin;
+  return { ...origin, order: source.order, text: '', omittedBytes: 0, problem: 'pending' };
+};
 
+/** The record for an order that the servers still have, in `source.stored`. `isExpected` means that the node should have output. */
 const outputFromResult = (source: OutputSource): ArchivedOutput => {
   const output = { ...pendingOutput(source), isExpected: expectsOutput(source.stored) };
   const tail = source.stored?.result?.output;
@@ -50,7 +46,7 @@ const outputFromResult = (source: OutputSource): ArchivedOutput => {
   const omittedBytes = Math.max(0, bytes - Buffer.byteLength(text));
   // Invalid UTF-8 was replaced by the longer U+FFFD, so a text that contains it may be truncated even if the sizes match.
   const isWhole = omittedBytes === 0 && !text.includes('\uFFFD');
-  return { ...output, text, omittedBytes, printedBytes: bytes, ...(isWhole && { problem: undefined }) };
+  return { ...output, text, omittedBytes, printedBytes: bytes, problem: isWhole ? undefined : 'pending' };
 };
 
 /** The most attempts that the step's `tries` allow for this order. Only the node knows how many were made. */
@@ -59,8 +55,89 @@ const attemptsMaxOf = (steps: readonly Step[], { origin }: OutputSource): number
   return origin.phase === 'check' ? tries * (check?.tries ?? 1) : tries;
 };
 
+const hasRun = (status: TargetStatus): boolean => status !== 'skipped' && status !== 'cancelled';
+const hasFailed = (status: TargetStatus): boolean => hasRun(status) && isOutcome(status) && !isOk(status);
+
+/** The record for an order that the servers do not have: it was deleted, or never given. Undefined if it cannot have run. */
+const outputOfMissingOrder = (
+  facts: RunFacts,
+  source: OutputSource,
+  status: TargetStatus,
+): ArchivedOutput | undefined => {
+  const areAllOrdersDeleted = facts.orders.size === 0;
+  // Without the orders, only the node knows whether it had started before the cancellation.
+  const mayHaveRun = hasRun(status) || (status === 'cancelled' && areAllOrdersDeleted);
+  if (!mayHaveRun) return undefined;
+  // An order with a phase is a reboot or a check, which the target may never have reached.
+  const isMainWork = source.origin.phase === undefined;
+  return {
+    ...pendingOutput(source),
+    attemptsMax: attemptsMaxOf(facts.run.plan.steps, source),
+    isExpected: hasRun(status) && areAllOrdersDeleted && isMainWork,
+  };
+};
+
+/** The record for one order, whose target has this status. Undefined if the order never ran. */
+const outputOfOrder = (
+  futures: ReadonlyMap<string, Future>,
+  facts: RunFacts,
+  source: OutputSource,
+  status: TargetStatus,
+): ArchivedOutput | undefined => {
+  const { order, stored } = source;
+  const isSensitive = [order, orderResultKey(order)].some((key) => futures.get(key)?.sensitive);
+  if (isSensitive) return { ...pendingOutput(source), problem: 'private' };
+  if (stored === undefined) return outputOfMissingOrder(facts, source, status);
+  return stored.neverBegun === true ? undefined : outputFromResult(source);
+};
+
+const targetId = (step: string, node: string): string => `${step}/${node}`;
+
+/** The targets by `targetId`. For a resumed run, it omits those that the earlier run completed, unless they got a new order. */
+const targetsOf = (facts: RunFacts): ReadonlyMap<string, TargetView> => {
+  const targets = new Map<string, TargetView>();
+  for (const step of planView(facts).steps)
+    for (const target of step.targets) targets.set(targetId(step.name, target.node), target);
+  const completedEarlier = facts.run.resumes?.done ?? {};
+  for (const [step, nodes] of Object.entries(completedEarlier)) {
+    for (const node of nodes) {
+      const firstOrder = orderKey(node, facts.id, `${step}.1`);
+      if (!facts.orders.has(firstOrder)) targets.delete(targetId(step, node));
+    }
+  }
+  return targets;
+};
+
+interface RunOutputs {
+  readonly byNode: ReadonlyMap<string, readonly ArchivedOutput[]>;
+  readonly failedNodes: ReadonlySet<string>;
+}
+
+const collectOutputs = (futures: ReadonlyMap<string, Future>, facts: RunFacts): RunOutputs => {
+  const targets = targetsOf(facts);
+  const nodes = new Set([...targets.values()].map(({ node }) => node));
+  const byNode = new Map<string, ArchivedOutput[]>();
+  const failedNodes = new Set<string>();
+  for (const source of outputSources(facts, nodes)) {
+    const { step, node } = source.origin;
+    const status = targets.get(targetId(step, node))?.status ?? 'skipped';
+    const output = outputOfOrder(futures, facts, source, status);
+    if (output === undefined) continue;
+    byNode.set(node, [...(byNode.get(node) ?? []), output]);
+    if (hasFailed(status)) failedNodes.add(node);
+  }
+  return { byNode, failedNodes };
+};
+
+/** Matches the keys of the run's orders. If the run has only one node, as most do, it names it: `*` makes the server visit every node. */
+const ordersPattern = (run: string, steps: readonly Step[]): string => {
+  const nodes = [...new Set(steps.flatMap(({ targets }) => targets))];
+  const onlyNode = nodes.length === 1 ? nodes[0] : undefined;
+  return orderKey(onlyNode ?? '*', run, '**');
+};
+
 /** The futures of the run, its result and its orders, or the reason why the run's output cannot be kept. */
-const futuresOf = async (
+const fetchRunFutures = async (
   client: StoreReader,
   summary: EntrySummary,
 ): Promise<ReadonlyMap<string, Future> | RunProblem> => {
@@ -73,11 +150,8 @@ const futuresOf = async (
   const steps = readRunFacts(futures)?.run.plan.steps;
   if (steps === undefined) return 'unreadable';
   if (runFuture.sensitive || steps.some(isPrivate)) return 'private';
-  // If the run has only one node, as most do, name it: a wildcard makes the server visit every node.
-  const [first = '*', second] = new Set(steps.flatMap(({ targets }) => targets));
-  const pattern = orderKey(second === undefined ? first : '*', run, '**');
-  for (const future of await listAll(client, pattern, { timeoutMs, values: true }))
-    futures.set(future.key, future);
+  const orderFutures = await listAll(client, ordersPattern(run, steps), { timeoutMs, values: true });
+  for (const future of orderFutures) futures.set(future.key, future);
   return futures;
 };
 
@@ -88,42 +162,11 @@ export const readOutputFromServers = async (
   settings: OutputSettings,
   nowMs: number,
 ): Promise<RunProblem | readonly NodeOutput[]> => {
-  const futures = await futuresOf(client, summary);
+  const futures = await fetchRunFutures(client, summary);
   if (typeof futures === 'string') return futures;
   const facts = readRunFacts(futures);
   if (facts === undefined) return 'unreadable';
-  const targets = new Map(
-    planView(facts).steps.flatMap((step) =>
-      step.targets.map((target) => [`${step.name}/${target.node}`, target] as const),
-    ),
-  );
-  // A resumed run has no output for targets that the earlier run completed, unless they got a new order.
-  for (const [step, nodes] of Object.entries(facts.run.resumes?.done ?? {}))
-    for (const node of nodes)
-      if (!facts.orders.has(orderKey(node, facts.id, `${step}.1`))) targets.delete(`${step}/${node}`);
-  // Collect each order's output by node, skipping orders that never ran.
-  const byNode = new Map<string, ArchivedOutput[]>();
-  const failedNodes = new Set<string>();
-  for (const source of outputSources(facts, new Set([...targets.values()].map(({ node }) => node)))) {
-    const { order, origin, stored } = source;
-    const { status = 'skipped' } = targets.get(`${origin.step}/${origin.node}`) ?? {};
-    const hasRun = status !== 'skipped' && status !== 'cancelled';
-    const areOrdersGone = facts.orders.size === 0;
-    let output: ArchivedOutput;
-    if ([order, orderResultKey(order)].some((key) => futures.get(key)?.sensitive))
-      output = { ...pendingOutput(source), problem: 'private' };
-    else if (stored !== undefined && stored.neverBegun !== true) output = outputFromResult(source);
-    else if (stored === undefined && (hasRun || (areOrdersGone && status === 'cancelled')))
-      // The servers no longer have the order, but it may have run. Only the node can tell.
-      output = {
-        ...pendingOutput(source),
-        attemptsMax: attemptsMaxOf(facts.run.plan.steps, source),
-        isExpected: hasRun && areOrdersGone && origin.phase === undefined,
-      };
-    else continue;
-    byNode.set(origin.node, [...(byNode.get(origin.node) ?? []), output]);
-    if (hasRun && isOutcome(status) && !isOk(status)) failedNodes.add(origin.node);
-  }
+  const { byNode, failedNodes } = collectOutputs(futures, facts);
   // Apply the size limits, which differ for failed nodes. `dueAtMs` schedules the fetch of whatever is missing.
   const limits = nodeLimits(settings, byNode.size, failedNodes.size);
   return [...byNode].map(([node, outputs]) => {

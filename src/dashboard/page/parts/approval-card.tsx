@@ -9,7 +9,7 @@ import { PageLink, plural } from './texts.tsx';
 
 interface ApprovalCardProps {
   readonly approval: ApprovalRow;
-  /** The run's page already shows its parameters. */
+  /** The run's page already shows the parameters, so there the card shows the approval rule instead. */
   readonly isOnRunPage?: boolean;
 }
 
@@ -20,20 +20,20 @@ export function ApprovalCard({ approval, isOnRunPage = false }: ApprovalCardProp
     question,
     parameters,
     nodes,
-    needs,
+    needs: ruleDescription,
     warnings,
     ineligible: whyIneligible,
     actions,
   } = approval;
-  // If the viewer can approve, that is the first action, and it opens a review dialog with the full texts. So the card can shorten them
-  // (`collapsed`). Without that dialog, the run's page shows them in full.
+  // If the viewer can approve, that is the first action, and it opens a review dialog.
   const hasReviewDialog = actions[0]?.review !== undefined;
-  // `needs` describes the step's approval rule, if it has one.
+  // The card shortens long texts if the viewer can read them in full elsewhere: in that dialog, or by following the link to the run's page.
+  const isCollapsed = hasReviewDialog || !isOnRunPage;
   const details = isOnRunPage
-    ? [needs ?? 'needs one approval']
+    ? [ruleDescription ?? 'needs one approval']
     : parameters.map(({ name, text }) => `${name}: ${text}`);
   return (
-    <article class={isOnRunPage && !hasReviewDialog ? 'approval-card' : 'approval-card collapsed'}>
+    <article class={isCollapsed ? 'approval-card collapsed' : 'approval-card'}>
       <StatusIcon sign="approval" />
       <div>
         <h2 class="brief">
@@ -55,7 +55,7 @@ export function ApprovalCard({ approval, isOnRunPage = false }: ApprovalCardProp
   );
 }
 
-/** The first few approvals that the viewer can give, of `count`. */
+/** The first few approvals that the viewer can give. `count` is how many there are in total. */
 export function OwnApprovals({ count }: { readonly count: number }): JSX.Element {
   const shown = useTopic({ kind: 'approvals', window: { from: 0, count: Math.min(count, 3) } });
   const rows = shown.kind === 'view' ? shown.view.approvals.rows : [];

@@ -32,7 +32,7 @@ interface Play {
 
 export function NetDrawing({ shapes, marking, fired, play }: NetDrawingProps): JSX.Element {
   const { flights, highlighted } = useFirings(shapes, fired);
-  // Tokens still in flight are not yet drawn in their destination.
+  // The marking already includes the tokens that are still flying `into` a place. They are drawn there only when they arrive.
   const arriving = new Map<string, number>();
   for (const { into, count } of flights)
     if (into !== undefined) arriving.set(into, (arriving.get(into) ?? 0) + count);
@@ -74,24 +74,27 @@ let lastFlightId = 0;
 const skipsAnimation = (): boolean =>
   document.hidden || matchMedia('(prefers-reduced-motion: reduce)').matches;
 
+function createFlights(shapes: NetShapes, fired: readonly Firing[]): readonly NumberedFlight[] {
+  if (skipsAnimation()) return [];
+  const flights = fired.flatMap((firing) => flightsOf(shapes, firing));
+  if (flights.length > flightsMax) return [];
+  return flights.map((flight) => ({ ...flight, id: ++lastFlightId }));
+}
+
 function useFirings(shapes: NetShapes, fired: readonly Firing[]): Firings {
   const [animation, setAnimation] = useState(noFirings);
+  // A ref, so that new shapes do not restart the animation.
   const latestShapes = useRef(shapes);
   latestShapes.current = shapes;
   // A layout effect, so that tokens do not flash at their destination before they move.
   useLayoutEffect(() => {
     if (fired.length === 0) return undefined;
-    const flights = skipsAnimation()
-      ? []
-      : fired.flatMap((firing) => flightsOf(latestShapes.current, firing));
-    const numbered =
-      flights.length > flightsMax ? [] : flights.map((flight) => ({ ...flight, id: ++lastFlightId }));
     setAnimation({
-      flights: numbered,
+      flights: createFlights(latestShapes.current, fired),
       highlighted: new Map(fired.map(({ transition, times }) => [transition, times])),
     });
     const flightTimer = setTimeout(
-      () => setAnimation((animation) => ({ ...animation, flights: [] })),
+      () => setAnimation((current) => ({ ...current, flights: [] })),
       2 * flightMs,
     );
     const highlightTimer = setTimeout(() => setAnimation(noFirings), highlightMs);
@@ -135,8 +138,10 @@ const Arcs = ({ arcs }: Pick<NetShapes, 'arcs'>): JSX.Element => (
 );
 
 const Arc = ({ arc: { points, kind, weight } }: { readonly arc: ArcShape }): JSX.Element => {
-  const middle = points[Math.floor((points.length - 1) / 2)];
-  const next = points[Math.floor((points.length - 1) / 2) + 1];
+  // The weight is written above the arc's middle segment.
+  const middleIndex = Math.floor((points.length - 1) / 2);
+  const middle = points[middleIndex];
+  const next = points[middleIndex + 1];
   return (
     <>
       <path class={kind} d={pathThrough(points)} />
@@ -170,9 +175,12 @@ const Arrowhead = ({ from, to }: ArrowheadProps): JSX.Element | null => {
 };
 
 const nameLengthMax = 26;
+const splitSurrogateAtEnd = /\p{Surrogate}$/u;
 
 const shortened = (name: string): string =>
-  name.length <= nameLengthMax ? name : `${name.slice(0, nameLengthMax - 1).replace(/\p{Cs}$/u, '')}…`;
+  name.length <= nameLengthMax
+    ? name
+    : `${name.slice(0, nameLengthMax - 1).replace(splitSurrogateAtEnd, '')}…`;
 
 const Place = ({ place, tokens }: { readonly place: PlaceShape; readonly tokens: number }): JSX.Element => {
   const { at, radius, name, nameIs, tone = 'plain' } = place;
@@ -202,6 +210,7 @@ const Tokens = ({
         {numberText(count)}
       </text>
     );
+  // One dot is centred. Several form a circle, starting at the top.
   const distance = count === 1 ? 0 : radius * 0.45;
   return (
     <>
@@ -244,12 +253,12 @@ const Transition = ({ transition, times, play }: TransitionProps): JSX.Element =
     <g
       class={`transition${isEnabled ? ' enabled' : ''}${isFired ? ' fired' : ''}`}
       transform={`translate(${at.x} ${at.y})`}
-      // A disabled transition keeps the focus, so that keyboard navigation continues from it.
       {...(play !== undefined && {
         role: 'button',
         'aria-label': name,
         'aria-disabled': !isEnabled,
-        // SVG attributes are case-sensitive.
+        // With -1, a transition that becomes disabled keeps the focus, so keyboard navigation continues from it.
+        // The name is not `tabIndex`, because SVG attributes are case-sensitive.
         tabindex: isEnabled ? 0 : -1,
         onClick: fire,
         onKeyDown,

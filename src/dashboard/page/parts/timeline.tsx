@@ -27,6 +27,7 @@ interface TimelineProps {
   readonly view: PlanRunView;
   /** The step whose targets are all listed. */
   readonly expandedStep: string | undefined;
+  /** Reports which rows of the expanded step's list are needed. They arrive in `view.targets`. */
   readonly onWindowChange: (window: RowRange) => void;
 }
 
@@ -61,11 +62,9 @@ export function Timeline({ view, expandedStep, onWindowChange }: TimelineProps):
                   draw={drawTarget}
                 />
               ) : (
-                // List targets once the step has started. A failed step counts too: it loses its times when its orders are deleted.
-                (step.beganAtMs !== undefined || step.tone === 'bad') &&
-                step.notable.map((target) => <Target key={target.id} target={target} />)
+                <NotableTargets step={step} />
               )}
-              <AllTargets view={view} step={step} isOpen={step.name === expandedStep} />
+              <ExpandLink view={view} step={step} isOpen={step.name === expandedStep} />
               {step.output !== undefined && (
                 <Output of={{ plan: view.plan, run: view.run, step: step.name }} shown={step.output} />
               )}
@@ -106,7 +105,8 @@ const GridLines = ({ axis: { ticks, pastWidth } }: { readonly axis: TimeAxis }):
 const Step = ({ step, bar }: { readonly step: StepRow; readonly bar: Bar | undefined }): JSX.Element => {
   const { name, tone, status, reason, work, counts, notable, beganAtMs } = step;
   const isUpcoming = beganAtMs === undefined;
-  const total = countOf(step);
+  const total = targetCountOf(step);
+  const hasUnlistedTargets = total > notable.length;
   return (
     <div class="lane whole">
       <div class="label">
@@ -115,7 +115,7 @@ const Step = ({ step, bar }: { readonly step: StepRow; readonly bar: Bar | undef
         </h2>
         <Status sign={tone}>{status}</Status>
         {!isUpcoming && total > 1 && <StatusBar counts={counts} />}
-        {!isUpcoming && total > notable.length && <Counts step={step} />}
+        {!isUpcoming && hasUnlistedTargets && <Counts step={step} />}
       </div>
       <div class="track">
         {bar !== undefined && <span class={`bar ${isUpcoming ? 'to-come' : tone}`} style={barStyle(bar)} />}
@@ -142,7 +142,7 @@ const StatusBar = ({ counts }: Pick<StepRow, 'counts'>): JSX.Element => (
   </span>
 );
 
-const countOf = ({ counts }: StepRow): number => counts.reduce((sum, { count }) => sum + count, 0);
+const targetCountOf = ({ counts }: StepRow): number => counts.reduce((sum, { count }) => sum + count, 0);
 
 const Counts = ({ step: { name, counts } }: { readonly step: StepRow }): JSX.Element => (
   <ul class="counts" aria-label={`Nodes in step ${name}`}>
@@ -181,16 +181,31 @@ function Target({ target }: { readonly target: TargetRow }): JSX.Element {
   );
 }
 
+/** Lists nothing until the step has started. */
+function NotableTargets({ step }: { readonly step: StepRow }): JSX.Element | null {
+  // A step loses its start time when the run's orders are deleted, but its failures must stay visible.
+  const hasFailed = step.tone === 'bad';
+  if (step.beganAtMs === undefined && !hasFailed) return null;
+  return (
+    <>
+      {step.notable.map((target) => (
+        <Target key={target.id} target={target} />
+      ))}
+    </>
+  );
+}
+
 const drawTarget = (target: TargetRow): JSX.Element => <Target target={target} />;
 
-interface AllTargetsProps {
+interface ExpandLinkProps {
   readonly view: PlanRunView;
   readonly step: StepRow;
   readonly isOpen: boolean;
 }
 
-function AllTargets({ view: { plan, run }, step, isOpen }: AllTargetsProps): JSX.Element | null {
-  const total = countOf(step);
+/** Switches between a step's notable targets and all of them. The page's address names the expanded step. */
+function ExpandLink({ view: { plan, run }, step, isOpen }: ExpandLinkProps): JSX.Element | null {
+  const total = targetCountOf(step);
   // Before a step starts, all its targets look the same.
   if (total === step.notable.length || step.beganAtMs === undefined) return null;
   return (

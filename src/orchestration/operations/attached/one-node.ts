@@ -1,6 +1,6 @@
 /**
  * Runs a shell line or a download on one node, and waits for the result. The work is attached: its files, input and output are streamed
- * between the node and this process. `work` goes into the order, and `end` has this process's side: its local paths and streams.
+ * between the node and this process. A `LocalEnd` is this process's side: its local paths and streams.
  */
 import { randomBytes } from 'node:crypto';
 import { basename, resolve } from 'node:path';
@@ -40,41 +40,47 @@ export interface NodeOutcome extends RunAddress, OrderEnding {}
 
 const cancelled = (): FuturestoreError => new FuturestoreError('CANCELLED', 'the order was cancelled');
 
-/** Starts a run with one order, and resolves as soon as the store has its result. It reads no other node's record. */
+/** Starts a run with one order, and resolves as soon as the store has its result. */
 export const runOnNode = async (
   context: OperationContext,
-  { work: program, end }: AttachedWork<ProgramWork>,
-  {
+  { work, end: localEnd }: AttachedWork<ProgramWork>,
+  request: NodeRequest,
+): Promise<NodeOutcome> => {
+  const { client, timeoutMs } = context;
+  const {
     node,
-    name = program.kind,
+    name = work.kind,
     description,
-    parallel = false,
+    parallel,
     limits = {},
     signer,
     signal,
     offlineMsMax,
-  }: NodeRequest,
-): Promise<NodeOutcome> => {
-  const { client, timeoutMs } = context;
-  const record = isSegment(node) ? await client.get(nodeRecordKey(node), { timeoutMs }) : undefined;
-  const unsigned = { ...program, ...(parallel && { parallel }) };
-  const work = signer === undefined ? unsigned : await signedProgram(unsigned, [node], signer);
+  } = request;
+  // Read only this node's record. A name that is not a valid key segment cannot have one.
+  const nodeRecord = isSegment(node) ? await client.get(nodeRecordKey(node), { timeoutMs }) : undefined;
+  const unsignedWork = parallel ? { ...work, parallel } : work;
+  const orderedWork = signer === undefined ? unsignedWork : await signedProgram(unsignedWork, [node], signer);
   if (signal?.aborted === true) throw cancelled();
-  const targets = { nodes: [node], known: nodesIn(record === undefined ? [] : [record]) };
-  const { plan, run, served } = await startWork(context, targets, {
+
+  const knownNodes = nodesIn(nodeRecord === undefined ? [] : [nodeRecord]);
+  const targets = { nodes: [node], known: knownNodes };
+  const startedRun = await startWork(context, targets, {
     name,
     description,
-    work,
+    work: orderedWork,
     limits,
-    end: { ...end, offlineMsMax },
+    end: { ...localEnd, offlineMsMax },
   });
-  // `served` is this process's handler for the run's streams.
-  if (served === undefined) throw new OrchestrationError('invalid_request', 'the work is not attached');
-  const stop = (): void => void served.stop();
+  const { plan, run, served: streamServer } = startedRun;
+  if (streamServer === undefined) throw new OrchestrationError('invalid_request', 'the work is not attached');
+
+  // On abort, stopping the stream server rejects `firstOrderEnding`. The catch block then cancels the run.
+  const stop = (): void => void streamServer.stop();
   signal?.addEventListener('abort', stop);
   try {
     signal?.throwIfAborted();
-    const { outcome, cause, exitCode } = await served.firstOrderEnding;
+    const { outcome, cause, exitCode } = await streamServer.firstOrderEnding;
     return {
       plan,
       run,
@@ -88,12 +94,12 @@ export const runOnNode = async (
     throw cancelled();
   } finally {
     signal?.removeEventListener('abort', stop);
-    await served.stop();
+    await streamServer.stop();
   }
 };
 
 export interface ShellRequest extends NodeRequest, Omit<ProgramOutput, 'close'> {
-  /** What it does. It is the run's title, and everyone who may read the run sees it. */
+  /** Describes the line. It is the run's title, and everyone who may read the run sees it. */
   readonly label: string;
   /** For /bin/sh. It travels only in the encrypted stream, so it may hold secrets. */
   readonly line: string;
@@ -107,25 +113,31 @@ export interface ShellRequest extends NodeRequest, Omit<ProgramOutput, 'close'> 
 }
 
 /**
- * Wraps the line as a script. The order has only its checksum, and the text is streamed. A salt keeps the checksum from revealing secrets.
+ * Wraps the line as a script. `work` goes into the order, and has only the script's checksum. `saltedLine` is the text to stream: it starts
+ * with a random comment, so that the checksum reveals no secrets.
  */
 const shellWork = (
-  { label, line: unsalted, runAs }: Pick<ShellRequest, 'label' | 'line' | 'runAs'>,
-  attached: Attachment,
-): { readonly work: ScriptWork; readonly line: string } => {
-  if (unsalted.includes('\0'))
+  { label, line, runAs }: Pick<ShellRequest, 'label' | 'line' | 'runAs'>,
+  attachment: Attachment,
+): { readonly work: ScriptWork; readonly saltedLine: string } => {
+  if (line.includes('\0'))
     throw new OrchestrationError('invalid_request', 'the shell line has a NUL character');
-  const line = `# ${randomBytes(16).toString('hex')}\n${unsalted}`;
-  const sum = checksumOf(Buffer.from(line));
-  const script = { kind: 'script', name: 'shell', arguments: [], sum, label } as const;
-  return {
-    work: { ...script, ...(runAs !== undefined && { runAs }), attached: { ...attached, line: true } },
-    line,
+  const saltedLine = `# ${randomBytes(16).toString('hex')}\n${line}`;
+  const work: ScriptWork = {
+    kind: 'script',
+    name: 'shell',
+    arguments: [],
+    sum: checksumOf(Buffer.from(saltedLine)),
+    label,
+    ...(runAs !== undefined && { runAs }),
+    // The flag `line` makes the node expect the script's text on the stream.
+    attached: { ...attachment, line: true },
   };
+  return { work, saltedLine };
 };
 
 /** The upload's checksum and size. Like scp, it fails if an entry cannot be copied, because Bolt would not show a warning. */
-const completeContent = async (path: string): Promise<FileContent> => {
+const describeUpload = async (path: string): Promise<FileContent> => {
   const { content, skipped } = await localContent(path);
   if (skipped.count > 0) throw new OrchestrationError('invalid_request', `cannot upload ${skipped.text}`);
   return content;
@@ -135,23 +147,25 @@ const completeContent = async (path: string): Promise<FileContent> => {
 export const runShell = async (context: OperationContext, request: ShellRequest): Promise<NodeOutcome> => {
   const { files, stdin, stdout, stderr, judge } = request;
   if (files !== undefined) checkNodePath('destination', files.destination);
-  const path = resolve(files?.source ?? '');
+  const uploadPath = resolve(files?.source ?? '');
   const upload = files && {
-    name: basename(path),
+    name: basename(uploadPath),
     destination: files.destination,
-    content: await completeContent(path),
+    content: await describeUpload(uploadPath),
   };
-  const { work, line } = shellWork(request, {
+  // The order announces which streams the node should use. With `raw`, the output goes only to this process.
+  const { work, saltedLine } = shellWork(request, {
     caller: await callerKeyOf(context),
     raw: true,
     ...(stdin && { input: true }),
     ...(upload && { upload }),
   });
+  // The local end supplies those streams.
   const end: LocalEnd = {
-    line,
+    line: saltedLine,
     output: () => ({ stdout, stderr }),
     ...(stdin && { input: () => stdin }),
-    ...(upload && { upload: { path, bytes: upload.content.bytes } }),
+    ...(upload && { upload: { path: uploadPath, bytes: upload.content.bytes } }),
     ...(judge && { judge }),
   };
   return runOnNode(context, { work, end }, request);
@@ -172,6 +186,6 @@ export const downloadFrom = async (
   const download = { name: downloadName(source), directoryOf: () => resolve(directory) };
   const attached = { caller: await callerKeyOf(context), download: source };
   // The download is attached to an empty script.
-  const { work, line } = shellWork({ ...request, line: '' }, attached);
-  return runOnNode(context, { work, end: { line, download } }, request);
+  const { work, saltedLine } = shellWork({ ...request, line: '' }, attached);
+  return runOnNode(context, { work, end: { line: saltedLine, download } }, request);
 };

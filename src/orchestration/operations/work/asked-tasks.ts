@@ -1,16 +1,11 @@
-/**
- * Asks nodes about tasks, which they have in their own modules or get from their Puppet server.
- *
- * `Targets` has the chosen `nodes`, and the records of all nodes (`known`). In a node record, `takes` lists the kinds of work that the
- * relay accepts, `signed` those that need a signature, and `knows` the features that it supports.
- */
+/** Asks nodes about tasks, which they have in their own modules or get from their Puppet server. */
 import { randomBytes } from 'node:crypto';
 import { declareOperation, deleteOperation } from '../../../client/index.ts';
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { formatDuration, hasErrorCode } from '../../../protocol/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import { patchTask, readTaskAnswer, taskQuestionKey } from '../../plans/index.ts';
-import type { TaskAnswer, TaskDescription } from '../../plans/index.ts';
+import type { NodeRecord, TaskAnswer, TaskDescription } from '../../plans/index.ts';
 import { connectionsPattern, offlineNodes } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import type { Targets } from '../nodes/targets.ts';
@@ -40,6 +35,7 @@ export const askNodeAboutTask = async (
 
 type AskContext = Pick<OperationContext, 'client' | 'timeoutMs'>;
 
+/** The chosen `nodes` whose relays accept this kind of work, according to their records in `known`. */
 export const nodesAccepting = ({ nodes, known }: Targets, kind: 'task' | 'script'): readonly string[] => {
   const accepting = new Set(
     known.filter(({ nodeRecord }) => nodeRecord?.takes.includes(kind)).map(({ name }) => name),
@@ -56,29 +52,37 @@ export const askAnyNodeAboutTask = async (
   const candidates = nodesAccepting(targets, 'task');
   const connections = candidates.length > 1 ? await listAll(client, connectionsPattern, { timeoutMs }) : [];
   const offline = offlineNodes(connections);
-  const known = new Set(connections.map(({ key }) => nodeOfKey(key)));
-  const node = candidates.find((name) => known.has(name) && !offline.has(name)) ?? candidates[0];
-  return node === undefined
-    ? undefined
-    : { ...(await askNodeAboutTask(client, node, task, timeoutMs)), node };
+  const nodesWithConnectionRecord = new Set(connections.map(({ key }) => nodeOfKey(key)));
+  const isConnected = (name: string): boolean => nodesWithConnectionRecord.has(name) && !offline.has(name);
+  const node = candidates.find(isConnected) ?? candidates[0];
+  if (node === undefined) return undefined;
+  const answer = await askNodeAboutTask(client, node, task, timeoutMs);
+  return { ...answer, node };
 };
 
 /**
- * Fetches an older relay's version of the built-in patch task. If such a relay accepts no unsigned scripts, it cannot be sent the task's
- * files, so the order must name its own version. Undefined if there is no such relay among the nodes, or it does not answer.
+ * Whether an order for the built-in patch task must name exactly the version that this relay has. A newer relay runs its own version
+ * whichever is named (`runsOwnPatch`). An older one can be sent the task's files, but only if it accepts unsigned scripts.
  */
+const needsMatchingPatchTask = (nodeRecord: NodeRecord): boolean => {
+  const predatesTasks = nodeRecord.knows === undefined;
+  if (predatesTasks || nodeRecord.runsOwnPatch === true) return false;
+  const acceptsScripts = nodeRecord.takes.includes('script');
+  const requiresSignedScripts = nodeRecord.signed?.includes('script') === true;
+  return !acceptsScripts || requiresSignedScripts;
+};
+
+/** Fetches the patch task from a relay that needs a matching version. Undefined if no target has such a relay, or it does not answer. */
 export const patchTaskOfOlderRelays = async (
   context: AskContext,
   targets: Targets,
 ): Promise<TaskDescription | undefined> => {
-  const older = targets.known.filter(
-    ({ nodeRecord }) =>
-      nodeRecord?.knows !== undefined &&
-      nodeRecord.runsOwnPatch !== true &&
-      (!nodeRecord.takes.includes('script') || nodeRecord.signed?.includes('script') === true),
+  const olderNodes = targets.known.filter(
+    ({ nodeRecord }) => nodeRecord !== undefined && needsMatchingPatchTask(nodeRecord),
   );
-  const found = await fetchTaskFromNodes(context, patchTask, { ...targets, known: older });
-  return typeof found === 'string' ? undefined : found;
+  // Only nodes that are listed in `known` are asked.
+  const taskOrError = await fetchTaskFromNodes(context, patchTask, { ...targets, known: olderNodes });
+  return typeof taskOrError === 'string' ? undefined : taskOrError;
 };
 
 /** Asks a node to describe the task. Returns an error message if that fails. */

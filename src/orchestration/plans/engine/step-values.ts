@@ -18,8 +18,9 @@ export type EarlierTargets = (step: string) => StepTargets | undefined;
 /** The node's own result in the earlier step. If that step has a single target, its result applies to every node. */
 const resultOf = (earlier: EarlierTargets, step: string, node: string): OrderResult | undefined => {
   const source = earlier(step);
-  const target: TargetState | undefined =
-    source?.targets.get(node) ?? (source?.step.targets.length === 1 ? source.targets.list[0] : undefined);
+  if (source === undefined) return undefined;
+  const onlyTarget = source.step.targets.length === 1 ? source.targets.list[0] : undefined;
+  const target: TargetState | undefined = source.targets.get(node) ?? onlyTarget;
   // `last` is the result of the target's latest attempt at the work.
   return target?.last;
 };
@@ -66,25 +67,30 @@ export const failedComparison = (
 ): { readonly comparison: Comparison; readonly actual: string | undefined } | undefined => {
   for (const comparison of only) {
     const actual = textOf(valueAt(earlier, comparison, node));
-    if ((actual === comparison.text) !== comparison.isEqual) return { comparison, actual };
+    const holds = comparison.isEqual ? actual === comparison.text : actual !== comparison.text;
+    if (!holds) return { comparison, actual };
   }
   return undefined;
 };
 
-/** For a target whose comparisons were true before the run was resumed: keeps only those that test a step with `repeat_on_resume`. */
+/**
+ * For a resumed run, and a target that already passed the step's comparisons in the earlier run. Keeps only the comparisons that must be
+ * checked again, because the step whose result they test has `repeat_on_resume`.
+ */
 export const withFreshComparisons = (step: Step, earlier: EarlierTargets): Step => ({
   ...step,
-  only: (step.only ?? []).filter((one) => earlier(one.step)?.step.repeatOnResume === true),
+  only: (step.only ?? []).filter((comparison) => earlier(comparison.step)?.step.repeatOnResume === true),
 });
 
 /** Limits for a value that becomes a parameter. Results are untrusted, and an order that is too large to store would fail the run. */
 const depthMax = 56;
 const lengthMax = 32 * 1024;
 
-const isTooDeep = (value: ParameterValue, levelsLeft: number): boolean =>
-  typeof value === 'object' &&
-  value !== null &&
-  (levelsLeft === 0 || Object.values(value).some((part: ParameterValue) => isTooDeep(part, levelsLeft - 1)));
+const isTooDeep = (value: ParameterValue, levelsLeft: number): boolean => {
+  if (typeof value !== 'object' || value === null) return false;
+  if (levelsLeft === 0) return true;
+  return Object.values(value).some((part: ParameterValue) => isTooDeep(part, levelsLeft - 1));
+};
 
 const fits = (value: ParameterValue): boolean =>
   !isTooDeep(value, depthMax) && jsonText(value).length <= lengthMax;
@@ -108,11 +114,12 @@ export const withValues = (
 ): Work | string => {
   if (values.length === 0) return work;
   const parameters: Record<string, ParameterValue> = {};
-  for (const { parameter, ...path } of values) {
-    const value = valueAt(earlier, path, node);
-    if (value === undefined) return `step ${path.step} returned no value for the parameter ${parameter}`;
+  for (const binding of values) {
+    const { step, parameter } = binding;
+    const value = valueAt(earlier, binding, node);
+    if (value === undefined) return `step ${step} returned no value for the parameter ${parameter}`;
     if (!fitsCached(value))
-      return `the result of step ${path.step} is too large or too deeply nested for the parameter ${parameter}`;
+      return `the result of step ${step} is too large or too deeply nested for the parameter ${parameter}`;
     parameters[parameter] = value;
   }
   if (work.kind === 'task') return { ...work, parameters: { ...work.parameters, ...parameters } };

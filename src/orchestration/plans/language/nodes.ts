@@ -4,19 +4,24 @@
  * A selector is a list of items, such as `web*, role=db and facts.os.family=Debian, not web3`. An item combines terms with `and`, `or` and
  * `not`. An exclusion, such as the last item here, removes nodes from what the other items select.
  */
-import { factValues, isFactKnown } from '../nodes/facts.ts';
-import type { NodeRecord } from '../nodes/node-record.ts';
-import { nameSuggestion, knownNames, listForMessage, forMessage } from './problems.ts';
+import { isFactKnown } from '../nodes/facts.ts';
+import { nameSuggestion, listForMessage, forMessage } from './problems.ts';
 import { isExclusion, parseItems } from './selection.ts';
 import type { Item, Selection } from './selection.ts';
+import {
+  factPrefix,
+  matchClass,
+  matchFact,
+  matchName,
+  matchVariable,
+  nodesWithLiteralVariable,
+  nodesWithVariable,
+} from './selector-terms.ts';
+import type { KnownNode, Names, TermMatch } from './selector-terms.ts';
 
-export interface KnownNode {
-  readonly name: string;
-  /** Absent if the node has no relay. */
-  readonly nodeRecord?: NodeRecord;
-}
+export type { KnownNode };
 
-/** Pass this if the nodes are unknown, to inspect a plan without a cluster. Each selector then stands for itself. */
+/** Pass this very array to inspect a plan without a cluster. The text of each item is then returned in place of its nodes. */
 export const nodesWithoutCluster: readonly KnownNode[] = [];
 
 /** Data beyond the node records. It is fetched only if a selector uses it. */
@@ -48,29 +53,9 @@ export type SelectedNodes =
     };
 
 const byName = new Intl.Collator('en', { numeric: true });
+const sorted = (names: Iterable<string>): readonly string[] =>
+  [...names].sort((a, b) => byName.compare(a, b));
 
-/** Matches with `*` as a wildcard. Runs in linear time, since the pattern is untrusted. */
-const matcher = (pattern: string): ((text: string) => boolean) => {
-  const [first = '', ...rest] = pattern.split('*');
-  const last = rest.pop();
-  if (last === undefined) return (text) => text === pattern;
-  return (text) => {
-    if (!text.startsWith(first)) return false;
-    let at = first.length;
-    for (const part of rest) {
-      const found = text.indexOf(part, at);
-      if (found < 0) return false;
-      at = found + part.length;
-    }
-    return text.length - last.length >= at && text.endsWith(last);
-  };
-};
-
-const ownValue = (values: Readonly<Record<string, string>> | undefined, name: string): string | undefined =>
-  values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
-
-const factPrefix = 'facts.';
-type Names = ReadonlySet<string>;
 const noNames: Names = new Set();
 const intersection = (a: Names, b: Names): Names => new Set([...a].filter((name) => b.has(name)));
 
@@ -78,17 +63,17 @@ const intersection = (a: Names, b: Names): Names => new Set([...a].filter((name)
 interface SelectorList {
   /** The nodes that each item selects, except for exclusions. */
   readonly added: (readonly string[])[];
-  /** The nodes that all exclusions leave. Undefined: there is no exclusion. */
-  remaining?: Names;
+  /** The nodes that no exclusion removes. Absent if the list has no exclusion. */
+  notExcluded?: Names;
   /** An item such as `not web3 or web4`. Beside other items it reads as an exclusion, but it would add almost all nodes. */
-  ambiguous?: string;
+  ambiguousItem?: string;
 }
-
-const isBoolean = (text: string): boolean => text === 'true' || text === 'false';
 
 const shownNamesMax = 5;
 /** More problems than this are only counted: a file can name thousands of nodes that are gone. */
 const problemsMax = 10;
+/** Replaces the message of a problem that is only counted. */
+const unshownProblem = '';
 
 /**
  * Returns the selected nodes, in the order in which they are named. docs/guides/choose-nodes.md describes the syntax. Each term
@@ -100,10 +85,11 @@ export const selectNodes = (
   nodes: readonly KnownNode[],
   selectorData: SelectorData = {},
 ): SelectedNodes => {
-  const texts = (typeof spec === 'string' ? [spec] : spec).filter((text) => /[^\s,]/.test(text));
+  const isBlank = (text: string): boolean => /^[\s,]*$/.test(text);
+  const texts = [spec].flat().filter((text) => !isBlank(text));
   if (texts.length === 0) return refused(['no nodes were given: name at least one, or * for all']);
   const evaluator = new SelectorEvaluator(nodes, selectorData);
-  return resultOf(evaluator, evaluator.namedBy([...new Set(texts)]));
+  return resultOf(evaluator, evaluator.evaluateList([...new Set(texts)]));
 };
 
 /** The nodes that a group in `selectorData` has now. Unlike other selections, it may be empty. */
@@ -117,14 +103,14 @@ export const selectGroup = (
 };
 
 const resultOf = (evaluator: SelectorEvaluator, found: Names): SelectedNodes => {
-  const { problems, wanted } = evaluator;
-  if (problems.length === 0 && wanted.size === 0) {
+  const { problems, missingData } = evaluator;
+  if (problems.length === 0 && missingData.size === 0) {
     const { warning } = evaluator;
     return { ok: true, nodes: [...found], ...(warning !== undefined && { warning }) };
   }
-  const reported = [...new Set(problems.slice(0, problemsMax))];
-  const more = problems.length - problemsMax;
-  return refused(more > 0 ? [...reported, `and ${more} more errors`] : reported, [...wanted.values()]);
+  const messages = [...new Set(problems.slice(0, problemsMax))];
+  if (problems.length > problemsMax) messages.push(`and ${problems.length - problemsMax} more errors`);
+  return refused(messages, [...missingData.values()]);
 };
 
 const refused = (
@@ -140,10 +126,13 @@ const someOf = (names: readonly string[]): string =>
   listForMessage(names.slice(0, shownNamesMax)) +
   (names.length > shownNamesMax ? ` and ${names.length - shownNamesMax} more` : '');
 
-/** Evaluates parsed selectors (`Selection`) to node names. It collects errors in `problems`, and data to fetch in `wanted`. */
+/**
+ * Evaluates parsed selectors (`Selection`) to node names. A term that has an error, or needs data that has not been fetched, selects no
+ * nodes, and evaluation continues. So one pass collects all `problems` and all `missingData`.
+ */
 class SelectorEvaluator {
   readonly problems: string[] = [];
-  readonly wanted = new Map<string, MissingSelectorData>();
+  readonly missingData = new Map<string, MissingSelectorData>();
   readonly #nodes: readonly KnownNode[];
   readonly #names: Names;
   readonly #selectorData: SelectorData;
@@ -155,9 +144,9 @@ class SelectorEvaluator {
   #usesFacts = false;
   /** How many times a stored group has been expanded. */
   #groupsExpanded = 0;
-  /** The nodes that have not reported a fact or class that was tested inside the innermost `not`. */
-  #unreported = new Set<string>();
-  /** The nodes that a `not` omitted for that reason. */
+  /** The nodes for which the expression inside the current `not` is unknown, because they have not reported a fact or their classes. */
+  #undecidedNodes = new Set<string>();
+  /** All undecided nodes that any `not` has omitted, for the warning. */
   readonly #omittedByNot = new Set<string>();
 
   constructor(nodes: readonly KnownNode[], selectorData: SelectorData) {
@@ -182,22 +171,33 @@ class SelectorEvaluator {
       : `"not" and "!=" do not select nodes that have not reported their facts or classes: ${someOf([...this.#omittedByNot])}`;
   }
 
-  /** The union of the items in order, minus all exclusions. A list of only exclusions starts from all nodes. */
-  namedBy(items: readonly (string | Item)[]): Names {
+  get #isInGroup(): boolean {
+    return this.#groupStack.length > 0;
+  }
+
+  // ---- lists and their items ----
+
+  /** The union of the items in order, minus all exclusions. A list of only exclusions starts from all nodes. Strings are parsed first. */
+  evaluateList(items: readonly (string | Item)[]): Names {
     const problemsBefore = this.problems.length;
     const list: SelectorList = { added: [] };
-    for (const item of items)
+    for (const item of items) {
       if (typeof item === 'string') this.#addText(list, item);
       else this.#addItem(list, item);
-    const { added, remaining, ambiguous } = list;
-    if (ambiguous !== undefined && (added.length > 1 || remaining !== undefined))
-      this.#reportProblem(
-        `${forMessage(ambiguous)} would add nodes to the list instead of excluding them: write not (A or B) to exclude several`,
+    }
+    const { added, notExcluded, ambiguousItem } = list;
+    const hasExclusions = notExcluded !== undefined;
+    if (ambiguousItem !== undefined && (added.length > 1 || hasExclusions))
+      this.problems.push(
+        `${forMessage(ambiguousItem)} would add nodes to the list instead of excluding them: write not (A or B) to exclude several`,
       );
-    if (remaining === undefined) return new Set(added.flat());
-    const found = added.length === 0 ? sorted(remaining) : added.flat().filter((name) => remaining.has(name));
-    if (found.length === 0 && this.problems.length === problemsBefore && this.wanted.size === 0)
-      return this.#reportEmptyUnlessNegated(() => {
+    if (!hasExclusions) return new Set(added.flat());
+
+    const found =
+      added.length === 0 ? sorted(notExcluded) : added.flat().filter((name) => notExcluded.has(name));
+    const isFullyEvaluated = this.problems.length === problemsBefore && this.missingData.size === 0;
+    if (found.length === 0 && isFullyEvaluated)
+      this.#reportEmptyUnlessNegated(() => {
         const texts = items.map((item) => (typeof item === 'string' ? item : item.text));
         return `no node matches ${forMessage(texts.join(', '))}: ${this.#omissionWarning ?? 'all nodes are excluded'}`;
       });
@@ -206,43 +206,56 @@ class SelectorEvaluator {
 
   membersOf(group: string): Names {
     this.#groupStack.push(group);
-    const found = this.namedBy(this.#selectorData.groups?.get(group) ?? []);
+    const found = this.evaluateList(this.#selectorData.groups?.get(group) ?? []);
     this.#groupStack.pop();
     return found;
   }
 
   #addText(list: SelectorList, text: string): void {
     // An exact node name is never parsed.
-    const parsed = this.#names.has(text.trim()) ? undefined : parseItems(text);
-    if (parsed === undefined) list.added.push([text.trim()]);
-    else if (!parsed.ok) list.added.push(this.#matchAsOneValue(text) ?? this.#reportProblem(parsed.problem));
-    else if (this.#nodes === nodesWithoutCluster) list.added.push(parsed.items.map((item) => item.text));
-    else if (this.#nodes.length === 0)
-      this.#reportProblem(
+    if (this.#names.has(text.trim())) {
+      list.added.push([text.trim()]);
+      return;
+    }
+    const parsed = parseItems(text);
+    if (!parsed.ok) {
+      // The text may be one `variable=value` whose value only looks like broken syntax.
+      const literalMatches = nodesWithLiteralVariable(this.#nodes, text);
+      if (literalMatches.size === 0) this.problems.push(parsed.problem);
+      list.added.push(sorted(literalMatches));
+    } else if (this.#nodes === nodesWithoutCluster) {
+      list.added.push(parsed.items.map((item) => item.text));
+    } else if (this.#nodes.length === 0) {
+      this.problems.push(
         `no nodes are visible, so nothing matches ${forMessage(text)}: either you lack permission to see nodes (ask an administrator), or no relay has connected yet`,
       );
-    else for (const item of parsed.items) this.#addItem(list, item);
+    } else {
+      for (const item of parsed.items) this.#addItem(list, item);
+    }
   }
 
   #addItem(list: SelectorList, item: Item): void {
     const { selection } = item;
-    if (selection.kind === 'file') this.#addFile(list, selection.path);
-    else if (isExclusion(selection))
-      list.remaining = intersection(list.remaining ?? this.#names, this.#evaluate(selection));
-    else {
-      if (selection.kind === 'or' && selection.of.some(isExclusion)) list.ambiguous = item.text;
-      list.added.push(this.#chosenBy(item));
+    if (selection.kind === 'file') {
+      this.#addFile(list, selection.path);
+    } else if (isExclusion(selection)) {
+      // An exclusion evaluates to the nodes that it keeps: `not web3` to all others.
+      list.notExcluded = intersection(list.notExcluded ?? this.#names, this.#evaluate(selection));
+    } else {
+      if (selection.kind === 'or' && selection.of.some(isExclusion)) list.ambiguousItem = item.text;
+      list.added.push(sorted(this.#evaluateItem(item)));
     }
   }
 
   /** Adds the selectors in a file. That is refused inside a group: groups come from the store, and must not choose local files to read. */
   #addFile(list: SelectorList, path: string): void {
     const lines = this.#selectorData.files?.get(path);
-    if (this.#groupStack.length > 0 || this.#isInFile)
-      this.#reportProblem(`${forMessage(`@${path}`)} cannot be used inside a group or another file`);
+    if (this.#isInGroup || this.#isInFile)
+      this.problems.push(`${forMessage(`@${path}`)} cannot be used inside a group or another file`);
     else if (lines === undefined) this.#requestData({ kind: 'file', path });
     else if (lines.length === 0) {
       this.#reportEmptyUnlessNegated(() => `${forMessage(path)} lists no nodes: write one per line`);
+      // The file still counts as an item, so that exclusions beside it do not start from all nodes.
       list.added.push([]);
     } else {
       this.#isInFile = true;
@@ -251,47 +264,48 @@ class SelectorEvaluator {
     }
   }
 
-  /** The sorted nodes of one item. If it matches none or has errors, its whole text is tried as one `variable=value`. */
-  #chosenBy({ text, selection }: Item): readonly string[] {
+  /**
+   * If the item matches no node or has errors, its whole text is tried as one `variable=value`. This fallback finds values that contain
+   * keywords, such as `department=Research and Development`.
+   */
+  #evaluateItem({ text, selection }: Item): Names {
     const problemsBefore = this.problems.length;
-    const groupsExpanded = this.#groupsExpanded;
+    const groupsExpandedBefore = this.#groupsExpanded;
     const found = this.#evaluate(selection);
-    if (this.wanted.size > 0) return [];
-    if (found.size > 0 && this.problems.length === problemsBefore) return sorted(found);
-    // No fallback if a stored group was expanded: a node could otherwise join the group through a variable in its node record.
-    const asOneValue = this.#groupsExpanded === groupsExpanded ? this.#matchAsOneValue(text) : undefined;
-    if (asOneValue !== undefined) {
-      this.problems.length = problemsBefore;
-      return asOneValue;
+    const hasErrors = this.problems.length > problemsBefore;
+    const usesStoredGroup = this.#groupsExpanded > groupsExpandedBefore;
+    if (this.missingData.size > 0) return noNames;
+    if (found.size > 0 && !hasErrors) return found;
+
+    // A stored group gets no fallback: a node could otherwise join it by reporting a variable called `group`.
+    const literalMatches = usesStoredGroup ? noNames : nodesWithLiteralVariable(this.#nodes, text);
+    if (literalMatches.size > 0) {
+      // Discard the errors of the first interpretation.
+      this.problems.splice(problemsBefore);
+      return literalMatches;
     }
-    if (this.problems.length === problemsBefore)
+    if (!hasErrors)
       this.#reportEmptyUnlessNegated(
         () =>
           `no node matches ${forMessage(text)}: ${this.#omissionWarning ?? 'each part matches some node, but no node matches all parts'}`,
       );
-    return [];
+    return noNames;
   }
 
-  /** A fallback for values that contain keywords, such as `department=Research and Development`. */
-  #matchAsOneValue(text: string): readonly string[] | undefined {
-    const [variable = '', value] = text.trim().split(/=(.*)/s, 2);
-    if (value === undefined || /\s/.test(variable)) return undefined;
-    const found = this.#nodes.filter(({ nodeRecord }) => ownValue(nodeRecord?.variables, variable) === value);
-    return found.length === 0 ? undefined : sorted(found.map(({ name }) => name));
-  }
+  // ---- operators ----
 
   #evaluate(selection: Selection): Names {
     switch (selection.kind) {
       case 'name':
-        return this.#matchName(selection.name);
+        return this.#nodesOrReport(matchName(this.#names, selection.name));
       case 'equal':
         return this.#matchEquality(selection.subject, selection.value);
       case 'query':
         return this.#fromPuppetDb(selection.query);
       case 'file':
-        return this.namedBy([{ text: `@${selection.path}`, selection }]);
+        return this.evaluateList([{ text: `@${selection.path}`, selection }]);
       case 'list':
-        return this.namedBy(selection.items);
+        return this.evaluateList(selection.items);
       case 'not':
         return this.#not(selection.of);
       case 'or':
@@ -308,202 +322,140 @@ class SelectorEvaluator {
   #or(alternatives: readonly Selection[]): Names {
     const problemsBefore = this.problems.length;
     const found = new Set(alternatives.flatMap((operand) => [...this.#evaluate(operand)]));
-    const [excluded] = alternatives.flatMap((operand) =>
-      operand.kind === 'not' && operand.of.kind === 'name' ? [operand.of.name] : [],
-    );
-    if (excluded === undefined || found.size < this.#names.size || this.problems.length > problemsBefore)
-      return found;
-    if (this.#groupStack.length === 0)
-      this.#reportProblem(
-        `"or" with "not" selects all nodes, ${forMessage(excluded)} too: write "and not" to exclude it`,
+    const hasErrors = this.problems.length > problemsBefore;
+    if (hasErrors || this.#isInGroup) return found;
+    const selectsAllNodes = found.size >= this.#names.size;
+    const negatedName = firstNegatedName(alternatives);
+    if (selectsAllNodes && negatedName !== undefined)
+      this.problems.push(
+        `"or" with "not" selects all nodes, ${forMessage(negatedName)} too: write "and not" to exclude it`,
       );
     return found;
   }
 
-  /**
-   * Omits nodes that have not reported the tested fact or class: one of them could be the very node that the user wants to
-   * exclude.
-   */
-  #not(selection: Selection): Names {
-    const outer = this.#unreported;
-    this.#unreported = new Set();
+  /** All nodes that the operand does not select, except undecided ones: the user may want to exclude exactly those. */
+  #not(operand: Selection): Names {
+    const { excluded, undecided } = this.#evaluateInsideNot(operand);
+    const found = new Set<string>();
+    for (const name of this.#names) {
+      if (excluded.has(name)) continue;
+      if (undecided.has(name)) this.#omittedByNot.add(name);
+      else found.add(name);
+    }
+    return found;
+  }
+
+  #evaluateInsideNot(operand: Selection): { readonly excluded: Names; readonly undecided: Names } {
+    // Collect this operand's undecided nodes in a set of their own.
+    const undecidedOutside = this.#undecidedNodes;
+    this.#undecidedNodes = new Set();
     this.#negations += 1;
-    const excludedNodes = this.#evaluate(selection);
+    const excluded = this.#evaluate(operand);
     this.#negations -= 1;
-    const unreported = this.#unreported;
-    this.#unreported = new Set([...outer, ...unreported]);
-    const rest = [...this.#names].filter((name) => !excludedNodes.has(name));
-    for (const name of rest) if (unreported.has(name)) this.#omittedByNot.add(name);
-    return new Set(rest.filter((name) => !unreported.has(name)));
+    const undecided = this.#undecidedNodes;
+    // These nodes are undecided for any enclosing `not`, too.
+    this.#undecidedNodes = new Set([...undecidedOutside, ...undecided]);
+    return { excluded, undecided };
   }
 
-  #matchName(name: string): Names {
-    if (this.#names.has(name)) return new Set([name]);
-    if (!name.includes('*')) return this.#reportNoMatch(() => this.#unknownNodeMessage(name));
-    const found = [...this.#names].filter(matcher(name));
-    return found.length > 0
-      ? new Set(found)
-      : this.#reportNoMatch(() => `no node matches ${forMessage(name)}: ${knownNames([...this.#names])}`);
-  }
-
-  #unknownNodeMessage(name: string): string {
-    if (name === 'all') return 'there is no node all: write * for all nodes';
-    const hint = /\s/.test(name)
-      ? 'separate the names with a comma, "and" or "or"'
-      : nameSuggestion(name, [...this.#names]);
-    return `there is no node ${forMessage(name)}: ${hint}`;
-  }
+  // ---- terms ----
 
   #matchEquality(subject: string, value: string): Names {
     if (subject.startsWith(factPrefix)) return this.#withFact(subject.slice(factPrefix.length), value);
-    const found = this.#nodesWithValue((nodeRecord) => ownValue(nodeRecord.variables, subject), value);
-    // A node variable can also be called `group` or `class`.
-    if (subject === 'group') return this.#inGroup(value, found);
-    if (subject === 'class') return this.#withClass(value, found);
-    if (found.size > 0) return found;
-    return this.#reportNoMatch(() => {
-      const variables = this.#distinctValues((nodeRecord) => Object.keys(nodeRecord.variables));
-      const facts = this.#distinctValues((nodeRecord) => Object.keys(nodeRecord.facts ?? {}));
-      if (variables.includes(subject)) {
-        const values = this.#distinctValues((nodeRecord) => ownValue(nodeRecord.variables, subject) ?? []);
-        return `no node has ${forMessage(`${subject}=${value}`)}: ${nameSuggestion(value, values)}`;
-      }
-      const hint = facts.includes(subject)
-        ? `did you mean ${forMessage(`${factPrefix}${subject}`)}?`
-        : nameSuggestion(subject, [...variables, ...facts.map((fact) => `${factPrefix}${fact}`)]);
-      return `no node has the variable ${forMessage(subject)}: ${hint}`;
-    });
+    if (subject === 'group') return this.#inGroup(value);
+    if (subject === 'class') return this.#withClass(value);
+    return this.#nodesOrReport(matchVariable(this.#nodes, subject, value));
   }
 
-  #withFact(name: string, value: string): Names {
+  #withFact(fact: string, value: string): Names {
     this.#usesFacts = true;
-    for (const { name: node, nodeRecord } of this.#nodes)
-      if (nodeRecord === undefined || !isFactKnown(nodeRecord, name)) this.#unreported.add(node);
-    const found = this.#nodesWithValue((nodeRecord) => factValues(nodeRecord, name), value);
-    if (found.size > 0) return found;
-    const values = this.#distinctValues((nodeRecord) => factValues(nodeRecord, name));
-    const known = this.#distinctValues((nodeRecord) => Object.keys(nodeRecord.facts ?? {}));
-    const nestedFact = values.length === 0 ? known.find((leaf) => leaf.startsWith(`${name}.`)) : undefined;
-    if (nestedFact !== undefined)
-      return this.#reportNoMatch(
-        () =>
-          `the fact ${forMessage(name)} is a hash: name one of its keys, such as ${forMessage(factPrefix + nestedFact)}`,
-      );
-    // `lacks` has the facts that a relay would report, but its node does not have.
-    if (values.length === 0 && !this.#nodes.some(({ nodeRecord }) => nodeRecord?.lacks?.includes(name)))
-      return this.#reportNoMatch(
-        () =>
-          `no relay reports the fact ${forMessage(name)}: ${nameSuggestion(name, known)}. The setting "facts" in a relay's profile lists the facts that it reports`,
-      );
-    const problem = (): string =>
-      `no node has ${forMessage(`${factPrefix}${name}=${value}`)}: ${values.length === 0 ? 'no node has this fact now' : nameSuggestion(value, values)}`;
-    // A flag that is false or absent everywhere is no typing error. Any other value could be one.
-    const isFlag = values.length === 0 || [value, ...values].every(isBoolean);
-    return isFlag ? this.#reportEmptyUnlessNegated(problem) : this.#reportNoMatch(problem);
+    for (const { name, nodeRecord } of this.#nodes)
+      if (nodeRecord === undefined || !isFactKnown(nodeRecord, fact)) this.#undecidedNodes.add(name);
+    return this.#nodesOrReport(matchFact(this.#nodes, fact, value));
   }
 
-  /** `withVariable`: the nodes that match through a variable called `class`. */
-  #withClass(written: string, withVariable: Names): Names {
+  #withClass(pattern: string): Names {
     const { classes } = this.#selectorData;
     if (classes === undefined) return this.#requestData({ kind: 'classes' });
-    for (const node of this.#names) if (!classes.has(node)) this.#unreported.add(node);
-    const name = written.replace(/^::/, '').toLowerCase();
-    const isMatch = matcher(name);
-    const found = [...this.#names].filter((node) => classes.get(node)?.some(isMatch));
-    if (found.length > 0 || withVariable.size > 0) return new Set([...withVariable, ...found]);
-    return this.#reportNoMatch(() => {
-      const known = [...new Set([...classes.values()].flat())];
-      const hint =
-        known.length === 0
-          ? 'nodes report their classes after each regular Puppet run with the futurestore module, if the policies allow it'
-          : nameSuggestion(name, known);
-      return `no node has the class ${forMessage(written)}: ${hint}`;
-    });
+    for (const node of this.#names) if (!classes.has(node)) this.#undecidedNodes.add(node);
+    return this.#nodesOrReport(matchClass(this.#nodes, classes, pattern));
   }
 
-  /** A stored group has only the nodes that it selects, whatever `group` variable other nodes report. */
-  #inGroup(name: string, withVariable: Names): Names {
+  /** `group=NAME` means the stored group. Only if there is none does it match a node variable called `group`. */
+  #inGroup(name: string): Names {
     const { groups } = this.#selectorData;
     if (groups === undefined) return this.#requestData({ kind: 'groups' });
-    if (!groups.has(name)) {
-      // This is an error even inside a group, which then refers to a deleted one.
-      if (withVariable.size === 0)
-        this.#reportProblem(
-          `there is no group ${forMessage(name)}: ${nameSuggestion(name, [...groups.keys()])}`,
-        );
-      return withVariable;
-    }
+    if (groups.has(name)) return this.#expandStoredGroup(name);
+    const found = nodesWithVariable(this.#nodes, 'group', name);
+    // Unlike other terms without a match, this is an error inside a group too: that group refers to a deleted group.
+    if (found.size === 0)
+      this.problems.push(
+        `there is no group ${forMessage(name)}: ${nameSuggestion(name, [...groups.keys()])}`,
+      );
+    return found;
+  }
+
+  #expandStoredGroup(name: string): Names {
     this.#groupsExpanded += 1;
     if (this.#groupStack.includes(name)) {
       const cycle = [...this.#groupStack.slice(this.#groupStack.indexOf(name)), name]
         .map(forMessage)
         .join(', which contains ');
-      this.#reportProblem(`the group ${cycle}: a group cannot contain itself`);
+      this.problems.push(`the group ${cycle}: a group cannot contain itself`);
       return noNames;
     }
     const problemsBefore = this.problems.length;
     const found = this.membersOf(name);
-    if (found.size > 0 || this.problems.length > problemsBefore) return found;
-    return this.#reportEmptyUnlessNegated(
-      () =>
-        `the group ${forMessage(name)} has no nodes now: futurestore group show ${forMessage(name)} explains why`,
-    );
+    const hasErrors = this.problems.length > problemsBefore;
+    if (found.size === 0 && !hasErrors)
+      this.#reportEmptyUnlessNegated(
+        () =>
+          `the group ${forMessage(name)} has no nodes now: futurestore group show ${forMessage(name)} explains why`,
+      );
+    return found;
   }
 
   #fromPuppetDb(query: string): Names {
-    const answer = this.#selectorData.answers?.get(query);
-    if (answer === undefined) return this.#requestData({ kind: 'answer', query });
-    if (typeof answer === 'string') this.#reportProblem(answer);
-    else if (answer.length > 0) return new Set(answer);
-    else return this.#reportNoMatch(() => `PuppetDB returned no nodes for ${forMessage(query)}`);
+    const nodesOrError = this.#selectorData.answers?.get(query);
+    if (nodesOrError === undefined) return this.#requestData({ kind: 'answer', query });
+    if (typeof nodesOrError === 'string') {
+      this.problems.push(nodesOrError);
+      return noNames;
+    }
+    if (nodesOrError.length === 0)
+      this.#reportNoMatch(() => `PuppetDB returned no nodes for ${forMessage(query)}`);
+    return new Set(nodesOrError);
+  }
+
+  // ---- missing data and errors ----
+
+  #requestData(data: MissingSelectorData): Names {
+    this.missingData.set(JSON.stringify(data), data);
     return noNames;
   }
 
-  #nodesWithValue(
-    valuesOf: (nodeRecord: NodeRecord) => string | readonly string[] | undefined,
-    wanted: string,
-  ): Names {
-    const isMatch = matcher(wanted);
-    const found = this.#nodes.filter(({ nodeRecord }) =>
-      [(nodeRecord && valuesOf(nodeRecord)) ?? []].flat().some(isMatch),
-    );
-    return new Set(found.map(({ name }) => name));
-  }
-
-  /** The distinct values across all nodes, for suggestions. */
-  #distinctValues(valuesOf: (nodeRecord: NodeRecord) => string | readonly string[]): readonly string[] {
-    return [
-      ...new Set(
-        this.#nodes.flatMap(({ nodeRecord }) => (nodeRecord === undefined ? [] : valuesOf(nodeRecord))),
-      ),
-    ];
-  }
-
-  #requestData(wanted: MissingSelectorData): Names {
-    this.wanted.set(JSON.stringify(wanted), wanted);
+  #nodesOrReport(match: TermMatch): Names {
+    if (match.kind === 'matched') return match.nodes;
+    if (match.kind === 'empty') this.#reportEmptyUnlessNegated(match.problem);
+    else this.#reportNoMatch(match.problem);
     return noNames;
   }
 
-  /**
-   * Reports a term that matches no node, unless it is inside a group. Suggestions are slow, so only the first few messages are
-   * built.
-   */
-  #reportNoMatch(problem: () => string): Names {
-    if (this.#groupStack.length === 0)
-      this.#reportProblem(this.problems.length < problemsMax ? problem() : '');
-    return noNames;
+  /** Reports a term that matches no node, unless it is inside a group. Suggestions are slow, so only the shown messages are built. */
+  #reportNoMatch(problem: () => string): void {
+    if (this.#isInGroup) return;
+    this.problems.push(this.problems.length < problemsMax ? problem() : unshownProblem);
   }
 
   /** For a correctly spelled term that matches no node at present. In an exclusion, that is no error. */
-  #reportEmptyUnlessNegated(problem: () => string): Names {
-    return this.#negations > 0 ? noNames : this.#reportNoMatch(problem);
-  }
-
-  #reportProblem(problem: string): readonly string[] {
-    this.problems.push(problem);
-    return [];
+  #reportEmptyUnlessNegated(problem: () => string): void {
+    if (this.#negations === 0) this.#reportNoMatch(problem);
   }
 }
 
-const sorted = (names: Iterable<string>): readonly string[] =>
-  [...names].sort((a, b) => byName.compare(a, b));
+/** The name in the first operand of the form `not NAME`. */
+const firstNegatedName = (operands: readonly Selection[]): string | undefined => {
+  for (const operand of operands)
+    if (operand.kind === 'not' && operand.of.kind === 'name') return operand.of.name;
+  return undefined;
+};

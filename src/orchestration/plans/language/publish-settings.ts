@@ -9,7 +9,7 @@ import type { PlanProblem } from './problems.ts';
 
 export interface DeclaredParameter {
   readonly name: string;
-  /** As it is written. */
+  /** The type's source text, such as `Array[String]`. */
   readonly type: string;
   readonly description?: string;
   readonly default?: ParameterValue;
@@ -39,7 +39,10 @@ const declaredParameterOf = ([name, part]: readonly [string, YamlPart]): Declare
 
 const settingsOf = (part: YamlPart): PlanHeader['publish'] => {
   if (typeof part.value === 'boolean') return part.value ? { fixed: {} } : undefined;
-  if (!isMap(part.value)) return part.reportProblem('must be true, or a map with nodes or fixed');
+  if (!isMap(part.value)) {
+    part.reportProblem('must be true, or a map with nodes or fixed');
+    return undefined;
+  }
   part.reportUnknownKeys(['nodes', 'fixed']);
   const nodes = part.field('nodes')?.texts() ?? [];
   // A limit that was left empty by mistake must not mean all nodes.
@@ -53,25 +56,30 @@ const settingsOf = (part: YamlPart): PlanHeader['publish'] => {
 };
 
 /** Reports a keyword that resembles `publish`. With such a typo, publishing the directory would skip or withdraw the plan. */
-const refuseMisspelledPublish = (root: YamlPart): void => {
+const reportMisspelledPublish = (root: YamlPart): void => {
   const names = isMap(root.value) ? Object.keys(root.value) : [];
-  // Only in a file that is a plan. All keys that do not resemble `publish` are passed as known, so only the typos are reported.
-  if (names.includes('steps'))
-    root.reportUnknownKeys([
-      'publish',
-      ...names.filter((name) => nearestName(name, ['publish']) === undefined),
-    ]);
+  const isPlan = names.includes('steps');
+  if (!isPlan) return;
+  const unrelatedNames = names.filter((name) => nearestName(name, ['publish']) === undefined);
+  const allowedNames = ['publish', ...unrelatedNames];
+  root.reportUnknownKeys(allowedNames);
+};
+
+const readPublishSettings = (root: YamlPart): PlanHeader['publish'] => {
+  // `root.field('publish')` would ignore a `publish:` without a value, which must be reported.
+  const section = new Map(root.fields()).get('publish');
+  if (section !== undefined) return settingsOf(section);
+  reportMisspelledPublish(root);
+  return undefined;
 };
 
 export const readPlanHeader = (file: PlanFile): PlanHeader => {
   const problems: PlanProblem[] = [];
   const root = parsePlanFile(file, problems);
-  const description = root?.field('description')?.text();
-  const parameters = (root?.field('parameters')?.fields() ?? []).map(declaredParameterOf);
-  // Unlike `field`, this also finds a `publish` without a value.
-  const section = root?.fields().find(([name]) => name === 'publish')?.[1];
-  if (root !== undefined && section === undefined) refuseMisspelledPublish(root);
-  const publish = section && settingsOf(section);
+  if (root === undefined) return { problems, parameters: [] };
+  const description = root.field('description')?.text();
+  const parameters = (root.field('parameters')?.fields() ?? []).map(declaredParameterOf);
+  const publish = readPublishSettings(root);
   return {
     problems,
     parameters,

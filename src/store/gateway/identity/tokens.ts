@@ -97,41 +97,48 @@ export class TokenRealm {
     } catch (error) {
       if (error instanceof errors.JWTExpired) {
         const problem = `the token expired at ${instantOf(error.payload.exp)}: get a new one`;
-        const named = this.#principalNameIn(error.payload);
-        return { ok: false, problem, expired: true, ...('name' in named && named) };
+        const principal = this.#principalNameIn(error.payload);
+        if ('problem' in principal) return { ok: false, problem, expired: true };
+        return { ok: false, problem, expired: true, name: principal.name };
       }
       return refused(problemOf(error, this));
     }
+  }
+
+  /** A token without the claim `email_verified` passes, unless the realm requires that claim. */
+  #trustsEmailIn(payload: JWTPayload): boolean {
+    const isVerified = isEmailVerified(payload);
+    if (isVerified === undefined) return !this.#requiresVerifiedEmail;
+    return isVerified;
   }
 
   #principalNameIn(payload: JWTPayload): { readonly name: string } | { readonly problem: string } {
     const subject = payload[this.identity];
     const claim = `token's claim ${this.identity}`;
     if (typeof subject !== 'string') return { problem: `the ${claim} is not a string: it must be a name` };
-    // A token without `email_verified` passes unless the realm requires that claim.
-    if (this.identity === 'email' && !(isEmailVerified(payload) ?? !this.#requiresVerifiedEmail))
+    if (this.identity === 'email' && !this.#trustsEmailIn(payload))
       return {
         problem: "the token's email address is not verified (email_verified): verify it at the issuer",
       };
-    const named = this.#nameOfSubject(subject);
+    const mapping = this.#nameOfSubject(subject);
     const remedy = `add it to jwt.names of realm ${this.realm}`;
-    if ('problem' in named) {
-      const why = named.problem === 'taken' ? 'is the name of another subject' : 'has no name';
+    if ('problem' in mapping) {
+      const why = mapping.problem === 'taken' ? 'is the name of another subject' : 'has no name';
       return { problem: `the ${claim} ${JSON.stringify(subject.slice(0, 40))} ${why}: ${remedy}` };
     }
-    const invalidSegment = segmentProblem(claim, named.name);
-    return invalidSegment === undefined ? named : { problem: `${invalidSegment.problem}; or ${remedy}` };
+    const invalidSegment = segmentProblem(claim, mapping.name);
+    return invalidSegment === undefined ? mapping : { problem: `${invalidSegment.problem}; or ${remedy}` };
   }
 
   #verdictFromClaims(payload: JWTPayload): TokenVerdict {
-    const named = this.#principalNameIn(payload);
-    if ('problem' in named) return refused(named.problem);
-    const { name } = named;
+    const principal = this.#principalNameIn(payload);
+    if ('problem' in principal) return refused(principal.problem);
+    const { name } = principal;
     const { exp, iat, jti } = payload;
     if (exp === undefined) return refused('the token has no exp claim: an expiry time is required');
     // The issue time is stored in the replicated log, so it must be a bounded integer. jose accepts any number.
     const issuedAtMs = iat === undefined ? 0 : Math.max(0, Math.floor(iat * 1000));
-    if (!(issuedAtMs <= instantMsMax))
+    if (Number.isNaN(issuedAtMs) || issuedAtMs > instantMsMax)
       return refused("the token's claim iat is not a valid time: it must be in seconds since 1970");
     if (jti !== undefined && !isTokenId(jti))
       return refused(
@@ -142,7 +149,7 @@ export class TokenRealm {
       name,
       id: jti,
       issuedAtMs,
-      // A token within the tolerance stays valid until the end of it.
+      // `verify` accepts a token for `skewSeconds` after `exp`, so it stays valid for that long.
       expiresAtMs: Math.min(Math.floor((exp + skewSeconds) * 1000), instantMsMax),
       ...claimsOf(payload),
       verifiedWith: this.verifiedWith,
@@ -192,19 +199,19 @@ const problemOf = (error: unknown, { issuer, audience, realm }: TokenRealm): str
 };
 
 const parseKeys = (realm: string, text: string): JWTVerifyGetKey => {
-  let keys: unknown;
+  let json: unknown;
   try {
-    keys = JSON.parse(text);
+    json = JSON.parse(text);
   } catch (error) {
     throw invalid(realm, 'its keys are not valid JSON: provide a JWKS, {"keys": [...]}', error);
   }
-  const list: unknown = typeof keys === 'object' && keys !== null && 'keys' in keys ? keys.keys : undefined;
+  const list: unknown = typeof json === 'object' && json !== null && 'keys' in json ? json.keys : undefined;
   if (!Array.isArray(list) || list.length === 0 || list.length > keysMax)
     throw invalid(realm, `its keys must be a JWKS, {"keys": [...]}, with 1 to ${keysMax} keys`);
   for (const [index, key] of list.entries()) checkKey(realm, index, key);
-  const { keys: jwks } = keys as JSONWebKeySet;
+  const { keys } = json as JSONWebKeySet;
   try {
-    return createLocalJWKSet({ keys: jwks.map((key) => withoutEdDsaAlg(key)) });
+    return createLocalJWKSet({ keys: keys.map((key) => withoutEdDsaAlg(key)) });
   } catch (error) {
     throw invalid(realm, 'its keys cannot be used as a JWKS', error);
   }
@@ -220,7 +227,9 @@ const withoutEdDsaAlg = (key: JWK): JWK => {
 const checkKey = (realm: string, index: number, key: unknown): void => {
   if (typeof key !== 'object' || key === null || !('kty' in key))
     throw invalid(realm, `keys[${index}] is not a key: it needs a kty`);
-  if (key.kty === 'oct' || 'd' in key || 'k' in key)
+  const isSymmetricKey = key.kty === 'oct' || 'k' in key;
+  const isPrivateKey = 'd' in key;
+  if (isSymmetricKey || isPrivateKey)
     throw invalid(
       realm,
       `keys[${index}] is a secret key: generate a new key pair, and provide only the public key`,

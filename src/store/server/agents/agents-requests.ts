@@ -1,9 +1,10 @@
 /**
- * Requests of operators to drain servers and to move agents. The server that receives a request sends orders to the servers
- * concerned, or carries the order out itself. Orders may get lost or arrive twice, so carrying one out again does no harm.
+ * Handles an operator's requests to drain a server, which moves all its agents (clients) elsewhere, and to rebalance the agents among the
+ * servers. The agents get `graceMs` to leave.
  *
- * An order here is a message between servers (drain, admit or move), and its outcome is the reply. It is unrelated to the
- * orders of plans. To drain a server is to move all its agents (clients) elsewhere. `graceMs` is the time that they get to leave.
+ * The server that receives a request issues an order to each server concerned, possibly itself, and gets an outcome in reply. These orders
+ * are unrelated to those of plans. Messages can get lost, so the sender repeats an order until it is answered, and the receiver
+ * recognises duplicates.
  */
 import type { AgentsOrder, AgentsOutcome, NumberedOrder, NumberedOutcome } from '../../peers/index.ts';
 import type { AnswerBody, ErrorCode, ServerShare } from '../../../protocol/index.ts';
@@ -24,6 +25,7 @@ const electionTimeoutsMax = 4;
 
 export interface AgentsRequestsOptions {
   readonly self: number;
+  /** Carries out orders on this server. */
   readonly drain: Drain;
   readonly membership: Membership;
   readonly statuses: PeerStatuses;
@@ -32,10 +34,13 @@ export interface AgentsRequestsOptions {
   readonly agents: () => number;
   readonly environment: Environment;
   readonly electionTimeoutMs: number;
+  /** Only the first answer to a request is sent. */
   readonly answer: (inFlight: InFlight, body: AnswerBody) => void;
 }
 
-type Result = { readonly outcome: AgentsOutcome } | { readonly code: ErrorCode; readonly message: string };
+type Result =
+  | { readonly ok: true; readonly outcome: AgentsOutcome }
+  | { readonly ok: false; readonly code: ErrorCode; readonly message: string };
 
 interface PendingOrder {
   readonly id: number;
@@ -49,13 +54,10 @@ interface PendingOrder {
 /** How many orders of a peer are remembered, to recognise repeated ones. A peer has one or two under way. */
 const rememberedOrdersMax = 16;
 
-/**
- * The latest orders from one incarnation (process lifetime) of a peer, by ascending id. An outcome is undefined while its order is in
- * progress.
- */
+/** The latest orders from one incarnation (process lifetime) of a peer, by ascending id. */
 interface ReceivedOrders {
   readonly incarnation: number;
-  readonly outcomes: Map<number, AgentsOutcome | undefined>;
+  readonly outcomes: Map<number, AgentsOutcome | 'in progress'>;
 }
 
 const failed = (code: ErrorCode, message: string): AnswerBody => ({
@@ -85,11 +87,11 @@ export class AgentsRequests {
       answer(inFlight, failed('DRAIN_REFUSED', `there is no member ${member}: see futurestore member list`));
       return;
     }
-    const drain: AgentsOrder = { kind: 'drain', ...(graceMs !== undefined && { graceMs }) };
-    this.#issueOrder(member, end ? { kind: 'admit' } : drain, (result) => {
-      if ('code' in result) return answer(inFlight, failed(result.code, result.message));
-      const { agents, graceMs: grace, leader } = result.outcome;
-      const drainStatus = { member, draining: !end, agents, graceMs: grace, leader };
+    const drainOrder: AgentsOrder = graceMs === undefined ? { kind: 'drain' } : { kind: 'drain', graceMs };
+    this.#issueOrder(member, end ? { kind: 'admit' } : drainOrder, (result) => {
+      if (!result.ok) return answer(inFlight, failed(result.code, result.message));
+      const { agents, graceMs: actualGraceMs, leader } = result.outcome;
+      const drainStatus = { member, draining: !end, agents, graceMs: actualGraceMs, leader };
       answer(inFlight, { kind: 'drained', standing: drainStatus });
     });
   }
@@ -98,15 +100,15 @@ export class AgentsRequests {
   #rebalance(inFlight: InFlight, request: RebalanceRequest): void {
     const { answer } = this.#options;
     const loads = this.#loads();
-    const plan = planMoves(loads);
-    const count = [...plan.values()].flat().reduce((sum, { agents }) => sum + agents, 0);
-    const graceMs = request.graceMs ?? departureGraceMs(count);
+    const movesByMember = planMoves(loads);
+    const agentsToMove = [...movesByMember.values()].flat().reduce((sum, { agents }) => sum + agents, 0);
+    const graceMs = request.graceMs ?? departureGraceMs(agentsToMove);
     const moving = new Map<number, number>();
-    let unanswered = plan.size;
+    let unanswered = movesByMember.size;
     if (unanswered === 0) return answer(inFlight, this.#rebalanceAnswer(loads, moving, graceMs));
-    for (const [member, moves] of plan) {
+    for (const [member, moves] of movesByMember) {
       this.#issueOrder(member, { kind: 'move', graceMs, moves }, (result) => {
-        if ('code' in result) return answer(inFlight, failed(result.code, result.message));
+        if (!result.ok) return answer(inFlight, failed(result.code, result.message));
         moving.set(member, result.outcome.agents);
         unanswered -= 1;
         if (unanswered === 0) answer(inFlight, this.#rebalanceAnswer(loads, moving, graceMs));
@@ -114,16 +116,26 @@ export class AgentsRequests {
     }
   }
 
-  /** The servers that accept agents and have reported recently. */
+  /** The loads of the servers that take part in rebalancing. */
   #loads(): Load[] {
-    const { self, membership, statuses, agents, drain, environment } = this.#options;
+    const { membership, environment } = this.#options;
     const nowMs = environment.monotonicMs();
-    return membership.directory.current.flatMap(({ id, agentsUrl }) => {
-      if (id === self) return drain.isDraining ? [] : [{ member: id, agents: agents(), endpoint: agentsUrl }];
-      const count = statuses.agentsOf(id, nowMs);
-      if (count === undefined || statuses.isDraining(id) || !membership.isReachable(id)) return [];
-      return [{ member: id, agents: count, endpoint: agentsUrl }];
-    });
+    const loads: Load[] = [];
+    for (const { id, agentsUrl } of membership.directory.current) {
+      const agents = this.#agentCountIfAvailable(id, nowMs);
+      if (agents !== undefined) loads.push({ member: id, agents, endpoint: agentsUrl });
+    }
+    return loads;
+  }
+
+  /** Undefined if the server is draining, is unreachable, or has not reported recently. */
+  #agentCountIfAvailable(member: number, nowMs: number): number | undefined {
+    const { self, membership, statuses, agents, drain } = this.#options;
+    if (member === self) return drain.isDraining ? undefined : agents();
+    const count = statuses.agentsOf(member, nowMs);
+    if (count === undefined || statuses.isDraining(member) || !membership.isReachable(member))
+      return undefined;
+    return count;
   }
 
   /** `moving`: how many agents leave each member. A member that is not in `loads` is reported as `leftOut`. */
@@ -150,7 +162,7 @@ export class AgentsRequests {
     if (member === self) return drain.carryOut(order, (outcome) => done(this.#resultOf(member, outcome)));
     if (!membership.isReachable(member)) {
       const message = `${this.#displayName(member)} is unreachable from the server that received the request: try another server, or check the connection between them`;
-      return done({ code: 'UNAVAILABLE', message });
+      return done({ ok: false, code: 'UNAVAILABLE', message });
     }
     this.#lastId += 1;
     const nowMs = environment.monotonicMs();
@@ -179,7 +191,7 @@ export class AgentsRequests {
     for (const pending of this.#pending) if (nowMs >= pending.retryAtMs) this.#send(pending, nowMs);
     for (const { member, done } of timedOut) {
       const message = `${this.#displayName(member)} did not answer within ${electionTimeoutsMax} election timeouts: it is safe to retry`;
-      done({ code: 'UNAVAILABLE', message });
+      done({ ok: false, code: 'UNAVAILABLE', message });
     }
   }
 
@@ -190,22 +202,26 @@ export class AgentsRequests {
     pending.done(this.#resultOf(from, outcome));
   }
 
-  /** A peer sends an order. Its number is unique within the peer's incarnation. */
+  /** Carries out a peer's order, whose id is unique within the peer's incarnation. */
   receiveOrder(from: number, incarnation: number, { id, order }: NumberedOrder): void {
     const { drain, outgoing } = this.#options;
     const { outcomes } = this.#receivedFrom(from, incarnation);
     // A repeated order is not carried out again. Its outcome is sent again, if there is one yet.
-    if (outcomes.has(id)) {
-      const outcome = outcomes.get(id);
-      if (outcome !== undefined) outgoing.sendOutcome(from, { id, outcome });
+    const earlierOutcome = outcomes.get(id);
+    if (earlierOutcome === 'in progress') return;
+    if (earlierOutcome !== undefined) {
+      outgoing.sendOutcome(from, { id, outcome: earlierOutcome });
       return;
     }
-    const [oldest = id] = outcomes.keys();
-    // The order was carried out long ago, and its outcome is forgotten.
-    if (id < oldest) return;
-    outcomes.set(id, undefined);
-    if (outcomes.size > rememberedOrdersMax) outcomes.delete(oldest);
+    const [oldestId] = outcomes.keys();
+    if (oldestId !== undefined) {
+      // An order that precedes all remembered ones was carried out long ago, and its outcome is forgotten.
+      if (id < oldestId) return;
+      if (outcomes.size >= rememberedOrdersMax) outcomes.delete(oldestId);
+    }
+    outcomes.set(id, 'in progress');
     drain.carryOut(order, (outcome) => {
+      // Newer orders may have evicted this one meanwhile.
       if (outcomes.has(id)) outcomes.set(id, outcome);
       outgoing.sendOutcome(from, { id, outcome });
     });
@@ -223,8 +239,8 @@ export class AgentsRequests {
 
   #resultOf(member: number, outcome: AgentsOutcome): Result {
     const { refusal } = outcome;
-    if (refusal === undefined) return { outcome };
-    return { code: 'DRAIN_REFUSED', message: `${this.#displayName(member)} refused: ${refusal}` };
+    if (refusal === undefined) return { ok: true, outcome };
+    return { ok: false, code: 'DRAIN_REFUSED', message: `${this.#displayName(member)} refused: ${refusal}` };
   }
 
   #displayName(member: number): string {

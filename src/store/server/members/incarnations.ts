@@ -5,13 +5,6 @@
  * part, so that two processes which were started from copies of one disk have different incarnations. Each disk keeps its **lineage**,
  * the list of its earlier incarnations. A disk whose lineage lacks the incarnation that the cluster knows is an older copy, however often
  * it has been started since.
- *
- * There are three sources for a peer's latest incarnation, from the most to the least authoritative:
- * - `known`: its last `server_started` entry that this server has applied.
- * - `announced`: such an entry that is in this server's log, but not applied yet.
- * - `remembered`: what this server has seen on its own links with the peer.
- *
- * Each is compared with the peer's `presence`, which is what it reports about its disk when it connects.
  */
 import { lineageMax, type PeerPresence } from '../../peers/index.ts';
 import { TransientMap } from '../../../lib/collections/index.ts';
@@ -19,12 +12,12 @@ import type { Message } from '../../raft/index.ts';
 import type { PeerWrite } from '../../disk/index.ts';
 import type { Environment } from '../environment.ts';
 import {
-  diskRecordWrite,
-  recordDeletions,
-  acknowledgedWrite,
-  type RememberedPeer,
-  type Acknowledged,
-} from './peer-records.ts';
+  acknowledgedBy,
+  acknowledgedByAllIncarnations,
+  missingFrom,
+  nothingAcknowledged,
+} from './acknowledgements.ts';
+import { diskRecordWrite, recordDeletions, acknowledgedWrite, type RememberedPeer } from './peer-records.ts';
 
 /** The size of an incarnation's random part. Two copies of a disk get the same incarnation in one of a million cases. */
 const randomRange = 2 ** 20;
@@ -52,7 +45,7 @@ export const lineageOf = (
   return wouldOmitConfirmed ? [confirmed, ...kept.slice(1)] : kept;
 };
 
-/** An incarnation and its disk, as the log names them. */
+/** An incarnation that is known to have run, and the id of its disk. */
 export interface KnownIncarnation {
   readonly incarnation: number;
   readonly diskId: Uint8Array;
@@ -66,63 +59,59 @@ export interface DiskOfIncarnation extends KnownIncarnation {
 /** A server's disk as the server describes it when it opens a link. */
 type DiskPresence = Pick<PeerPresence, 'incarnation' | 'diskId' | 'lineage' | 'status'>;
 
-/** Whether an incarnation ran on a disk. 'had': it did. 'not had': it did not. 'left out': the shortened lineage cannot tell. */
-type LineageMatch = 'had' | 'left out' | 'not had';
-
-const lineageMatch = (known: number, { incarnation, lineage }: DiskOfIncarnation): LineageMatch => {
+/** Whether a disk has had the `known` incarnation. 'unknown': the disk's lineage is too short to tell. */
+const lineageMatch = (
+  known: number,
+  { incarnation, lineage }: DiskOfIncarnation,
+): 'had' | 'not had' | 'unknown' => {
   const starts = startsOf(known);
   if (known === incarnation) return 'had';
+  // All other incarnations of this disk have lower start counts than its current one.
   if (starts >= startsOf(incarnation)) return 'not had';
   if (lineage.includes(known)) return 'had';
   // Another incarnation with the same start count proves that the histories have diverged.
-  return lineage.some((each) => startsOf(each) === starts) ? 'not had' : 'left out';
+  return lineage.some((each) => startsOf(each) === starts) ? 'not had' : 'unknown';
 };
 
 const advice = 'it must not vote until it has been replaced';
 
-interface Refusal {
+interface DiskMismatch {
   readonly reason: string;
-  /** The refusal is final: no later information can change it. This holds only if `known` comes from the log. */
-  readonly isFinal: boolean;
+  /** False if the disk's lineage is only too short to tell. */
+  readonly isCertain: boolean;
 }
 
-/** Why the disk cannot be the one on which the `known` incarnation ran. Undefined if it is that disk, or if none is known. */
-const refusalAgainst = (
+const describeStarts = (starts: number, knownStarts: number): string => {
+  if (starts > knownStarts)
+    return `start ${starts}, which does not follow from start ${knownStarts} that the cluster has seen`;
+  if (starts === knownStarts)
+    return `start ${starts}, but the cluster has seen a start ${starts} from another copy`;
+  return `start ${starts}, but the cluster has seen start ${knownStarts}`;
+};
+
+/** Why the disk may not be the one on which the `known` incarnation ran. Undefined if it is that disk, or if none is known. */
+const diskMismatch = (
   member: number,
   known: KnownIncarnation | undefined,
   disk: DiskOfIncarnation,
-): Refusal | undefined => {
+): DiskMismatch | undefined => {
   if (known === undefined) return undefined;
   if (!Buffer.from(known.diskId).equals(disk.diskId)) {
     const reason = `member ${member} has come back with a different data directory: ${advice}`;
-    return { reason, isFinal: true };
+    return { reason, isCertain: true };
   }
-  const finding = lineageMatch(known.incarnation, disk);
-  const [starts, knownStarts] = [startsOf(disk.incarnation), startsOf(known.incarnation)];
-  switch (finding) {
-    case 'had':
-      return undefined;
-    case 'left out': {
-      const reason =
-        `member ${member} has come back with data that may be an older copy: its start history is too short to include ` +
-        `start ${knownStarts}, the last one known to this server. It will be admitted once this server learns of a later start; otherwise replace it`;
-      return { reason, isFinal: false };
-    }
-    case 'not had': {
-      const detail =
-        starts > knownStarts
-          ? `start ${starts}, which does not follow from start ${knownStarts} that the cluster has seen`
-          : starts === knownStarts
-            ? `start ${starts}, but the cluster has seen a start ${starts} from another copy`
-            : `start ${starts}, but the cluster has seen start ${knownStarts}`;
-      const reason = `member ${member} has come back with an older copy of its data (${detail}): ${advice}`;
-      return { reason, isFinal: true };
-    }
-    default: {
-      const unknown: never = finding;
-      throw new TypeError(`unknown finding ${JSON.stringify(unknown)}`);
-    }
+  const match = lineageMatch(known.incarnation, disk);
+  if (match === 'had') return undefined;
+  const knownStarts = startsOf(known.incarnation);
+  if (match === 'unknown') {
+    const reason =
+      `member ${member} has come back with data that may be an older copy: its start history is too short to include ` +
+      `start ${knownStarts}, the last one known to this server. It will be admitted once this server learns of a later start; otherwise replace it`;
+    return { reason, isCertain: false };
   }
+  const detail = describeStarts(startsOf(disk.incarnation), knownStarts);
+  const reason = `member ${member} has come back with an older copy of its data (${detail}): ${advice}`;
+  return { reason, isCertain: true };
 };
 
 /**
@@ -134,22 +123,30 @@ export const outdatedByLog = (
   known: KnownIncarnation | undefined,
   disk: DiskOfIncarnation,
 ): string | undefined => {
-  const refusal = refusalAgainst(member, known, disk);
-  return refusal?.isFinal === true ? refusal.reason : undefined;
+  const mismatch = diskMismatch(member, known, disk);
+  return mismatch?.isCertain === true ? mismatch.reason : undefined;
 };
 
-const nothingAcknowledged = (): Acknowledged => ({ term: 0, indexInTerm: 0, applied: 0 });
+const startedLater = (one: KnownIncarnation | undefined, other: KnownIncarnation | undefined): boolean =>
+  one !== undefined && other !== undefined && startsOf(one.incarnation) > startsOf(other.incarnation);
 
-const mergeAcknowledged = (
-  acknowledged: Acknowledged,
-  { term, indexInTerm, applied }: Acknowledged,
-): void => {
-  if (term > acknowledged.term) {
-    acknowledged.term = term;
-    acknowledged.indexInTerm = indexInTerm;
-  } else if (term === acknowledged.term)
-    acknowledged.indexInTerm = Math.max(acknowledged.indexInTerm, indexInTerm);
-  acknowledged.applied = Math.max(acknowledged.applied, applied);
+/**
+ * Whether `suspect` provably ran on another disk than `trusted`, or on a copy that has diverged. `connecting` is the disk with which
+ * their member is connecting now.
+ */
+const ranOnOtherDisk = (
+  suspect: DiskOfIncarnation | undefined,
+  trusted: KnownIncarnation | undefined,
+  connecting: DiskOfIncarnation,
+): boolean => {
+  if (suspect === undefined || trusted === undefined) return false;
+  if (!Buffer.from(trusted.diskId).equals(suspect.diskId)) return true;
+  if (startedLater(trusted, suspect)) {
+    // `trusted` has no lineage in which to look for the suspect. Use that of the connecting disk, provided that `trusted` ran on it.
+    const isTrustedDisk = lineageMatch(trusted.incarnation, connecting) === 'had';
+    return isTrustedDisk && lineageMatch(suspect.incarnation, connecting) === 'not had';
+  }
+  return lineageMatch(trusted.incarnation, suspect) === 'not had';
 };
 
 /** Why a peer is refused. */
@@ -159,8 +156,8 @@ export interface DiskRefusal {
   readonly outdated: boolean;
 }
 
-/** What must be written about a peer. 'told': only the record of its latest acknowledgements. 'all': also the record of its disk. */
-type Unwritten = 'all' | 'told';
+/** Which of a peer's two stored records must be written. One has its current incarnation's acknowledgements, and the other all the rest. */
+type Unwritten = 'both' | 'acknowledgements';
 
 const nothingToWrite: readonly PeerWrite[] = [];
 
@@ -171,15 +168,12 @@ const nothingToWrite: readonly PeerWrite[] = [];
  * cluster knows, but lacks the votes and entries that the server acknowledged later. A server sends a message only when its
  * content is durable, so a new incarnation must begin with everything that earlier incarnations have acknowledged.
  *
- * For each peer, `now` is what its current incarnation has acknowledged, and `before` what all earlier ones have. `indexInTerm` is the
- * last log index acknowledged in `term`.
- *
  * `takeWrites` returns the changes of this memory, which are written to disk so that it survives a restart.
  */
 export class PeerMemory {
   readonly #peers: Map<number, RememberedPeer>;
   /** The starts that are in the log but not yet applied. */
-  readonly #announced = new Map<number, DiskOfIncarnation>();
+  readonly #unappliedStarts = new Map<number, DiskOfIncarnation>();
   readonly #unwritten = new TransientMap<number, Unwritten>();
 
   /** Takes ownership of the records that were read from disk. */
@@ -188,37 +182,44 @@ export class PeerMemory {
   }
 
   /**
-   * Call this for each log entry that says that the member began this incarnation, even before the entry is committed: only the
-   * member's true disk can have caused the entry. Once the entry is applied, the incarnation is in the replicated state. Until then it is
-   * remembered here.
+   * Call this for each `server_started` entry that is appended to the log. The entry need not be committed, because only the member's
+   * true disk can have caused it.
    */
   announced(member: number, { incarnation, diskId }: KnownIncarnation): void {
-    this.#announced.set(member, { incarnation, diskId, lineage: [] });
+    this.#unappliedStarts.set(member, { incarnation, diskId, lineage: [] });
   }
 
   /**
    * Returns why a member with this disk must be refused. If the member may take part, returns undefined and remembers its incarnation.
-   * `known` is the member's incarnation and disk in the replicated state.
    *
-   * `outdated` is true only if the log or the disk's own lineage proves the refusal. Without such a proof the refused disk may
-   * be the good one: if two copies of a disk are started, the first one to connect keeps the other one out.
+   * The disk is compared with three sources for the member's latest incarnation, from the most to the least authoritative: its last
+   * `server_started` entry that this server has applied, such an entry that is not applied yet, and its earlier links with this server.
+   *
+   * Of these, only the applied entry can prove that the disk is `outdated`. Otherwise the refused disk may be the good one: if two
+   * copies of a disk are started, the first one to connect keeps the other one out.
    */
   refusalOf(
     member: number,
-    known: KnownIncarnation | undefined,
+    appliedStart: KnownIncarnation | undefined,
     presence: DiskPresence,
   ): DiskRefusal | undefined {
-    const byLog = refusalAgainst(member, known, presence);
-    if (byLog !== undefined) return { reason: byLog.reason, outdated: byLog.isFinal };
-    this.#forgetOtherDisk(member, known, presence);
-    const announced = this.#announced.get(member);
-    const byAnnouncement = refusalAgainst(member, announced, presence);
-    if (byAnnouncement !== undefined) return { reason: byAnnouncement.reason, outdated: false };
+    const appliedMismatch = diskMismatch(member, appliedStart, presence);
+    if (appliedMismatch !== undefined)
+      return { reason: appliedMismatch.reason, outdated: appliedMismatch.isCertain };
+    this.#forgetOtherDisks(member, appliedStart, presence);
+
+    const unappliedStart = this.#unappliedStarts.get(member);
+    const unappliedMismatch = diskMismatch(member, unappliedStart, presence);
+    if (unappliedMismatch !== undefined) return { reason: unappliedMismatch.reason, outdated: false };
+
     const remembered = this.#peers.get(member);
-    const byMemory = refusalAgainst(member, remembered, presence);
-    // An inconclusive comparison is ignored if the disk has already matched a later incarnation from the log.
-    if (byMemory !== undefined && (byMemory.isFinal || !isLater(known ?? announced, remembered)))
-      return { reason: byMemory.reason, outdated: false };
+    const memoryMismatch = diskMismatch(member, remembered, presence);
+    if (memoryMismatch !== undefined) {
+      // A lineage may be too short to include the remembered start. That is harmless if the disk has just matched a later start.
+      const isHarmless =
+        !memoryMismatch.isCertain && startedLater(appliedStart ?? unappliedStart, remembered);
+      if (!isHarmless) return { reason: memoryMismatch.reason, outdated: false };
+    }
     // The same process is only reconnecting.
     if (remembered?.incarnation === presence.incarnation) return undefined;
     return this.#admitNewIncarnation(member, remembered, presence);
@@ -230,12 +231,10 @@ export class PeerMemory {
     remembered: RememberedPeer | undefined,
     presence: DiskPresence,
   ): DiskRefusal | undefined {
-    const before = nothingAcknowledged();
-    if (remembered !== undefined) {
-      mergeAcknowledged(before, remembered.before);
-      mergeAcknowledged(before, remembered.now);
-    }
-    // Whether all remembered incarnations ran on this disk, and none on a copy of it. The stored name for this is `isOneLine`.
+    const before =
+      remembered === undefined ? nothingAcknowledged() : acknowledgedByAllIncarnations(remembered);
+    // Missing data proves the disk outdated only if all remembered incarnations ran on this disk, and none on a copy of it.
+    // `isOneLine` stores that fact from one restart to the next.
     const hasSingleHistory =
       remembered === undefined ||
       (remembered.isOneLine && lineageMatch(remembered.incarnation, presence) === 'had');
@@ -253,37 +252,43 @@ export class PeerMemory {
       now: nothingAcknowledged(),
       isOneLine: hasSingleHistory,
     });
-    this.#announced.delete(member);
-    this.#unwritten.set(member, 'all');
+    this.#unappliedStarts.delete(member);
+    this.#unwritten.set(member, 'both');
     return undefined;
   }
 
-  /**
-   * Forgets what was remembered about the member if it came from a disk other than the one named in the log, or from a copy that
-   * lacks the incarnation named in the log. An applied entry (`known`) overrules one that is not applied yet.
-   */
-  #forgetOtherDisk(member: number, known: KnownIncarnation | undefined, presence: DiskPresence): void {
-    if (isOtherDisk(this.#announced.get(member), known, presence)) this.#announced.delete(member);
+  /** Discards what a less authoritative source says about the member, if a more authoritative one shows that it concerns another disk. */
+  #forgetOtherDisks(
+    member: number,
+    appliedStart: KnownIncarnation | undefined,
+    presence: DiskPresence,
+  ): void {
+    if (ranOnOtherDisk(this.#unappliedStarts.get(member), appliedStart, presence))
+      this.#unappliedStarts.delete(member);
+    const unappliedStart = this.#unappliedStarts.get(member);
     const remembered = this.#peers.get(member);
     if (
-      isOtherDisk(remembered, known, presence) ||
-      isOtherDisk(remembered, this.#announced.get(member), presence)
+      ranOnOtherDisk(remembered, appliedStart, presence) ||
+      ranOnOtherDisk(remembered, unappliedStart, presence)
     )
       this.forget(member);
   }
 
-  /** Remembers the message's term and what it acknowledges: both were on the sender's disk before the message left. */
+  /**
+   * Remembers the message's term and what it acknowledges: both were on the sender's disk before the message left. This also holds for a
+   * late message from an earlier incarnation.
+   */
   heard(member: number, incarnation: number, message: Message): void {
     const remembered = this.#peers.get(member);
     if (remembered === undefined) return;
     const acknowledged = acknowledgedBy(incarnation, remembered);
     const { term } = message;
     if (term < acknowledged.term) return;
-    const accepted =
+    const acceptedIndex =
       message.kind === 'append_response' && message.outcome.accepted ? message.outcome.matchIndex : 0;
-    if (term === acknowledged.term && accepted <= acknowledged.indexInTerm) return;
+    if (term === acknowledged.term && acceptedIndex <= acknowledged.indexInTerm) return;
     acknowledged.term = term;
-    acknowledged.indexInTerm = accepted;
+    acknowledged.indexInTerm = acceptedIndex;
     this.#markUnwritten(member, incarnation, remembered);
   }
 
@@ -297,18 +302,19 @@ export class PeerMemory {
   }
 
   #markUnwritten(member: number, incarnation: number, remembered: RememberedPeer): void {
-    if (incarnation !== remembered.incarnation) this.#unwritten.set(member, 'all');
-    else if (!this.#unwritten.has(member)) this.#unwritten.set(member, 'told');
+    if (incarnation !== remembered.incarnation) this.#unwritten.set(member, 'both');
+    else if (!this.#unwritten.has(member)) this.#unwritten.set(member, 'acknowledgements');
   }
 
   /** Forgets the members that have left for good. Their ids are never used again. */
   forgetDeparted(isGone: (member: number) => boolean): void {
     for (const member of this.#peers.keys()) if (isGone(member)) this.forget(member);
-    for (const member of this.#announced.keys()) if (isGone(member)) this.#announced.delete(member);
+    for (const member of this.#unappliedStarts.keys())
+      if (isGone(member)) this.#unappliedStarts.delete(member);
   }
 
   forget(member: number): void {
-    if (this.#peers.delete(member)) this.#unwritten.set(member, 'all');
+    if (this.#peers.delete(member)) this.#unwritten.set(member, 'both');
   }
 
   /** Whether `takeWrites` would return anything. */
@@ -327,7 +333,7 @@ export class PeerMemory {
       const remembered = this.#peers.get(member);
       if (remembered === undefined) writes.push(...recordDeletions(member));
       else {
-        if (unwritten === 'all') writes.push(diskRecordWrite(member, remembered));
+        if (unwritten === 'both') writes.push(diskRecordWrite(member, remembered));
         writes.push(acknowledgedWrite(member, remembered));
       }
     }
@@ -335,48 +341,3 @@ export class PeerMemory {
     return writes;
   }
 }
-
-/**
- * The record of what this incarnation has acknowledged. A late message from an earlier incarnation counts too: what that incarnation
- * acknowledged must still be on the disk.
- */
-const acknowledgedBy = (incarnation: number, remembered: RememberedPeer): Acknowledged =>
-  remembered.incarnation === incarnation ? remembered.now : remembered.before;
-
-const isLater = (known: KnownIncarnation | undefined, remembered: KnownIncarnation | undefined): boolean =>
-  known !== undefined &&
-  remembered !== undefined &&
-  startsOf(known.incarnation) > startsOf(remembered.incarnation);
-
-/** Whether the remembered disk is not the one that the log names (`known`), as far as `presence` can tell. */
-const isOtherDisk = (
-  remembered: DiskOfIncarnation | undefined,
-  known: KnownIncarnation | undefined,
-  presence: DiskOfIncarnation,
-): boolean => {
-  if (remembered === undefined || known === undefined) return false;
-  if (!Buffer.from(known.diskId).equals(remembered.diskId)) return true;
-  // If the remembered incarnation is at least as recent, its own lineage decides. Otherwise the connecting disk decides: it has the known
-  // incarnation in its history, but not the remembered one.
-  return startsOf(remembered.incarnation) >= startsOf(known.incarnation)
-    ? lineageMatch(known.incarnation, remembered) === 'not had'
-    : lineageMatch(known.incarnation, presence) === 'had' &&
-        lineageMatch(remembered.incarnation, presence) === 'not had';
-};
-
-/** What a disk lacks of what its server has acknowledged; undefined if nothing is missing. */
-const missingFrom = (
-  { term, lastIndex }: PeerPresence['status'],
-  acknowledged: Acknowledged,
-): string | undefined => {
-  if (term < acknowledged.term)
-    return `its term is ${term}, but it has sent messages in term ${acknowledged.term}`;
-  // A later term's leader may have removed uncommitted entries, so after a change of term only the applied ones are required.
-  const requiredIndex =
-    term === acknowledged.term
-      ? Math.max(acknowledged.indexInTerm, acknowledged.applied)
-      : acknowledged.applied;
-  return lastIndex < requiredIndex
-    ? `its log ends at ${lastIndex}, but it has acknowledged ${requiredIndex}`
-    : undefined;
-};
