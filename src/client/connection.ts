@@ -7,8 +7,8 @@
  * the old link carries the requests until the next one is adopted.
  */
 import { strict as assert } from 'node:assert';
-import { FuturestoreError, closeCodes, mayReconnect, retryAfterMsOfReason } from '../protocol/index.ts';
-import type { ErrorCode, ReceivedServerFrame, Welcome } from '../protocol/index.ts';
+import { FuturestoreError, closeCodes } from '../protocol/index.ts';
+import type { ReceivedServerFrame, Welcome } from '../protocol/index.ts';
 import { fullJitter, reconnectBackoff } from './backoff.ts';
 import { endpointProblem, isSameEndpoint } from './endpoints.ts';
 import { alarmAtMs, initialTransition, transition } from './connection-state.ts';
@@ -21,10 +21,10 @@ import type {
   Transition,
   TransitionInputs,
 } from './connection-state.ts';
-import type { ClientEnvironment, ClientLogger, SocketFailure } from './environment.ts';
-import { IdentityRefusedError, IdentityUnavailableError } from './errors.ts';
+import type { ClientEnvironment, ClientLogger } from './environment.ts';
 import { KnownServers } from './known-servers.ts';
 import type { ServerMemory } from './known-servers.ts';
+import { problemOfClose } from './link-problems.ts';
 import { Link } from './link.ts';
 import type { ClientIdentity } from './link.ts';
 import type { Timed, Timers } from './timers.ts';
@@ -156,7 +156,7 @@ export class Connection {
 
   /** Round robin. If possible, skips the endpoints that are at capacity (`full`), and the one that the client is `leaving`. */
   #nextEndpoint(leaving: string | undefined, full: readonly string[]): string {
-    const rotation = this.#endpoints.map((_, skip) => this.#endpointAt(skip));
+    const rotation = this.#endpoints.map((_, offset) => this.#endpointAt(offset));
     const available = rotation.filter((endpoint) => !full.includes(endpoint));
     const endpoint =
       available.find((candidate) => candidate !== leaving) ?? available[0] ?? this.#endpointAt(0);
@@ -164,8 +164,9 @@ export class Connection {
     return endpoint;
   }
 
-  #endpointAt(skip: number): string {
-    const endpoint = this.#endpoints[(this.#endpointIndex + skip) % this.#endpoints.length];
+  /** The endpoint that is `offset` places after the round robin's current position. */
+  #endpointAt(offset: number): string {
+    const endpoint = this.#endpoints[(this.#endpointIndex + offset) % this.#endpoints.length];
     assert(endpoint !== undefined, 'a client has at least one endpoint');
     return endpoint;
   }
@@ -185,13 +186,7 @@ export class Connection {
     else this.#timers.set(this.#stateAlarm, dueAtMs);
     for (const effect of next.effects) this.#perform(effect);
     this.#log(before, next.state);
-    // Steps within one attempt to connect, such as a first answer from the host, are not reported to the user.
-    const isSameTry =
-      before !== next.state &&
-      before.kind === 'connecting' &&
-      next.state.kind === 'connecting' &&
-      before.link === next.state.link;
-    if (!isSameTry) this.#handlers.changed(next.state);
+    if (!isStepWithinAttempt(before, next.state)) this.#handlers.changed(next.state);
   }
 
   #perform(effect: ConnectionEffect): void {
@@ -246,7 +241,7 @@ export class Connection {
       },
       onClose: (code, reason, failure) => {
         this.#links.delete(id);
-        const problem = problemOf(endpoint, code, reason, failure, this.#options.token);
+        const problem = problemOfClose(endpoint, code, reason, failure, this.#options.token);
         this.#dispatch({ kind: 'lost', link: id, problem });
       },
     });
@@ -274,19 +269,18 @@ export class Connection {
     );
   }
 
-  /** Sends the link's first frame, which always carries hello. `link.send([])` sends it without any requests. */
+  /** Sends the link's first frame, which always carries hello. Does nothing if the state machine has given up the link. */
   #sendHello(link: Link): void {
     const state = this.#state;
-    if (state.kind === 'connecting' && state.link === link.id) {
-      // Send only hello to an address learned from the cluster, until its welcome shows that it still belongs to that cluster.
-      if (this.#servers.isLearned(link.endpoint)) link.send([]);
-      else this.#handlers.dialed(link);
-    }
-    // Only hello for now: the requests stay on the old connection until this one has its welcome.
-    else if (state.kind === 'moving' && state.next.kind === 'connecting' && state.next.link === link.id)
-      link.send([]);
-    // Likewise for a second endpoint that is tried in parallel.
-    else if (state.kind === 'connecting' && state.second?.link === link.id) link.send([]);
+    const isMainAttempt = state.kind === 'connecting' && state.link === link.id;
+    // A second endpoint is tried in parallel if the first one's host does not answer.
+    const isParallelAttempt = state.kind === 'connecting' && state.second?.link === link.id;
+    const isMoveAttempt =
+      state.kind === 'moving' && state.next.kind === 'connecting' && state.next.link === link.id;
+    // Requests accompany the hello only on the main attempt, and only to a configured address. An address that was learned from the
+    // cluster must first show with its welcome that it still belongs to that cluster.
+    if (isMainAttempt && !this.#servers.isLearned(link.endpoint)) this.#handlers.dialed(link);
+    else if (isMainAttempt || isParallelAttempt || isMoveAttempt) link.send(/* requests */ []);
   }
 
   #received(link: Link, bytes: Uint8Array, binary: boolean): void {
@@ -300,7 +294,8 @@ export class Connection {
       return;
     }
     if (frame.welcome !== undefined) {
-      if (!this.#servers.accept(link.endpoint, frame.welcome)) {
+      const isOwnCluster = this.#servers.accept(link.endpoint, frame.welcome);
+      if (!isOwnCluster) {
         const error = new FuturestoreError('UNAVAILABLE', `${link.endpoint} now belongs to another cluster`);
         this.#dropLink(link.id, { verdict: 'refused', error }, normalClosure);
         return;
@@ -345,11 +340,11 @@ export class Connection {
       throw new FuturestoreError('PROTOCOL_ERROR', `${link.endpoint} sent a message of the wrong kind`);
     }
     const frame = this.#environment.codec.decodeServerFrame(bytes);
-    // The first frame must have a welcome, and no later one may.
-    if ((frame.welcome === undefined) !== link.isWelcomeReceived) {
-      const what = link.isWelcomeReceived ? 'a second welcome' : 'a frame before its welcome';
-      throw new FuturestoreError('PROTOCOL_ERROR', `${link.endpoint} sent ${what}`);
-    }
+    const hasWelcome = frame.welcome !== undefined;
+    if (hasWelcome && link.isWelcomeReceived)
+      throw new FuturestoreError('PROTOCOL_ERROR', `${link.endpoint} sent a second welcome`);
+    if (!hasWelcome && !link.isWelcomeReceived)
+      throw new FuturestoreError('PROTOCOL_ERROR', `${link.endpoint} sent a frame before its welcome`);
     return frame;
   }
 
@@ -395,109 +390,16 @@ export class Connection {
   }
 }
 
+/** Whether one attempt to connect has merely progressed, for example by a first answer from the host. The user is not notified of that. */
+function isStepWithinAttempt(before: ConnectionState, after: ConnectionState): boolean {
+  // `start` applies the state that the constructor has already set. That begins the first attempt.
+  if (before === after) return false;
+  return before.kind === 'connecting' && after.kind === 'connecting' && before.link === after.link;
+}
+
 function shuffled(endpoints: readonly string[], environment: ClientEnvironment): readonly string[] {
   const left = [...endpoints];
   const order: string[] = [];
   while (left.length > 0) order.push(...left.splice(Math.floor(environment.random() * left.length), 1));
   return order;
-}
-
-const fatalCodes: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode>([
-  [closeCodes.protocolError, 'PROTOCOL_ERROR'],
-  [closeCodes.unauthenticated, 'UNAUTHENTICATED'],
-  [closeCodes.revoked, 'UNAUTHENTICATED'],
-  [closeCodes.replaced, 'CONNECTION_CLOSED'],
-  [closeCodes.frameTooLarge, 'LIMIT_EXCEEDED'],
-  [closeCodes.versionNotSupported, 'VERSION_NOT_SUPPORTED'],
-]);
-
-const fatalAdvice: ReadonlyMap<number, string> = new Map<number, string>([
-  [
-    closeCodes.protocolError,
-    'the server rejected a frame: check that the client and the server run the same version',
-  ],
-  [
-    closeCodes.unauthenticated,
-    "the server does not accept this client's identity: check the certificate's name and issuer",
-  ],
-  [closeCodes.revoked, "this client's certificate or principal was revoked: request a new certificate"],
-  [closeCodes.replaced, 'another process took over as this principal: run only one'],
-  [closeCodes.frameTooLarge, "a frame exceeded the server's size limit: send smaller writes"],
-  [
-    closeCodes.versionNotSupported,
-    "the server does not support this client's protocol version: upgrade the client or the server",
-  ],
-]);
-
-/**
- * Explains why a socket closed. The verdict is `retry`, `refused` (by this endpoint), `suspected` (perhaps refused), or `fatal` (the client
- * must not connect again).
- */
-function problemOf(
-  endpoint: string,
-  code: number,
-  reason: string,
-  failure: SocketFailure | undefined,
-  token: TokenSource | undefined,
-): LinkProblem {
-  if (failure !== undefined) return problemOfFailure(endpoint, failure);
-  // The text comes from the server, so it is made printable.
-  const printableReason = reason.replace(/[^\x20-\x7e]/g, '?');
-  const detail = printableReason === '' ? String(code) : `${String(code)}, ${printableReason}`;
-  if (code === closeCodes.authenticationExpired && typeof token === 'string') {
-    const text = `${endpoint} closed the connection (${detail}): this client has no other token; pass a newer token, or a function that returns one`;
-    return { verdict: 'fatal', error: new FuturestoreError('UNAUTHENTICATED', text) };
-  }
-  if (mayReconnect(code)) {
-    const text = `${endpoint} closed the connection (${detail})`;
-    const error =
-      code === closeCodes.identityUnavailable
-        ? new IdentityUnavailableError(text)
-        : new FuturestoreError('UNAVAILABLE', text);
-    return { verdict: 'retry', error, retryAfterMs: retryAfterMsOfReason(reason) };
-  }
-  const advice = fatalAdvice.get(code) ?? 'the server asked this client not to reconnect';
-  const errorCode = fatalCodes.get(code) ?? 'CONNECTION_CLOSED';
-  const text = `${endpoint} closed the connection (${detail}): ${advice}`;
-  const error =
-    errorCode === 'UNAUTHENTICATED' ? new IdentityRefusedError(text) : new FuturestoreError(errorCode, text);
-  // A single server may refuse an identity by mistake, because of its clock or its policy file. So the others are still tried.
-  return { verdict: code === closeCodes.unauthenticated ? 'refused' : 'fatal', error };
-}
-
-function problemOfFailure(endpoint: string, failure: SocketFailure): LinkProblem {
-  const detail = `${endpoint}: ${failure.text}`;
-  switch (failure.kind) {
-    case 'unreachable':
-      return {
-        verdict: 'retry',
-        error: new FuturestoreError('UNAVAILABLE', detail),
-        retryAfterMs: failure.retryAfterMs,
-      };
-    case 'identity_refused': {
-      const advice = `the server does not accept this client's certificate; check that "cert" and "key" were issued by the CA that the servers trust for agents, and have not expired`;
-      return { verdict: 'refused', error: new IdentityRefusedError(`${detail}: ${advice}`) };
-    }
-    case 'dropped': {
-      const advice =
-        'the server closed the connection right after the TLS handshake; most likely it does not accept this client\'s certificate: check that "cert" and "key" were issued by the CA that the servers trust for agents, and have not expired';
-      return { verdict: 'suspected', error: new FuturestoreError('UNAUTHENTICATED', `${detail}: ${advice}`) };
-    }
-    case 'server_untrusted': {
-      const advice =
-        failure.advice ??
-        `the server's certificate is not accepted; check that "ca" is the CA of the servers and that the endpoint's host name is in the certificate`;
-      return { verdict: 'refused', error: new FuturestoreError('UNAUTHENTICATED', `${detail}: ${advice}`) };
-    }
-    case 'not_futurestore': {
-      const advice =
-        'the endpoint does not speak the Futurestore protocol; check the address and the versions';
-      return {
-        verdict: 'refused',
-        error: new FuturestoreError('VERSION_NOT_SUPPORTED', `${detail}: ${advice}`),
-      };
-    }
-    default:
-      return failure.kind satisfies never;
-  }
 }

@@ -55,9 +55,25 @@ export const decryptEvent = (
 type AwaitRequest = RequestOf<'await'>;
 type Send = (request: AwaitRequest, signal: AbortSignal) => Promise<AnswerBody>;
 
+/** Translates the answer's `alternative` from an index into `subset` to an index into the alternatives of `original`. */
+const withOriginalIndex = (
+  answer: AnswerBody,
+  subset: AwaitRequest['alternatives'],
+  original: AwaitRequest,
+): AnswerBody => {
+  if (answer.kind !== 'awaited') return answer;
+  const completedKeys = subset[answer.alternative] ?? [];
+  return { ...answer, alternative: original.alternatives.indexOf(completedKeys) };
+};
+
 /**
- * Continues the `original` await if its answer has a sealed value that this client cannot decrypt. Two new awaits race: one for that key's
- * next generation, which may be sealed for this client too, and one for the alternatives (sets of keys) without that key.
+ * Returns `body`, the answer to `original`, unless it has a sealed value that this client cannot decrypt. In that case, keeps waiting.
+ *
+ * For example, `original` awaits the alternatives [a, b] or [c], and the value of `a` is unreadable. Two new awaits then race:
+ * - One for the next generation of `a`, which may be resealed for this client. If it wins, `original` is sent again.
+ * - One for the remaining alternative, [c]. If it wins, its answer is returned.
+ *
+ * Their answers can be unreadable too, so each passes through this function recursively.
  */
 export const awaitReadableAnswer = async (
   body: AnswerBody,
@@ -67,41 +83,43 @@ export const awaitReadableAnswer = async (
   const unreadable =
     body.kind === 'awaited' ? body.futures.find((future) => future.sealed?.problem) : undefined;
   if (unreadable === undefined) return body;
-  const finished = new AbortController();
-  // Nested awaits must be cancelled together with this one.
-  const sendNested: Send = (request, signal) => send(request, AbortSignal.any([signal, finished.signal]));
+
+  // Aborted on return, to cancel the awaits that are still open, including those of recursive calls.
+  const cancellation = new AbortController();
+  const sendNested: Send = (request, signal) => send(request, AbortSignal.any([signal, cancellation.signal]));
   const readableAnswerTo = async (request: AwaitRequest): Promise<AnswerBody> => {
-    const answer = await send(request, finished.signal).catch((error: unknown) => {
-      // Explain a timeout with the unreadable value. The exception is the original await, which is repeated only once the value is
-      // readable.
-      if (!(error instanceof TimedOutError) || request === original) throw error;
-      throw new TimedOutError(
-        `the await has timed out: ${unreadable.sealed?.problem ?? ''}`,
-        /* mayHaveHappened */ false,
-      );
+    const answer = await send(request, cancellation.signal).catch((error: unknown) => {
+      // `original` is sent again only after the value has become readable.
+      const isStillUnreadable = request !== original;
+      if (error instanceof TimedOutError && isStillUnreadable)
+        throw new TimedOutError(
+          `the await has timed out: ${unreadable.sealed?.problem ?? ''}`,
+          /* mayHaveHappened */ false,
+        );
+      throw error;
     });
     return awaitReadableAnswer(answer, request, sendNested);
   };
+
   const { key, generation } = unreadable;
   const nextGeneration: AwaitRequest = {
     kind: 'await',
     alternatives: [[key]],
     leastGeneration: generation + 1,
   };
-  const alternatives = original.alternatives.filter((keys) => !keys.includes(key));
-  const resealed = readableAnswerTo(nextGeneration).then(() => undefined);
-  const otherAnswers = alternatives.length === 0 ? [] : [readableAnswerTo({ ...original, alternatives })];
+  const remainingAlternatives = original.alternatives.filter((keys) => !keys.includes(key));
+  const racers: Promise<AnswerBody | 'resealed'>[] = [
+    readableAnswerTo(nextGeneration).then(() => 'resealed' as const),
+  ];
+  if (remainingAlternatives.length > 0)
+    racers.push(readableAnswerTo({ ...original, alternatives: remainingAlternatives }));
   try {
-    const firstAnswer = await Promise.race([resealed, ...otherAnswers]);
-    // The key has a readable value now, so repeat the original await.
-    if (firstAnswer === undefined) return await readableAnswerTo(original);
-    if (firstAnswer.kind !== 'awaited') return firstAnswer;
-    // The answer's index refers to the filtered alternatives. Translate it to the original ones.
-    const chosen = alternatives[firstAnswer.alternative] ?? [];
-    return { ...firstAnswer, alternative: original.alternatives.indexOf(chosen) };
+    const winner = await Promise.race(racers);
+    if (winner === 'resealed') return await readableAnswerTo(original);
+    return withOriginalIndex(winner, remainingAlternatives, original);
   } finally {
     // Cancel the loser of the race, and ignore its rejection.
-    for (const promise of [resealed, ...otherAnswers]) promise.catch(() => undefined);
-    finished.abort();
+    for (const racer of racers) racer.catch(() => undefined);
+    cancellation.abort();
   }
 };

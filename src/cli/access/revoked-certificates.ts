@@ -8,8 +8,10 @@ import type { Principal } from '../../protocol/scopes/index.ts';
 import type { FuturesClient } from '../command/environment.ts';
 
 /**
- * Best effort: the revocation already applies, so permission errors are ignored. Returns the nodes that match the revocation except for
- * their realm.
+ * Deletes the certificates that the revocation applies to. This is best effort, because the revocation is already in force: a certificate
+ * stays if the user may not delete it, or if it has just been replaced.
+ *
+ * Returns the nodes whose certificate matches but belongs to another realm, so that the caller can warn about them. These are not deleted.
  */
 export const deleteRevokedCertificates = async (
   client: FuturesClient,
@@ -20,6 +22,7 @@ export const deleteRevokedCertificates = async (
   const nodesInOtherRealms: Principal[] = [];
   const pattern = certificateKey(revocation.kind === 'principal' ? revocation.name : '*');
   for (const future of await listAll(client, pattern, { timeoutMs, values: true })) {
+    // `isRevokedBy` does not compare realms.
     if (!isRevokedBy(future, revocation)) continue;
     const node = publisherOf(future);
     if (node !== undefined && node.realm !== revocation.realm) {
@@ -30,8 +33,9 @@ export const deleteRevokedCertificates = async (
     try {
       await client.batch([{ kind: 'delete', key: future.key, preconditions }], { timeoutMs });
     } catch (error) {
-      if (!['PERMISSION_DENIED', 'PRECONDITION_FAILED'].some((code) => hasErrorCode(error, code)))
-        throw error;
+      const isExpected =
+        hasErrorCode(error, 'PERMISSION_DENIED') || hasErrorCode(error, 'PRECONDITION_FAILED');
+      if (!isExpected) throw error;
     }
   }
   return nodesInOtherRealms;

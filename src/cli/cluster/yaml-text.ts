@@ -1,11 +1,12 @@
 /** The text of the files that `init` and `cert` write, with comments for administrators who edit them. */
 
+/** A name, path or URL, such as `../ca/servers.pem` or `wss://host:7400`. It neither starts with a digit nor ends with a colon. */
+const plainWord = /^[A-Za-z./][A-Za-z0-9_./-]*(:[A-Za-z0-9_./-]+)*$/;
+const yamlKeyword = /^(true|false|null|yes|no|on|off|y|n)$/i;
+
 /** A YAML scalar, quoted if YAML could read it as something other than this text. */
 const scalar = (text: string): string =>
-  /^[A-Za-z./][A-Za-z0-9_./-]*(:[A-Za-z0-9_./-]+)*$/.test(text) &&
-  !/^(true|false|null|yes|no|on|off|y|n)$/i.test(text)
-    ? text
-    : JSON.stringify(text);
+  plainWord.test(text) && !yamlKeyword.test(text) ? text : JSON.stringify(text);
 
 /** A client's profile. Its paths are relative to the file. */
 export const profileText = (profile: {
@@ -47,6 +48,9 @@ join: true
 
 const hostOf = (peers: string): string => peers.slice(0, peers.lastIndexOf(':'));
 
+const sharesMachine = (self: PlannedMember, members: readonly PlannedMember[]): boolean =>
+  members.some(({ id, peers }) => id !== self.id && hostOf(peers) === hostOf(self.peers));
+
 const sharedMachineLines = `# Several servers share this machine's processors, so none of them starts extra threads for agents.
 gateway: { workers: 0 }
 `;
@@ -79,7 +83,7 @@ policy: ../policy.yaml
 
 election_timeout: 1s
 log: { level: info }
-${members.some(({ id, peers }) => id !== self.id && hostOf(peers) === hostOf(self.peers)) ? sharedMachineLines : ''}`;
+${sharesMachine(self, members) ? sharedMachineLines : ''}`;
 
 /** How the nodes of a Puppet CA get in. */
 export interface PuppetRealm {
@@ -103,9 +107,14 @@ const puppetServerLines = `  # The Puppet server reads the orders for which it c
       on: ["nodes/*/orders/**", "nodes/*/out/**"]
 `;
 
-const puppetBindingLines = ({ server }: PuppetRealm): string =>
-  `  - { realm: puppet, policies: [agent] }
-${server === undefined ? '' : `  - { realm: puppet, principal: ${scalar(server)}, policies: [puppet-server] }\n`}`;
+const puppetBindingLines = ({ server }: PuppetRealm): string => {
+  const nodesLine = '  - { realm: puppet, policies: [agent] }\n';
+  if (server === undefined) return nodesLine;
+  return `${nodesLine}  - { realm: puppet, principal: ${scalar(server)}, policies: [puppet-server] }\n`;
+};
+
+/** With Puppet, nodes may also read each other's outputs and certificates. */
+const puppetReadPatterns = '"nodes/*/out/**", "nodes/*/relay/certificate", ';
 
 /** The policies of a new cluster. */
 export const policyText = (
@@ -121,7 +130,7 @@ ${puppet === undefined ? '' : puppetRealmLines(puppet)}
 policies:
   agent:
     - allow: [get, await, list, subscribe]
-      on: ["nodes/\${node}/**", ${puppet === undefined ? '' : '"nodes/*/out/**", "nodes/*/relay/certificate", '}"shared/**"]
+      on: ["nodes/\${node}/**", ${puppet === undefined ? '' : puppetReadPatterns}"shared/**"]
     - allow: [declare, resolve, reject, touch, delete]
       on:
         - "nodes/\${node}/out/**"

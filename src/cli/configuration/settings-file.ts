@@ -40,11 +40,13 @@ export const checkedFile = <Table extends v.GenericSchema>(
   text: string,
   { file, ifEmpty, contradictions }: FileChecks<v.InferOutput<Table>>,
 ): v.InferOutput<Table> => {
-  const { data, located } = readYaml(text, file);
+  const { data, located: withLineNumber } = readYaml(text, file);
   if (data === undefined) throw invalidFileError(file, [ifEmpty]);
-  const formatProblem = ({ place, name, problem }: SettingProblem): string => {
-    // Prefix `place` with a line number. For an unknown setting, that is the line of its `name` within `place`.
-    const where = located(name === undefined ? place : placeOfPath([place, name]), place);
+  /** For example 'line 7, cluster.members[1].name: is missing'. */
+  const formatProblem = ({ place, name: unknownName, problem }: SettingProblem): string => {
+    // For an unknown setting, the message shows the enclosing place, but with the line of the setting itself.
+    const placeOfLine = unknownName === undefined ? place : placeOfPath([place, unknownName]);
+    const where = withLineNumber(placeOfLine, /* shown */ place);
     return `${where === '' ? 'the file' : where}: ${problem}`;
   };
   const unknown = unknownSettings(table, data);

@@ -48,17 +48,39 @@ Signals:
   SIGTERM and SIGINT stop it. Queued writes stay on disk. Its session on the servers lasts for --session-grace, so
   futures that were declared through it survive a restart. Under systemd (Type=notify) it reports when it is ready.`;
 
+interface DirectoryLocations {
+  /** The environment variable in which systemd passes directories, separated by colons. */
+  readonly systemdVariable: string;
+  readonly parentForRoot: string;
+  /** The environment variable with the parent directory for other users. */
+  readonly xdgVariable: string;
+  /** The last resort, relative to the home directory. The socket has none. */
+  readonly parentInHome?: string;
+}
+
+const runtimeLocations: DirectoryLocations = {
+  systemdVariable: 'RUNTIME_DIRECTORY',
+  parentForRoot: '/run',
+  xdgVariable: 'XDG_RUNTIME_DIR',
+};
+const stateLocations: DirectoryLocations = {
+  systemdVariable: 'STATE_DIRECTORY',
+  parentForRoot: '/var/lib',
+  xdgVariable: 'XDG_STATE_HOME',
+  parentInHome: '.local/state',
+};
+
 /** The directory from systemd, else the system's one for root, else the user's own. */
 const defaultDirectory = (
   { variables }: Pick<CommandEnvironment, 'variables'>,
-  names: { readonly systemd: string; readonly system: string; readonly user: string; readonly home?: string },
+  { systemdVariable, parentForRoot, xdgVariable, parentInHome }: DirectoryLocations,
 ): string => {
-  const systemdDirectory = variables[names.systemd]?.split(':')[0];
+  const systemdDirectory = variables[systemdVariable]?.split(':')[0];
   if (systemdDirectory !== undefined && systemdDirectory !== '') return systemdDirectory;
-  if (process.getuid?.() === 0) return join(names.system, 'futurestore-relay');
-  const userDirectory = variables[names.user];
+  if (process.getuid?.() === 0) return join(parentForRoot, 'futurestore-relay');
+  const userDirectory = variables[xdgVariable];
   if (userDirectory !== undefined && userDirectory !== '') return join(userDirectory, 'futurestore-relay');
-  if (names.home !== undefined) return join(homedir(), names.home, 'futurestore-relay');
+  if (parentInHome !== undefined) return join(homedir(), parentInHome, 'futurestore-relay');
   throw new UsageError(
     'this user has no default directory for the socket: specify a path with --socket PATH',
   );
@@ -71,23 +93,17 @@ const runRelay = async (environment: CommandEnvironment, options: RelayCommandOp
       `--log-level ${JSON.stringify(options.logLevel)} is not one of ${logLevels.join(', ')}`,
     );
   const absolute = (path: string): string => resolve(environment.workingDirectory, path);
-  const runtimeLocations = { systemd: 'RUNTIME_DIRECTORY', system: '/run', user: 'XDG_RUNTIME_DIR' };
-  const stateLocations = {
-    systemd: 'STATE_DIRECTORY',
-    system: '/var/lib',
-    user: 'XDG_STATE_HOME',
-    home: '.local/state',
-  };
   const socket = options.socket ?? join(defaultDirectory(environment, runtimeLocations), 'relay.sock');
   const sessionGraceMs = await durationOption('--session-grace', options.sessionGrace);
   const stateDirectory = absolute(options.state ?? defaultDirectory(environment, stateLocations));
   // If `futurestore update` has installed another version, that version runs the relay in this process. Pass on its exit code.
-  if (await runChosenVersion(stateDirectory))
-    throw new EndedWith(
-      Object.values(exitCodes).find((code) => code === process.exitCode) ?? exitCodes.other,
-    );
+  const hasOtherVersionRun = await runChosenVersion(stateDirectory);
+  if (hasOtherVersionRun) {
+    const exitCode = Object.values(exitCodes).find((code) => code === process.exitCode);
+    throw new EndedWith(exitCode ?? exitCodes.other);
+  }
   minimizeMemory();
-  // Imported late, because an updated version would not need it, and because V8's flags must be set first.
+  // Imported late, because an updated version would not need it, and because `minimizeMemory` must set V8's flags first.
   const { serveRelay } = await import('./serve-relay.ts');
   await serveRelay(
     {

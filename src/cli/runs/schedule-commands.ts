@@ -14,6 +14,7 @@ import {
 import type {
   OperationContext,
   SchedulePreview,
+  ScheduleRequest,
   ScheduleStatus,
 } from '../../orchestration/operations/index.ts';
 import {
@@ -23,6 +24,7 @@ import {
   timeText,
   zoneProblem,
 } from '../../orchestration/schedules/index.ts';
+import type { KnownSchedule } from '../../orchestration/schedules/index.ts';
 import { clientCommand, optionalDuration, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
@@ -45,17 +47,17 @@ interface AddOptions extends ClientOptions {
   readonly published?: true;
 }
 
-const zoneOf = (
-  { variables }: CommandEnvironment,
-  given: string | undefined,
-  at: string | undefined,
-): string => {
-  const zone = given ?? machineZone(variables['TZ']) ?? '';
+/** The end of a time such as '2026-12-24 03:00+01:00' or '2026-12-24 02:00Z'. */
+const utcOffsetSuffix = /(?:Z|[+-]\d\d:\d\d)$/;
+
+/** The zone from --zone, or else this machine's. */
+const zoneOf = ({ variables }: CommandEnvironment, options: AddOptions): string => {
+  const zone = options.zone ?? machineZone(variables['TZ']) ?? '';
   const problem = zoneProblem(zone);
   if (problem === undefined) return zone;
-  if (given !== undefined) throw badOption('--zone', given, problem);
-  // A time with an offset is the same in every zone.
-  if (at !== undefined && /(?:Z|[+-]\d\d:\d\d)$/.test(at)) return 'UTC';
+  if (options.zone !== undefined) throw badOption('--zone', options.zone, problem);
+  // The machine's zone is unusable, but a time with an offset is the same in every zone.
+  if (options.at !== undefined && utcOffsetSuffix.test(options.at)) return 'UTC';
   const source = variables['TZ'] === undefined ? '/etc/localtime' : `TZ=${variables['TZ']}`;
   throw new UsageError(
     `the time zone of this machine (${source}) has no unambiguous name: give one, such as --zone Europe/Berlin`,
@@ -71,52 +73,56 @@ const writeStatus = async (
 ): Promise<void> =>
   writeJson(environment, asJson(await scheduleStatus(context, await findSchedule(context, name), nowMs)));
 
+type Timing = { readonly at: string } | { readonly every: string };
+
+/** Requires exactly one of --at and --every. */
+const timingOf = ({ at, every }: AddOptions): Timing => {
+  if (at !== undefined && every === undefined) return { at };
+  if (every !== undefined && at === undefined) return { every };
+  throw new UsageError(
+    "specify when to run: either --at '2026-12-24 03:00', or --every '0 3 * * sun' for each Sunday at 3:00",
+  );
+};
+
+const parseTiming = (timing: Timing, zone: string, nowMs: number): ScheduleRequest['begins'] => {
+  if ('every' in timing) {
+    const problem = calendarProblem(timing.every, zone, nowMs);
+    if (problem !== undefined) throw badOption('--every', timing.every, `not a valid calendar: ${problem}`);
+    return { kind: 'again', calendar: timing.every };
+  }
+  const atMs = timeIn(timing.at, zone);
+  if (atMs === undefined) throw badOption('--at', timing.at, "not a time such as '2026-12-24 03:00'");
+  if (atMs <= nowMs) throw badOption('--at', timing.at, `in the past: it is now ${timeText(nowMs, zone)}`);
+  return { kind: 'once', atMs };
+};
+
 const add = async (
   environment: CommandEnvironment,
-  [name, planFile, parameterArgs]: readonly [string, string, readonly string[]],
-  { at, every, zone: givenZone, noop, ...options }: AddOptions,
+  name: string,
+  planFile: string,
+  parameterArgs: readonly string[],
+  options: AddOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const window = await optionalDuration('windowMs', '--window', options.window);
+  const windowField = await optionalDuration('windowMs', '--window', options.window);
   checkScheduleName(name);
-  if ((at === undefined) === (every === undefined))
-    throw new UsageError(
-      "specify when to run: either --at '2026-12-24 03:00', or --every '0 3 * * sun' for each Sunday at 3:00",
-    );
-  const zone = zoneOf(environment, givenZone, at);
+  const timing = timingOf(options);
+  const zone = zoneOf(environment, options);
   await withOperations(environment, options, timeoutMs, async (context) => {
     const nowMs = await clusterTime(context);
-    const problem = every === undefined ? undefined : calendarProblem(every, zone, nowMs);
-    if (every !== undefined && problem !== undefined)
-      throw badOption('--every', every, `not a valid calendar: ${problem}`);
-    const atMs = at === undefined ? undefined : timeIn(at, zone);
-    if (at !== undefined && atMs === undefined)
-      throw badOption('--at', at, "not a time such as '2026-12-24 03:00'");
-    if (at !== undefined && atMs !== undefined && atMs <= nowMs)
-      throw badOption('--at', at, `in the past: it is now ${timeText(nowMs, zone)}`);
-    // Exactly one of --at and --every is set, as checked above.
-    const begins =
-      atMs === undefined
-        ? ({ kind: 'again', calendar: every ?? '' } as const)
-        : ({ kind: 'once', atMs } as const);
+    const begins = parseTiming(timing, zone, nowMs);
     const request = {
       name,
       plan: planFile,
       parameters: parametersOf(parameterArgs),
       begins,
       zone,
-      ...window,
+      ...windowField,
+      noop: options.noop === true,
+      replace: options.replace === true,
+      published: options.published === true,
     };
-    const schedule = await addSchedule(
-      context,
-      {
-        ...request,
-        noop: noop === true,
-        replace: options.replace === true,
-        published: options.published === true,
-      },
-      nowMs,
-    );
+    const schedule = await addSchedule(context, request, nowMs);
     if (options.json === true) return writeStatus(environment, context, name, nowMs);
     const nextMs = nextTime(schedule, nowMs) ?? nowMs;
     environment.stdout.write(
@@ -134,11 +140,12 @@ const nextText = ({ nextMs, isPaused, problem, zone }: ScheduleStatus, nowMs: nu
 };
 
 /** Describes the last run, and a later start that was skipped (`leftOut`). */
-const lastText = ({ last, leftOut, zone }: ScheduleStatus): string =>
-  [
-    ...(last === undefined ? [] : [`${last.run} ${last.outcome ?? ''}`.trim()]),
-    ...(leftOut === undefined ? [] : [`skipped on ${timeText(leftOut.atMs, zone)}: ${leftOut.reason}`]),
-  ].join('; ') || '-';
+const lastText = ({ last, leftOut, zone }: ScheduleStatus): string => {
+  const parts: string[] = [];
+  if (last !== undefined) parts.push(`${last.run} ${last.outcome ?? ''}`.trim());
+  if (leftOut !== undefined) parts.push(`skipped on ${timeText(leftOut.atMs, zone)}: ${leftOut.reason}`);
+  return parts.join('; ') || '-';
+};
 
 /** A schedule's status for --json, with ISO 8601 times. */
 const asJson = ({ nextMs, leftOut, ...status }: ScheduleStatus): object => ({
@@ -168,23 +175,32 @@ const list = async (environment: CommandEnvironment, options: ClientOptions): Pr
   });
 };
 
-/** How many of the next times are shown. */
-const timesShown = 3;
+const laterTimesShown = 2;
+
+/** The start times that follow the next one, formatted. */
+const timesAfterNext = (
+  schedule: KnownSchedule['schedule'],
+  { nextMs, zone }: ScheduleStatus,
+): readonly string[] => {
+  const times: string[] = [];
+  let timeMs = nextMs;
+  while (timeMs !== undefined && times.length < laterTimesShown) {
+    timeMs = nextTime(schedule, timeMs);
+    if (timeMs !== undefined) times.push(timeText(timeMs, zone));
+  }
+  return times;
+};
 
 const show = async (environment: CommandEnvironment, name: string, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   await withOperations(environment, options, timeoutMs, async (context) => {
     const nowMs = await clusterTime(context);
-    const known = await findSchedule(context, name);
-    const status = await scheduleStatus(context, known, nowMs);
-    const { schedule } = known;
+    const storedSchedule = await findSchedule(context, name);
+    const status = await scheduleStatus(context, storedSchedule, nowMs);
+    const { schedule } = storedSchedule;
     const { parameters, noop, files } = schedule;
     if (options.json === true) return writeJson(environment, { ...asJson(status), parameters, noop, files });
-    const laterTimes: string[] = [];
-    for (let ms = status.nextMs; ms !== undefined && laterTimes.length < timesShown - 1;) {
-      ms = nextTime(schedule, ms);
-      if (ms !== undefined) laterTimes.push(timeText(ms, status.zone));
-    }
+    const laterTimes = timesAfterNext(schedule, status);
     const parameterArgs = Object.entries(parameters).map(([parameter, value]) => `${parameter}=${value}`);
     const lines: readonly (readonly [string, string])[] = [
       ['plan', [status.plan, ...parameterArgs, ...(noop ? ['(noop)'] : [])].join(' ')],
@@ -204,7 +220,15 @@ const show = async (environment: CommandEnvironment, name: string, options: Clie
   });
 };
 
-const pause = async (
+const resumedText = (status: ScheduleStatus, nowMs: number): string => {
+  const plan = escapeForTerminal(status.plan);
+  const hasTimePassed = status.nextMs === undefined && status.problem === undefined;
+  return hasTimePassed
+    ? `will not run, because its time has passed: use futurestore schedule run to start ${plan} now`
+    : `will run ${plan} again: ${nextText(status, nowMs)}`;
+};
+
+const setPaused = async (
   environment: CommandEnvironment,
   name: string,
   isPaused: boolean,
@@ -216,15 +240,10 @@ const pause = async (
     const nowMs = await clusterTime(context);
     const status = await scheduleStatus(context, await findSchedule(context, name), nowMs);
     if (options.json === true) return writeJson(environment, asJson(status));
-    const plan = escapeForTerminal(status.plan);
-    const resumed =
-      status.nextMs === undefined && status.problem === undefined
-        ? `will not run, because its time has passed: use futurestore schedule run to start ${plan} now`
-        : `will run ${plan} again: ${nextText(status, nowMs)}`;
-    const next = isPaused
+    const outcome = isPaused
       ? 'is paused until futurestore schedule resume. A run in progress continues.'
-      : resumed;
-    environment.stdout.write(`${escapeForTerminal(name)} ${next}\n`);
+      : resumedText(status, nowMs);
+    environment.stdout.write(`${escapeForTerminal(name)} ${outcome}\n`);
   });
 };
 
@@ -240,11 +259,9 @@ const runNow = async (environment: CommandEnvironment, name: string, options: Ru
     const lines = steps.map((step) =>
       [`${step.name}: ${step.work}`, nodesText(step.targets)].filter(Boolean).join(', on '),
     );
-    return confirm(
-      environment,
-      isOwn ? [] : [`${writtenBy} created this schedule. Its steps:`, ...lines],
-      isOwn || options.yes === true,
-    );
+    const preview = isOwn ? [] : [`${writtenBy} created this schedule. Its steps:`, ...lines];
+    const skipsPrompt = isOwn || options.yes === true;
+    return confirm(environment, preview, skipsPrompt);
   };
   await withOperations(environment, options, timeoutMs, async (context) =>
     showStartedRun(environment, context, await runSchedule(context, name, ask), options),
@@ -281,7 +298,7 @@ export const addScheduleCommands = (program: Command, environment: CommandEnviro
     .option('--published', 'start the published plan of this name, instead of storing a copy of a file')
     .option('--replace', 'replace an existing schedule with this name')
     .action((name: string, planFile: string, parameterArgs: string[], options: AddOptions) =>
-      add(environment, [name, planFile, parameterArgs], options),
+      add(environment, name, planFile, parameterArgs, options),
     );
   clientCommand(schedule, 'list')
     .description('list all schedules with their next and last runs')
@@ -299,13 +316,11 @@ export const addScheduleCommands = (program: Command, environment: CommandEnviro
   clientCommand(schedule, 'pause')
     .description('pause a schedule; runs that fall due are skipped')
     .argument('<name>', nameHelp)
-    .action((name: string, options: ClientOptions) => pause(environment, name, /* isPaused */ true, options));
+    .action((name: string, options: ClientOptions) => setPaused(environment, name, true, options));
   clientCommand(schedule, 'resume')
     .description('resume a paused schedule from its next due time')
     .argument('<name>', nameHelp)
-    .action((name: string, options: ClientOptions) =>
-      pause(environment, name, /* isPaused */ false, options),
-    );
+    .action((name: string, options: ClientOptions) => setPaused(environment, name, false, options));
   clientCommand(schedule, 'remove')
     .description('remove a schedule')
     .argument('<name>', nameHelp)

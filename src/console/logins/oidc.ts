@@ -18,17 +18,36 @@ export interface Flow {
 
 type Tokens = oidc.TokenEndpointResponse & oidc.TokenEndpointResponseHelpers;
 
-/** The HTTP status of the provider's response, or 0 if the error has none. */
+/**
+ * How the console sends its client secret: by HTTP Basic or in the POST body. The preferred method is POST if the provider's discovery
+ * document lists it, and otherwise Basic. The fallback is the other one.
+ */
+type AuthMethod = 'preferred' | 'fallback';
+
+const clientAuthFor = (
+  server: oidc.ServerMetadata,
+  secret: string | undefined,
+  method: AuthMethod,
+): oidc.ClientAuth => {
+  const prefersPost = server.token_endpoint_auth_methods_supported?.includes('client_secret_post') === true;
+  if (secret === undefined) return oidc.None();
+  const usesPost = method === 'preferred' ? prefersPost : !prefersPost;
+  return usesPost ? oidc.ClientSecretPost(secret) : oidc.ClientSecretBasic(secret);
+};
+
+const noStatus = 0;
+
+/** The HTTP status of the provider's response. */
 const statusOf = (error: unknown): number => {
   if (error instanceof oidc.ResponseBodyError || error instanceof oidc.WWWAuthenticateChallengeError)
     return error.status;
-  return error instanceof Error && error.cause instanceof Response ? error.cause.status : 0;
+  return error instanceof Error && error.cause instanceof Response ? error.cause.status : noStatus;
 };
 
 const problemOf = (error: unknown): string => {
   if (error instanceof oidc.AuthorizationResponseError || error instanceof oidc.ResponseBodyError)
     return `${error.error} ${error.error_description ?? ''}`.trim().slice(0, 300);
-  return statusOf(error) === 0
+  return statusOf(error) === noStatus
     ? messageWithCauses(error)
     : `${messageWithCauses(error)} (status ${statusOf(error)})`;
 };
@@ -48,19 +67,21 @@ const errorAt = (step: LoginStep, error: unknown): LoginError => {
     : providerFailure(step, problemOf(error));
 };
 
+/** The parameters of the authorization request that follow from the settings. */
 const requestedAccess = (
   { scopes, max_age: maxAgeMs }: OidcSettings,
   { authorization_endpoint: endpoint = '' }: oidc.ServerMetadata,
 ): Readonly<Record<string, string>> => {
-  // Google refuses the scope offline_access. It issues a refresh token only for access_type, and only when it asks for consent.
-  const isGoogle = endpoint.startsWith('https://accounts.google.com/');
-  return {
-    scope: [...new Set(['openid', ...scopes])]
-      .filter((scope) => !isGoogle || scope !== 'offline_access')
-      .join(' '),
-    ...(isGoogle && { access_type: 'offline', prompt: 'consent' }),
-    ...(maxAgeMs !== undefined && { max_age: String(Math.floor(maxAgeMs / 1000)) }),
-  };
+  const requestedScopes = new Set(['openid', ...scopes]);
+  const parameters: Record<string, string> = {};
+  if (endpoint.startsWith('https://accounts.google.com/')) {
+    // Google refuses the scope offline_access. It issues a refresh token only for access_type, and only when it asks for consent.
+    requestedScopes.delete('offline_access');
+    parameters['access_type'] = 'offline';
+    parameters['prompt'] = 'consent';
+  }
+  if (maxAgeMs !== undefined) parameters['max_age'] = String(Math.floor(maxAgeMs / 1000));
+  return { scope: [...requestedScopes].join(' '), ...parameters };
 };
 
 export class Oidc implements IdentityProvider {
@@ -68,14 +89,10 @@ export class Oidc implements IdentityProvider {
   readonly #callbackUrl: string;
   readonly #proxy: string | undefined;
   readonly #logger: Logger;
-  /**
-   * The client secret can be sent by HTTP Basic or in the POST body. The provider's discovery document suggests one method, and the other
-   * is the fallback. True if the fallback worked last time.
-   */
-  #usesFallbackAuth = false;
-  /** The cached configurations, by whether they use the fallback. */
-  readonly #discovered = new Map<
-    boolean,
+  /** The method that the provider accepted last. */
+  #authMethod: AuthMethod = 'preferred';
+  readonly #cachedConfigurations = new Map<
+    AuthMethod,
     { readonly configuration: oidc.Configuration; readonly atMs: number }
   >();
 
@@ -109,7 +126,7 @@ export class Oidc implements IdentityProvider {
    * provider over TLS.
    */
   async finish(query: string, { state, nonce, verifier }: Flow): Promise<Account> {
-    const { issuer, name_claim: nameClaim, groups_claim: groupsClaim, max_age: maxAgeMs } = this.#settings;
+    const { name_claim: nameClaim, groups_claim: groupsClaim, max_age: maxAgeMs } = this.#settings;
     const checks = {
       pkceCodeVerifier: verifier,
       expectedState: state,
@@ -119,12 +136,11 @@ export class Oidc implements IdentityProvider {
     const tokens = await this.#requestTokens((configuration) =>
       oidc.authorizationCodeGrant(configuration, new URL(`${this.#callbackUrl}${query}`), checks),
     );
-    const { access_token: access, refresh_token: refresh } = tokens;
     const idToken = tokens.claims();
     if (idToken === undefined) throw providerFailure('OIDC token', 'the provider sent no ID token');
-    const userinfo = await this.#userInfo(access, idToken.sub).catch((error: unknown) => {
-      // AD FS refuses its own access tokens, and has all claims in the ID token.
+    const userinfo = await this.#userInfo(tokens.access_token, idToken.sub).catch((error: unknown) => {
       if (!isRefusal(error)) throw error;
+      // Continue without userinfo: AD FS refuses its own access tokens there, and has all claims in the ID token.
       if ([nameClaim, groupsClaim].some((claim) => claimOf(idToken, claim) === undefined))
         this.#logger.warn(
           logFieldsOf(error),
@@ -132,27 +148,30 @@ export class Oidc implements IdentityProvider {
         );
       return undefined;
     });
+    return this.#accountOf(tokens, idToken, userinfo);
+  }
+
+  #accountOf(tokens: Tokens, idToken: oidc.IDToken, userinfo: Claims | undefined): Account {
+    const { issuer, groups_claim: groupsClaim } = this.#settings;
+    const { access_token: access, refresh_token: refresh } = tokens;
     const claimsBySource = { userinfo, idToken, accessToken: accessClaims(access, idToken) };
     const name = nameIn(claimsBySource, this.#settings);
     const groups = groupsIn(claimsBySource, this.#settings);
-    // If userinfo cannot confirm the account and its groups, each recheck needs a new ID token, and thus a refresh token.
-    const recheckNeedsIdToken =
-      userinfo === undefined ||
-      echoesToken(claimsBySource) ||
-      (groups.length > 0 && claimOf(userinfo, groupsClaim) === undefined);
+    // Some providers' userinfo only echoes the access token's claims, even for a deleted account.
+    const userinfoConfirmsAccount = userinfo !== undefined && !echoesToken(claimsBySource);
+    const userinfoOmitsGroups = groups.length > 0 && claimOf(userinfo, groupsClaim) === undefined;
+    // Sessions are rechecked periodically. If userinfo is not enough for that, it takes a new ID token, and thus a refresh token.
+    const recheckNeedsIdToken = !userinfoConfirmsAccount || userinfoOmitsGroups;
     if (recheckNeedsIdToken && refresh === undefined)
       this.#logger.warn(
         { name },
         'this session ends at its first recheck: add offline_access to oidc.scopes',
       );
-    // Stored with the session for `recheck`. `groupsIn` and `userinfo` tell it which sources it can rely on.
-    const credentials = {
-      sub: idToken.sub,
-      access,
-      ...(refresh !== undefined && { refresh }),
-      groupsIn: recheckNeedsIdToken ? 'id_token' : 'userinfo',
-      ...(userinfo === undefined && { userinfo: 'unavailable' }),
-    };
+    // Stored with the session, as the input of `recheck`.
+    const credentials: Record<string, string> = { sub: idToken.sub, access };
+    if (refresh !== undefined) credentials['refresh'] = refresh;
+    credentials['groupsIn'] = recheckNeedsIdToken ? 'id_token' : 'userinfo';
+    if (userinfo === undefined) credentials['userinfo'] = 'unavailable';
     return { subject: `oidc ${issuer} ${idToken.sub}`, name, groups, credentials };
   }
 
@@ -162,47 +181,52 @@ export class Oidc implements IdentityProvider {
     saveCredentials: (renewed: Credentials) => void,
   ): Promise<readonly string[]> {
     const { sub = '', refresh } = credentials;
-    const tokens =
-      refresh === undefined
-        ? undefined
-        : await this.#requestTokens(
-            (configuration) => oidc.refreshTokenGrant(configuration, refresh),
-            'OIDC refresh',
-          );
-    const access = tokens?.access_token ?? credentials['access'] ?? '';
-    if (refresh !== undefined)
-      saveCredentials({ ...credentials, access, refresh: tokens?.refresh_token ?? refresh });
-    const idToken = tokens?.claims();
+    const needsIdToken = credentials['groupsIn'] === 'id_token';
+    const hasUserinfo = credentials['userinfo'] !== 'unavailable';
+    let access = credentials['access'] ?? '';
+    let idToken: oidc.IDToken | undefined;
+    if (refresh !== undefined) {
+      const tokens = await this.#requestTokens(
+        (configuration) => oidc.refreshTokenGrant(configuration, refresh),
+        'OIDC refresh',
+      );
+      access = tokens.access_token;
+      saveCredentials({ ...credentials, access, refresh: tokens.refresh_token ?? refresh });
+      idToken = tokens.claims();
+    }
     const unconfirmed = new LoginError('OIDC refresh', 'there is no new ID token for the account');
-    const lacksRequiredIdToken = idToken === undefined && credentials['groupsIn'] === 'id_token';
+    const lacksRequiredIdToken = needsIdToken && idToken === undefined;
     const isOtherAccount = idToken !== undefined && idToken.sub !== sub;
     if (lacksRequiredIdToken || isOtherAccount) throw unconfirmed;
-    const userinfo =
-      credentials['userinfo'] === 'unavailable' ? undefined : await this.#userInfo(access, sub);
+    const userinfo = hasUserinfo ? await this.#userInfo(access, sub) : undefined;
     if (idToken === undefined && userinfo === undefined) throw unconfirmed;
     return groupsIn({ userinfo, idToken, accessToken: accessClaims(access, idToken) }, this.#settings);
   }
 
-  /** Discovery lists the provider's ways to send a secret, but not the one that it demands of this client. So both are tried. */
+  /** Discovery lists the provider's methods for sending a secret, but not the one that it demands of this client. So both are tried. */
   async #requestTokens(
     request: (configuration: oidc.Configuration) => Promise<Tokens>,
     step: LoginStep = 'OIDC token',
   ): Promise<Tokens> {
-    const first = this.#usesFallbackAuth;
+    const firstMethod = this.#authMethod;
+    const methods: AuthMethod[] = [firstMethod];
+    if (this.#settings.client_secret !== undefined)
+      methods.push(firstMethod === 'preferred' ? 'fallback' : 'preferred');
     const problems = new Set<string>();
-    for (const isFallbackAuth of this.#settings.client_secret === undefined ? [first] : [first, !first]) {
-      const configuration = await this.#configuration(isFallbackAuth);
+    for (const method of methods) {
+      const configuration = await this.#configuration(method);
       try {
         const tokens = await request(configuration);
-        this.#usesFallbackAuth = isFallbackAuth;
+        this.#authMethod = method;
         return tokens;
       } catch (error) {
         const isBadGrant = error instanceof oidc.ResponseBodyError && error.error === 'invalid_grant';
-        // The first attempt may have used up the code. The next login then starts with the way that works.
-        if (isBadGrant) this.#usesFallbackAuth = isFallbackAuth;
-        // A 400 on the second try may only mean that the provider does not support that method.
-        const mayBeUnsupported = problems.size > 0 && statusOf(error) === 400 && !isBadGrant;
-        if (!rejectsClient(error) && !mayBeUnsupported) throw errorAt(step, error);
+        // A bad grant means that the secret was accepted, but the first attempt may have used up the code. Keep the method for next time.
+        if (isBadGrant) this.#authMethod = method;
+        // Any other 400 on the second attempt may only mean that the provider does not support this method.
+        const mayBeUnsupported = method !== firstMethod && statusOf(error) === 400 && !isBadGrant;
+        const hasMethodFailed = rejectsClient(error) || mayBeUnsupported;
+        if (!hasMethodFailed) throw errorAt(step, error);
         problems.add(problemOf(error));
       }
     }
@@ -218,17 +242,13 @@ export class Oidc implements IdentityProvider {
   }
 
   /** Discovers the provider's configuration on demand, and caches it, so that the console can start while the provider is down. */
-  async #configuration(isFallbackAuth = this.#usesFallbackAuth): Promise<oidc.Configuration> {
+  async #configuration(method = this.#authMethod): Promise<oidc.Configuration> {
     const atMs = performance.now();
-    const cached = this.#discovered.get(isFallbackAuth);
+    const cached = this.#cachedConfigurations.get(method);
     if (cached !== undefined && atMs - cached.atMs < discoveryKeptMs) return cached.configuration;
     const { issuer, client_id: id, client_secret: secret, ca } = this.#settings;
-    const authenticate: oidc.ClientAuth = (server, ...request) => {
-      const listsPost = server.token_endpoint_auth_methods_supported?.includes('client_secret_post') === true;
-      // The suggested method is POST if the provider lists it, and otherwise Basic. `isFallbackAuth` swaps them.
-      const withSecret = listsPost === isFallbackAuth ? oidc.ClientSecretBasic : oidc.ClientSecretPost;
-      return (secret === undefined ? oidc.None() : withSecret(secret))(server, ...request);
-    };
+    const authenticate: oidc.ClientAuth = (server, ...request) =>
+      clientAuthFor(server, secret, method)(server, ...request);
     const configuration = await oidc
       .discovery(new URL(issuer), id, undefined, authenticate, {
         [oidc.customFetch]: fetchWith({ ca, proxy: this.#proxy }),
@@ -238,7 +258,7 @@ export class Oidc implements IdentityProvider {
       .catch((error: unknown) => {
         throw providerFailure('OIDC discovery', problemOf(error));
       });
-    this.#discovered.set(isFallbackAuth, { configuration, atMs });
+    this.#cachedConfigurations.set(method, { configuration, atMs });
     return configuration;
   }
 }

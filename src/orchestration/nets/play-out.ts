@@ -2,7 +2,7 @@
  * Simulates one run of a net, in which a callback chooses each transition.
  *
  * Arcs are stored in flat arrays: those of transition `t` are at the indexes from `start[t]` up to `start[t + 1]`. The consumers of each
- * place are indexed in the same way.
+ * place (the transitions that take tokens from it) are indexed in the same way.
  */
 import { transitionsByPlace } from './incidence.ts';
 import type { Incidence, TransitionsByPlace } from './incidence.ts';
@@ -14,16 +14,18 @@ const updateEnabled = (
   net: Incidence,
   marking: Marking,
   fired: number,
-  { start, transition }: TransitionsByPlace,
+  consumers: TransitionsByPlace,
   enabled: Set<number>,
 ): void => {
   for (const arcs of [net.inputs, net.outputs]) {
-    for (let at = arcs.start[fired] as number; at < (arcs.start[fired + 1] as number); at += 1) {
-      const place = arcs.place[at] as number;
-      for (let index = start[place] as number; index < (start[place + 1] as number); index += 1) {
-        const other = transition[index] as number;
-        if (isEnabled(net, marking, other)) enabled.add(other);
-        else enabled.delete(other);
+    const arcsEnd = arcs.start[fired + 1] as number;
+    for (let arc = arcs.start[fired] as number; arc < arcsEnd; arc += 1) {
+      const place = arcs.place[arc] as number;
+      const consumersEnd = consumers.start[place + 1] as number;
+      for (let index = consumers.start[place] as number; index < consumersEnd; index += 1) {
+        const consumer = consumers.transition[index] as number;
+        if (isEnabled(net, marking, consumer)) enabled.add(consumer);
+        else enabled.delete(consumer);
       }
     }
   }

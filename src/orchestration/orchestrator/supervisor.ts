@@ -1,9 +1,6 @@
 /**
  * Keeps an orchestrator running while its server leads. If the orchestrator's thread exits, the supervisor closes what it left
  * open and starts another after a pause, so the server is never affected.
- *
- * `#current` is in one of four states: undefined while this server must not orchestrate, a small subscription that waits for the first
- * work, the running orchestrator, or a timer that restarts it after a failure.
  */
 import { requestsPattern, rerunSettingsKey } from '../../protocol/keys/index.ts';
 import { compilePolicies, type PolicyDocument } from '../../protocol/scopes/index.ts';
@@ -53,8 +50,8 @@ export const superviseOrchestrator = <Event extends ServerEvent>(
 
 const probeEachMs = 5000;
 /**
- * A thread that misses this many probes in a row is restarted: after a minute at first. Probes are counted instead of time, because a
- * suspended machine does not probe either. The limit doubles with each restart, so that work that is merely slow gets done.
+ * A thread is restarted after it misses this many probes in a row: a minute's worth. Counting probes instead of elapsed time avoids a false
+ * alarm after the machine was suspended. The limit doubles with each such restart, so that work that is merely slow gets done.
  */
 const initialMissedProbesMax = 12;
 
@@ -70,8 +67,14 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
   readonly #open: OpenConnections;
   readonly #backoff: Backoff;
   #policies: PolicyDocument;
-  /** What receives the server's events now. */
+  /**
+   * What receives the server's events now. Undefined while this server must not orchestrate. Otherwise one of these:
+   * - a small job that waits for the first work (`#waitForWork`);
+   * - the running orchestrator (`#start`);
+   * - a placeholder during the pause after a failure (`#restartAfterFailure`).
+   */
   #current: Orchestrator<Event> | undefined;
+  /** Runs the coroutine `#watchHeartbeat`. */
   #watchdog: Driver | undefined;
   #missedProbesMax = initialMissedProbesMax;
   /** The last logged message about a server with an older version. Orchestration pauses while the leader reports one. */
@@ -89,7 +92,7 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
 
   stop(): void {
     this.#isStopped = true;
-    this.#replace(undefined);
+    this.#stopCurrent();
   }
 
   deliver(events: readonly Event[]): void {
@@ -102,11 +105,13 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
 
   #leadershipChanged({ leading }: Leadership): void {
     if (this.#isStopped) return;
-    const older = leading?.olderMember;
-    if (older !== undefined && older !== this.#olderMemberMessage)
-      this.#options.logger.info({}, `runs and deadlock detection are paused: ${older}`);
-    this.#olderMemberMessage = older;
-    if (leading === undefined || older !== undefined) this.#replace(undefined);
+    const olderMemberMessage = leading?.olderMember;
+    const hasOlderMember = olderMemberMessage !== undefined;
+    if (hasOlderMember && olderMemberMessage !== this.#olderMemberMessage)
+      this.#options.logger.info({}, `runs and deadlock detection are paused: ${olderMemberMessage}`);
+    this.#olderMemberMessage = olderMemberMessage;
+    const mayOrchestrate = leading !== undefined && !hasOlderMember;
+    if (!mayOrchestrate) this.#stopCurrent();
     else if (this.#current === undefined) this.#waitForWork();
   }
 
@@ -137,18 +142,20 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
   }
 
   #start(): void {
-    this.#replace(undefined);
+    this.#stopCurrent();
     const { start } = this.#options;
     const options = { port: this.#open, firstConnection: this.#open.next, policies: this.#policies };
     let orchestrator: ThreadedOrchestrator<Event> | undefined;
     const onExit = (error: unknown): void => {
+      // Ignore the exit of an orchestrator that was already stopped or replaced.
       if (this.#current === orchestrator) this.#restartAfterFailure(error);
     };
     try {
       orchestrator = start(options, onExit);
       this.#current = orchestrator;
       this.#watchdog = new Driver(this.#options.environment, onExit);
-      if (orchestrator.heartbeat !== undefined) this.#watchdog.spawn(this.#watch(orchestrator.heartbeat));
+      if (orchestrator.heartbeat !== undefined)
+        this.#watchdog.spawn(this.#watchHeartbeat(orchestrator.heartbeat));
     } catch (error) {
       // For example because the system cannot create another thread.
       this.#restartAfterFailure(error);
@@ -156,7 +163,7 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
   }
 
   /** Restarts the orchestrator if its heartbeat stops, as it does in an endless loop. */
-  *#watch(heartbeat: () => number): Coroutine {
+  *#watchHeartbeat(heartbeat: () => number): Coroutine {
     let missedProbes = 0;
     while (missedProbes < this.#missedProbesMax) {
       const before = heartbeat();
@@ -175,14 +182,15 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
     const delayMs = this.#backoff.nextDelayMs();
     logger.error({ err: error, delayMs }, 'the orchestrator failed and is restarting');
     const timer = environment.setTimer(delayMs, () => this.#start());
+    this.#stopCurrent();
     // Until the restart, events are dropped. Losing the leadership stops this placeholder, and so cancels the restart.
-    this.#replace({ deliver() {}, stop: () => timer.cancel() });
+    this.#current = { deliver() {}, stop: () => timer.cancel() };
   }
 
-  #replace(next: Orchestrator<Event> | undefined): void {
+  #stopCurrent(): void {
     this.#watchdog?.stop();
     this.#current?.stop();
     this.#open.closeAll();
-    this.#current = next;
+    this.#current = undefined;
   }
 }

@@ -19,7 +19,10 @@ export interface QuestionQuery {
   readonly type?: string;
 }
 
-/** Translates a collector's filter into a query expression, as PuppetDB's resource terminus does. */
+/**
+ * Translates a collector's filter into a query expression, as PuppetDB's resource terminus does. For example, `['port', '!=', 80]` becomes
+ * `['not', ['=', ['parameter', 'port'], 80]]`.
+ */
 const expressionOf = (filter: unknown): unknown => {
   const [left, operator, right] = filter as readonly unknown[];
   if (operator === 'and' || operator === 'or') return [operator, expressionOf(left), expressionOf(right)];
@@ -34,12 +37,17 @@ export const exportsQuery = (fields: readonly string[], conditions: readonly unk
   ['extract', fields, ['and', ['=', 'exported', true], ...conditions]],
 ];
 
-/** Undefined if this version cannot read the question. A collection excludes no node, so that all its consumers share one query. */
+/**
+ * Undefined if this version cannot read the question. The query for a collection includes the collecting node's own exports, so that all
+ * nodes with that collection share one query.
+ */
 export const queryOfQuestion = (text: string): QuestionQuery | undefined => {
   try {
     const { query, type, filter = null } = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    if (typeof type !== 'string') return query === undefined ? undefined : { query };
-    const conditions = [['=', 'type', type], ...(filter === null ? [] : [expressionOf(filter)])];
+    const isCollection = typeof type === 'string';
+    if (!isCollection) return query === undefined ? undefined : { query };
+    const conditions: unknown[] = [['=', 'type', type]];
+    if (filter !== null) conditions.push(expressionOf(filter));
     return { type, query: exportsQuery(['certname', 'type', 'title', 'parameters'], conditions) };
   } catch {
     return undefined;

@@ -19,7 +19,7 @@ import {
 import { autoRerunPlanName, planOfWork, runIdAt, startRunWrite } from '../plans/index.ts';
 import { draftOfLastRun, isStateBehind, nextState, type MayRead } from './next-state.ts';
 import { recordWrite, type Question, type Rerun } from './records.ts';
-import type { RerunSite, SiteNode } from './site.ts';
+import type { RerunSite, SiteNode, StoredDraft } from './site.ts';
 import { rerunStatuses, type NeededRerun, type RerunStatus } from './status.ts';
 
 export interface RerunDecision {
@@ -68,59 +68,82 @@ const startRerun = (
   ];
 };
 
-/**
- * Whether the node's state is obsolete: the node was forgotten, or has not compiled for a week and has no relay or is excluded (`hold`).
- */
-const isAbandoned = ({ state, runs, relay }: SiteNode, nowMs: number): boolean =>
-  state === undefined ||
-  runs.length === 0 ||
-  ((relay === undefined || state.hold !== undefined) && state.draft.atMs + stateKeptMs < nowMs);
+/** Whether the node's state is no longer worth keeping. */
+const isAbandoned = ({ state, runs, relay }: SiteNode, nowMs: number): boolean => {
+  // Forgetting a node deletes the records of its Puppet runs.
+  const isForgotten = runs.length === 0;
+  if (state === undefined || isForgotten) return true;
+  const cannotBeRerun = relay === undefined || state.hold !== undefined;
+  const lastCompiledAtMs = state.draft.atMs;
+  return cannotBeRerun && lastCompiledAtMs + stateKeptMs < nowMs;
+};
+
+const areQuestionsStored = (site: RerunSite, { content }: StoredDraft): boolean =>
+  (content?.inputs ?? [])
+    .filter(({ kind }) => kind === 'question')
+    .every(({ name }) => site.questions.has(name));
 
 /** Deletes the drafts that are no longer needed. `node.drafts` has the newest first. */
 function* draftDeletions(site: RerunSite, node: SiteNode): Writes {
   const lastRunDraft = draftOfLastRun(node);
-  const appliedRevision = node.state?.draft.revision ?? 0;
-  const isRunning = node.runs.some((run) => run.isRunning);
-  for (const [position, draft] of node.drafts.entries()) {
-    const { catalog, revision, content } = draft;
-    // A draft without `content` is invalid or has expired.
-    const isSurplus =
-      content === undefined || (position >= draftsKeptMax && !isRunning && draft !== lastRunDraft);
+  const stateDraftRevision = node.state?.draft.revision ?? 0;
+  const isPuppetRunning = node.runs.some((run) => run.isRunning);
+  const canDelete = (draft: StoredDraft, position: number): boolean => {
+    if (draft.revision < stateDraftRevision) return true;
     // The draft that the state was built from stays until all its questions have records of their own.
-    const canDelete =
-      revision === appliedRevision
-        ? (content?.inputs ?? []).every(({ kind, name }) => kind !== 'question' || site.questions.has(name))
-        : revision < appliedRevision || isSurplus;
-    if (canDelete) yield [deletion(rerunDraftKey(node.name, catalog), revision)];
-  }
+    if (draft.revision === stateDraftRevision) return areQuestionsStored(site, draft);
+    const isInvalidOrExpired = draft.content === undefined;
+    if (isInvalidOrExpired) return true;
+    // A newer draft stays while it may still become the node's state.
+    if (isPuppetRunning || draft === lastRunDraft) return false;
+    return position >= draftsKeptMax;
+  };
+  for (const [position, draft] of node.drafts.entries())
+    if (canDelete(draft, position)) yield [deletion(rerunDraftKey(node.name, draft.catalog), draft.revision)];
 }
 
-/** Questions are taken from drafts at once, so that the first answer is there before the Puppet run ends. */
-function* questionWrites(site: RerunSite, statuses: RerunDecision['statuses']): Writes {
-  const questionsInDrafts = new Set<string>();
+/** The questions in the drafts of all nodes that have a Puppet run, by id. A question's id is its name as an input. */
+const questionsInDrafts = (site: RerunSite): ReadonlyMap<string, Question> => {
+  const questions = new Map<string, Question>();
+  for (const { drafts, runs } of site.nodes.values()) {
+    if (runs.length === 0) continue;
+    for (const { content } of drafts)
+      for (const { name: id, question } of content?.inputs ?? [])
+        if (question !== undefined) questions.set(id, { ...question, afterMs: 0 });
+  }
+  return questions;
+};
+
+/** Stores new questions, and requests newer answers to existing ones. */
+function* questionWrites(
+  site: RerunSite,
+  draftQuestions: ReadonlyMap<string, Question>,
+  statuses: RerunDecision['statuses'],
+): Writes {
   const questionsToWrite = new Map<string, Question>();
-  for (const { drafts, runs } of site.nodes.values())
-    for (const { content } of runs.length > 0 ? drafts : [])
-      for (const { name, question } of content?.inputs ?? []) {
-        if (question === undefined) continue;
-        questionsInDrafts.add(name);
-        if (site.questions.get(name)?.content === undefined)
-          questionsToWrite.set(name, { ...question, afterMs: 0 });
-      }
-  // An unconfirmed answer is older than the node's compilation. Raising `afterMs` makes the service ask PuppetDB again.
-  for (const [{ state }, { unconfirmed = [] }] of statuses)
-    for (const { name } of unconfirmed) {
-      const question = questionsToWrite.get(name) ?? site.questions.get(name)?.content;
-      const afterMs = (state?.draft.atMs ?? 0) + 1;
+  // A question is stored as soon as a draft has it, so that the first answer is there before the Puppet run ends.
+  for (const [id, question] of draftQuestions)
+    if (site.questions.get(id)?.content === undefined) questionsToWrite.set(id, question);
+  // A question is `unconfirmed` if its stored answer differs from what the node saw, but is older than the node's compilation. Raising
+  // `afterMs` past that compilation makes the service ask PuppetDB again.
+  for (const [node, { unconfirmed = [] }] of statuses) {
+    const afterMs = (node.state?.draft.atMs ?? 0) + 1;
+    for (const { name: id } of unconfirmed) {
+      const question = questionsToWrite.get(id) ?? site.questions.get(id)?.content;
       if (question !== undefined && question.afterMs < afterMs)
-        questionsToWrite.set(name, { ...question, afterMs });
+        questionsToWrite.set(id, { ...question, afterMs });
     }
+  }
   for (const [id, question] of questionsToWrite)
     yield [recordWrite(rerunQuestionKey(id), question, site.questions.get(id)?.revision)];
-  // Delete the questions that no node uses, and the answers without a question.
-  for (const [name, { revision }] of site.questions)
-    if (!questionsInDrafts.has(name) && site.inputs.get({ kind: 'question', name }) === undefined)
-      yield [deletion(rerunQuestionKey(name), revision)];
+}
+
+/** Deletes the questions that no draft or node uses, and the answers without a question. */
+function* questionDeletions(site: RerunSite, draftQuestions: ReadonlyMap<string, Question>): Writes {
+  for (const [id, { revision }] of site.questions) {
+    const isUsed = draftQuestions.has(id) || site.inputs.get({ kind: 'question', name: id }) !== undefined;
+    if (!isUsed) yield [deletion(rerunQuestionKey(id), revision)];
+  }
   for (const [id, { revision }] of site.answers)
     if (!site.questions.has(id)) yield [deletion(rerunAnswerKey(id), revision)];
 }
@@ -135,11 +158,13 @@ function* allWrites(
   for (const [node, { code, need }] of statuses)
     if (code === 'due' && need !== undefined && !isAbandoned(node, nowMs))
       yield startRerun(node, need, nowMs);
-  yield* questionWrites(site, statuses);
+  const draftQuestions = questionsInDrafts(site);
+  yield* questionWrites(site, draftQuestions, statuses);
+  yield* questionDeletions(site, draftQuestions);
   for (const node of site.nodes.values()) {
     const { name, stateRevision } = node;
-    const state = isStateBehind(site, node) ? nextState(site, node, mayRead, nowMs) : undefined;
-    if (state !== undefined) yield [recordWrite(rerunNodeKey(name), state, stateRevision)];
+    const newState = isStateBehind(site, node) ? nextState(site, node, mayRead, nowMs) : undefined;
+    if (newState !== undefined) yield [recordWrite(rerunNodeKey(name), newState, stateRevision)];
     else if (
       stateRevision !== undefined &&
       isAbandoned(node, nowMs) &&
@@ -150,6 +175,19 @@ function* allWrites(
   }
 }
 
+/** Takes as many groups as fit into one write, but at least one. Leaves room for one more operation. */
+const fillOneWrite = (groups: Writes): Operation[] => {
+  const operations: Operation[] = [];
+  let bytes = 0;
+  for (const group of groups) {
+    for (const operation of group) bytes += operation.kind === 'resolve' ? operation.value.length : 0;
+    const isFull = bytes > writeBytesMax || operations.length + group.length >= limits.operationsPerWriteMax;
+    if (isFull && operations.length > 0) break;
+    operations.push(...group);
+  }
+  return operations;
+};
+
 /** Decides the next write. As a side effect, it records in `site` since when each node has been out of date. */
 export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): RerunDecision => {
   const statuses = rerunStatuses(site, nowMs);
@@ -158,14 +196,7 @@ export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): 
     node.outdatedSinceMs = status === 'waiting' ? need?.sinceMs : undefined;
     wakeAtMs = Math.min(wakeAtMs, untilMs);
   }
-  const operations: Operation[] = [];
-  let bytes = 0;
-  for (const group of allWrites(site, statuses, mayRead, nowMs)) {
-    for (const operation of group) bytes += operation.kind === 'resolve' ? operation.value.length : 0;
-    const isFull = bytes > writeBytesMax || operations.length + group.length >= limits.operationsPerWriteMax;
-    if (isFull && operations.length > 0) break;
-    operations.push(...group);
-  }
+  const operations = fillOneWrite(allWrites(site, statuses, mayRead, nowMs));
   // The fence is a key that every write changes conditionally, so only one of two decisions from the same state can succeed.
   const { fenceRevision } = site;
   if (operations.length > 0)

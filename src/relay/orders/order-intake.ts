@@ -1,18 +1,11 @@
 /**
- * Processes this node's orders one at a time: first those left by an earlier process, then the oldest. Each is refused or
- * claimed. Orders that ask for it run in parallel, beside that queue.
+ * Processes this node's orders: checks each one, and either refuses it, or claims and executes it. To claim an order is to declare its
+ * result future. Orders wait in a queue and run one at a time, oldest first. Those marked as parallel run beside that queue.
  *
- * An order runs at most once. Its record is written to disk before its result is declared, and again before its process starts.
- * A relay that was killed can therefore find the process again, or the files that it left. The store also records the start
- * (`order-start.ts`).
+ * An order runs at most once. Its record is written to disk before its result is declared, and again before its process starts. A relay
+ * that was killed can therefore resume the order (`order-recovery.ts`). The store also records the start (`order-start.ts`).
  *
- * To claim an order is to declare its result. A group is a set of identical orders that share one execution: it maps each order's key to
- * the revision of its pending result.
- *
- * A record on disk goes from `claimed` to `begun` (or `restarting`, if the relay itself restarts), to `ended` when the result is known, and
- * to `done` when the store has it. `seen` has the orders as the store shows them.
- *
- * An order has two time limits for its start: its own deadline (`beginByMs`), and the end of its run's maintenance window, if any.
+ * `relay.seen` has the orders as the store shows them, and `relay.records` has their records on disk.
  */
 import {
   isAutoRerunOrder,
@@ -21,19 +14,16 @@ import {
   isParallel,
   isProgram,
   jsonText,
-  readOrder,
   withdrawnResult,
-  windowEndOf,
 } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
 import { until } from '../notifier.ts';
 import { puppetBusyCause, isLocked } from './catalog-lock.ts';
 import { ClaimedOrders } from './claimed-orders.ts';
-import type { RunnerRecord } from './claimed-orders.ts';
-import { checkOrder, insecureDirectoryCause } from './order-check.ts';
+import { checkOrder } from './order-check.ts';
 import type { AllowedWork } from './order-check.ts';
 import type { OrderServices } from './order-parts.ts';
-import type { OrderRecord } from './order-records.ts';
+import { OrderRecovery } from './order-recovery.ts';
 import type { OrderGroup } from './order-start.ts';
 import type { SeenOrder } from './seen-orders.ts';
 import { defaultParallelMax } from './settings.ts';
@@ -42,30 +32,37 @@ import { withShortCause } from './task.ts';
 const pollMs = 100;
 const retryMs = 5_000;
 const refusalMarginMs = 5_000;
-/** Puppet needs a second to print its settings. */
+/** The time limit for Puppet to print its settings, which usually takes a second. */
 const settingsWithinMs = 60_000;
+
+type Lane = 'queue' | 'parallel';
 
 export class OrderIntake {
   readonly #relay: OrderServices;
   readonly #claimed: ClaimedOrders;
+  readonly #recovery: OrderRecovery;
   /** The parallel orders that are in progress, by key. */
   readonly #parallel = new Map<string, Promise<void>>();
   /** While this is set, no parallel order starts. */
   #isRebooting = false;
-  #hasRemovedUnrecorded = false;
 
   constructor(relay: OrderServices) {
     this.#relay = relay;
     this.#claimed = new ClaimedOrders(relay);
+    this.#recovery = new OrderRecovery(relay, this.#claimed, (seen) => this.#process(seen));
   }
 
   /** Processes the queue. Never resolves: it rejects on an error, and when the relay stops. */
   async processQueue(): Promise<void> {
-    await this.#resume();
+    await this.#recovery.resumeQueue();
     // A reboot that held up parallel orders may have finished.
     this.#relay.changed.notify();
     for (;;) {
-      const next = await until([this.#relay.changed], () => this.#unclaimed()[0], this.#relay.stopping);
+      const next = await until(
+        [this.#relay.changed],
+        () => this.#unclaimed('queue')[0],
+        this.#relay.stopping,
+      );
       await this.#process(next);
     }
   }
@@ -73,11 +70,12 @@ export class OrderIntake {
   /** Like `processQueue`, for parallel orders. */
   async processParallelOrders(): Promise<void> {
     const { changed, stopping, logger, host } = this.#relay;
-    this.#removeUnrecordedDirectories();
+    this.#recovery.removeUnrecordedDirectories();
     try {
       for (;;) {
         const { key, work } = await until([changed], () => this.#nextParallel(), stopping);
-        const retryLater = async (reason: unknown): Promise<void> => {
+        // The order keeps its slot during the pause. After its release, `#nextParallel` returns it again.
+        const pauseAfterError = async (reason: unknown): Promise<void> => {
           if (!stopping.aborted)
             logger.warn({ err: reason, order: key }, 'failed to process an order; retrying');
           await host.sleep(retryMs, stopping).catch(() => undefined);
@@ -86,7 +84,7 @@ export class OrderIntake {
           this.#parallel.delete(key);
           changed.notify();
         };
-        this.#parallel.set(key, work().catch(retryLater).finally(release));
+        this.#parallel.set(key, work().catch(pauseAfterError).finally(release));
       }
     } finally {
       await Promise.all(this.#parallel.values());
@@ -98,7 +96,10 @@ export class OrderIntake {
     const { records, settings } = this.#relay;
     const { unfinished } = records;
     const toResume = unfinished.find(([key]) => records.isParallel(key) && !this.#parallel.has(key));
-    if (toResume !== undefined) return { key: toResume[0], work: () => this.#resumeParallel(...toResume) };
+    if (toResume !== undefined) {
+      const [key, record] = toResume;
+      return { key, work: () => this.#recovery.resumeParallel(key, record) };
+    }
     const hasUnfinishedReboot = unfinished.some(([, record]) => 'rebootsSinceMs' in record);
     if (
       this.#isRebooting ||
@@ -106,111 +107,30 @@ export class OrderIntake {
       this.#parallel.size >= (settings?.parallelMax ?? defaultParallelMax)
     )
       return undefined;
-    const next = this.#unclaimed(/* inParallel */ true).find(({ key }) => !this.#parallel.has(key));
+    const next = this.#unclaimed('parallel').find(({ key }) => !this.#parallel.has(key));
     return next && { key: next.key, work: () => this.#process(next) };
   }
 
-  /** False for an unreadable order (a string), and with `parallel_max: 0`: these wait in the queue like any other. */
-  #isParallel(order: Order | string): boolean {
-    return typeof order !== 'string' && isParallel(order.work) && this.#relay.settings?.parallelMax !== 0;
+  #laneOf(order: SeenOrder['order']): Lane {
+    // An order that cannot be parsed is represented by its error message.
+    if (typeof order === 'string') return 'queue';
+    const allowsParallelOrders = this.#relay.settings?.parallelMax !== 0;
+    return allowsParallelOrders && isParallel(order.work) ? 'parallel' : 'queue';
   }
 
-  /** The unclaimed orders, oldest first: either the parallel ones or those of the queue. */
-  #unclaimed(inParallel = false): readonly SeenOrder[] {
+  /** The lane's unclaimed orders, oldest first. */
+  #unclaimed(lane: Lane): readonly SeenOrder[] {
     return this.#relay.seen.open.filter(
-      ({ key, order }) =>
-        this.#relay.records.get(key) === undefined && this.#isParallel(order) === inParallel,
+      ({ key, order }) => this.#relay.records.get(key) === undefined && this.#laneOf(order) === lane,
     );
   }
 
-  /** Removes unrecorded order directories, but only before the first order: later, a new directory may not be in its order's record yet. */
-  #removeUnrecordedDirectories(): void {
-    const { stateDirectoryProblem: securityProblem, records, directories } = this.#relay;
-    if (this.#hasRemovedUnrecorded || securityProblem !== undefined) return;
-    directories.removeUnrecorded(
-      new Set(records.unfinished.flatMap(([, record]) => (record.phase === 'begun' ? record.directory : []))),
-    );
-    this.#hasRemovedUnrecorded = true;
-  }
-
-  async #resumeParallel(key: string, record: OrderRecord): Promise<void> {
-    if (record.phase === 'ended')
-      await this.#claimed.reportResult(new Map([[key, record.revision]]), record.result);
-    else if (record.phase === 'begun') await this.#resumeBegun(new Map([[key, record.revision]]), record);
-    else await this.#relay.connected().then(() => this.#processAgain(key));
-  }
-
-  #resumeBegun(group: OrderGroup, begun: RunnerRecord): Promise<void> {
-    const { stateDirectoryProblem: securityProblem } = this.#relay;
-    if (securityProblem === undefined) return this.#claimed.resumeMonitoring(group, begun);
-    // The state directory is insecure, so its records of processes and directories could be forged.
-    return this.#claimed.finish(group, {
-      outcome: 'lost',
-      cause: insecureDirectoryCause(securityProblem),
-      runs: [],
-    });
-  }
-
-  /** The unfinished orders of the queue. */
-  #queued(): readonly (readonly [key: string, record: OrderRecord])[] {
-    return this.#relay.records.unfinished.filter(([key]) => !this.#relay.records.isParallel(key));
-  }
-
-  /** Resumes the orders that an earlier relay process left unfinished. */
-  async #resume(): Promise<void> {
-    // 1. Report the results that are already known, in the background.
-    const reported = Promise.all(
-      this.#queued().map(async ([key, record]) => {
-        if (record.phase === 'ended')
-          await this.#claimed.reportResult(new Map([[key, record.revision]]), record.result);
-      }),
-    );
-    // Awaited below. This prevents an unhandled rejection until then.
-    reported.catch(() => undefined);
-    // 2. Wait for the work that has started. The orders of a group share a directory.
-    const groups = new Map<string, { readonly group: OrderGroup; readonly begun: RunnerRecord }>();
-    for (const [key, record] of this.#queued())
-      if (record.phase === 'begun') {
-        const { directory, revision } = record;
-        const { group } = groups.get(directory) ?? { group: new Map<string, number>() };
-        groups.set(directory, { group: group.set(key, revision), begun: record });
-      }
-    this.#removeUnrecordedDirectories();
-    for (const { group, begun } of groups.values()) await this.#resumeBegun(group, begun);
-    // 3. Once connected, finish restarts of the relay, and process the orders that were only claimed.
-    await this.#relay.connected();
-    for (const [key, record] of this.#queued()) {
-      // Another relay process wrote the record, so the ordered restart has happened.
-      if (record.phase === 'restarting' && record.start !== this.#relay.incarnation)
-        await this.#claimed.finish(
-          new Map([[key, record.revision]]),
-          record.update === undefined
-            ? { outcome: 'changed', runs: [] }
-            : this.#relay.updates.resultOf(record.update),
-        );
-      if (record.phase === 'claimed') await this.#processAgain(key);
-    }
-    await reported;
-  }
-
-  /** Processes a claimed order again. It is read from the store, because `seen.open` omits orders whose result is declared. */
-  async #processAgain(key: string): Promise<void> {
-    const future = await this.#relay.uplink.client.get(key, { signal: this.#relay.stopping });
-    const read = future?.value === undefined ? undefined : readOrder(future.value);
-    if (read?.ok === true)
-      await this.#process({ key, order: read.value, windowEndMs: windowEndOf(future?.contentType ?? '') });
-    else this.#relay.records.forget(key);
-  }
-
-  /** Checks the order, and refuses or executes it. If it could not be parsed, `seen.order` is the error message. */
+  /** Checks the order, and refuses or executes it. */
   async #process(seen: SeenOrder): Promise<void> {
     const { key, order, windowEndMs } = seen;
     const signal = this.#relay.stopping;
     const clusterMs = await this.#relay.uplink.client.clock({ signal });
-    // Either clock could be wrong, so records are pruned by the earlier one, and signatures expire by the later one.
-    this.#relay.records.prune(Math.min(clusterMs, this.#relay.host.wallMs()), (old) =>
-      this.#relay.seen.has(old),
-    );
+    this.#pruneRecords(clusterMs);
     if (typeof order === 'string') {
       await this.#refuse(key, 'failed', `${this.#relay.node()} cannot read the order: ${order}`);
       return;
@@ -220,16 +140,18 @@ export class OrderIntake {
       await this.#refuse(key, lateResult.outcome, lateResult.cause ?? '');
       return;
     }
+    // Either clock could be wrong, so signatures expire by the later one.
     const nowMs = Math.max(clusterMs, this.#relay.host.wallMs());
     // If the profile demands a signature for this kind of work, a signed plan can supply it. The order must then match the plan's step.
     const signedStep =
       this.#relay.settings?.signed?.includes(order.work.kind) === true ? order.signedPlan : undefined;
-    const refusal =
-      signedStep &&
-      (await (await import('./signed-plans.ts')).signedStepRefusal(this.#relay, order, signedStep, nowMs));
-    if (refusal !== undefined) {
-      await this.#refuse(key, 'failed', refusal);
-      return;
+    if (signedStep !== undefined) {
+      const { signedStepRefusal } = await import('./signed-plans.ts');
+      const refusal = await signedStepRefusal(this.#relay, order, signedStep, nowMs);
+      if (refusal !== undefined) {
+        await this.#refuse(key, 'failed', refusal);
+        return;
+      }
     }
     const allowed = checkOrder(order, {
       isSignedStep: signedStep !== undefined,
@@ -245,18 +167,27 @@ export class OrderIntake {
       await this.#refuse(key, 'failed', allowed);
       return;
     }
-    if (order.work.kind !== 'reboot' || order.noop) return this.#start(seen, order, allowed, clusterMs);
+    const isRealReboot = order.work.kind === 'reboot' && !order.noop;
+    if (!isRealReboot) return this.#start(seen, order, allowed, clusterMs);
     // A real reboot waits for all other work, and holds back new parallel orders.
     this.#isRebooting = true;
     try {
-      if (await this.#waitUntilIdle(key, order, clusterMs))
-        await this.#start(seen, order, allowed, clusterMs);
+      const waitOutcome = await this.#waitUntilIdle(key, order, clusterMs);
+      // A cancelled order needs no refusal, because `#start` does not execute it.
+      if (waitOutcome !== 'refused') await this.#start(seen, order, allowed, clusterMs);
     } finally {
       this.#isRebooting = false;
       this.#relay.changed.notify();
     }
   }
 
+  #pruneRecords(clusterMs: number): void {
+    const { records, seen, host } = this.#relay;
+    // Either clock could be wrong, so records are pruned by the earlier one.
+    records.prune(Math.min(clusterMs, host.wallMs()), (key) => seen.has(key));
+  }
+
+  /** Claims the order and executes it, unless it was cancelled or has missed its deadline. */
   async #start(
     { key, windowEndMs }: SeenOrder,
     order: Order,
@@ -265,7 +196,7 @@ export class OrderIntake {
   ): Promise<void> {
     const signal = this.#relay.stopping;
     // Launch the order's process early: Node.js needs about as long to start as the servers need to record the claim and the start.
-    const discardRunner = isProgram(order) ? this.#relay.runners.prepare?.() : undefined;
+    const discardUnusedRunner = isProgram(order) ? this.#relay.runners.prepare?.() : undefined;
     try {
       const group = await this.#claim(key, order, windowEndMs, clusterMs);
       if (group.size === 0) return;
@@ -278,34 +209,37 @@ export class OrderIntake {
       if (missed === undefined) await this.#claimed.execute(group, order, allowed, windowEndMs);
       else await this.#claimed.finish(group, missed);
     } finally {
-      discardRunner?.();
+      discardUnusedRunner?.();
     }
   }
 
-  /**
-   * The result of an order whose start deadline has passed, or undefined. A node that has missed the window has not failed: the run
-   * skips it, and can be resumed.
-   */
+  /** The result of an order whose start deadline (`beginByMs`) has passed, or undefined. */
   #resultIfTooLate(
     { beginByMs }: Order,
     windowEndMs: number | undefined,
     clusterMs: number,
   ): OrderResult | undefined {
     if (clusterMs <= beginByMs) return undefined;
-    // The deadline is the window's last millisecond, so it is the window that was missed.
-    if (beginByMs + 1 === windowEndMs) return withdrawnResult;
+    // A run's maintenance window caps the deadline at the window's last millisecond. A node that misses the window has not failed: the
+    // run skips it, and can be resumed.
+    const hasMissedWindow = beginByMs + 1 === windowEndMs;
+    if (hasMissedWindow) return withdrawnResult;
     const cause = `${this.#relay.node()} did not receive the order until after its start deadline, ${new Date(beginByMs).toISOString()}`;
     return { outcome: 'timed_out', cause, runs: [] };
   }
 
   /**
    * Before a reboot, waits for a Puppet run and parallel orders to finish. This precedes the order's start, because its timeout only
-   * allows for the reboot itself. Returns false if the wait took too long and the order was refused.
+   * allows for the reboot itself. Refuses the order if the wait takes too long.
    */
-  async #waitUntilIdle(key: string, { beginByMs }: Order, clusterMs: number): Promise<boolean> {
+  async #waitUntilIdle(
+    key: string,
+    { beginByMs }: Order,
+    clusterMs: number,
+  ): Promise<'idle' | 'cancelled' | 'refused'> {
     const signal = this.#relay.stopping;
     // Give up early enough for the refusal to arrive before the order is reported as not started.
-    const endMs = this.#relay.host.monotonicMs() + beginByMs - clusterMs - refusalMarginMs;
+    const giveUpAtMs = this.#relay.host.monotonicMs() + beginByMs - clusterMs - refusalMarginMs;
     const timeout = new AbortController();
     const cancelTimeout = this.#relay.host.after(settingsWithinMs, () => timeout.abort());
     const puppetSettings = await this.#relay.puppet
@@ -314,16 +248,15 @@ export class OrderIntake {
     const isPuppetRunning = (): boolean =>
       puppetSettings !== undefined && isLocked(puppetSettings.agent_catalog_run_lockfile);
     while (this.#parallel.size > 0 || isPuppetRunning()) {
-      // A cancelled order needs no refusal: the later steps skip it.
-      if (!this.#relay.seen.isWanted(key)) return true;
-      if (this.#relay.host.monotonicMs() > endMs) {
+      if (!this.#relay.seen.isWanted(key)) return 'cancelled';
+      if (this.#relay.host.monotonicMs() > giveUpAtMs) {
         const why = this.#parallel.size > 0 ? 'parallel orders are still running' : puppetBusyCause;
         await this.#refuse(key, 'timed_out', `${this.#relay.node()} was not restarted: ${why}`);
-        return false;
+        return 'refused';
       }
       await this.#relay.host.sleep(pollMs, signal);
     }
-    return true;
+    return 'idle';
   }
 
   async #refuse(key: string, outcome: OrderResult['outcome'], why: string): Promise<void> {
@@ -334,30 +267,45 @@ export class OrderIntake {
   }
 
   /**
-   * Declares the results of the order and of identical orders that directly follow it, omitting any that were cancelled meanwhile. An
-   * identical order further back must wait, because the order in between may undo this one. Programs are never grouped, because they
-   * need not be idempotent.
+   * The keys of the identical orders at the head of the queue, which can share this order's execution. An identical order further back
+   * must wait, because the order in between may undo this one.
+   */
+  #identicalOrderKeys(order: Order, windowEndMs: number | undefined, clusterMs: number): readonly string[] {
+    // Programs never share an execution, because they need not be idempotent.
+    if (isProgram(order)) return [];
+    const keys: string[] = [];
+    for (const next of this.#unclaimed('queue')) {
+      if (typeof next.order === 'string') break;
+      const isIdentical = next.windowEndMs === windowEndMs && isSame(order, next.order);
+      const isTooLate = next.order.beginByMs < clusterMs;
+      if (!isIdentical || isTooLate) break;
+      keys.push(next.key);
+    }
+    return keys;
+  }
+
+  /**
+   * Claims the order together with the identical ones that follow it. Returns the revision of each one's pending result, by key. Orders
+   * that were cancelled meanwhile are omitted.
    */
   async #claim(
-    first: string,
+    orderKey: string,
     order: Order,
     windowEndMs: number | undefined,
     clusterMs: number,
   ): Promise<OrderGroup> {
-    const keys = new Set([first]);
-    for (const { key, order: next, windowEndMs: nextEndMs } of this.#unclaimed()) {
-      if (nextEndMs !== windowEndMs) break;
-      if (typeof next === 'string' || isProgram(order) || !isSame(order, next) || next.beginByMs < clusterMs)
-        break;
-      keys.add(key);
-    }
+    const keys = new Set([orderKey, ...this.#identicalOrderKeys(order, windowEndMs, clusterMs)]);
     const claimedBefore = new Set([...keys].filter((key) => this.#relay.records.get(key) !== undefined));
     for (const key of keys)
       this.#relay.records.set(key, { phase: 'claimed' }, order.beginByMs, this.#parallel.has(key));
-    // Record the public key of the client that may read the task's sensitive result. For a signed task, trust only the signed key.
+    // A record has the public key of the caller, who may read a task's sensitive result. That key normally comes from the store, but for a
+    // signed task only the key in the signature is trusted.
     if (order.work.kind === 'task' && order.work.signed !== undefined) {
       const signed = readSignedWork(order.work.signed.text);
-      this.#relay.records.setCallerKey(first, signed.ok ? callerKeyOfSignature(signed.value.id) : undefined);
+      this.#relay.records.setCallerKey(
+        orderKey,
+        signed.ok ? callerKeyOfSignature(signed.value.id) : undefined,
+      );
     }
     await this.#relay.records.synced();
     const group: OrderGroup = new Map();

@@ -33,36 +33,48 @@ interface SessionOfPrincipal {
   readonly principal: string;
 }
 
-/** A client's request, with the fields that its gateway adds. `RequestOf` selects requests by kind, and `RequestWith` by their effect. */
-export type GatewayRequest = RequestNumbers &
-  (
-    | (SessionOfPrincipal & {
-        readonly kind: 'session_open';
-        readonly graceMs: number;
-        readonly resume: boolean;
-        /** Everything about the connection that policies and revocations use. */
-        readonly subject: Subject;
-      })
-    | (SessionOfPrincipal & { readonly kind: 'session_close' })
-    /** `author`: the writer's identity, if the write has a key whose value is stored together with its author. */
-    | (SessionOfPrincipal & RequestOf<'write'> & { readonly author?: string })
-    /** `within`: a pattern that contains the requested one, and whose keys the agent may all see. Only these are searched. */
-    | (RequestOf<'list' | 'await'> & { readonly within?: string })
-    /** `within` has one element for each pattern, as for `list`. '' means that all keys may be searched. */
-    | (RequestOf<'subscribe'> & { readonly within?: readonly string[] })
-    /** All other reads, except those about rights, which the gateway answers itself. */
-    | Exclude<RequestWith<'read'>, RequestOf<'list' | 'await' | 'rights' | 'rights_of'>>
-    /** Instructions to servers that need no log entry: transfer leadership, drain, rebalance. */
-    | RequestWith<'order'>
-    /** Changes of members and revocations. `by` is the requester. */
-    | (Exclude<RequestWith<'change'>, RequestOf<'acl_apply'>> & { readonly by: Subject })
-    /**
-     * New policies, already validated: `PolicyTrial` has them as canonical JSON. `byServer`: the request was made on the server's own
-     * machine, and needs no permission.
-     */
-    | (Omit<RequestOf<'acl_apply'>, 'force'> &
-        PolicyTrial & { readonly by: Subject; readonly byServer?: true })
-  );
+/** A client's request, with the fields that its gateway adds. */
+export type GatewayRequest = RequestNumbers & (SessionRequest | WriteRequest | ReadRequest | AdminRequest);
+
+type SessionRequest =
+  | (SessionOfPrincipal & {
+      readonly kind: 'session_open';
+      readonly graceMs: number;
+      readonly resume: boolean;
+      /** Everything about the connection that policies and revocations use. */
+      readonly subject: Subject;
+    })
+  | (SessionOfPrincipal & { readonly kind: 'session_close' });
+
+type WriteRequest = SessionOfPrincipal &
+  RequestOf<'write'> & {
+    /** The writer's identity, if the write has a key whose value is stored together with its author. */
+    readonly author?: string;
+  };
+
+/** `RequestOf` selects the protocol's requests by kind, and `RequestWith` by their effect, such as 'read'. */
+type ReadRequest =
+  /** The server searches only `within`: a pattern that covers the requested one, and matches only keys that the agent may see. */
+  | (RequestOf<'list' | 'await'> & { readonly within?: string })
+  /** `within` has one element for each pattern, as for `list`. '' means that all keys may be searched. */
+  | (RequestOf<'subscribe'> & { readonly within?: readonly string[] })
+  /** All other reads, except those about rights, which the gateway answers itself. */
+  | Exclude<RequestWith<'read'>, RequestOf<'list' | 'await' | 'rights' | 'rights_of'>>;
+
+type AdminRequest =
+  /** Instructions to servers that need no log entry: transfer leadership, drain, rebalance. */
+  | RequestWith<'order'>
+  /** Changes of members and revocations. `by` is the requester. */
+  | (Exclude<RequestWith<'change'>, RequestOf<'acl_apply'>> & { readonly by: Subject })
+  | ApplyPoliciesRequest;
+
+/** New policies, already validated. `PolicyTrial` has them as canonical JSON. */
+type ApplyPoliciesRequest = Omit<RequestOf<'acl_apply'>, 'force'> &
+  PolicyTrial & {
+    readonly by: Subject;
+    /** The request was made on the server's own machine, and needs no permission. */
+    readonly byServer?: true;
+  };
 
 /** What a gateway tells the server about its connections. */
 export type GatewayNotice =
@@ -79,7 +91,7 @@ export type GatewayNotice =
   | { readonly kind: 'progress_wanted'; readonly connections: readonly ConnectionId[] }
   /** The answer to `names_wanted`, with the same `question` number. Connections that have ended are left out. */
   | { readonly kind: 'named'; readonly question: number; readonly agents: readonly AgentName[] }
-  /** The connection accepts the streams of this node. Undefined: it no longer does. */
+  /** The connection accepts the streams that are addressed to `node`. If `node` is undefined, it has stopped accepting streams. */
   | { readonly kind: 'listening'; readonly connection: ConnectionId; readonly node: string | undefined }
   | StreamMessage
   /** The connection is closed, with all its requests and subscriptions. The grace period of `session` starts. */
@@ -116,7 +128,7 @@ export type GatewayEvent =
    * its older one here. Sessions that a server reattached by itself, without a new connection, are left out.
    */
   | { readonly kind: 'sessions_opened'; readonly sessions: readonly OpenedSession[] }
-  /** The connection's session was attached to another connection since, and is now detached. Repeated until the connection closes. */
+  /** Another connection took over this connection's session, which is now detached. Repeated until the connection closes. */
   | { readonly kind: 'session_detached'; readonly connection: ConnectionId; readonly session: string }
   /** To list waiters, the server needs the names behind these connections. The gateway answers with `named`. */
   | {
@@ -147,7 +159,10 @@ export interface OpenedSession {
   readonly principal: string;
   /** How long ago the client asked for the session. If that is unknown, how long ago the session was written to the log. */
   readonly agoMs: number;
-  /** Set if the session's age is unknown, so that `agoMs` is meaningless. It then names the session at this server that is older. */
+  /**
+   * Set if the server reports the session again later, because it conflicts with an older session at this server. This is the id of that
+   * older session. The gateway then closes only that session's connection, and ignores `agoMs`.
+   */
   readonly newerThan?: string;
 }
 
@@ -220,8 +235,8 @@ export interface LocalStatus {
     readonly olderMember: string | undefined;
   };
   /**
-   * The server has lost its leader and hears no majority, so it cannot help to elect another one. The other servers may have
-   * one. It is not cut off if a majority is in touch without a leader: then no other server has one either.
+   * True if the server has no leader and cannot reach a majority, so the other servers may have a leader without it. False during an
+   * ordinary election, when the server reaches a majority and no other server has a leader either.
    */
   readonly cutOff: boolean;
 }

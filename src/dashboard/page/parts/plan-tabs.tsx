@@ -4,28 +4,37 @@ import type { Area } from '../../models/index.ts';
 import { addressOf, type Route } from '../state/address.ts';
 import { useConnections, useViewer } from './context.ts';
 
-/** Each tab's page, its label, and the area of the dashboard that the viewer must be permitted to use. */
-const tabs: readonly (readonly [Route, string, Area])[] = [
-  [{ kind: 'plan-runs' }, 'Runs', 'runs'],
-  [{ kind: 'published' }, 'Start a plan', 'start'],
-  [{ kind: 'schedules' }, 'Schedules', 'schedules'],
-  [{ kind: 'turns' }, 'Turns', 'turns'],
-  [{ kind: 'history', search: {} }, 'History', 'runs'],
+interface Tab {
+  readonly route: Route;
+  readonly label: string;
+  /** The area of the dashboard that the viewer must be permitted to use. */
+  readonly area: Area;
+}
+
+const tabs: readonly Tab[] = [
+  { route: { kind: 'plan-runs' }, label: 'Runs', area: 'runs' },
+  { route: { kind: 'published' }, label: 'Start a plan', area: 'start' },
+  { route: { kind: 'schedules' }, label: 'Schedules', area: 'schedules' },
+  { route: { kind: 'turns' }, label: 'Turns', area: 'turns' },
+  { route: { kind: 'history', search: {} }, label: 'History', area: 'runs' },
 ];
 
 export function PlanTabs({ current }: { readonly current: Route['kind'] }): JSX.Element {
   const areas = useViewer()?.areas ?? [];
-  // Only a console keeps a history. Unlike a local dashboard, it has no restart command.
-  const isConsole = useConnections().restartCommand === '';
+  // Only a local dashboard has a restart command.
+  const isLocalDashboard = useConnections().restartCommand !== '';
+  const isShown = ({ route, area }: Tab): boolean => {
+    // Only a console keeps a history.
+    if (route.kind === 'history' && isLocalDashboard) return false;
+    return areas.includes(area);
+  };
   return (
     <nav class="tabs" aria-label="About plans">
-      {tabs
-        .filter(([{ kind }, , area]) => areas.includes(area) && (isConsole || kind !== 'history'))
-        .map(([route, text]) => (
-          <a key={text} href={addressOf(route)} aria-current={route.kind === current ? 'page' : undefined}>
-            {text}
-          </a>
-        ))}
+      {tabs.filter(isShown).map(({ route, label }) => (
+        <a key={label} href={addressOf(route)} aria-current={route.kind === current ? 'page' : undefined}>
+          {label}
+        </a>
+      ))}
     </nav>
   );
 }

@@ -18,35 +18,41 @@ export interface Flight {
 /** The token movements of one firing. A `gate` arc only tests for tokens, and a `both-ways` arc takes them and puts them back. */
 export const flightsOf = ({ arcs }: NetShapes, { transition, times }: Firing): readonly Flight[] =>
   arcs.flatMap(({ from, to, points, kind, weight }): readonly Flight[] => {
-    if (kind === 'gate' || (from !== transition && to !== transition)) return [];
+    const isInput = to === transition;
+    const isOutput = from === transition;
+    if (kind === 'gate' || (!isInput && !isOutput)) return [];
     const count = weight * times;
-    const place = from === transition ? to : from;
-    const toTransition = from === transition ? points.toReversed() : points;
-    const consumed = { points: toTransition, count };
-    const produced = { points: toTransition.toReversed(), count, into: place };
+    const place = isOutput ? to : from;
+    const pathToTransition = isOutput ? points.toReversed() : points;
+    const consumed = { points: pathToTransition, count };
+    const produced = { points: pathToTransition.toReversed(), count, into: place };
     if (kind === 'both-ways') return [consumed, produced];
-    return [from === transition ? produced : consumed];
+    return [isOutput ? produced : consumed];
   });
 
 const round = (value: number): number => Math.round(value * 10) / 10;
 
+const svgPoint = ({ x, y }: Point): string => `${round(x)} ${round(y)}`;
+
+/** The point at `distance` on the way to `to`, but at most halfway, so that the curves at both ends of a line do not overlap. */
 const pointToward = (from: Point, to: Point, distance: number): Point => {
   const length = Math.hypot(to.x - from.x, to.y - from.y);
   const share = length === 0 ? 0 : Math.min(distance / length, 0.5);
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 };
 
-/** Straight lines with round corners. */
+/** An SVG path of straight lines with round corners. */
 export const pathThrough = (points: readonly Point[], cornerRadius = 7): string => {
   let path = '';
   for (const [index, point] of points.entries()) {
-    const [before, next] = [points[index - 1], points[index + 1]];
-    if (before === undefined) path += `M${round(point.x)} ${round(point.y)}`;
-    else if (next === undefined) path += `L${round(point.x)} ${round(point.y)}`;
+    const before = points[index - 1];
+    const next = points[index + 1];
+    if (before === undefined) path += `M${svgPoint(point)}`;
+    else if (next === undefined) path += `L${svgPoint(point)}`;
     else {
       const begin = pointToward(point, before, cornerRadius);
       const end = pointToward(point, next, cornerRadius);
-      path += `L${round(begin.x)} ${round(begin.y)}Q${round(point.x)} ${round(point.y)} ${round(end.x)} ${round(end.y)}`;
+      path += `L${svgPoint(begin)}Q${svgPoint(point)} ${svgPoint(end)}`;
     }
   }
   return path;
@@ -59,10 +65,13 @@ export const keyframesOf = (points: readonly Point[]): readonly (Point & { reado
     return Math.hypot(point.x - before.x, point.y - before.y);
   });
   const total = lengths.reduce((sum, length) => sum + length, 0);
+  // If all points coincide, space the keyframes evenly.
+  if (total === 0)
+    return points.map((point, index) => ({ ...point, share: index / Math.max(points.length - 1, 1) }));
   let distance = 0;
   return points.map((point, index) => {
     distance += lengths[index] ?? 0;
-    return { ...point, share: total === 0 ? index / Math.max(points.length - 1, 1) : distance / total };
+    return { ...point, share: distance / total };
   });
 };
 
@@ -73,7 +82,7 @@ interface Box {
   readonly bottom: number;
 }
 
-/** The shapes inside the box, and the arcs that may cross it. */
+/** The shapes inside the box, and the arcs whose bounding box overlaps it. */
 export const shapesWithin = (
   { places, transitions, arcs }: NetShapes,
   { left, top, right, bottom }: Box,

@@ -39,7 +39,7 @@ export const scheduleOffers = (
   const { plan, published } = storedSchedule.schedule;
   const key = scheduleKey(schedule);
   const verb = state.isPaused ? 'resume' : 'pause';
-  const pause: Action = {
+  const pauseOrResume: Action = {
     request: { name: `${verb}-schedule`, schedule },
     label: state.isPaused ? 'Resume' : 'Pause',
     question: state.isPaused
@@ -65,13 +65,13 @@ export const scheduleOffers = (
     command: command('schedule', 'remove', schedule),
     isFinal: true,
   };
-  const mayRun =
-    (published && rights.mayStart?.(plan)) === true || rights.may('resolve', planRunKey(plan, '*'));
-  return [
-    ...(rights.may('resolve', stateKeyOfSchedule(key)) ? [pause] : []),
-    ...(mayRun ? [run] : []),
-    ...(rights.may('delete', key) ? [remove] : []),
-  ];
+  const mayRequestPublishedPlan = published === true && rights.mayStart?.(plan) === true;
+  const mayRun = mayRequestPublishedPlan || rights.may('resolve', planRunKey(plan, '*'));
+  const offers: Action[] = [];
+  if (rights.may('resolve', stateKeyOfSchedule(key))) offers.push(pauseOrResume);
+  if (mayRun) offers.push(run);
+  if (rights.may('delete', key)) offers.push(remove);
+  return offers;
 };
 
 const perform = async (
@@ -80,13 +80,13 @@ const perform = async (
 ): Promise<string> => {
   const { schedule } = request;
   if (request.name === 'run-schedule') {
-    const confirm = async (): Promise<void> => {
+    const checkUnchanged = async (): Promise<void> => {
       if (checksumOf(await findSchedule(context, schedule)) !== request.checksum)
         throw new Error(`${schedule} has changed since this dialog was opened: review it again.`);
     };
     // Check before `runSchedule` reads the schedule, and again just before the run starts.
-    await confirm();
-    return `Started run ${(await runSchedule(context, schedule, confirm)).run}.`;
+    await checkUnchanged();
+    return `Started run ${(await runSchedule(context, schedule, checkUnchanged)).run}.`;
   }
   if (request.name === 'remove-schedule') {
     await removeSchedule(context, schedule);
@@ -97,6 +97,6 @@ const perform = async (
   return `${schedule} was ${isPaused ? 'paused' : 'resumed'}.`;
 };
 
-/** Performs the action, and returns the message for the viewer. Refusals get the default wording, since `{}` overrides none. */
+/** Performs the action, and returns the message for the viewer. A refusal is rethrown as 'Nothing was done: …'. */
 export const scheduleAction: typeof perform = (context, request) =>
-  perform(context, request).catch(rethrowWithMessages({}));
+  perform(context, request).catch(rethrowWithMessages(/* custom messages */ {}));

@@ -62,35 +62,59 @@ export interface PlansSnapshot {
   readonly untilMs: number;
 }
 
-/** Each run's state, valid while `cacheKey` is the same. */
-const stateCache = new WeakMap<
-  RunRecords,
-  { readonly cacheKey: string; readonly state: RunState | undefined }
->();
+interface CachedState {
+  readonly state: RunState | undefined;
+  /** The state is valid while the following fields stay the same. */
+  readonly recordChangeCount: number;
+  readonly isWindowClosed: boolean;
+  /** Undefined if turns do not affect the run. */
+  readonly turnChangeCount: number | undefined;
+}
 
-/** `nowMs`: cluster time, for windows that have closed. */
+const stateCache = new WeakMap<RunRecords, CachedState>();
+
+/** `nowMs` is the cluster time, which decides whether a run's window has closed. */
 export const plansSnapshot = ({ runs, turns }: PlanFacts, nowMs = 0): PlansSnapshot => {
-  const byRun = new Map<string, RunState>();
+  const byRunId = new Map<string, RunState>();
   let untilMs = Infinity;
-  for (const [run, { records, changes: recordChangeCount }] of runs) {
-    const cached = stateCache.get(records);
-    const isWindowClosed = nowMs >= (cached?.state?.facts.run.untilMs ?? Infinity);
-    // The state is recomputed when the run's records change, its window closes or, if it uses turns, any turn changes.
-    const cacheKey = `${recordChangeCount} ${isWindowClosed} ${cached?.state && waitsForTurns(cached.state) ? turns.changes : ''}`;
-    const turnQueues = turns.lines;
-    const state = cached?.cacheKey === cacheKey ? cached.state : stateOf(records, turnQueues, nowMs);
-    stateCache.set(records, { cacheKey, state });
+  for (const [runId, { records, changes }] of runs) {
+    const state = cachedStateOf(records, changes, turns, nowMs);
     if (state === undefined) continue;
-    byRun.set(run, state);
-    const closesAtMs = state.facts.run.untilMs ?? Infinity;
+    byRunId.set(runId, state);
+    const closesAtMs = windowEndMsOf(state);
     if (state.facts.result === undefined && closesAtMs > nowMs) untilMs = Math.min(untilMs, closesAtMs);
   }
   return {
-    byRunId: byRun,
+    byRunId,
     untilMs,
-    runs: [...byRun.values()].sort((a, b) => b.facts.startedAtMs - a.facts.startedAtMs),
+    runs: [...byRunId.values()].sort((a, b) => b.facts.startedAtMs - a.facts.startedAtMs),
   };
 };
+
+/** Recomputes the state only when the run's records change, its window closes or, if it uses turns, any turn changes. */
+const cachedStateOf = (
+  records: RunRecords,
+  recordChangeCount: number,
+  turns: PlanFacts['turns'],
+  nowMs: number,
+): RunState | undefined => {
+  const cached = stateCache.get(records);
+  const previous = cached?.state;
+  const isWindowClosed = previous !== undefined && nowMs >= windowEndMsOf(previous);
+  const turnChangeCount = previous !== undefined && waitsForTurns(previous) ? turns.changes : undefined;
+  const turnQueues = turns.lines;
+  const isUnchanged =
+    cached !== undefined &&
+    cached.recordChangeCount === recordChangeCount &&
+    cached.isWindowClosed === isWindowClosed &&
+    cached.turnChangeCount === turnChangeCount;
+  if (isUnchanged) return previous;
+  const state = stateOf(records, turnQueues, nowMs);
+  stateCache.set(records, { state, recordChangeCount, isWindowClosed, turnChangeCount });
+  return state;
+};
+
+const windowEndMsOf = ({ facts }: RunState): number => facts.run.untilMs ?? Infinity;
 
 const waitsForTurns = ({ facts: { run, result } }: RunState): boolean =>
   result === undefined && run.plan.steps.some(({ turn }) => turn !== undefined);
@@ -104,60 +128,69 @@ const tones: Readonly<Record<string, StatusTone>> = {
 
 /** Undefined if the run is gone, or if this version can't read it. */
 const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunState | undefined => {
-  const { facts: storedFacts, run, result, orders } = records;
-  if (storedFacts === undefined || run === undefined) return undefined;
+  const { facts: storedFacts, run: runFuture, result: resultFuture, orders } = records;
+  if (storedFacts === undefined || runFuture === undefined) return undefined;
   const facts = { ...storedFacts, turns };
   const mayNeedApproval =
     facts.result === undefined && facts.run.plan.steps.some(({ work }) => work.kind === 'approve');
   // The view is needed now only to find the steps that wait for approval.
   let view = mayNeedApproval ? planView(facts, nowMs) : undefined;
-  const waitingStepNames = view?.steps.flatMap(({ name, asks }) => (asks === undefined ? [] : [name])) ?? [];
+  const waitingStepNames = view?.steps.filter(({ asks }) => asks !== undefined).map(({ name }) => name) ?? [];
   const status = facts.result?.outcome ?? (waitingStepNames.length > 0 ? awaitingApproval : 'running');
   let resumable: boolean | undefined;
   return {
     facts,
-    startedBy: principalDisplayName(run.producer),
-    requester: run.producer,
+    startedBy: principalDisplayName(runFuture.producer),
+    requester: runFuture.producer,
     stepsAwaitingApproval: waitingStepNames,
     status,
     tone: tones[status] ?? 'bad',
     title: runTitle(facts.run.plan),
     cause: shownCause(facts.run.plan, facts.result?.cause ?? ''),
-    answers: new Map(records.approvals.flatMap((future) => answerIn(future, facts))),
+    answers: answersByStep(records.approvals, facts),
     view: () => (view ??= planView(facts, nowMs)),
-    lastStepOf: (node) => lastStepOf({ facts, run, result, orders }, node),
-    isResumable: () => (resumable ??= isResumable(facts.id, run, result)),
+    lastStepOf: (node) => lastStepOf({ facts, run: runFuture, result: resultFuture, orders }, node),
+    isResumable: () => (resumable ??= isResumable(facts.id, runFuture, resultFuture)),
   };
 };
 
-/**
- * The step's name and final answer as a map entry, or no entry if the future has none. A step with an approval rule has its answer in its
- * question record. For any other step, the answer is whether its approval key was resolved or rejected.
- */
-const answerIn = (
-  { key, state, producer, changedAtMs: atMs }: Future,
-  facts: RunFacts,
-): readonly [string, ApprovalAnswer][] => {
-  const parsedKey = parsePlanKey(key);
-  if (parsedKey?.kind !== 'approval' && parsedKey?.kind !== 'question') return [];
-  if (
-    facts.run.plan.steps.some((step) => step.name === parsedKey.step && approvalRuleOf(step) !== undefined)
-  ) {
-    const question = facts.questions?.get(parsedKey.step);
-    if (parsedKey.kind !== 'question' || question === undefined || !facts.approvals.has(parsedKey.step))
-      return [];
-    const { approvedBy, refusal } = question;
-    const who = (refusal === undefined ? approvedBy : [refusal.by]).map(principalDisplayName).join(', ');
-    return [[parsedKey.step, { who, atMs, isApproved: refusal === undefined }]];
+/** The final answers to the run's approval steps. `futures` are those of its approval keys and question keys. */
+const answersByStep = (futures: readonly Future[], facts: RunFacts): ReadonlyMap<string, ApprovalAnswer> => {
+  const answers = new Map<string, ApprovalAnswer>();
+  for (const future of futures) {
+    const key = parsePlanKey(future.key);
+    if (key?.kind !== 'approval' && key?.kind !== 'question') continue;
+    const hasRule = facts.run.plan.steps.some(
+      (step) => step.name === key.step && approvalRuleOf(step) !== undefined,
+    );
+    let answer: ApprovalAnswer | undefined;
+    if (hasRule && key.kind === 'question') answer = answerUnderRule(facts, key.step, future.changedAtMs);
+    else if (!hasRule && key.kind === 'approval') answer = answerWithoutRule(future);
+    if (answer !== undefined) answers.set(key.step, answer);
   }
-  if (parsedKey.kind !== 'approval' || (state !== 'resolved' && state !== 'rejected')) return [];
-  return [[parsedKey.step, { who: principalDisplayName(producer), atMs, isApproved: state === 'resolved' }]];
+  return answers;
+};
+
+/** A step with a rule about who must approve collects its answers in a question record. */
+const answerUnderRule = (facts: RunFacts, step: string, atMs: number): ApprovalAnswer | undefined => {
+  const question = facts.questions?.get(step);
+  const isDecided = facts.approvals.has(step);
+  if (question === undefined || !isDecided) return undefined;
+  const { approvedBy, refusal } = question;
+  if (refusal !== undefined) return { who: principalDisplayName(refusal.by), atMs, isApproved: false };
+  return { who: approvedBy.map(principalDisplayName).join(', '), atMs, isApproved: true };
+};
+
+/** Any other step is answered by resolving or rejecting its approval key. */
+const answerWithoutRule = ({ state, producer, changedAtMs }: Future): ApprovalAnswer | undefined => {
+  if (state !== 'resolved' && state !== 'rejected') return undefined;
+  return { who: principalDisplayName(producer), atMs: changedAtMs, isApproved: state === 'resolved' };
 };
 
 export const answerText = ({ who, isApproved }: ApprovalAnswer): string =>
   `${isApproved ? 'approved' : 'refused'} by ${who}`;
 
-/** Strips the attempt number, and any reboot, check or probe suffix, from an order's name. */
+/** Strips the attempt number, and any reboot, check or probe suffix, from an order's name: 'web.1' and 'web.check.2' give 'web'. */
 export const stepOfOrder = (key: string): string =>
   (parseOrderKey(key)?.name ?? '').replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
 
@@ -176,6 +209,7 @@ export const askedAtMs = (
 ): number => {
   const needs = new Map(run.plan.steps.map((planStep) => [planStep.name, stepsNeededBy(planStep)]));
   const ancestors = new Set(needs.get(step));
+  // The loop also visits the names that it adds, and so finds indirect dependencies.
   for (const name of ancestors) for (const earlier of needs.get(name) ?? []) ancestors.add(earlier);
   let latestMs = startedAtMs;
   for (const [key, { endedAtMs = 0 }] of orders)

@@ -11,7 +11,7 @@ const pollMs = 2000;
 interface WatchedOrder {
   readonly node: string;
   readonly offlineMsMax: number;
-  /** Called again after each check, until the order is forgotten. */
+  /** Called once the node has been offline for `offlineMsMax`, and again at each poll until the order is forgotten. */
   readonly onOffline: () => Promise<void>;
 }
 
@@ -33,16 +33,23 @@ export class OfflineNodes {
 
   /** Resolves when the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
-    while (await sleep(pollMs, true, { signal }).catch(() => false))
+    for (;;) {
+      const isAborted = await sleep(pollMs, false, { signal }).catch(() => true);
+      if (isAborted) return;
       for (const [orderKey, watched] of this.#orders) {
         const isOffline = await this.#isOffline(watched.node);
         if (signal.aborted) return;
         const nowMs = this.#context.now();
-        watched.offlineSinceMs = isOffline ? (watched.offlineSinceMs ?? nowMs) : undefined;
-        const isOfflineTooLong = nowMs - (watched.offlineSinceMs ?? Infinity) >= watched.offlineMsMax;
+        if (!isOffline) {
+          watched.offlineSinceMs = undefined;
+          continue;
+        }
+        watched.offlineSinceMs ??= nowMs;
+        const isOfflineTooLong = nowMs - watched.offlineSinceMs >= watched.offlineMsMax;
         const isStillWatched = this.#orders.get(orderKey) === watched;
         if (isOfflineTooLong && isStillWatched) await watched.onOffline();
       }
+    }
   }
 
   /** Returns false if the connection's status cannot be read, as with older policies. The order's own time limits then apply. */
@@ -50,9 +57,9 @@ export class OfflineNodes {
     const { client, timeoutMs } = this.#context;
     // A relay keeps this future pending for as long as its session lasts.
     const connection = await client.get(connectionKey(node), { timeoutMs }).catch(() => undefined);
-    return (
-      connection !== undefined &&
-      (connection.state !== 'pending' || connection.producerGoneSinceMs !== undefined)
-    );
+    if (connection === undefined) return false;
+    const hasSessionEnded = connection.state !== 'pending';
+    const isDisconnected = connection.producerGoneSinceMs !== undefined;
+    return hasSessionEnded || isDisconnected;
   }
 }

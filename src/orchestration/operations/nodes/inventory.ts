@@ -1,4 +1,7 @@
-/** Lists nodes and their groups as an inventory for tools such as Bolt. These send their work as scripts, so other nodes are omitted. */
+/**
+ * Lists nodes and their groups as an inventory for tools such as Bolt. These tools send their work as scripts, so nodes that accept no
+ * scripts are omitted.
+ */
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { selectGroup } from '../../plans/index.ts';
 import type { SelectorData, NodeRecord, SelectedNodes } from '../../plans/index.ts';
@@ -21,8 +24,8 @@ export interface InventoryRequest {
 }
 
 /**
- * The request's selectors are evaluated as a temporary group of this name, because only in a group is it no error if a selector matches no
- * node. No stored group can have this name.
+ * A selector that matches no node is an error, except within a group. An inventory may be empty, so the request's selectors are evaluated
+ * as a temporary group of this name, which no stored group can have.
  */
 const selectionName = 'the selection';
 
@@ -32,33 +35,33 @@ export const readInventory = async (
   { selectors, withGroups }: InventoryRequest,
 ): Promise<Inventory> => {
   const { client, timeoutMs } = context;
-  const [known, storedGroups] = await Promise.all([
+  const [allNodes, storedGroups] = await Promise.all([
     knownNodes(client, timeoutMs),
     readGroups(client, timeoutMs),
   ]);
-  let fetchedFacts: SelectorData = {
+  let selectorData: SelectorData = {
     groups: new Map(storedGroups).set(selectionName, selectors.length === 0 ? ['*'] : selectors),
   };
   const membersOf = async (name: string): Promise<SelectedNodes> => {
-    if (known.length === 0) return { ok: true, nodes: [] };
-    const selection = await selectFetchingData(context, fetchedFacts, (facts) =>
-      selectGroup(name, known, facts),
+    if (allNodes.length === 0) return { ok: true, nodes: [] };
+    const selection = await selectFetchingData(context, selectorData, (data) =>
+      selectGroup(name, allNodes, data),
     );
     // Keep what this group needed, such as PuppetDB's answers, for the next groups.
-    fetchedFacts = selection.further;
+    selectorData = selection.further;
     return selection.selected;
   };
   const selected = await membersOf(selectionName);
   if (!selected.ok) throw new OrchestrationError('invalid_request', selected.problems.join('; '));
-  const records = new Map(known.map(({ name, nodeRecord }) => [name, nodeRecord]));
-  const nodes = new Map(
-    selected.nodes.flatMap((name) => {
-      const record = records.get(name);
-      return record?.takes.includes('script') === true ? [[name, record] as const] : [];
-    }),
-  );
+  const records = new Map(allNodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
+  const nodes = new Map<string, NodeRecord>();
+  for (const name of selected.nodes) {
+    const record = records.get(name);
+    if (record?.takes.includes('script') === true) nodes.set(name, record);
+  }
   const groups = new Map<string, readonly string[]>();
-  for (const name of withGroups ? storedGroups.keys() : []) {
+  if (!withGroups) return { nodes, groups };
+  for (const name of storedGroups.keys()) {
     const members = await membersOf(name);
     if (members.ok)
       groups.set(

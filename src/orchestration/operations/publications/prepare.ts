@@ -2,7 +2,7 @@
  * Turns a plan file into a publication, or refuses it. Writes nothing.
  *
  * A publication is the stored form of a published plan. It is accepted only with a proof: an analysis of what requesters can make the plan
- * do through its parameters. Selecting nodes and proving can report `wanted` facts, such as groups; these are fetched for another try.
+ * do through its parameters.
  */
 import { basename } from 'node:path';
 import {
@@ -18,6 +18,7 @@ import type {
   KnownNode,
   Parameters,
   PlanProof,
+  PlanSources,
   Publication,
   MissingSelectorData,
 } from '../../plans/index.ts';
@@ -65,12 +66,14 @@ const withoutDirectories = (opened: OpenedPlan): Pick<OpenedPlan, 'name' | 'read
   },
 });
 
+/** Merges the plan file's `publish` settings with the overrides. Throws if its header is invalid, or has a sensitive parameter. */
 const settingsOf = (
   opened: OpenedPlan,
   overrides: PublicationSettings,
 ): Pick<Publication, 'fixed' | 'nodes'> => {
   const file = withoutDirectories(opened).read(opened.name);
-  const { problems = [], parameters = [], publish } = (file && readPlanHeader(file)) ?? {};
+  const header = file === undefined ? undefined : readPlanHeader(file);
+  const { problems = [], parameters = [], publish } = header ?? {};
   if (problems.length > 0) throw new InvalidPlanError(problems.map(planProblemText));
   const secret = parameters.find(({ type }) => /\bSensitive\b/.test(type));
   if (secret !== undefined)
@@ -83,11 +86,78 @@ const settingsOf = (
   return { fixed: { ...publish?.fixed, ...overrides.fixed }, ...(nodes !== undefined && { nodes }) };
 };
 
+/**
+ * Selects a plan's nodes and proves the plan. `selectNodes` and `provePlan` are pure, so they fail with a list of `wanted` data if a
+ * selector needs groups or classes. This class then fetches that data, keeps it, and tries again.
+ */
+class FetchingProver {
+  readonly #context: OperationContext;
+  readonly #planName: string;
+  readonly #settings: Pick<Publication, 'fixed' | 'nodes'>;
+  readonly #allNodes: readonly KnownNode[];
+  #selectorData: SelectorData = {};
+
+  constructor(
+    context: OperationContext,
+    planName: string,
+    settings: Pick<Publication, 'fixed' | 'nodes'>,
+    allNodes: readonly KnownNode[],
+  ) {
+    this.#context = context;
+    this.#planName = planName;
+    this.#settings = settings;
+    this.#allNodes = allNodes;
+  }
+
+  /** The nodes that the settings allow the plan to use. */
+  async usableNodes(): Promise<readonly KnownNode[]> {
+    const selected = selectNodes(this.#settings.nodes ?? '*', this.#allNodes, this.#selectorData);
+    if (selected.ok) {
+      const names = new Set(selected.nodes);
+      return this.#allNodes.filter((node) => names.has(node.name));
+    }
+    if (selected.wanted.length === 0)
+      throw new InvalidPlanError(selected.problems.map((problem) => `${this.#planName}: nodes: ${problem}`));
+    await this.#fetch(selected.wanted);
+    return this.usableNodes();
+  }
+
+  async prove(sources: PlanSources): Promise<ReturnType<typeof provePlan>> {
+    const { fixed, nodes: allowed } = this.#settings;
+    for (;;) {
+      const result = provePlan(sources, this.#planName, {
+        fixed,
+        ...(allowed && { allowed }),
+        nodes: this.#allNodes,
+        further: this.#selectorData,
+      });
+      if (result.ok || result.wanted.length === 0) return result;
+      await this.#fetch(result.wanted);
+    }
+  }
+
+  /** Refuses data that the servers could not fetch when they start the plan, such as PuppetDB's answers. */
+  async #fetch(wanted: readonly MissingSelectorData[]): Promise<void> {
+    const problems = unavailableFactProblems(planKindText, wanted);
+    if (problems.length > 0) throw new InvalidPlanError(problems);
+    this.#selectorData = await fetchSelectorData(this.#context, this.#selectorData, wanted);
+  }
+}
+
+/** The commit of the plan's directory, if it has one. A failure to read it is only a warning. */
+const readCommit = (context: OperationContext, opened: OpenedPlan): string | undefined =>
+  opened.commit?.((problem) =>
+    warn(
+      context,
+      `the commit of ${opened.name} cannot be recorded: ${problem}. Publish as the owner of the repository, or pass --commit`,
+    ),
+  );
+
 export const preparePublication = async (
   context: OperationContext,
   opened: OpenedPlan,
   overrides: PublicationSettings,
-  { known, nowMs }: Cluster,
+  { known: allNodes, nowMs }: Cluster,
 ): Promise<PreparedPublication> => {
   const { name } = opened;
   checkPublishedName(name);
@@ -97,52 +167,20 @@ export const preparePublication = async (
       `a plan named ${name} cannot be published, because its requesters would see all ad hoc runs of that name: rename its file`,
     );
   const settings = settingsOf(opened, overrides);
-  const { fixed, nodes: allowed } = settings;
-  let fetchedFacts: SelectorData = {};
-  const fetchFacts = async (wanted: readonly MissingSelectorData[]): Promise<void> => {
-    const problems = unavailableFactProblems(planKindText, wanted);
-    if (problems.length > 0) throw new InvalidPlanError(problems);
-    fetchedFacts = await fetchSelectorData(context, fetchedFacts, wanted);
-  };
-  const usableNodes = async (): Promise<readonly KnownNode[]> => {
-    const selected = selectNodes(allowed ?? '*', known, fetchedFacts);
-    if (selected.ok) {
-      const names = new Set(selected.nodes);
-      return known.filter((node) => names.has(node.name));
-    }
-    if (selected.wanted.length === 0)
-      throw new InvalidPlanError(selected.problems.map((problem) => `${name}: nodes: ${problem}`));
-    await fetchFacts(selected.wanted);
-    return usableNodes();
-  };
-  const usable = await usableNodes();
-  // `recordPlan` notes what the proof reads from `sources`, and returns it as `stored`, from which the servers later compile the plan.
-  const recording = { opened: withoutDirectories(opened), holder: planKindText, nodes: usable } as const;
-  const { stored, result } = await recordPlan(context, recording, async (sources) => {
-    for (;;) {
-      const proved = provePlan(sources, name, {
-        fixed,
-        ...(allowed && { allowed }),
-        nodes: known,
-        further: fetchedFacts,
-      });
-      if (proved.ok || proved.wanted.length === 0) return proved;
-      await fetchFacts(proved.wanted);
-    }
-  });
+  const prover = new FetchingProver(context, name, settings, allNodes);
+  const usableNodes = await prover.usableNodes();
+  // `stored` has the files and tasks that the proof has read. The servers later compile the plan from them.
+  const { stored, result } = await recordPlan(
+    context,
+    { opened: withoutDirectories(opened), holder: planKindText, nodes: usableNodes },
+    (sources) => prover.prove(sources),
+  );
   if (!result.ok) throw new InvalidPlanError(result.problems.map(planProblemText));
   for (const warning of result.warnings)
     context.notify({ kind: 'plan_warning', text: planProblemText(warning) });
   // `controls` are the approval steps with a rule about who must approve.
   await checkApprovers(context, name, result.controls);
-  const commit =
-    overrides.commit ??
-    opened.commit?.((problem) =>
-      warn(
-        context,
-        `the commit of ${name} cannot be recorded: ${problem}. Publish as the owner of the repository, or pass --commit`,
-      ),
-    );
+  const commit = overrides.commit ?? readCommit(context, opened);
   const publication = {
     ...stored,
     ...settings,

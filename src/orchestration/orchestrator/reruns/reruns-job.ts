@@ -13,9 +13,12 @@ import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { actorOf, rightsOf } from '../runtime/rights.ts';
 
-/** A decision compares all inputs of all nodes. The pause after it leaves most of the thread's time to other jobs. */
-const pauseMsMin = 20;
-const pausePerDecisionTime = 4;
+/**
+ * A decision compares all inputs of all nodes. To leave most of the thread's time to other jobs, the interval between decisions is a
+ * multiple of the time that the last one took.
+ */
+const intervalPerDecisionTime = 4;
+const intervalMsMin = 20;
 /** The longest time between decisions. Some causes produce no change event: cluster time can jump, and old states expire. */
 const idleMsMax = 60_000;
 const failedWritePauseMs = { conflict: 100, transient: 500, refused: 30_000 };
@@ -34,8 +37,10 @@ export class RerunsJob implements Job {
   /** The changes that arrive while `#load` lists the store, by key. Undefined afterwards. */
   #backlog: Map<string, Change> | undefined = new Map();
   #subscriptionRevision = 0;
+  #isWaitingForRevision = false;
+  /** The mirror has changes that the last decision did not take into account. */
   #needsDecision = false;
-  #settings: Future | undefined;
+  #settingsFuture: Future | undefined;
   /** Cluster time minus monotonic time. */
   #clockOffsetMs = 0;
   #loggedCodeByNode: ReadonlyMap<string, RerunStatus['code']> = new Map();
@@ -51,11 +56,11 @@ export class RerunsJob implements Job {
       else this.#backlog.set(change.key, change);
     // `caughtUp` is true once, when the subscription has started.
     if (caughtUp) this.#context.driver.spawn(this.#decideForever());
-    if (this.#needsDecision) this.#wakeUp.notify();
+    if (this.#needsDecision || this.#isWaitingForRevision) this.#wakeUp.notify();
   }
 
   #apply(change: Change): void {
-    if (change.key === rerunSettingsKey) this.#settings = futureAfter(change);
+    if (change.key === rerunSettingsKey) this.#settingsFuture = futureAfter(change);
     const nowMs = Math.round(this.#context.monotonicMs() + this.#clockOffsetMs);
     if (this.#mirror.apply(change, nowMs)) this.#needsDecision = true;
   }
@@ -68,7 +73,7 @@ export class RerunsJob implements Job {
       const nowMs = yield* store.clusterTimeMs();
       const startMs = monotonicMs();
       this.#clockOffsetMs = nowMs - startMs;
-      // Inputs that were added since `#listNewInputs` need another round.
+      // This decision covers all changes so far, except inputs that were added since `#listNewInputs`.
       this.#needsDecision = this.#mirror.inputs.awaitingListing.size > 0;
       const { operations, wakeAtMs, statuses } = decideReruns(
         this.#mirror,
@@ -76,10 +81,11 @@ export class RerunsJob implements Job {
         nowMs,
       );
       this.#logNewStatuses(statuses);
-      const pauseMs = Math.max(pauseMsMin, pausePerDecisionTime * (monotonicMs() - startMs));
+      const decisionTimeMs = monotonicMs() - startMs;
+      const earliestNextMs = startMs + Math.max(intervalMsMin, intervalPerDecisionTime * decisionTimeMs);
       if (operations.length > 0) yield* this.#write(operations);
       else if (!this.#needsDecision) yield* this.#wakeUp.wait(Math.min(wakeAtMs - nowMs, idleMsMax));
-      yield* sleep(Math.max(0, Math.ceil(startMs + pauseMs - monotonicMs())));
+      yield* sleep(Math.max(0, Math.ceil(earliestNextMs - monotonicMs())));
     }
   }
 
@@ -98,9 +104,9 @@ export class RerunsJob implements Job {
 
   /** Waits until the subscription has reported all changes up to this revision. */
   *#untilRevision(revision: number): Coroutine {
-    // `changed` notifies only while this is set.
-    this.#needsDecision = true;
+    this.#isWaitingForRevision = true;
     yield* this.#wakeUp.until(() => this.#subscriptionRevision >= revision);
+    this.#isWaitingForRevision = false;
   }
 
   /** Reads the current futures of the inputs that no node had before. Several workers share one iterator. */
@@ -109,27 +115,25 @@ export class RerunsJob implements Job {
     const { inputs } = this.#mirror;
     const unlistedInputs = inputs.awaitingListing.values();
     function* listQueuedInputs(): Coroutine {
-      for (const input of unlistedInputs)
-        inputs.applyListing(input, [...(yield* store.collect([input.name], { values: false })).values()]);
+      for (const input of unlistedInputs) {
+        const futures = yield* store.collect([input.name], { values: false });
+        inputs.applyListing(input, [...futures.values()]);
+      }
     }
-    yield* all(
-      Array.from({ length: Math.min(listingsAtOnce, inputs.awaitingListing.size) }, listQueuedInputs),
-    );
+    const workerCount = Math.min(listingsAtOnce, inputs.awaitingListing.size);
+    yield* all(Array.from({ length: workerCount }, listQueuedInputs));
   }
 
   *#write(operations: readonly Operation[]): Coroutine {
     const { store, logger } = this.#context;
-    const settings = this.#settings;
+    const settings = this.#settingsFuture;
     // Reruns were just turned off, and this job is about to be stopped.
     if (settings === undefined || this.#mirror.settings.mode === 'off') return yield* this.#wakeUp.wait();
     const { producer, author } = settings;
     // A run has its author's permissions, so a write that starts one is recorded under the name of the settings' writer.
     const startsRun = operations.some(({ key }) => parsePlanKey(key) !== undefined);
-    const outcome = yield* store.write(
-      actorOf(settings),
-      operations,
-      startsRun ? { producer, author } : undefined,
-    );
+    const recordedWriter = startsRun ? { producer, author } : undefined;
+    const outcome = yield* store.write(actorOf(settings), operations, recordedWriter);
     // Wait until the mirror includes this write, or the next decision would repeat it.
     if (outcome.kind === 'written') return yield* this.#untilRevision(outcome.result.revision);
     if (outcome.kind === 'refused')
@@ -152,11 +156,9 @@ export class RerunsJob implements Job {
     for (const [{ name: node }, { code, detail, need }] of statuses) {
       if (!loggedCodes.has(code)) continue;
       logged.set(node, code);
-      if (this.#loggedCodeByNode.get(node) !== code)
-        this.#context.logger[code === 'report' ? 'info' : 'warn'](
-          { node, reason: need?.reason },
-          `a node is not rerun: ${detail}`,
-        );
+      if (this.#loggedCodeByNode.get(node) === code) continue;
+      const level = code === 'report' ? 'info' : 'warn';
+      this.#context.logger[level]({ node, reason: need?.reason }, `a node is not rerun: ${detail}`);
     }
     this.#loggedCodeByNode = logged;
   }

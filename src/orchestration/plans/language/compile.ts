@@ -14,7 +14,7 @@ import { planProblemText } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
 
 export interface PlanContext {
-  /** Strings are parsed according to the parameters' types, so command-line values can be passed as typed. */
+  /** Strings are parsed according to the parameters' types, so command-line values need no conversion. */
   readonly parameters: Readonly<Record<string, ParameterValue>>;
   readonly nodes: readonly KnownNode[];
   /** What selectors need beyond the node records: groups, classes, files and PuppetDB answers. */
@@ -44,14 +44,15 @@ export const compilePlan = (
   { parameters, nodes, further, hooks }: PlanContext,
 ): CompiledPlan => {
   const reader = new PlanReader(sources, nodes, further, hooks);
-  const given = { values: new Map(Object.entries(parameters)) };
-  const rootPlan = reader.readPlan(name, given, /* enclosing plans */ []);
+  const planArguments = { values: new Map(Object.entries(parameters)) };
+  const rootPlan = reader.readPlan(name, planArguments, /* enclosing plans */ []);
   // Replaces sub-plans with their steps.
   const steps = flatten(rootPlan?.items ?? []);
-  const problems = reader.problems.filter(({ isWarning }) => isWarning !== true);
+  const errors = reader.problems.filter(({ isWarning }) => isWarning !== true);
   const { wanted } = reader;
-  if (rootPlan === undefined || problems.length > 0 || wanted.length > 0)
-    return { ok: false, problems: unique(problems), wanted };
+  if (rootPlan === undefined || errors.length > 0 || wanted.length > 0)
+    return { ok: false, problems: unique(errors), wanted };
+  // There are no errors, so all problems are warnings.
   const warnings = unique(reader.problems);
   const { secrets } = reader;
   const { description, timeoutMs = defaultPlanTimeoutMs, file } = rootPlan;
@@ -61,24 +62,31 @@ export const compilePlan = (
     steps,
     timeoutMs,
   };
-  if (plan.steps.length === 0) {
-    const message = 'the plan has nothing to do, because none of its commands has a value';
-    return { ok: false, problems: [{ file, message }], wanted };
-  }
+  const message = wholePlanProblem(plan, nodes);
+  if (message !== undefined) return { ok: false, problems: [{ file, message }], wanted };
+  return { ok: true, plan, warnings, secrets };
+};
+
+/** Why the plan must be refused although each of its steps is valid, or undefined. */
+const wholePlanProblem = (plan: Plan, nodes: readonly KnownNode[]): string | undefined => {
+  if (plan.steps.length === 0) return 'the plan has nothing to do, because none of its commands has a value';
   // Refuse a plan whose runs could get past a required approval, for example with `catch_errors`.
   const bypass = bypassProblem({ plan, skip: [] });
-  if (bypass !== undefined) return { ok: false, problems: [{ file, message: bypass }], wanted };
-  // Without a cluster, the targets are still selectors. Such a plan cannot be stored, so the check below is skipped.
-  if (nodes === nodesWithoutCluster) return { ok: true, plan, warnings, secrets };
+  if (bypass !== undefined) return bypass;
+  // A plan that is compiled offline still has selectors as its targets, and is never stored.
+  const isOffline = nodes === nodesWithoutCluster;
+  return isOffline ? undefined : storageProblem(plan);
+};
+
+/** Serialises a run of the plan, only to find out whether it is valid and small enough. */
+const storageProblem = (plan: Plan): string | undefined => {
   try {
-    // Serialise a run only to find out whether it is valid and small enough.
     writePlanRun({ plan, noop: false, skip: [] });
+    return undefined;
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;
-    const message = `the plan cannot be stored: ${error.message}`;
-    return { ok: false, problems: [{ file, message }], wanted };
+    return `the plan cannot be stored: ${error.message}`;
   }
-  return { ok: true, plan, warnings, secrets };
 };
 
 /** Removes the duplicates from a sub-plan that is used twice, and sorts by file and line. */

@@ -7,7 +7,7 @@ import { readParameter } from '../records/task-json.ts';
 import { nameSuggestion, forMessage } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
 
-/** Replaces a parameter without a value. That has been reported already, so its uses cause no further errors. */
+/** Stands in for a missing parameter value. The omission is reported once, so each use of this value reports no further problem. */
 export const alreadyReported = Symbol('missing');
 
 /** A reference to an earlier step's result, such as `$build.url`. */
@@ -80,8 +80,10 @@ class Unquoted {
 
 /** Puppet's own files are YAML 1.1, where these words are true and false. Here they are strings, and Puppet treats any string as true. */
 const oldBooleans = new Map([
-  ...['yes', 'on'].map((word) => [word, true] as const),
-  ...['no', 'off'].map((word) => [word, false] as const),
+  ['yes', true],
+  ['on', true],
+  ['no', false],
+  ['off', false],
 ]);
 
 /** A hook for `parseYaml` that marks ambiguous scalars. Only `parameterValue` reports them, since they are harmless elsewhere. */
@@ -100,10 +102,12 @@ const valueOfRaw = (raw: unknown): unknown => {
 
 /** A value in a plan file. Its accessors validate it, and report problems at its line. */
 export class YamlPart {
+  /** `raw`, unwrapped. */
   readonly value: unknown;
-  /** The value with its spelling (`Unquoted`) or its parameters (`Interpolated`). */
+  /** The value, possibly wrapped in `Unquoted`, `Interpolated` or `WholeFloat`. */
   readonly raw: unknown;
   readonly #source: Source;
+  /** The location for finding the line, such as 'steps[0].targets'. Empty for the whole file. */
   readonly #path: string;
   /** The location for messages, such as 'step web, targets'. */
   readonly #where: string;
@@ -164,14 +168,21 @@ export class YamlPart {
     return value === undefined || value === null ? undefined : this.#child(name, value);
   }
 
+  #pathOfField(name: string): string {
+    return this.#path === '' ? name : `${this.#path}.${name}`;
+  }
+
   #child(name: string, value: unknown): YamlPart {
-    const path = this.#path === '' ? name : `${this.#path}.${name}`;
-    return new YamlPart(this.#source, value, path, this.#where === '' ? name : `${this.#where}, ${name}`);
+    const where = this.#where === '' ? name : `${this.#where}, ${name}`;
+    return new YamlPart(this.#source, value, this.#pathOfField(name), where);
   }
 
   /** The fields of a map with names of the user's choice. */
   fields(): readonly (readonly [string, YamlPart])[] {
-    if (!isMap(this.value)) return this.#wrongType('a map') ?? [];
+    if (!isMap(this.value)) {
+      this.#reportWrongType('a map');
+      return [];
+    }
     return Object.entries(this.value).map(([name, value]) => [name, this.#child(name, value)]);
   }
 
@@ -191,15 +202,15 @@ export class YamlPart {
     if (!isMap(this.value)) return;
     for (const name of Object.keys(this.value)) {
       if (known.includes(name)) continue;
-      const path = this.#path === '' ? name : `${this.#path}.${name}`;
-      const part = new YamlPart(this.#source, undefined, path, this.#where);
+      // Report at the key's line, but with the map's label.
+      const part = new YamlPart(this.#source, undefined, this.#pathOfField(name), this.#where);
       part.reportProblem(
         `unknown keyword ${forMessage(name)}: ${explain(name) ?? nameSuggestion(name, known)}`,
       );
     }
   }
 
-  #wrongType(what: string): undefined {
+  #reportWrongType(what: string): undefined {
     return this.reportProblem(`must be ${what}, not ${kindOf(this.value)}`);
   }
 
@@ -207,7 +218,7 @@ export class YamlPart {
     const { value } = this;
     if (typeof value === 'number' || typeof value === 'boolean')
       return this.reportProblem(`must be a string, not ${kindOf(value)}: put it in quotes`);
-    if (typeof value !== 'string') return this.#wrongType('a string');
+    if (typeof value !== 'string') return this.#reportWrongType('a string');
     return value.trim() === '' ? this.reportProblem('must not be empty') : value;
   }
 
@@ -216,7 +227,7 @@ export class YamlPart {
   }
 
   flag(): boolean | undefined {
-    return typeof this.value === 'boolean' ? this.value : this.#wrongType('true or false');
+    return typeof this.value === 'boolean' ? this.value : this.#reportWrongType('true or false');
   }
 
   integerAtLeast(min: number): number | undefined {
@@ -224,7 +235,7 @@ export class YamlPart {
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value;
     return typeof value === 'number'
       ? this.reportProblem(`must be an integer of at least ${min}`)
-      : this.#wrongType(`an integer of at least ${min}`);
+      : this.#reportWrongType(`an integer of at least ${min}`);
   }
 
   duration(minMs: number): number | undefined {
@@ -239,7 +250,8 @@ export class YamlPart {
   }
 
   /**
-   * Reads the value as a parameter's. An unquoted `yes` or `off` is refused as ambiguous, unless a declared type settles it (`isTyped`).
+   * Converts the value to a parameter value, recursively. An unquoted `yes` or `off` could be a string or a boolean, so it is refused
+   * unless the parameter has a declared type (`isTyped`).
    */
   parameterValue(isTyped = false): ParameterValue | undefined {
     const { raw, value } = this;
@@ -249,6 +261,7 @@ export class YamlPart {
         "an earlier step's result can only be the entire value of a class or task parameter",
       );
     if (typeof value === 'number') return this.#number(value);
+    // Numbers were handled above, so an `Unquoted` is now one of the `oldBooleans`.
     if (raw instanceof Unquoted && !isTyped) {
       const { written } = raw;
       const meant = oldBooleans.get(written.toLowerCase());
@@ -265,14 +278,16 @@ export class YamlPart {
   #number(value: number): ParameterValue | undefined {
     const { raw } = this;
     const float = new WholeFloat(value);
+    // `String(float)` is '4.0' for the number 4.
     const isFloat = raw instanceof WholeFloat || (raw instanceof Unquoted && raw.written === String(float));
-    const data = isFloat ? float : value;
-    // Test whether the number survives being read back from JSON.
-    if (!readParameter(String(data), '').ok)
+    const survivesJson = readParameter(String(isFloat ? float : value), /* name in problems */ '').ok;
+    if (!survivesJson)
       return this.reportProblem('has a number that cannot be stored exactly: put it in quotes');
-    if (isFloat || !(raw instanceof Unquoted)) return data;
-    return this.reportProblem(
-      `${raw.written} would become the number ${value}: write '${raw.written}' for a string, or ${value} for the number`,
-    );
+    if (isFloat) return float;
+    if (raw instanceof Unquoted)
+      return this.reportProblem(
+        `${raw.written} would become the number ${value}: write '${raw.written}' for a string, or ${value} for the number`,
+      );
+    return value;
   }
 }

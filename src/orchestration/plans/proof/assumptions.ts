@@ -9,19 +9,30 @@ import { anyValue } from './domains.ts';
 import type { Domain } from './domains.ts';
 import type { Handover } from './review.ts';
 
-/** Names the value, and warns if it can be more than a plain word. With `isResult`, `parameter` is the name of a step instead. */
-const valueText = ({ parameter, isResult }: Handover, domain: Domain = anyValue): string => {
-  if (isResult === true) return `result of step ${parameter}`;
-  const { characters, first: firstCharacters } = domain.text;
-  // Only special characters matter here, so the check for an empty value is turned off.
-  if (wordFault(parameter, { ...domain, text: { ...domain.text, canBeEmpty: false } }) !== undefined)
-    return `<${parameter}> (which can contain special characters)`;
-  return characters.has('/') || firstCharacters.has('.')
-    ? `<${parameter}> (which can be a path)`
-    : `<${parameter}>`;
+const canContainSpecialCharacters = (parameter: string, domain: Domain): boolean => {
+  // `wordFault` reports special characters, but also empty values, which do not matter here.
+  const nonEmptyValues = { ...domain, text: { ...domain.text, canBeEmpty: false } };
+  return wordFault(parameter, nonEmptyValues) !== undefined;
 };
 
-/** `selectors`: those that limit the nodes. */
+const canBePath = ({ text: { characters, first: firstCharacters } }: Domain): boolean =>
+  characters.has('/') || firstCharacters.has('.');
+
+/** Names the value, which is a step's result or a parameter. Warns if a parameter can be more than a plain word. */
+const valueText = ({ parameter: name, isResult }: Handover, domain: Domain = anyValue): string => {
+  if (isResult === true) return `result of step ${name}`;
+  if (canContainSpecialCharacters(name, domain)) return `<${name}> (which can contain special characters)`;
+  if (canBePath(domain)) return `<${name}> (which can be a path)`;
+  return `<${name}>`;
+};
+
+/** Whether the selector can match other nodes later: it has a wildcard (`*`), a comparison (`=`), a PuppetDB query (`{`) or `not`. */
+const isDynamic = (selector: string): boolean => /[*={]|\bnot\b/i.test(selector);
+
+/**
+ * The assumptions as sentences, such as 'the class profile::shop is safe with any <version>'. `domains` is keyed by parameter, and
+ * `selectors` limit the nodes that the plan can use.
+ */
 export const assumptionsOf = (
   handovers: readonly Handover[],
   domains: ReadonlyMap<string, Domain>,
@@ -29,23 +40,18 @@ export const assumptionsOf = (
 ): readonly string[] => {
   const valuesByReceiver = new Map<string, Set<string>>();
   for (const handover of handovers) {
-    const { receiver, parameter } = handover;
-    valuesByReceiver.set(
-      receiver,
-      (valuesByReceiver.get(receiver) ?? new Set()).add(valueText(handover, domains.get(parameter))),
-    );
+    const values = valuesByReceiver.get(handover.receiver) ?? new Set<string>();
+    values.add(valueText(handover, domains.get(handover.parameter)));
+    valuesByReceiver.set(handover.receiver, values);
   }
-  // Wildcards, comparisons, PuppetDB queries and negations can match other nodes later.
-  const dynamicSelectors = [...new Set(selectors.filter((selector) => /[*={]|\bnot\b/i.test(selector)))];
-  return [
-    ...[...valuesByReceiver].map(
-      ([receiver, given]) => `${receiver} is safe with any ${[...given].join(' and ')}`,
-    ),
-    'the requester cannot change the programs, modules and data on the nodes',
-    ...(dynamicSelectors.length === 0
-      ? []
-      : [
-          `the requester cannot change which nodes match ${dynamicSelectors.join(', ')}: nodes that match later are included`,
-        ]),
-  ];
+  const assumptions: string[] = [];
+  for (const [receiver, values] of valuesByReceiver)
+    assumptions.push(`${receiver} is safe with any ${[...values].join(' and ')}`);
+  assumptions.push('the requester cannot change the programs, modules and data on the nodes');
+  const dynamicSelectors = [...new Set(selectors.filter(isDynamic))];
+  if (dynamicSelectors.length > 0)
+    assumptions.push(
+      `the requester cannot change which nodes match ${dynamicSelectors.join(', ')}: nodes that match later are included`,
+    );
+  return assumptions;
 };

@@ -12,7 +12,10 @@ export interface SignedPlan extends StoredPlan {
   readonly fixed: Parameters;
   /** By the publisher's clock. A node that has seen a plan refuses its earlier versions. */
   readonly signedAtMs: number;
-  /** What each list of selectors chose at that time, as indexes into the signature's nodes. A node cannot evaluate selectors. */
+  /**
+   * The nodes that each list of selectors matched when the plan was signed, because a node cannot evaluate selectors. The signature lists
+   * the nodes that it is valid for, and `nodes` has indexes into that list.
+   */
   readonly selections: readonly {
     readonly selectors: readonly string[];
     readonly nodes: readonly number[];
@@ -28,20 +31,32 @@ export const signedPlansFeature = 'signed_plans';
 export const worksOf = ({ work, reboot, check }: Step): readonly Work[] =>
   [work.kind === 'approve' ? undefined : work, reboot, check?.work].filter((one) => one !== undefined);
 
-/** The work brings a signature of its own, and so needs no signed plan. */
-export const hasOwnSignature = (work: Work): boolean =>
-  work.kind === 'apply'
-    ? work.sections.every(({ kind }) => kind === 'catalog')
-    : 'signed' in work && work.signed !== undefined;
+/** Whether the work brings a signature of its own, and so needs no signed plan. */
+export const hasOwnSignature = (work: Work): boolean => {
+  // A `catalog` section always carries a signature, and the other kinds of section never do.
+  if (work.kind === 'apply') return work.sections.every(({ kind }) => kind === 'catalog');
+  return 'signed' in work && work.signed !== undefined;
+};
 
 /** 'a command', 'an agent order'. */
-export const kindText = (kind: WorkKind): string =>
-  isProgramWork({ kind }) ? `a ${kind}` : `${/^[aeiou]/.test(kind) ? 'an' : 'a'} ${kind} order`;
+export const kindText = (kind: WorkKind): string => {
+  if (isProgramWork({ kind })) return `a ${kind}`;
+  const article = /^[aeiou]/.test(kind) ? 'an' : 'a';
+  return `${article} ${kind} order`;
+};
 
 export const signingAdvice = (work: Work): string =>
   isProgramWork(work)
     ? 'sign the order with --key, or publish its plan with --key'
     : 'publish a plan for it with --key';
+
+const hasTargetDemandingSignature = (step: Step, records: NodeRecords): boolean => {
+  const works = worksOf(step);
+  return step.targets.some((node) => {
+    const kindsNeedingSignature = records.get(node)?.signed ?? [];
+    return works.some(({ kind }) => kindsNeedingSignature.includes(kind));
+  });
+};
 
 /**
  * Adds the location of the signature (`place`) and the request's parameters to each step with a target that demands a signature. Other
@@ -55,8 +70,7 @@ export const withSignature = (
 ): Plan => ({
   ...plan,
   steps: plan.steps.map((step) =>
-    // A node record's `signed` lists the kinds of work for which the node demands a signature.
-    worksOf(step).some(({ kind }) => step.targets.some((node) => records.get(node)?.signed?.includes(kind)))
+    hasTargetDemandingSignature(step, records)
       ? { ...step, signedPlan: { place, step: step.name, parameters } }
       : step,
   ),

@@ -7,10 +7,13 @@ import { storedPlanFields } from './stored-plans.ts';
 import { packageFields, signedText } from './work.ts';
 import type { SignedText } from '../orders/signed-text.ts';
 
+/** Where a signed plan is stored, and the secret that decrypts it. */
 const place = strictObject({ ...packageFields, secret: text });
 const parameters = dictionary(jsonData);
 
+/** A publication's reference to its signed plan. `key` names the publisher's key, and the signature expires at `untilMs`. */
 export const planSignature = strictObject({ key: text, untilMs: integerFromZero, fingerprint: text, place });
+/** An order's reference to the step of a signed plan that it must match. */
 export const signedStep = strictObject({ place, step: segment, parameters });
 
 const signedPlan = strictObject({
@@ -24,7 +27,7 @@ const signedPlan = strictObject({
 export const readSignedPlan = (json: string): RecordReadResult<SignedPlan> =>
   readJson(json, 'the signed plan', signedPlan);
 
-/** The signed text has at most 1 MiB, and JSON may escape each character once more. */
+/** The signed text has at most 1 MiB, but is stored as a string within JSON, where escaping makes it longer. */
 export const signedPlanBytesMax = 3 * 1024 * 1024;
 
 export const readSignedText = (value: Uint8Array): RecordReadResult<SignedText> =>

@@ -15,6 +15,9 @@ import type { GatewaySetup } from '../setup.ts';
 const warningShareOfLifetime = 0.2;
 const warningMsMin = 30_000;
 
+/** Equals no version of the realms, so the next `recheck` judges the identity. */
+const notJudged = 0;
+
 /** What the authentication needs from its connection. */
 export interface AuthenticationOwner {
   /** The agent has been identified, or the attributes that policies use have changed. The owner must call `setIdentity`, or close. */
@@ -42,8 +45,8 @@ export class Authentication {
   readonly #verifyToken: Identify | undefined;
   readonly #owner: AuthenticationOwner;
   #identity: Identity | undefined;
-  /** The version of the realms by which the identity was last judged. 0 if it must be judged again. */
-  #judgedVersion = 0;
+  /** The version of the realms by which the identity was last judged. */
+  #judgedVersion = notJudged;
   /** From this time on (milliseconds since 1970) the agent is told at each heartbeat that its token expires. */
   #warnFromMs = Infinity;
   #lastVerificationAtMs = -Infinity;
@@ -85,7 +88,7 @@ export class Authentication {
   setIdentity(identity: Identity): void {
     this.#identity = identity;
     // Force a new check, because realms may have changed since this identity was verified.
-    this.#judgedVersion = 0;
+    this.#judgedVersion = notJudged;
     this.#warnFromMs = Infinity;
     // Only clients with a token are warned of expiry, because older clients would not understand the message.
     if (identity.proof.token === undefined) return;
@@ -137,12 +140,15 @@ export class Authentication {
       return;
     }
     const verdict = this.#judge.judgeAgain(identity, wallMs);
-    if (!verdict.ok) {
-      // If the agent may reconnect, it keeps its rights, so unsent data need not be discarded.
-      if (mayReconnect(verdict.closeCode)) this.#owner.closeForIdentity(verdict.closeCode, verdict.problem);
-      else this.#owner.revoke(verdict.closeCode, verdict.problem);
-    } else if (verdict.identity !== identity) this.#owner.identified(verdict.identity);
-    else this.#judgedVersion = this.#judge.version;
+    if (verdict.ok) {
+      // The judge returns the same object unless the identity's attributes have changed.
+      if (verdict.identity === identity) this.#judgedVersion = this.#judge.version;
+      else this.#owner.identified(verdict.identity);
+      return;
+    }
+    // If the agent may reconnect, it keeps its rights, so unsent data need not be discarded.
+    if (mayReconnect(verdict.closeCode)) this.#owner.closeForIdentity(verdict.closeCode, verdict.problem);
+    else this.#owner.revoke(verdict.closeCode, verdict.problem);
   }
 
   /**
