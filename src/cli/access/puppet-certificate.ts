@@ -5,7 +5,7 @@ import { readFile, rm } from 'node:fs/promises';
 import type { Credentials } from '../../lib/issuing/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
 
-/** Where Puppet's own packages put it. sudo does not search there. */
+/** Where Puppet's own packages install the program. sudo does not search there. */
 const packagedPuppetserver = '/opt/puppetlabs/bin/puppetserver';
 
 const generate = (name: string): Promise<{ readonly error: Error | null; readonly output: string }> =>
@@ -19,17 +19,26 @@ const generate = (name: string): Promise<{ readonly error: Error | null; readonl
 /** Leaves no copy of the private key on the Puppet server. */
 export const puppetCertificate = async (name: string): Promise<Credentials> => {
   const { error, output } = await generate(name);
-  const saved = (what: string): string | undefined =>
+  const savedFile = (what: string): string | undefined =>
     new RegExp(`^Successfully saved ${what} for \\S+ to (.+)$`, 'm').exec(output)?.[1];
-  const [certificate, key, publicKey] = ['certificate', 'private key', 'public key'].map(saved);
+  const certificateFile = savedFile('certificate');
+  const privateKeyFile = savedFile('private key');
+  const publicKeyFile = savedFile('public key');
   try {
-    if (error !== null || certificate === undefined || key === undefined)
+    if (error !== null || certificateFile === undefined || privateKeyFile === undefined) {
+      const outputLine = output.trim().replaceAll(/\s+/g, ' ');
+      const reason = outputLine || (error?.message ?? '');
       throw new Error(
-        `puppetserver ca generate failed (${escapeForTerminal(output.trim().replaceAll(/\s+/g, ' ') || (error?.message ?? ''))}): ` +
+        `puppetserver ca generate failed (${escapeForTerminal(reason)}): ` +
           "run this as root on Puppet's CA server, with a name that has no certificate yet",
       );
-    return { certificate: await readFile(certificate, 'utf8'), privateKey: await readFile(key, 'utf8') };
+    }
+    return {
+      certificate: await readFile(certificateFile, 'utf8'),
+      privateKey: await readFile(privateKeyFile, 'utf8'),
+    };
   } finally {
-    for (const file of [certificate, key, publicKey]) if (file !== undefined) await rm(file, { force: true });
+    for (const file of [certificateFile, privateKeyFile, publicKeyFile])
+      if (file !== undefined) await rm(file, { force: true });
   }
 };

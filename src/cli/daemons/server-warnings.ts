@@ -23,7 +23,7 @@ interface RunningServer {
 
 /** For comparison, tokens tolerate 30 seconds of clock skew, and new certificates five minutes. */
 export const clockDifferenceMsMax = 60_000;
-const repeatMs = 24 * 3600 * 1000;
+const clockWarningRepeatMs = 24 * 3600 * 1000;
 
 const sourcesOf = (
   { agents, peers }: ServerConfiguration,
@@ -94,29 +94,36 @@ export class ServerWarnings {
 
   /** The current warnings, for this server's status. */
   get texts(): readonly string[] {
-    return [
-      ...(this.#clusterTimeProblem === undefined ? [] : [this.#clusterTimeProblem]),
-      ...(this.#clockProblem === undefined ? [] : [this.#clockProblem]),
-      ...this.#certificates.warnings,
-    ];
+    const timeProblems = [this.#clusterTimeProblem, this.#clockProblem].filter(
+      (problem) => problem !== undefined,
+    );
+    return [...timeProblems, ...this.#certificates.warnings];
   }
 
   check(): void {
     this.#certificates.check();
-    const { clockAheadMs: aheadMs = 0, clusterTimeAheadMs = 0 } = this.#server?.status() ?? {};
-    const wasClusterTimeCorrect = this.#clusterTimeProblem === undefined;
-    this.#clusterTimeProblem = clusterTimeProblem(clusterTimeAheadMs);
-    if (wasClusterTimeCorrect && this.#clusterTimeProblem !== undefined)
-      this.#logger.warn(
-        { aheadMs: clusterTimeAheadMs, problem: this.#clusterTimeProblem },
-        "cluster time differs from the servers' clocks",
-      );
-    this.#clockProblem = clockProblem(aheadMs, this.#now());
-    const problem = this.#clockProblem;
+    const status = this.#server?.status();
+    this.#checkClusterTime(status?.clusterTimeAheadMs ?? 0);
+    this.#checkOwnClock(status?.clockAheadMs ?? 0);
+  }
+
+  /** Logs a problem once, when it appears. */
+  #checkClusterTime(aheadMs: number): void {
+    const problem = clusterTimeProblem(aheadMs);
+    const isNewProblem = problem !== undefined && this.#clusterTimeProblem === undefined;
+    this.#clusterTimeProblem = problem;
+    if (isNewProblem)
+      this.#logger.warn({ aheadMs, problem }, "cluster time differs from the servers' clocks");
+  }
+
+  /** Logs a problem when it appears, and then daily. */
+  #checkOwnClock(aheadMs: number): void {
+    const problem = clockProblem(aheadMs, this.#now());
+    this.#clockProblem = problem;
     // Time the repetition with the monotonic clock, because the wall clock jumps when it is corrected.
     const nowMs = performance.now();
     if (problem === undefined) this.#clockLoggedMs = -Infinity;
-    else if (nowMs - this.#clockLoggedMs >= repeatMs) {
+    else if (nowMs - this.#clockLoggedMs >= clockWarningRepeatMs) {
       this.#clockLoggedMs = nowMs;
       this.#logger.warn({ aheadMs, problem }, "this server's clock differs from those of the other servers");
     }

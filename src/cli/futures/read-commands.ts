@@ -5,14 +5,13 @@
  */
 import type { Command } from 'commander';
 import { printableJson } from '../../lib/text/index.ts';
-import { hasErrorCode, timerMsMax } from '../../protocol/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
 import type { ClusterStatus, Future } from '../../protocol/index.ts';
 import { blockingOf, type Blocking, type BlockingOptions } from './await-blocking.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import {
   clientCommand,
   collectRepeated,
-  defaultTimeout,
   failure,
   unavailableErrorFor,
   optionalDuration,
@@ -21,25 +20,28 @@ import {
   withFuturesClient,
   writeJson,
 } from '../command/command-options.ts';
-import type { FuturesClient, CommandEnvironment, SubscriptionEvent } from '../command/environment.ts';
+import type { FuturesClient, CommandEnvironment } from '../command/environment.ts';
 import { rejectionText, UsageError } from '../command/exit-codes.ts';
 import {
   futureAsJson,
   futureHeadings,
   futureRow,
   Table,
-  valueAsCell,
   valueAsLine,
-  escapeForTerminal,
   writeStatus,
 } from '../command/output.ts';
 import { expectedServerVersion, isBehind } from '../command/version-order.ts';
+import { watch, type WatchOptions } from './watch-command.ts';
 
 /** Prints only the value, for use in `$(…)`. On a terminal a newline follows, so that the prompt begins a new line. */
 const writeBareValue = (environment: CommandEnvironment, future: Future): void => {
   environment.stdout.write(future.value ?? new Uint8Array());
   if (environment.stdout.isTTY === true) environment.stdout.write('\n');
 };
+
+/** `get` and `await` reveal sensitive values, which `list` and `watch` hide. */
+const revealedJson = (future: Future): ReturnType<typeof futureAsJson> =>
+  futureAsJson(future, /* reveal */ true);
 
 const writeLines = (environment: CommandEnvironment, futures: readonly Future[]): void => {
   for (const future of futures) environment.stdout.write(`${future.key}\t${valueAsLine(future)}\n`);
@@ -58,6 +60,8 @@ const missingValueSuffix = async (
 
 /** A value that was sealed for other readers is ciphertext, and must not be printed as the value. */
 const isReadable = ({ sealed }: Future): boolean => sealed?.problem === undefined;
+
+const hasReadableValue = (future: Future): boolean => future.state === 'resolved' && isReadable(future);
 
 const refuseSealed = async (futures: readonly Future[]): Promise<void> => {
   for (const { sealed } of futures)
@@ -102,6 +106,13 @@ interface GetOptions extends ClientOptions {
   readonly stale?: true;
 }
 
+type GetFormat = 'json_object' | 'json_array' | 'bare_value' | 'lines';
+
+const formatFor = (keys: readonly string[], { json }: GetOptions): GetFormat => {
+  if (json === true) return keys.length === 1 ? 'json_object' : 'json_array';
+  return keys.length === 1 ? 'bare_value' : 'lines';
+};
+
 const get = async (
   environment: CommandEnvironment,
   keys: readonly string[],
@@ -109,24 +120,19 @@ const get = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const request = { timeoutMs, ...(options.stale && { stale: true }) };
-  const isSingleKey = keys.length === 1;
+  const format = formatFor(keys, options);
   await withFuturesClient(environment, options, async (client) => {
     const requests = [...new Set(keys)].map(async (key) => ({ key, future: await client.get(key, request) }));
     const answers = await Promise.all(requests);
     const futures = answers.flatMap(({ future }) => future ?? []);
-    if (options.json === true) {
-      const shown = futures.map((future) => futureAsJson(future, /* reveal */ true));
-      if (!isSingleKey || shown.length > 0) await writeJson(environment, isSingleKey ? shown[0] : shown);
-    } else if (!isSingleKey) {
-      writeLines(
-        environment,
-        futures.filter((future) => future.state === 'resolved' && isReadable(future)),
-      );
-    }
+    // JSON and lines show whatever was found, even if the command then fails. A bare value is printed only on success.
+    if (format === 'json_object')
+      for (const future of futures) await writeJson(environment, revealedJson(future));
+    if (format === 'json_array') await writeJson(environment, futures.map(revealedJson));
+    if (format === 'lines') writeLines(environment, futures.filter(hasReadableValue));
     for (const { key, future } of answers) await refuseWithoutValue(client, key, future, environment.now());
     await refuseSealed(futures);
-    if (isSingleKey && options.json !== true)
-      for (const future of futures) writeBareValue(environment, future);
+    if (format === 'bare_value') for (const future of futures) writeBareValue(environment, future);
   });
 };
 
@@ -136,7 +142,7 @@ interface AwaitOptions extends ClientOptions, BlockingOptions {
   readonly atLeast?: string;
 }
 
-/** Prints a rejected future like `get --json`. */
+/** If the error reports a rejected future, prints that future like `get --json`. */
 const writeRejection = async (environment: CommandEnvironment, error: unknown): Promise<void> => {
   if (!(error instanceof Error) || !('rejection' in error) || !('key' in error) || !('generation' in error))
     return;
@@ -144,7 +150,7 @@ const writeRejection = async (environment: CommandEnvironment, error: unknown): 
   await writeJson(environment, { key, state: 'rejected', generation, rejection });
 };
 
-/** Adds the reason for the missing value to a timeout error. */
+/** Explains a timeout: either the servers are unavailable, or the keys have no value. Other errors are returned unchanged. */
 const explainTimeout = async (
   client: FuturesClient,
   error: unknown,
@@ -158,7 +164,7 @@ const explainTimeout = async (
   );
 };
 
-/** The key of a rejected future. */
+/** If the error reports a rejected future, returns its key. */
 const rejectedKey = (error: unknown): string | undefined =>
   hasErrorCode(error, 'FUTURE_REJECTED') && 'key' in error && typeof error.key === 'string'
     ? error.key
@@ -174,9 +180,10 @@ const awaitAny = async (
   const deadlineMs = timeoutMs === undefined ? undefined : environment.now() + timeoutMs;
   let remaining = keys;
   for (;;) {
-    const limit = deadlineMs === undefined ? {} : { timeoutMs: Math.max(1, deadlineMs - environment.now()) };
+    const timeout =
+      deadlineMs === undefined ? {} : { timeoutMs: Math.max(1, deadlineMs - environment.now()) };
     try {
-      return (await client.await({ anyOf: remaining.map((key) => [key]) }, limit)).futures;
+      return (await client.await({ anyOf: remaining.map((key) => [key]) }, timeout)).futures;
     } catch (error) {
       const rejected = rejectedKey(error);
       remaining = remaining.filter((key) => key !== rejected);
@@ -189,19 +196,19 @@ const awaitAny = async (
 const isPattern = (text: string): boolean => text.includes('*');
 
 /** Waits for a number of the keys, or of the keys that match a pattern. */
-const awaitMany = async (
+const awaitAtLeast = async (
   client: FuturesClient,
   keysOrPattern: readonly string[],
   atLeast: number,
-  limit: { readonly timeoutMs?: number; readonly blocking?: Blocking },
+  request: { readonly timeoutMs?: number; readonly blocking?: Blocking },
 ): Promise<readonly Future[]> => {
   const [first = ''] = keysOrPattern;
-  if (isPattern(first)) return client.awaitMany(first, { ...limit, atLeast });
-  const complete = await client.awaitMany({ anyOf: keysOrPattern }, { ...limit, atLeast });
+  if (isPattern(first)) return client.awaitMany(first, { ...request, atLeast });
+  const complete = await client.awaitMany({ anyOf: keysOrPattern }, { ...request, atLeast });
   return complete.flatMap(({ futures }) => futures);
 };
 
-/** Undefined: all of the keys, or with --any one of them. */
+/** Parses --at-least, if it is given, and checks that it fits the other arguments. */
 const atLeastOf = (keys: readonly string[], { any, atLeast }: AwaitOptions): number | undefined => {
   if (keys.some(isPattern)) {
     if (keys.length > 1) throw new UsageError('await accepts either one pattern or several keys');
@@ -213,46 +220,57 @@ const atLeastOf = (keys: readonly string[], { any, atLeast }: AwaitOptions): num
   return wholeNumber('--at-least', atLeast, 1);
 };
 
+interface AwaitGoal {
+  /** Without duplicates. */
+  readonly keys: readonly string[];
+  readonly atLeast: number | undefined;
+  readonly timeout: { readonly timeoutMs?: number };
+}
+
+/** Sends the kind of await that the options ask for. */
+const awaitFutures = async (
+  environment: CommandEnvironment,
+  client: FuturesClient,
+  { keys, atLeast, timeout }: AwaitGoal,
+  options: AwaitOptions,
+): Promise<readonly Future[]> => {
+  // From --blocking and --owes: which keys this client cannot settle while it waits, for deadlock detection.
+  const blocking = await blockingOf(environment, client, options);
+  const request = blocking === undefined ? timeout : { ...timeout, blocking };
+  if (atLeast !== undefined) return awaitAtLeast(client, keys, atLeast, request);
+  // `client.await` waits until one set in `anyOf` has all its values, and fails at the first rejection.
+  if (options.any !== true) return (await client.await({ anyOf: [keys] }, request)).futures;
+  if (options.failFast === true)
+    return (await client.await({ anyOf: keys.map((key) => [key]) }, request)).futures;
+  // A plain --any must tolerate rejected keys. Both functions do, but only `awaitAtLeast` passes `blocking` on.
+  if (blocking !== undefined) return awaitAtLeast(client, keys, 1, request);
+  return awaitAny(environment, client, keys, timeout.timeoutMs);
+};
+
 const awaitKeys = async (
   environment: CommandEnvironment,
   keys: string[],
   options: AwaitOptions,
 ): Promise<void> => {
   const timeout = await optionalDuration('timeoutMs', '--timeout', options.timeout);
-  const distinct = [...new Set(keys)];
-  const atLeast = atLeastOf(distinct, options);
-  const ask = async (client: FuturesClient): Promise<readonly Future[]> => {
-    // From --blocking and --owes: which keys this client cannot settle while it waits, for deadlock detection.
-    const blocking = await blockingOf(environment, client, options);
-    const limit = { ...timeout, ...(blocking !== undefined && { blocking }) };
-    if (atLeast !== undefined) return awaitMany(client, distinct, atLeast, limit);
-    // A plain await fails at the first rejection, so --any needs one of these two, which tolerate rejected keys.
-    if (options.any === true && options.failFast !== true)
-      return blocking === undefined
-        ? awaitAny(environment, client, distinct, timeout.timeoutMs)
-        : awaitMany(client, distinct, 1, limit);
-    const anyOf = options.any === true ? distinct.map((key) => [key]) : [distinct];
-    return (await client.await({ anyOf }, limit)).futures;
-  };
+  const distinctKeys = [...new Set(keys)];
+  const goal = { keys: distinctKeys, atLeast: atLeastOf(distinctKeys, options), timeout };
+  const isSingleKey = keys.length === 1 && goal.atLeast === undefined;
   await withFuturesClient(environment, options, async (client) => {
-    const futures = await ask(client).catch(async (error: unknown) => {
+    const futures = await awaitFutures(environment, client, goal, options).catch(async (error: unknown) => {
       if (options.json === true) await writeRejection(environment, error);
-      throw await explainTimeout(client, error, distinct, environment.now());
+      throw await explainTimeout(client, error, distinctKeys, environment.now());
     });
     const [first] = futures;
-    if (keys.length === 1 && atLeast === undefined && first !== undefined) {
-      if (options.json === true) await writeJson(environment, futureAsJson(first, /* reveal */ true));
+    if (isSingleKey && first !== undefined) {
+      if (options.json === true) await writeJson(environment, revealedJson(first));
       await refuseSealed(futures);
       if (options.json !== true) writeBareValue(environment, first);
-      return;
+    } else {
+      if (options.json === true) await writeJson(environment, futures.map(revealedJson));
+      else writeLines(environment, futures.filter(isReadable));
+      await refuseSealed(futures);
     }
-    if (options.json === true) {
-      await writeJson(
-        environment,
-        futures.map((future) => futureAsJson(future, /* reveal */ true)),
-      );
-    } else writeLines(environment, futures.filter(isReadable));
-    await refuseSealed(futures);
   });
 };
 
@@ -309,14 +327,15 @@ const writeListAsJson = async (
   environment: CommandEnvironment,
   found: AsyncIterable<readonly Future[]>,
 ): Promise<void> => {
-  let separator = '[\n';
+  let isEmpty = true;
   for await (const futures of found) {
     for (const future of futures) {
-      environment.stdout.write(separator + printableJson(futureAsJson(future, /* reveal */ false)));
-      separator = ',\n';
+      const prefix = isEmpty ? '[\n' : ',\n';
+      environment.stdout.write(prefix + printableJson(futureAsJson(future, /* reveal */ false)));
+      isEmpty = false;
     }
   }
-  environment.stdout.write(separator === '[\n' ? '[]\n' : '\n]\n');
+  environment.stdout.write(isEmpty ? '[]\n' : '\n]\n');
 };
 
 const writeListAsTable = async (
@@ -331,100 +350,7 @@ const writeListAsTable = async (
   }
 };
 
-interface WatchOptions extends ClientOptions {
-  readonly fromNow?: true;
-}
-
-const watchedAsJson = (event: SubscriptionEvent): Record<string, unknown> => {
-  switch (event.kind) {
-    case 'future':
-      return { kind: 'future', ...futureAsJson(event.future, /* reveal */ false), revision: event.revision };
-    case 'deleted':
-      return { kind: 'deleted', key: event.key, revision: event.revision };
-    case 'reset':
-    case 'caught_up':
-      return { kind: event.kind };
-    default:
-      return event satisfies never;
-  }
-};
-
-/** Undefined for events that people need not see. */
-const watchedAsLine = (event: SubscriptionEvent): string | undefined => {
-  switch (event.kind) {
-    case 'future': {
-      const { future } = event;
-      const detail =
-        future.rejection === undefined
-          ? valueAsCell(future)
-          : escapeForTerminal(`${future.rejection.code}: ${future.rejection.message}`);
-      return [event.revision, event.key, future.state, ...(detail === '' ? [] : [detail])].join('\t');
-    }
-    case 'deleted':
-      return [event.revision, event.key, 'deleted'].join('\t');
-    case 'reset':
-      return '-\t-\treset: changes were missed, the current state of all keys follows';
-    case 'caught_up':
-      return undefined;
-    default:
-      return event satisfies never;
-  }
-};
-
-const writeWatched = async (
-  environment: CommandEnvironment,
-  event: SubscriptionEvent,
-  json: boolean,
-): Promise<void> => {
-  if (json) {
-    await writeJson(environment, watchedAsJson(event));
-    return;
-  }
-  const line = watchedAsLine(event);
-  if (line !== undefined) environment.stdout.write(`${line}\n`);
-};
-
-/** Why the watch has not begun: no server could be reached, or none answered. */
-const watchStartError = async (client: FuturesClient, timeout: string): Promise<Error> =>
-  client.state.lastError ??
-  (await failure(
-    'TIMED_OUT',
-    `no server responded within ${timeout}: check the cluster with futurestore status`,
-  ));
-
-const watch = async (
-  environment: CommandEnvironment,
-  patterns: string[],
-  options: WatchOptions,
-): Promise<void> => {
-  const startTimeoutMs = await timeoutOf(options);
-  const interruption = environment.interruption();
-  await withFuturesClient(environment, options, async (client) => {
-    const startTimeout = new AbortController();
-    const timer = setTimeout(() => startTimeout.abort(), Math.min(startTimeoutMs, timerMsMax));
-    const signal = AbortSignal.any([interruption, startTimeout.signal]);
-    try {
-      const events = client.subscribe(patterns, {
-        from: options.fromNow === true ? 'new' : 'present',
-        signal,
-      });
-      for await (const event of events) {
-        clearTimeout(timer);
-        await writeWatched(environment, event, options.json === true);
-      }
-    } catch (error) {
-      // Ctrl-C is the normal end of a watch.
-      if (interruption.aborted) return;
-      throw startTimeout.signal.aborted
-        ? await watchStartError(client, options.timeout ?? defaultTimeout)
-        : error;
-    } finally {
-      clearTimeout(timer);
-    }
-  });
-};
-
-/** Apart from `behind`, every member has the same fields, with null for what is not known. */
+/** Fills in the members' optional fields, and marks those that run an outdated version with `behind`. */
 const statusAsJson = ({ members, ...rest }: ClusterStatus): Record<string, unknown> => ({
   ...rest,
   members: members.map((member) => ({

@@ -59,14 +59,18 @@ interface ProgramOptions extends NodeOptions, StreamOptions {
   readonly envVar?: readonly string[];
 }
 
+/** Splits the argument of --env-var at its first `=`. */
+const parseEnvVar = (argument: string): readonly [name: string, value: string] => {
+  const equals = argument.indexOf('=');
+  const name = argument.slice(0, equals);
+  // The message omits the argument, which may be a secret.
+  if (equals < 0 || !isVariableName(name)) throw new UsageError('--env-var requires NAME=VALUE');
+  return [name, argument.slice(equals + 1)];
+};
+
 const settingsOf = ({ runAs, envVar, parallel }: ProgramOptions): Omit<ProgramSettings, 'attached'> => {
   if (runAs !== undefined && !isUserName(runAs)) throw badOption('--run-as', runAs, 'not a user name');
-  const variables = envVar?.map((word) => {
-    const [name = '', value] = word.split(/=(.*)/s, 2);
-    // The message omits the argument, which may be a secret.
-    if (value === undefined || !isVariableName(name)) throw new UsageError('--env-var requires NAME=VALUE');
-    return [name, value] as const;
-  });
+  const variables = envVar?.map(parseEnvVar);
   return {
     ...(runAs !== undefined && { runAs }),
     ...(variables !== undefined && { envVars: Object.fromEntries(variables) }),
@@ -84,10 +88,43 @@ interface ProgramToRun {
   readonly workFor: (context: OperationContext, targets: Targets) => ProgramWork | Promise<ProgramWork>;
 }
 
-type BuildFinalWork = (
+type WorkBuilder = (
   context: OperationContext,
   targets: Targets,
 ) => Promise<ProgramWork | AttachedWork<ProgramWork>>;
+
+const signIfRequested = async (
+  environment: CommandEnvironment,
+  options: ProgramOptions,
+  { client }: OperationContext,
+  work: ProgramWork,
+  targets: Targets,
+): Promise<ProgramWork> => {
+  const { key } = options;
+  if (key === undefined) return work;
+  const signer = await signerOf(environment, { ...options, key });
+  return signedProgram(work, targets.nodes, { ...signer, callerKey: await client.callerKey?.() });
+};
+
+/** The builder completes the program's work: it adds the settings, attaches the requested streams, and signs last. */
+const workBuilder = (
+  environment: CommandEnvironment,
+  options: ProgramOptions,
+  program: ProgramToRun,
+): WorkBuilder => {
+  const settings = settingsOf(options);
+  const needsStreams = usesStreams(options) && options.noop !== true;
+  return async (context, targets) => {
+    const work = { ...(await program.workFor(context, targets)), ...settings };
+    if (needsStreams && (work.kind === 'command' || work.kind === 'script')) {
+      const localEnd = await localEndOf(environment, options, targets.nodes);
+      const attached = await attachProgram(context, work, localEnd);
+      const signedWork = await signIfRequested(environment, options, context, attached.work, targets);
+      return { work: signedWork, end: attached.end };
+    }
+    return signIfRequested(environment, options, context, work, targets);
+  };
+};
 
 /** The exit code with --raw if the remote program returned none. ssh uses the same. */
 const noExitCode = 255;
@@ -107,75 +144,41 @@ const failRaw = (environment: CommandEnvironment, error: unknown): never => {
 const runRaw = async (
   environment: CommandEnvironment,
   options: ProgramOptions,
-  workFor: BuildFinalWork,
+  buildWork: WorkBuilder,
 ): Promise<void> => {
-  if ((options.json ?? options.outputDir ?? options.noop) !== undefined)
+  if (options.json !== undefined || options.outputDir !== undefined || options.noop !== undefined)
     throw new UsageError('--raw cannot be used with --json, --output-dir or --noop');
   const limits = await limitsOf(options);
-  await withOperations(
-    environment,
-    options,
-    await durationOption('--timeout', defaultTimeout),
-    async (context) => {
-      const targets = await selectTargets(context, { selectors: options.nodes, outdated: options.outdated });
-      const [node = '', ...others] = targets.nodes;
-      if (others.length > 0)
-        throw new UsageError(
-          `--raw needs exactly one node, but ${others.length + 1} are selected: use --output-dir for several`,
-        );
-      const attached = await workFor(context, targets);
-      if (!('end' in attached)) throw new UsageError('--raw is only for commands and scripts');
-      const signal = environment.interruption();
-      const {
-        outcome,
-        cause = outcome,
-        exitCode,
-      } = await runOnNode(context, attached, { node, limits, signal });
-      if (isOk(outcome)) return;
-      const isProgramExit = outcome === 'failed' && exitCode !== undefined && exitCode !== 0;
-      if (!isProgramExit) warningPrinter(environment)(`${node}: ${cause}`);
-      throw new EndedWith(isProgramExit ? exitCode : noExitCode);
-    },
-  );
+  const timeoutMs = await durationOption('--timeout', defaultTimeout);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const targets = await selectTargets(context, { selectors: options.nodes, outdated: options.outdated });
+    const [node = '', ...others] = targets.nodes;
+    if (others.length > 0)
+      throw new UsageError(
+        `--raw needs exactly one node, but ${others.length + 1} are selected: use --output-dir for several`,
+      );
+    const attached = await buildWork(context, targets);
+    if (!('end' in attached)) throw new UsageError('--raw is only for commands and scripts');
+    const signal = environment.interruption();
+    const { outcome, cause, exitCode } = await runOnNode(context, attached, { node, limits, signal });
+    if (isOk(outcome)) return;
+    if (outcome === 'failed' && exitCode !== undefined && exitCode !== 0) throw new EndedWith(exitCode);
+    warningPrinter(environment)(`${node}: ${cause ?? outcome}`);
+    throw new EndedWith(noExitCode);
+  });
 };
 
 const runProgram = async (
   environment: CommandEnvironment,
   options: ProgramOptions,
-  { name, workFor }: ProgramToRun,
+  program: ProgramToRun,
 ): Promise<void> => {
-  const { key, ...rest } = options;
-  const settings = settingsOf(options);
-  // Adds the common settings, attaches the streams that the options ask for, and finally signs the work if --key is given.
-  const buildFinalWork: BuildFinalWork = async (context, targets) => {
-    const signed = async (work: ProgramWork): Promise<ProgramWork> =>
-      key === undefined
-        ? work
-        : signedProgram(work, targets.nodes, {
-            ...(await signerOf(environment, { ...rest, key })),
-            callerKey: await context.client.callerKey?.(),
-          });
-    const unsigned = { ...(await workFor(context, targets)), ...settings };
-    if (
-      !usesStreams(options) ||
-      options.noop === true ||
-      (unsigned.kind !== 'command' && unsigned.kind !== 'script')
-    )
-      return signed(unsigned);
-    const { work, end } = await attachProgram(
-      context,
-      unsigned,
-      await localEndOf(environment, options, targets.nodes),
-    );
-    return { work: await signed(work), end };
-  };
+  const buildWork = workBuilder(environment, options, program);
   if (options.raw === true)
-    return runRaw(environment, options, buildFinalWork).catch((error: unknown) =>
-      failRaw(environment, error),
-    );
+    return runRaw(environment, options, buildWork).catch((error: unknown) => failRaw(environment, error));
   await runWork(environment, options.nodes, options, {
-    name,
-    workFor: buildFinalWork,
+    name: program.name,
+    workFor: buildWork,
     limits: await limitsOf(options),
     noop: options.noop === true,
     output: whenToShowOutput(environment, options),
@@ -189,26 +192,35 @@ const runCommand = (
 ): Promise<void> =>
   runProgram(environment, options, { name: 'command', workFor: () => ({ kind: 'command', command }) });
 
-/** The arguments of the script that directly follow a value of --nodes. Commander doesn't say where an argument stood. */
+/**
+ * The script arguments that directly follow a value of --nodes: `web2` in `script run a.sh --nodes web1 web2`. The user may have meant
+ * them as further nodes. Commander does not report the positions of arguments, so this searches the unparsed command line.
+ */
 const argumentsAfterNodesOption = (command: Command): readonly string[] => {
   const line = command.parent?.args ?? [];
   const words = line.includes('--') ? line.slice(0, line.indexOf('--')) : line;
-  const scriptArgs = new Set(command.args.slice(1));
-  return words.flatMap((word, index) => {
-    if (word !== '--nodes' && !word.startsWith('--nodes=')) return [];
-    const following = words.slice(index + (word === '--nodes' ? 2 : 1));
-    const end = following.findIndex((one) => !scriptArgs.has(one));
+  const scriptArgs = command.args.slice(1); // The first is the script itself.
+  const scriptArgsFrom = (start: number): readonly string[] => {
+    const following = words.slice(start);
+    const end = following.findIndex((word) => !scriptArgs.includes(word));
     return end < 0 ? following : following.slice(0, end);
+  };
+  return words.flatMap((word, index) => {
+    if (word === '--nodes') return scriptArgsFrom(index + 2);
+    if (word.startsWith('--nodes=')) return scriptArgsFrom(index + 1);
+    return [];
   });
 };
 
+/** True if the word matches nodes, or refers to something like a group, which `selectNodes` wants looked up first. @FILE is excepted. */
+const looksLikeSelector = (word: string, { known: allNodes }: Targets): boolean => {
+  const selection = selectNodes(word, allNodes);
+  return selection.ok || selection.wanted.some((lookup) => lookup.kind !== 'file');
+};
+
 /** `--nodes web1 web2` would run on web1 alone, with web2 as an argument. */
-const refuseNodesAsArguments = (words: readonly string[], { known }: Targets): void => {
-  const misplacedSelector = words.find((word) => {
-    const selected = selectNodes(word, known);
-    // The word looks like a selector if it matches nodes, or needs a lookup other than @FILE, such as that of a group.
-    return selected.ok || selected.wanted.some(({ kind }) => kind !== 'file');
-  });
+const refuseNodesAsArguments = (words: readonly string[], targets: Targets): void => {
+  const misplacedSelector = words.find((word) => looksLikeSelector(word, targets));
   if (misplacedSelector !== undefined)
     throw new UsageError(
       `${misplacedSelector} after --nodes would be passed to the script as an argument: write --nodes A,B for several nodes, or put the arguments after --`,
@@ -291,6 +303,12 @@ interface ShowOutputOptions extends ClientOptions {
   readonly follow?: true;
 }
 
+/** What to do when a running order prints nothing more: keep following, return, or wait until --timeout. */
+const actionWhenQuiet = ({ follow, timeout }: ShowOutputOptions): 'follow' | 'return' | 'time_out' => {
+  if (follow === true) return 'follow';
+  return timeout === undefined ? 'return' : 'time_out';
+};
+
 const showOutput = async (
   environment: CommandEnvironment,
   runOrPlan: string,
@@ -298,16 +316,13 @@ const showOutput = async (
   options: ShowOutputOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  // What to do when a running order prints nothing more: keep following, return, or wait until --timeout.
-  const whenQuiet =
-    options.follow === true ? 'follow' : options.timeout === undefined ? 'return' : 'time_out';
-  const request = { nodes: selectors, isJson: options.json === true, whenQuiet } as const;
+  const request = { nodes: selectors, isJson: options.json === true, whenQuiet: actionWhenQuiet(options) };
   await withOperations(environment, options, timeoutMs, async (context) =>
     writeOutput(environment, context, await findRun(context, runOrPlan), request),
   );
 };
 
-const programCommand = (group: Command): Command =>
+const addRunSubcommand = (group: Command): Command =>
   withNodeOptions(clientCommand(group, 'run', /* the kind of --timeout */ 'work'))
     .requiredOption('--nodes <node>', `${nodesHelp}; can be repeated`, collectRepeated)
     .option('--follow', 'show each line as soon as it is printed (default on a terminal)')
@@ -324,27 +339,32 @@ const withShellOptions = (command: Command): Command =>
     .option('--raw', 'on one node: pass on its stdout, stderr and exit code unchanged, as ssh does')
     .option('--output-dir <directory>', 'save the output unchanged, as DIRECTORY/NODE/stdout and stderr');
 
+const withModulepathOption = (command: Command): Command =>
+  command.option(
+    '--modulepath <dirs>',
+    "the module path (default: the Bolt project's, then ./modules or else the local Puppet's)",
+  );
+
 export const addProgramCommands = (program: Command, environment: CommandEnvironment): void => {
-  withShellOptions(programCommand(program.command('command').description('run commands on nodes')))
+  const commandGroup = program.command('command').description('run commands on nodes');
+  withShellOptions(addRunSubcommand(commandGroup))
     .description('run a command on nodes and print its output; exit codes as for plan run')
     .argument('<command>', 'a command line for /bin/sh on the nodes, in quotes')
     .action((command: string, options: ProgramOptions) => runCommand(environment, command, options));
-  withShellOptions(programCommand(program.command('script').description('run local scripts on nodes')))
+
+  const scriptGroup = program.command('script').description('run local scripts on nodes');
+  withShellOptions(addRunSubcommand(scriptGroup))
     .description('run a local script on nodes and print its output; exit codes as for plan run')
     .argument('<file>', 'the script')
     .argument('[argument...]', 'arguments for the script; put those that start with a dash after --')
     .action((file: string, scriptArgs: string[], options: ProgramOptions, command: Command) =>
       runScript(environment, file, scriptArgs, options, argumentsAfterNodesOption(command)),
     );
-  const task = program
+
+  const taskGroup = program
     .command('task')
     .description('run tasks from Puppet modules on nodes, or list the available tasks');
-  const modulepath = (command: Command): Command =>
-    command.option(
-      '--modulepath <dirs>',
-      "the module path (default: the Bolt project's, then ./modules or else the local Puppet's)",
-    );
-  modulepath(programCommand(task))
+  withModulepathOption(addRunSubcommand(taskGroup))
     .description('run a task on nodes and print its output; exit codes as for plan run')
     .argument('<task>', 'such as package, or service::linux')
     .argument(
@@ -356,11 +376,12 @@ export const addProgramCommands = (program: Command, environment: CommandEnviron
     .action((name: string, words: string[], options: TaskOptions) =>
       runTask(environment, name, words, options),
     );
-  modulepath(clientCommand(task, 'show'))
+  withModulepathOption(clientCommand(taskGroup, 'show'))
     .description('list the tasks, or describe one with its parameters')
     .argument('[task]', 'such as package')
     .option('--node <node>', 'show the tasks available on this node, including those from its Puppet server')
     .action((name: string | undefined, options: ShowTaskOptions) => showTask(environment, name, options));
+
   clientCommand(program, 'output')
     .description('print the full output of a run, which nodes keep for three days')
     .argument('<run>', 'a run id, or a plan name for its latest run')

@@ -51,12 +51,55 @@ const connectTimeoutMs = 30_000;
 const checkEachMs = 2000;
 const checkMsMin = 5000;
 
-/** Not `AbortSignal.timeout`: Node.js 20 collects one as garbage if only `AbortSignal.any` has it. */
+/**
+ * Replaces `AbortSignal.timeout`, whose signal Node.js 20 garbage-collects if only `AbortSignal.any` refers to it. Never aborts if `ms` is
+ * too long for a timer.
+ */
 const timeoutSignal = (ms: number): AbortSignal => {
   const timeout = new AbortController();
   if (ms <= timerMsMax) setTimeout(() => timeout.abort(), ms).unref();
   return timeout.signal;
 };
+
+/** The wait for the turn: aborts it on an interruption or a timeout, and explains it to the user. */
+class TurnWait {
+  /** Aborts requests and their retries. */
+  signal: AbortSignal;
+  readonly #work: TurnWork;
+  readonly #interrupted: AbortSignal;
+  readonly #print: Print;
+  #lastReason = '';
+
+  constructor(work: TurnWork, interrupted: AbortSignal, print: Print) {
+    this.#work = work;
+    this.#interrupted = interrupted;
+    this.#print = print;
+    this.signal = AbortSignal.any([interrupted, timeoutSignal(work.timeoutMs ?? Infinity)]);
+  }
+
+  /** Prints why the node is waiting, if that has changed. The Puppet module (turn_command.rb) matches "waits for its turn of". */
+  reportReason(node: string, reason: string): void {
+    if (reason !== this.#lastReason)
+      this.#print(
+        `${escapeForTerminal(node)} waits for its turn of ${this.#work.turn}: ${escapeForTerminal(reason)}`,
+      );
+    this.#lastReason = reason;
+  }
+
+  /** Throws the error that the user should see for a request that has failed during the wait. */
+  fail(error: unknown): never {
+    const { turn } = this.#work;
+    if (this.#interrupted.aborted)
+      throw new FuturestoreError('CANCELLED', `the wait for turn ${turn} was interrupted`);
+    if (this.signal.aborted) throw timeoutError(this.#work, escapeForTerminal(this.#lastReason));
+    throw withAdvice(error, turn);
+  }
+
+  /** Only an interruption aborts later requests, such as the one that releases the turn. */
+  liftTimeout(): void {
+    this.signal = this.#interrupted;
+  }
+}
 
 export const workInTurn = async (
   environment: CommandEnvironment,
@@ -66,34 +109,20 @@ export const workInTurn = async (
   const { turn, atMost } = work;
   const print: Print = (text) => environment.stderr.write(`futurestore: ${text}\n`);
   const interrupted = environment.interruption();
-  // `abortSource.signal` aborts requests and retries: on an interruption, or when the wait for the turn times out.
-  const abortSource = { signal: AbortSignal.any([interrupted, timeoutSignal(work.timeoutMs ?? Infinity)]) };
-  const retryContext = {
+  const wait = new TurnWait(work, interrupted, print);
+  const retryContext: RetryContext = {
     environment,
-    ends: abortSource,
+    ends: wait,
     onTrouble: transientErrorReporter(environment, work, print),
-  };
-  let lastWaitReason = '';
-  const throwWaitError = (error: unknown): never => {
-    if (interrupted.aborted)
-      throw new FuturestoreError('CANCELLED', `the wait for turn ${turn} was interrupted`);
-    throw abortSource.signal.aborted
-      ? timeoutError(work, escapeForTerminal(lastWaitReason))
-      : withAdvice(error, turn);
   };
   let command: PreforkedCommand | undefined;
   try {
-    // Only a relay's client has `identify`.
-    const node = await (client.identify === undefined
-      ? nodeOfProfile(client, Math.min(connectTimeoutMs, work.timeoutMs ?? connectTimeoutMs))
-      : nodeOfRelay(client, retryContext).catch(throwWaitError));
+    const isThroughRelay = client.identify !== undefined;
+    const node = isThroughRelay
+      ? await nodeOfRelay(client, retryContext).catch((error: unknown) => wait.fail(error))
+      : await nodeOfProfile(client, Math.min(connectTimeoutMs, work.timeoutMs ?? Infinity));
     // Create the command's process now, without running the command, so that the turn can record its process ID.
     command = new PreforkedCommand(work.command, work.output);
-    const printWaitReason = (why: string): void => {
-      if (why !== lastWaitReason)
-        print(`${escapeForTerminal(node)} waits for its turn of ${turn}: ${escapeForTerminal(why)}`);
-      lastWaitReason = why;
-    };
     const context: TurnContext = {
       ...retryContext,
       client,
@@ -102,14 +131,13 @@ export const workInTurn = async (
       // `what` describes the work to people who look at the turn.
       request: { atMost, what: environment.variables['FUTURESTORE_WHAT'] ?? basename(work.command[0] ?? '') },
       pids: command.pids,
-      onWhy: printWaitReason,
+      onWhy: (reason) => wait.reportReason(node, reason),
     };
-    const held = await acquire(context, work).catch(throwWaitError);
-    // The wait is over, so its timeout no longer applies.
-    abortSource.signal = interrupted;
+    const held = await acquire(context, work).catch((error: unknown) => wait.fail(error));
+    wait.liftTimeout();
     if (held === undefined) return { node, status: 'not started', exitCode: 0 };
     if (held.isLeftOver)
-      // The Puppet module (turn_command.rb) matches "from before" here, and "waits for its turn of" above.
+      // The Puppet module (turn_command.rb) matches "from before".
       print(`${escapeForTerminal(node)} still holds turn ${turn} from before, and continues with it`);
     return { node, ...(await runAndCheck(environment, held, work, { command, print, interrupted })) };
   } catch (error) {
@@ -130,11 +158,12 @@ const acquire = async (context: TurnContext, { ifKept }: TurnWork): Promise<Held
   }
   const held = await access.acquire();
   if (held.isLeftOver) return held;
+  // The kept turn was released after its status was read, so this is a new turn, which --if-kept does not want.
   await held.leave();
   return undefined;
 };
 
-/** Not a `FuturestoreError`, so that nothing repeats the request. */
+/** Escapes from the retry loops, which would retry UNAVAILABLE. `workInTurn` converts it to that code outside them. */
 class RelayGoneError extends Error {}
 
 /** Failures that are further apart belong to different outages. */
@@ -146,16 +175,17 @@ const transientErrorReporter = (
   { turn, relayPatienceMs }: TurnWork,
   print: Print,
 ) => {
-  let outage: { readonly sinceMs: number; readonly lastMs: number } | undefined;
+  let outageStartMs = 0;
+  let lastFailureMs = -Infinity;
   let lastMessage = '';
   return (error: Error): void => {
     if (error.message !== lastMessage) print(`${error.message}; the request will be tried again`);
     lastMessage = error.message;
     if (!(error instanceof SocketError)) return;
     const nowMs = environment.now();
-    const sinceMs = outage !== undefined && nowMs - outage.lastMs < outageGapMs ? outage.sinceMs : nowMs;
-    outage = { sinceMs, lastMs: nowMs };
-    if (nowMs - sinceMs >= relayPatienceMs)
+    if (nowMs - lastFailureMs >= outageGapMs) outageStartMs = nowMs;
+    lastFailureMs = nowMs;
+    if (nowMs - outageStartMs >= relayPatienceMs)
       throw new RelayGoneError(
         `the relay has not responded for ${roughDuration(relayPatienceMs)} (--relay-patience): start it, then check with futurestore turns ${turn} whether this node still holds the turn`,
       );
@@ -227,19 +257,17 @@ const runAndCheck = async (
     ),
   );
   if (commandExit.exit === 0 && (work.reboots || isRebootCommand(work.command) || isShuttingDown())) {
-    const resumeCommand = `futurestore turn ${turn} --if-kept${until === undefined ? '' : ' --until CHECK'} -- true`;
-    const isReleasedByReboot = await held.untilReboot(
-      `it is rebooting, and must then run: ${resumeCommand}`,
-      /* needsCheck */ until !== undefined,
-    );
-    print(
-      `this node holds turn ${turn} until it has rebooted${isReleasedByReboot ? '' : ` and has run: ${resumeCommand}`}`,
-    );
+    const needsCheck = until !== undefined;
+    const resumeCommand = `futurestore turn ${turn} --if-kept${needsCheck ? ' --until CHECK' : ''} -- true`;
+    const reason = `it is rebooting, and must then run: ${resumeCommand}`;
+    const isReleasedByReboot = await held.untilReboot(reason, needsCheck);
+    const furtherCondition = isReleasedByReboot ? '' : ` and has run: ${resumeCommand}`;
+    print(`this node holds turn ${turn} until it has rebooted${furtherCondition}`);
     return { status: 'rebooting', exitCode: 0 };
   }
   const failure =
     commandExit.exit === 0
-      ? await check(environment, work, interrupted)
+      ? await repeatCheck(environment, work, interrupted)
       : { exit: commandExit.exit, text: `${program} ${commandExit.text}` };
   if (failure === undefined) {
     await held.giveBack();
@@ -252,8 +280,8 @@ const runAndCheck = async (
   return { status: 'kept', exitCode: failure.exit };
 };
 
-/** Undefined if the check has succeeded, or there is none. */
-const check = async (
+/** Runs the check until it succeeds or its time is up. Returns the failure, or undefined after success or if there is no check. */
+const repeatCheck = async (
   environment: CommandEnvironment,
   { until, withinMs, output }: TurnWork,
   interrupted: AbortSignal,
@@ -261,7 +289,7 @@ const check = async (
   if (until === undefined) return undefined;
   const endMs = environment.now() + withinMs;
   for (;;) {
-    // The last try gets some time, too.
+    // An attempt that starts just before the deadline still gets `checkMsMin`.
     const timeout = timeoutSignal(Math.max(checkMsMin, Math.ceil(endMs - environment.now())));
     const { exit, text } = await runCheck(until, output, interrupted, timeout);
     if (exit === 0) return undefined;

@@ -22,9 +22,9 @@ const stateSchema = v.object({
   sinceMs: v.number(),
   /** The id of the last run event that was handled, or 'start' before the first. */
   after: v.pipe(v.string(), v.regex(/^(?:start|\d{1,15}-\d{1,15}-\d{1,15})$/)),
-  /** The end of the initial period, in which conditions older than `sinceMs` are added to `known` without a notification. */
+  /** Until this time, a condition that started before `sinceMs` is only remembered, and causes no notification. */
   settlesAtMs: v.exactOptional(v.number()),
-  /** The known conditions by notification id: 0 while one holds, and then the time at which it disappeared. */
+  /** The remembered conditions, by notification id. The value is when the condition ended, or 0 if it is still ongoing. */
   known: v.record(v.string(), v.number()),
 });
 
@@ -45,7 +45,7 @@ export const timeoutMs = 10_000;
 export const destinationKey = (destination: string, part: string): string =>
   `${consolePrefix}/notifications/${destination}/${part}`;
 
-const parsed = <Schema extends v.GenericSchema>(
+const parseIfValid = <Schema extends v.GenericSchema>(
   schema: Schema,
   future: Future | undefined,
 ): v.InferOutput<Schema> | undefined => {
@@ -56,7 +56,7 @@ const parsed = <Schema extends v.GenericSchema>(
   }
 };
 
-/** A copy of the records. After any error, read a new one: a write may or may not have happened. */
+/** An in-memory copy of one destination's records. After any error, call `read` again: the failed write may still have been applied. */
 export class Outbox {
   readonly #client: NotifyClient;
   readonly #name: string;
@@ -75,7 +75,7 @@ export class Outbox {
     const outbox = new Outbox(client, name);
     // Read the state first. If another console then queues more, the state changes and this copy's next write fails.
     const state = await client.get(destinationKey(name, 'state'), { timeoutMs });
-    outbox.#state = parsed(stateSchema, state);
+    outbox.#state = parseIfValid(stateSchema, state);
     outbox.#stateRevision = state?.revision;
     if (state !== undefined && outbox.#state === undefined) outbox.unreadable.push(state.key);
     for (let after: string | undefined = ''; after !== undefined;) {
@@ -86,7 +86,7 @@ export class Outbox {
         values: true,
       });
       for (const future of page.futures) {
-        const queued = parsed(queuedSchema, future);
+        const queued = parseIfValid(queuedSchema, future);
         if (queued !== undefined && future.key === outbox.#keyOf(queued))
           outbox.#queued.set(queued.notification.id, queued);
         else outbox.unreadable.push(future.key);
@@ -105,7 +105,7 @@ export class Outbox {
     return this.#queued.size;
   }
 
-  /** The notification that has been due longest, so that one that always fails blocks no other. */
+  /** The notification that has been due longest. A failed one is postponed, so it does not block the others. */
   next(nowMs: number): QueuedNotification | undefined {
     return [...this.#queued.values()]
       .filter(({ dueAtMs }) => dueAtMs <= nowMs)
@@ -118,14 +118,14 @@ export class Outbox {
     return destinationKey(this.#name, `outbox/${notification.id}`);
   }
 
-  #put(queued: QueuedNotification): Operation {
+  #saveOperation(queued: QueuedNotification): Operation {
     return resolveOperation(this.#keyOf(queued), { json: queued }, { supersede: true });
   }
 
   /** Saves the state and queues the notifications, in one write. Fails if another console has changed the state. */
   async add(state: DestinationState, notifications: readonly Notification[], nowMs: number): Promise<void> {
     const ifRevision = this.#stateRevision;
-    const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, supersede: true };
+    const writeOptions = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, supersede: true };
     const added = notifications.map((notification) => ({
       notification,
       queuedAtMs: nowMs,
@@ -134,8 +134,8 @@ export class Outbox {
     }));
     const { results } = await this.#client.batch(
       [
-        resolveOperation(destinationKey(this.#name, 'state'), { json: state }, condition),
-        ...added.map((queued) => this.#put(queued)),
+        resolveOperation(destinationKey(this.#name, 'state'), { json: state }, writeOptions),
+        ...added.map((queued) => this.#saveOperation(queued)),
       ],
       { timeoutMs },
     );
@@ -146,7 +146,7 @@ export class Outbox {
 
   /** Saves a notification to which the caller has given a later `dueAtMs`. */
   async postpone(queued: QueuedNotification): Promise<void> {
-    await this.#client.batch([this.#put(queued)], { timeoutMs });
+    await this.#client.batch([this.#saveOperation(queued)], { timeoutMs });
     this.#queued.set(queued.notification.id, queued);
   }
 

@@ -21,13 +21,14 @@ const contentTypes: Readonly<Record<string, string>> = {
 /** Where the build puts the page: beside this file's folder. */
 const builtFiles = fileURLToPath(new URL('..', import.meta.url));
 
-const { resolve } = createRequire(import.meta.url);
+const { resolve: resolvePackage } = createRequire(import.meta.url);
 
-/** Packages that the page imports. Each is a single module without imports, except of one another. */
+/** Packages that the page imports. Each is a single file, and imports only packages from this list. */
 const packages = ['preact', 'preact/hooks', 'preact/jsx-runtime'] as const;
 
 const packageUrl = (name: string): string => `/packages/${name}.js`;
 
+/** Matches `from 'preact'` or `import "preact"`, but no path that starts with `.` or `/`. Groups: keyword, quote, package name. */
 const importedPackage = /(\bfrom\s*|\bimport\s*)(["'])([^"'./][^"']*)\2/g;
 
 /** Replaces package names with URLs. An import map would need an inline script, which the page's security policy forbids. */
@@ -35,6 +36,10 @@ const rewritePackageImports = (code: string): string =>
   code.replace(importedPackage, (whole: string, keyword: string, quote: string, name: string) =>
     packages.some((known) => known === name) ? `${keyword}${quote}${packageUrl(name)}${quote}` : whole,
   );
+
+/** Gives the path one leading slash, and forward slashes: `page\app.js` becomes `/page/app.js`. */
+const urlPathOf = (relativePath: string): string =>
+  relativePath.replace(/^[\\/]*/, '/').replaceAll('\\', '/');
 
 /** Reads the built files in `directory`/page, keyed by URL path. `indexFile` is served at `/`. */
 export const readAssets = (directory = builtFiles, indexFile = 'page.html'): ReadonlyMap<string, Asset> => {
@@ -48,16 +53,9 @@ export const readAssets = (directory = builtFiles, indexFile = 'page.html'): Rea
   };
   for (const entry of readdirSync(join(directory, 'page'), { recursive: true, withFileTypes: true })) {
     const file = join(entry.parentPath, entry.name);
-    if (entry.isFile())
-      add(
-        file
-          .slice(directory.length)
-          .replace(/^[\\/]*/, '/')
-          .replaceAll('\\', '/'),
-        file,
-      );
+    if (entry.isFile()) add(urlPathOf(file.slice(directory.length)), file);
   }
-  for (const name of packages) add(packageUrl(name), resolve(name), '.js');
+  for (const name of packages) add(packageUrl(name), resolvePackage(name), '.js');
   const page = assets.get(`/page/${indexFile}`);
   if (page === undefined)
     throw new Error(`the dashboard's page is missing from ${directory}: run npm run build`);

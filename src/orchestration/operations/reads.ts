@@ -47,22 +47,32 @@ const groupSizeMin = 50;
 /** A page of a list costs about as much as asking for so many single keys. */
 const keysPerPageCost = 20;
 
-/** Groups keys by the pattern that has `*` in place of one segment: 1 is the node's name, and -1 the last segment. */
-const differingOnlyIn = (segment: 1 | -1, keys: Iterable<string>): ReadonlyMap<string, readonly string[]> => {
-  const groups = new Map<string, string[]>();
+/** Positions in a key such as `nodes/web1/out/port`. */
+const nodeSegment = 1;
+const lastSegment = -1;
+
+interface KeyGroup {
+  readonly pattern: string;
+  readonly keyCount: number;
+}
+
+/** Groups the keys that differ only in one segment, under the pattern that has `*` there. Omits small groups. */
+const groupsWorthListing = (keys: Iterable<string>, segment: number): readonly KeyGroup[] => {
+  const keyCounts = new Map<string, number>();
   for (const key of keys) {
     const segments = key.split('/');
     const pattern = segments.length > 1 ? segments.with(segment, '*').join('/') : key;
-    const group = groups.get(pattern);
-    if (group === undefined) groups.set(pattern, [key]);
-    else group.push(key);
+    keyCounts.set(pattern, (keyCounts.get(pattern) ?? 0) + 1);
   }
-  return groups;
+  return [...keyCounts]
+    .map(([pattern, keyCount]) => ({ pattern, keyCount }))
+    .filter(({ keyCount }) => keyCount >= groupSizeMin);
 };
 
 /**
- * The futures of these keys, without values. Keys that may not be listed are left out. There can be a hundred thousand, so they are
- * listed by patterns where that is quicker.
+ * The futures of these keys, without values. A key that does not exist maps to undefined, and one that the client may not list is omitted.
+ *
+ * There can be a hundred thousand keys. So large groups of similar keys are listed by pattern first, and only the rest one by one.
  */
 export const readFutureStates = async (
   client: StoreReader,
@@ -71,25 +81,24 @@ export const readFutureStates = async (
 ): Promise<ReadonlyMap<string, Future | undefined>> => {
   const states = new Map<string, Future | undefined>();
   const remaining = new Set(keys);
-  const listGroup = async (pattern: string, group: readonly string[]): Promise<void> => {
+  const listGroup = async ({ pattern, keyCount }: KeyGroup): Promise<void> => {
     let after: string | undefined = '';
     // The pattern may match far more keys than are wanted. Stop once the pages have cost as much as single requests would.
-    for (let pages = 0; after !== undefined && pages * keysPerPageCost < group.length; pages += 1) {
+    const pagesMax = Math.ceil(keyCount / keysPerPageCost);
+    for (let pages = 0; after !== undefined && pages < pagesMax; pages += 1) {
       const page: StorePage | undefined = await ifAllowed(
         client.list(pattern, { timeoutMs, after, limit: pageFuturesMax }),
       );
-      for (const future of page?.futures ?? [])
-        if (remaining.delete(future.key)) states.set(future.key, future);
+      for (const future of page?.futures ?? []) {
+        const isWanted = remaining.delete(future.key);
+        if (isWanted) states.set(future.key, future);
+      }
       after = page?.next;
     }
   };
-  for (const segment of [1, -1] as const) {
-    const groups = [...differingOnlyIn(segment, remaining)].filter(
-      ([, group]) => group.length >= groupSizeMin,
-    );
-    await inParallel(groups, ([pattern, group]) => listGroup(pattern, group));
-  }
-  // A pattern's list omits hidden keys, so only a request for the key itself shows whether it exists.
+  await inParallel(groupsWorthListing(remaining, nodeSegment), listGroup);
+  await inParallel(groupsWorthListing(remaining, lastSegment), listGroup);
+  // A key that no list has shown may be absent, or hidden by the policies. Only a request for the key itself tells which.
   await inParallel([...remaining], async (key) => {
     const page = await ifAllowed(client.list(key, { timeoutMs, limit: 1 }));
     if (page !== undefined) states.set(key, page.futures[0]);
@@ -98,6 +107,7 @@ export const readFutureStates = async (
 };
 
 export const inParallel = async <T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> => {
+  // The workers share one iterator, so each item is taken once.
   const remaining = items.values();
   const worker = async (): Promise<void> => {
     for (const item of remaining) await work(item);

@@ -1,7 +1,7 @@
 /**
- * Names in the console's realm. Only there is letter case ignored: in other realms, `Ann` and `ann` can be two people.
+ * Normalises the names of people who log in to the console. Only the console's realm ignores letter case: elsewhere, `Ann` and `ann` can be two people.
  *
- * A name must be a key segment, so other characters are encoded as `=` and their hex code: `=20` is a space.
+ * A name must be a key segment, so characters that a key cannot have are encoded as `=` and their hex code: `=20` is a space.
  */
 import { decodedName, encodedName } from './token-names.ts';
 
@@ -14,12 +14,12 @@ export const consoleRealm = 'console';
 export const lowerCaseName = (name: string): string =>
   name.replaceAll(/[^\u212A\u2126\u212B\u03F4]+/gu, (part) => part.toLowerCase());
 
-/** The name for an identity provider's account. It is not decoded, so an account named `=61nn` does not become `ann`. */
+/** The name for an identity provider's account: `Ann Lee` gives `ann=20lee`. The input is not decoded, so `=61nn` cannot pose as `ann`. */
 export const accountName = (providerName: string): string => encodedName(lowerCaseName(providerName));
 
-/** The one name that a setting or a plan refers to, whether it is written as the provider sends it or as the console shows it. */
+/** Normalises a name in a setting or a plan, where it may already be encoded: both `Ann Lee` and `ann=20lee` give `ann=20lee`. */
 export const canonicalName = (written: string): string => accountName(decodedName(written));
 
-/** Takes and returns 'realm:name'. */
+/** The same for 'realm:name'. The prefix `console:` passes through `canonicalName` unchanged. */
 export const canonicalPrincipal = (written: string): string =>
   written.startsWith(`${consoleRealm}:`) ? canonicalName(written) : written;

@@ -17,6 +17,7 @@ const authorizationOidPrefix = '1.3.6.1.4.1.34380.1.3';
 
 /** The short names that Puppet gives to its certificate extensions (its manual, "CSR attributes and extensions"). */
 const puppetExtensions: ReadonlyMap<string, string> = new Map([
+  // In the order of their OIDs, which end in .1, .2 and so on.
   ...[
     'pp_uuid',
     'pp_instance_id',
@@ -57,8 +58,9 @@ const claimPattern = /^[\x21-\x7e]{1,256}$/;
 export function parseVariableSource(text: string): VariableSource | undefined {
   if (text === 'cn' || text === 'dns') return { kind: 'name', identity: text };
   const colon = text.indexOf(':');
+  if (colon < 0) return undefined;
   const rest = text.slice(colon + 1);
-  switch (text.slice(0, Math.max(colon, 0))) {
+  switch (text.slice(0, colon)) {
     case 'extension': {
       const oid = puppetExtensions.get(rest);
       return oid === undefined ? undefined : { kind: 'extension', oid };

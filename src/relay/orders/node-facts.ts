@@ -25,8 +25,13 @@ import type { RelayLogger } from '../uplink.ts';
 /** By name, as Facter prints them in JSON. Null or an empty string: the node has no such fact. */
 type Facts = Readonly<Record<string, unknown>>;
 
+const isAbsent = (value: unknown): boolean => (value ?? '') === '';
+
 /** All nodes' facts are read whenever somebody chooses nodes, so there must be few. */
 const factsMax = 32;
+
+/** Such as `datacenter` or `os.release.major`. */
+const factNamePattern = /^[a-z_][\w:-]*(?:\.[\w:-]+)*$/i;
 
 /** From `facts` in the profile. Throws CONFIGURATION_INVALID with all problems at once. */
 export const readFactNames = (profile: string): readonly string[] => {
@@ -39,7 +44,7 @@ export const readFactNames = (profile: string): readonly string[] => {
     ]);
   const names: readonly unknown[] = value;
   const problems = names.flatMap((name, index) =>
-    typeof name === 'string' && /^[a-z_][\w:-]*(?:\.[\w:-]+)*$/i.test(name)
+    typeof name === 'string' && factNamePattern.test(name)
       ? []
       : [`${located(`facts[${index}]`)} must be the name of a Facter fact, such as os.family`],
   );
@@ -57,29 +62,33 @@ const families: readonly (readonly [family: string, ids: RegExp])[] = [
   ['Gentoo', /gentoo/],
 ];
 
+/** `NAME=VALUE` with optional quotes, such as `VERSION_ID="22.04"`. */
+const osReleaseLine = /^(\w+)=["']?(.*?)["']?\s*$/gm;
+
+/** 'Debian GNU/Linux' is Debian. A few systems keep two words: 'Red Hat Enterprise Linux' is RedHat. */
+const shortOsName = (fullName: string): string => {
+  const wordCount = /^(?:red|oracle|arch|manjaro)/i.test(fullName) ? 2 : 1;
+  return fullName.split(' ').slice(0, wordCount).join('');
+};
+
+/** The major release of 9.4 is 9. Ubuntu's 22.04 and 22.10 are different major releases, so its version is kept whole. */
+const majorRelease = (osId: string, version: string): string =>
+  osId === 'ubuntu' ? version : (version.split('.')[0] ?? version);
+
 /** Derives the `os.*` facts from the content of /etc/os-release, as Facter does. */
 export const systemFacts = (osRelease: string): Facts => {
-  const fields = new Map(
-    Array.from(osRelease.matchAll(/^(\w+)=["']?(.*?)["']?\s*$/gm), ([, name = '', value = '']) => [
-      name,
-      value,
-    ]),
-  );
+  const fields = new Map<string, string>();
+  for (const [, field = '', value = ''] of osRelease.matchAll(osReleaseLine)) fields.set(field, value);
   const id = fields.get('ID') ?? '';
   const idLike = fields.get('ID_LIKE') ?? id;
   const version = fields.get('VERSION_ID');
-  const words = (fields.get('NAME') ?? '').split(' ');
-  // 'Red Hat Enterprise Linux' is RedHat, and 'Debian GNU/Linux' is Debian.
-  const name = words.slice(0, /^(?:red|oracle|arch|manjaro)/i.test(words[0] ?? '') ? 2 : 1).join('');
+  const name = shortOsName(fields.get('NAME') ?? '');
   const family = families.find(([, ids]) => ids.test(idLike))?.[0] ?? capitalised(idLike);
-  return {
-    ...(family !== '' && { 'os.family': family }),
-    ...(name !== '' && { 'os.name': name }),
-    // Releases of Ubuntu are called 22.04 and 22.10, and have nothing else in common.
-    ...(version !== undefined && {
-      'os.release.major': id === 'ubuntu' ? version : (version.split('.')[0] ?? version),
-    }),
-  };
+  const facts: Record<string, string> = {};
+  if (family !== '') facts['os.family'] = family;
+  if (name !== '') facts['os.name'] = name;
+  if (version !== undefined) facts['os.release.major'] = majorRelease(id, version);
+  return facts;
 };
 
 const capitalised = (text: string): string => `${text.slice(0, 1).toUpperCase()}${text.slice(1)}`;
@@ -103,7 +112,7 @@ interface NodeFactsOptions {
 
 const recordName = 'facts';
 const facterTimeoutMs = 60_000;
-/** Many short orders in a row must not keep Facter running all the time. */
+/** The pause between runs of Facter. Many refreshes in a row must not keep it running all the time. */
 const pauseMs = 5_000;
 const dayMs = 24 * 3600 * 1000;
 
@@ -111,17 +120,22 @@ export class NodeFacts {
   /** Notifies when `published` changes. */
   readonly changed = new Notifier();
   readonly #options: NodeFactsOptions;
+  /** The facts that need Facter: all but `defaultFacts`, which are the three that `systemFacts` derives. */
   readonly #facterNames: readonly string[];
+  readonly #usesFacter: boolean;
   #values: Facts = {};
   #isRefreshing = false;
   /** Something may have changed the facts since Facter was last started. */
   #isOutdated = false;
-  /** What the last warning named, so that each run of Puppet doesn't repeat it. */
-  #lastWarning = '';
+  /** The message and the facts of the last warning, so that each refresh does not repeat it. */
+  #lastWarning: string | undefined;
 
   constructor(options: NodeFactsOptions) {
     this.#options = options;
-    this.#facterNames = options.facts.filter((name) => !defaultFacts.some((usual) => usual === name));
+    this.#facterNames = options.facts.filter(
+      (name) => !defaultFacts.some((defaultFact) => defaultFact === name),
+    );
+    this.#usesFacter = this.#facterNames.length > 0;
   }
 
   /** The facts as fields of the node record. `lacks` names those that the node is known not to have. */
@@ -134,13 +148,11 @@ export class NodeFacts {
    * does not write its node record twice after a restart.
    */
   async load(signal: AbortSignal): Promise<void> {
-    const before = this.#facterNames.length === 0 ? undefined : await this.#options.state.read(recordName);
-    this.#set({ ...factsIn(before), ...readSystemFacts() });
+    const savedAnswer = this.#usesFacter ? await this.#options.state.read(recordName) : undefined;
+    this.#updateValues({ ...publishableFactsIn(savedAnswer), ...readSystemFacts() });
     this.refresh(signal);
-    signal.addEventListener(
-      'abort',
-      this.#options.host.every(dayMs, () => this.refresh(signal)),
-    );
+    const stopDailyRefresh = this.#options.host.every(dayMs, () => this.refresh(signal));
+    signal.addEventListener('abort', stopDailyRefresh);
   }
 
   /** Reads the facts again. A call while Facter is running leads to one more run, since that one may have read the old values. */
@@ -155,39 +167,41 @@ export class NodeFacts {
       this.#isOutdated = false;
       await this.#readFacts(signal).catch((error: unknown) => {
         if (!signal.aborted)
-          this.#warn(
+          this.#warnUnlessRepeated(
             { err: error, facts: this.#facterNames },
             'cannot get the facts in the profile from Facter: check that it is installed',
           );
       });
-      if (this.#facterNames.length > 0)
-        await this.#options.host.sleep(pauseMs, signal).catch(() => undefined);
+      if (this.#usesFacter) await this.#options.host.sleep(pauseMs, signal).catch(() => undefined);
     }
     this.#isRefreshing = false;
   }
 
-  #warn(fields: { readonly err?: unknown; readonly facts: readonly string[] }, message: string): void {
+  #warnUnlessRepeated(
+    fields: { readonly err?: unknown; readonly facts: readonly string[] },
+    message: string,
+  ): void {
     const subject = `${message} ${fields.facts.join()}`;
     if (subject !== this.#lastWarning) this.#options.logger.warn(fields, message);
     this.#lastWarning = subject;
   }
 
   async #readFacts(signal: AbortSignal): Promise<void> {
-    const reported = this.#facterNames.length === 0 ? {} : await runFacter(this.#facterNames, signal);
+    const reported = this.#usesFacter ? await runFacter(this.#facterNames, signal) : {};
     const missing = this.#facterNames.filter((name) => isAbsent(reported[name]));
-    if (missing.length === 0) this.#lastWarning = '';
+    if (missing.length === 0) this.#lastWarning = undefined;
     else
-      this.#warn(
+      this.#warnUnlessRepeated(
         { facts: missing },
         `these facts are missing or too large: the limit is ${factLengthMax} characters for a value, ` +
           `and ${structuredFactLengthMax} for an array or a hash`,
       );
-    if (this.#set({ ...reported, ...readSystemFacts() }) && this.#facterNames.length > 0)
-      this.#options.state.put(recordName, reported);
+    const hasChanged = this.#updateValues({ ...reported, ...readSystemFacts() });
+    if (hasChanged && this.#usesFacter) this.#options.state.put(recordName, reported);
   }
 
   /** Keeps the facts that the profile lists. Returns whether they have changed. */
-  #set(facts: Facts): boolean {
+  #updateValues(facts: Facts): boolean {
     const listed = this.#options.facts.flatMap((name) => {
       const value = facts[name];
       return value === undefined ? [] : [[name, value] as const];
@@ -203,26 +217,24 @@ export class NodeFacts {
 /** Runs Facter, including the site's custom facts, which come with Puppet's plugins. */
 const runFacter = async (names: readonly string[], signal: AbortSignal): Promise<Facts> => {
   const options = { signal, timeout: facterTimeoutMs, env: { ...process.env, PATH: puppetPath() } };
-  let hasFailed = false;
+  let hasAnyFactFailed = false;
   const { stdout } = await promisify(execFile)('facter', ['--json', '--puppet', ...names], options).catch(
     (error: ExecFileException & { readonly stdout?: string }) => {
-      // If one fact fails, Facter still prints the others.
+      // If one fact fails, Facter exits with 1 but still prints the others.
       if (error.code !== 1 || error.stdout === undefined) throw error;
-      hasFailed = true;
+      hasAnyFactFailed = true;
       return { stdout: error.stdout };
     },
   );
   // Skip to the JSON: with --puppet, Facter prints warnings and errors before it.
-  const reported = factsIn(JSON.parse(stdout.slice(Math.max(0, stdout.search(/^\{/m)))));
-  // After a failure, omit empty facts instead of reporting them as absent: a failed fact is printed in the same way.
-  return Object.fromEntries(Object.entries(reported).filter(([, value]) => !isAbsent(value) || !hasFailed));
+  const jsonStart = Math.max(0, stdout.search(/^\{/m));
+  const reported = publishableFactsIn(JSON.parse(stdout.slice(jsonStart)));
+  if (!hasAnyFactFailed) return reported;
+  // Facter prints a failed fact like an absent one. Omit both, so that the node record does not claim that the node lacks a failed fact.
+  return Object.fromEntries(Object.entries(reported).filter(([, value]) => !isAbsent(value)));
 };
 
-const isAbsent = (value: unknown): boolean => (value ?? '') === '';
-
-const factsIn = (json: unknown): Facts =>
-  Object.fromEntries(
-    Object.entries(typeof json === 'object' && json !== null ? json : {}).filter(([, value]) =>
-      isFactPublishable(value),
-    ),
-  );
+const publishableFactsIn = (json: unknown): Facts => {
+  if (typeof json !== 'object' || json === null) return {};
+  return Object.fromEntries(Object.entries(json).filter(([, value]) => isFactPublishable(value)));
+};

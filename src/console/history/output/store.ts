@@ -2,16 +2,6 @@
  * Keeps what the nodes of finished runs have printed, in the history's LevelDB. Older consoles ignore these keys.
  *
  * A finished run is queued until its orders' results have been read from the servers. Further output is then fetched from the nodes.
- *
- * | Key | Value |
- * | --- | --- |
- * | `q/ID` | empty: the run is queued |
- * | `z/ID` | replaces `q/ID`: empty if the output is kept, or else why not (a `RunProblem`) |
- * | `t/ID/NODE` | the node's output, as compressed JSON |
- * | `w/TIME/ID/NODE` | empty: the node's output is to be fetched at this time |
- * | `y/ID`, `output-bytes` | the compressed size of the run's output, and of all runs' |
- *
- * ID is the id of the run's history entry, and sorts by time.
  */
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
@@ -19,7 +9,7 @@ import type { Batch, HistoryDatabase } from '../database.ts';
 import { timePrefix } from '../records.ts';
 import type { NodeOutput, RunProblem } from './records.ts';
 
-/** A node that is due to be asked for a run's output. `key` is its `w/` key. */
+/** A node that is due to be asked for a run's output. `key` is the database key that scheduled the fetch. */
 export interface DueFetch {
   readonly key: string;
   readonly id: string;
@@ -31,7 +21,24 @@ export interface OutputToSave {
   readonly output: NodeOutput;
 }
 
-const totalKey = 'output-bytes';
+// The database keys. `id` is the id of the run's history entry, and sorts by time.
+const prefixes = { queued: 'q', status: 'z', output: 't', fetch: 'w', runSize: 'y' } as const;
+/** Exists while the run is queued. Its value is empty. */
+const queuedKey = (id: string): string => `${prefixes.queued}/${id}`;
+/** Written when the run leaves the queue. Holds `keptStatus`, or the `RunProblem` that says why the output is not kept. */
+const statusKey = (id: string): string => `${prefixes.status}/${id}`;
+const keptStatus = '';
+/** Holds the node's output, as compressed JSON. */
+const outputKey = (id: string, node: string): string => `${prefixes.output}/${id}/${node}`;
+/** Schedules a fetch of the node's output. Its value is empty. */
+const fetchKey = (dueAtMs: number, id: string, node: string): string =>
+  `${prefixes.fetch}/${timePrefix(dueAtMs)}/${id}/${node}`;
+/** These two hold the compressed size of one run's output, and of all runs' output. */
+const runSizeKey = (id: string): string => `${prefixes.runSize}/${id}`;
+const totalSizeKey = 'output-bytes';
+
+const withoutPrefix = (key: string): string => key.slice(key.indexOf('/') + 1);
+
 const binary = { valueEncoding: 'buffer' } as const;
 /** LevelDB frees deleted values only in a compaction, and would seldom start one for its oldest keys. */
 const compactEachBytes = 16 * 1024 * 1024;
@@ -52,7 +59,7 @@ export class OutputStore {
     return this.#database.reading((level) => level.get(key));
   }
 
-  #compressed(key: string): Promise<Buffer | undefined> {
+  #getBytes(key: string): Promise<Buffer | undefined> {
     return this.#database.reading((level) => level.get<string, Buffer>(key, binary));
   }
 
@@ -60,51 +67,57 @@ export class OutputStore {
     return this.#database.reading((level) => level.keys({ ...range, limit }).all());
   }
 
-  async #size(key: string): Promise<number> {
+  async #getNumber(key: string): Promise<number> {
     return Number((await this.#get(key)) ?? 0);
   }
 
   totalBytes(): Promise<number> {
-    return this.#size(totalKey);
+    return this.#getNumber(totalSizeKey);
   }
 
   /** Undefined if the run is in progress, or if an older console has archived it. */
   async status(id: string): Promise<RunProblem | 'kept' | 'queued' | undefined> {
-    // Read `q/` first: if `z/` replaces it between the two reads, at least one of them is seen.
-    const isQueued = (await this.#get(`q/${id}`)) !== undefined;
-    const problem = (await this.#get(`z/${id}`)) as RunProblem | '' | undefined;
-    if (problem === undefined) return isQueued ? 'queued' : undefined;
-    return problem === '' ? 'kept' : problem;
+    // The order of the reads matters: if the run is dequeued between them, at least one of the keys is seen.
+    const isQueued = (await this.#get(queuedKey(id))) !== undefined;
+    const status = (await this.#get(statusKey(id))) as RunProblem | typeof keptStatus | undefined;
+    if (status === undefined) return isQueued ? 'queued' : undefined;
+    return status === keptStatus ? 'kept' : status;
   }
 
   async node(id: string, node: string): Promise<NodeOutput | undefined> {
-    const bytes = await this.#compressed(`t/${id}/${node}`);
+    const bytes = await this.#getBytes(outputKey(id, node));
     return bytes && (JSON.parse((await promisify(gunzip)(bytes)).toString()) as NodeOutput);
   }
 
   async queuedRunIds(limit: number): Promise<readonly string[]> {
-    return (await this.#keys(keysUnder('q'), limit)).map((key) => key.slice(2));
+    return (await this.#keys(keysUnder(prefixes.queued), limit)).map(withoutPrefix);
   }
 
   /** The oldest run that has output. */
   async oldest(): Promise<string | undefined> {
-    return (await this.#keys(keysUnder('y'), 1))[0]?.slice(2);
+    const [key] = await this.#keys(keysUnder(prefixes.runSize), 1);
+    return key === undefined ? undefined : withoutPrefix(key);
   }
 
   async dueFetches(nowMs: number, limit: number): Promise<readonly DueFetch[]> {
-    return (await this.#keys({ gt: 'w/', lt: `w/${timePrefix(nowMs + 1)}` }, limit)).map((key) => {
+    const upToNow = { gt: `${prefixes.fetch}/`, lt: `${prefixes.fetch}/${timePrefix(nowMs + 1)}` };
+    return (await this.#keys(upToNow, limit)).map((key) => {
       const [, , id = '', node = ''] = key.split('/');
       return { key, id, node };
     });
   }
 
-  /** Removes the run from the queue. `found` is its nodes' output, or why there is none. Without it, nothing is recorded. */
-  dequeue(id: string, found?: RunProblem | readonly NodeOutput[]): Promise<void> {
-    const outputs = typeof found === 'object' ? found.map((output) => ({ id, output })) : [];
-    return this.#save(outputs, (batch) => {
-      batch.del(`q/${id}`);
-      if (found !== undefined) batch.put(`z/${id}`, typeof found === 'string' ? found : '');
-    });
+  /** Removes the run from the queue, and stores its nodes' output or why there is none. Given neither, it leaves the status as it is. */
+  dequeue(id: string, outputsOrProblem?: RunProblem | readonly NodeOutput[]): Promise<void> {
+    const saveAndDequeue = (outputs: readonly OutputToSave[], status?: string): Promise<void> =>
+      this.#save(outputs, (batch) => {
+        batch.del(queuedKey(id));
+        if (status !== undefined) batch.put(statusKey(id), status);
+      });
+    if (outputsOrProblem === undefined) return saveAndDequeue([]);
+    if (typeof outputsOrProblem === 'string') return saveAndDequeue([], outputsOrProblem);
+    const outputsOfRun = outputsOrProblem.map((output) => ({ id, output }));
+    return saveAndDequeue(outputsOfRun, keptStatus);
   }
 
   finishFetches(fetches: readonly DueFetch[], outputs: readonly OutputToSave[]): Promise<void> {
@@ -113,40 +126,48 @@ export class OutputStore {
     });
   }
 
-  /** It needs no sync: if the write is lost, so is the removal from the queue. */
-  async #save(outputs: readonly OutputToSave[], removeFromQueue: (batch: Batch) => void): Promise<void> {
+  /**
+   * Stores the outputs, schedules their next fetches, and updates the sizes. `markDone` removes the finished work from its queue in the
+   * same batch. So no sync is needed: if a crash loses the batch, the work is repeated.
+   */
+  async #save(outputs: readonly OutputToSave[], markDone: (batch: Batch) => void): Promise<void> {
     const values = new Map<string, Buffer>();
-    const growth = new Map<string, number>();
+    const growthBySizeKey = new Map<string, number>();
     for (const { id, output } of outputs) {
-      const key = `t/${id}/${output.node}`;
+      const key = outputKey(id, output.node);
       const bytes = await promisify(gzip)(JSON.stringify(output));
-      const added = bytes.length - ((await this.#compressed(key))?.length ?? 0);
+      const previous = await this.#getBytes(key);
+      const added = bytes.length - (previous?.length ?? 0);
       values.set(key, bytes);
-      for (const sizeKey of [`y/${id}`, totalKey]) growth.set(sizeKey, (growth.get(sizeKey) ?? 0) + added);
+      for (const sizeKey of [runSizeKey(id), totalSizeKey])
+        growthBySizeKey.set(sizeKey, (growthBySizeKey.get(sizeKey) ?? 0) + added);
     }
     await this.#database.commit({ sync: false }, async (batch) => {
-      removeFromQueue(batch);
+      markDone(batch);
       for (const [key, bytes] of values) batch.put(key, bytes, binary);
       for (const { id, output } of outputs)
-        if (output.dueAtMs !== undefined)
-          batch.put(`w/${timePrefix(output.dueAtMs)}/${id}/${output.node}`, '');
-      for (const [key, added] of growth) batch.put(key, String((await this.#size(key)) + added));
+        if (output.dueAtMs !== undefined) batch.put(fetchKey(output.dueAtMs, id, output.node), '');
+      for (const [key, added] of growthBySizeKey)
+        batch.put(key, String((await this.#getNumber(key)) + added));
     });
   }
 
   /** Deletes the run's output, and records why. No fetch may be in progress. */
   async delete(id: string, problem: RunProblem): Promise<void> {
-    const range = keysUnder(`t/${id}`);
-    const bytes = await this.#size(`y/${id}`);
+    const range = keysUnder(`${prefixes.output}/${id}`);
+    const bytes = await this.#getNumber(runSizeKey(id));
     await this.#database.commit({ sync: false }, async (batch) => {
-      for (const key of [...(await this.#keys(range)), `y/${id}`]) batch.del(key);
-      batch.put(totalKey, String((await this.totalBytes()) - bytes));
-      if ((await this.#database.summary(id)) === undefined) batch.del(`z/${id}`);
-      else batch.put(`z/${id}`, problem);
+      for (const key of await this.#keys(range)) batch.del(key);
+      batch.del(runSizeKey(id));
+      batch.put(totalSizeKey, String((await this.totalBytes()) - bytes));
+      const isRunInHistory = (await this.#database.summary(id)) !== undefined;
+      if (isRunInHistory) batch.put(statusKey(id), problem);
+      else batch.del(statusKey(id));
     });
     this.#deletedBytes += bytes;
     if (this.#deletedBytes < compactEachBytes) return;
     this.#deletedBytes = 0;
-    await this.#database.compact('t/', range.lt);
+    // Runs are deleted oldest first, so all deleted output lies before the end of this run's range.
+    await this.#database.compact(`${prefixes.output}/`, range.lt);
   }
 }

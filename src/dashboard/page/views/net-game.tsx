@@ -18,6 +18,11 @@ const traceLengthMax = 50_000;
 
 type Play = (move: GameMove) => void;
 
+// The game numbers its places and transitions. In the drawing, their shapes have ids such as `p3` and `t5`.
+const placeShapeId = (place: number): string => `p${place}`;
+const transitionShapeId = (transition: number): string => `t${transition}`;
+const transitionOfShape = (shapeId: string): number => Number(shapeId.slice(1));
+
 export function NetGamePage(): JSX.Element {
   const { live } = usePage();
   const shown = useTopic({ kind: 'net-game' });
@@ -35,8 +40,8 @@ interface GameProps {
 }
 
 const Game = ({ view, play }: GameProps): JSX.Element => {
-  const { name, places, transitions, picture, enabled, taken: stepsTaken, latest, command } = view;
-  const last = latest.at(-1);
+  const { name, places, transitions, picture, enabled, latest: recentSteps, command } = view;
+  const lastStep = recentSteps.at(-1);
   return (
     <>
       <header class="summary">
@@ -58,25 +63,12 @@ const Game = ({ view, play }: GameProps): JSX.Element => {
         <Board view={view} picture={picture} play={play} />
       )}
       <Announcement
-        text={last && `${last.name} fired. ${plural(enabled.total, 'transition')} can fire now.`}
+        text={lastStep && `${lastStep.name} fired. ${plural(enabled.total, 'transition')} can fire now.`}
       />
       <div class="game-lists">
         <CanFire view={view} play={play} />
         <Tokens view={view} />
-        <section>
-          <h2>Steps so far</h2>
-          {stepsTaken === 0 ? (
-            <p class="none">None yet.</p>
-          ) : (
-            <ol class="steps-so-far" start={latest[0]?.id ?? 1}>
-              {latest.map(({ id, name }) => (
-                <li key={id}>
-                  <bdi>{name}</bdi>
-                </li>
-              ))}
-            </ol>
-          )}
-        </section>
+        <StepsSoFar view={view} />
       </div>
       <Replay play={play} />
       <section>
@@ -88,27 +80,28 @@ const Game = ({ view, play }: GameProps): JSX.Element => {
 };
 
 const Controls = ({ view, play }: GameProps): JSX.Element => {
-  const { enabled, steps, taken, seed, problem } = view;
+  const { enabled, steps: stepsRecorded, taken: stepsTaken, seed, problem } = view;
   const [wantsAutoplay, setWantsAutoplay] = useState(false);
-  // `steps` exceeds `taken` after stepping back, or during the replay of a trace.
-  const isOver = enabled.total === 0 && taken === steps;
+  // Recorded steps lie ahead after stepping back, or during the replay of a trace.
+  const stepsAhead = stepsRecorded - stepsTaken;
+  const isOver = enabled.total === 0 && stepsAhead === 0;
   const isPlaying = wantsAutoplay && !isOver && problem === undefined;
   useEffect(() => {
     if (!isPlaying) {
+      // Switch autoplay off, so that it does not resume by itself when a move becomes possible again.
       setWantsAutoplay(false);
       return undefined;
     }
     const timer = setInterval(() => play({ name: 'next' }), autoplayIntervalMs);
     return () => clearInterval(timer);
   }, [isPlaying]);
-  const isReplay = taken < steps;
   return (
     <div class="game-controls">
-      <button type="button" disabled={taken === 0} onClick={() => play({ name: 'back' })}>
+      <button type="button" disabled={stepsTaken === 0} onClick={() => play({ name: 'back' })}>
         Step back
       </button>
       <button type="button" disabled={isOver} onClick={() => play({ name: 'next' })}>
-        {isReplay ? `Next step (${(steps - taken).toLocaleString('en')} left)` : 'Random step'}
+        {stepsAhead > 0 ? `Next step (${stepsAhead.toLocaleString('en')} left)` : 'Random step'}
       </button>
       <button
         type="button"
@@ -118,7 +111,7 @@ const Controls = ({ view, play }: GameProps): JSX.Element => {
       >
         {isPlaying ? 'Pause' : 'Autoplay'}
       </button>
-      <button type="button" disabled={steps === 0} onClick={() => play({ name: 'restart' })}>
+      <button type="button" disabled={stepsRecorded === 0} onClick={() => play({ name: 'restart' })}>
         Restart
       </button>
       <label>
@@ -142,18 +135,23 @@ const Controls = ({ view, play }: GameProps): JSX.Element => {
   );
 };
 
-/** The transitions that have fired since the previous render. `count` numbers all firings, and `transitions` lists the latest few. */
-const useFired = ({ fired: { count, transitions } }: NetGameView): readonly Firing[] => {
-  const renderedCount = useRef(count);
-  const latest = useRef<readonly Firing[]>([]);
-  if (renderedCount.current !== count) {
-    const times = new Map<number, number>();
-    for (const transition of transitions.slice(-Math.max(1, count - renderedCount.current)))
-      times.set(transition, (times.get(transition) ?? 0) + 1);
-    latest.current = [...times].map(([transition, times]) => ({ transition: `t${transition}`, times }));
-    renderedCount.current = count;
+const tallyFirings = (transitions: readonly number[]): readonly Firing[] => {
+  const counts = new Map<number, number>();
+  for (const transition of transitions) counts.set(transition, (counts.get(transition) ?? 0) + 1);
+  return [...counts].map(([transition, times]) => ({ transition: transitionShapeId(transition), times }));
+};
+
+/** The firings to animate: those that the last update added. Returns the same array until more transitions fire. */
+const useNewFirings = ({ fired }: NetGameView): readonly Firing[] => {
+  const { count: totalFirings, transitions: recentTransitions } = fired;
+  const previousTotal = useRef(totalFirings);
+  const newFirings = useRef<readonly Firing[]>([]);
+  if (previousTotal.current !== totalFirings) {
+    const newCount = Math.max(1, totalFirings - previousTotal.current);
+    newFirings.current = tallyFirings(recentTransitions.slice(-newCount));
+    previousTotal.current = totalFirings;
   }
-  return latest.current;
+  return newFirings.current;
 };
 
 interface BoardProps extends GameProps {
@@ -162,10 +160,15 @@ interface BoardProps extends GameProps {
 
 const scales = [0.35, 0.5, 0.7, 1, 1.4] as const;
 
-/** The initial zoom. A net wider than the screen is reduced to 70%, which is still legible, if it then fits or the screen is small. */
-const initialScale = (width: number): number => {
+/** At this scale, a net is still legible. */
+const reducedScale = 0.7;
+const smallScreenWidth = 700;
+
+const initialScale = (netWidth: number): number => {
   const { clientWidth } = document.documentElement;
-  return width > clientWidth && (width * 0.7 < clientWidth || clientWidth < 700) ? 0.7 : 1;
+  if (netWidth <= clientWidth) return 1;
+  const fitsIfReduced = netWidth * reducedScale < clientWidth;
+  return fitsIfReduced || clientWidth < smallScreenWidth ? reducedScale : 1;
 };
 
 function Board({ view, picture, play }: BoardProps): JSX.Element {
@@ -184,10 +187,13 @@ function Board({ view, picture, play }: BoardProps): JSX.Element {
       }),
     [picture, visibleArea, scale],
   );
-  // The drawing identifies place N as `pN`, and transition N as `tN`.
-  const marking = useMemo(() => new Map(marked.first.map(({ id, tokens }) => [`p${id}`, tokens])), [marked]);
-  const canFire = useMemo(() => new Set(enabled.first.map(({ id }) => `t${id}`)), [enabled]);
-  const fired = useFired(view);
+  // The server truncates long lists: `first` holds the items that it has sent, out of `total`.
+  const marking = useMemo(
+    () => new Map(marked.first.map(({ id, tokens }) => [placeShapeId(id), tokens])),
+    [marked],
+  );
+  const canFire = useMemo(() => new Set(enabled.first.map(({ id }) => transitionShapeId(id))), [enabled]);
+  const fired = useNewFirings(view);
   useEffect(() => {
     const at = picture.transitions.find(({ id }) => id === fired[0]?.transition)?.at;
     if (at !== undefined && frame.current !== null) scrollIntoView(frame.current, at.x * scale, at.y * scale);
@@ -212,7 +218,7 @@ function Board({ view, picture, play }: BoardProps): JSX.Element {
               fired={fired}
               play={{
                 enabled: canFire,
-                fire: (transition) => play({ name: 'fire', transition: Number(transition.slice(1)) }),
+                fire: (shapeId) => play({ name: 'fire', transition: transitionOfShape(shapeId) }),
               }}
             />
           </svg>
@@ -276,6 +282,25 @@ const Tokens = ({ view: { marked } }: Pick<GameProps, 'view'>): JSX.Element => (
       ))}
     </ul>
     <More total={marked.total} />
+  </section>
+);
+
+const StepsSoFar = ({
+  view: { taken: stepsTaken, latest: recentSteps },
+}: Pick<GameProps, 'view'>): JSX.Element => (
+  <section>
+    <h2>Steps so far</h2>
+    {stepsTaken === 0 ? (
+      <p class="none">None yet.</p>
+    ) : (
+      <ol class="steps-so-far" start={recentSteps[0]?.id ?? 1}>
+        {recentSteps.map(({ id, name }) => (
+          <li key={id}>
+            <bdi>{name}</bdi>
+          </li>
+        ))}
+      </ol>
+    )}
   </section>
 );
 

@@ -30,12 +30,12 @@ export interface HistoryWrite {
   readonly before: IncidentRecord | undefined;
 }
 
+/** What this dashboard has observed of an incident's current occurrence. */
 interface TrackedIncident {
-  /** `firstMs` and `lastMs` are when this dashboard first and last observed the incident. */
-  readonly firstMs: number;
+  readonly firstSeenMs: number;
+  lastSeenMs: number;
   /** Earlier occurrences had ended by this time. -Infinity if unknown. */
   readonly earlierEndedByMs: number;
-  lastMs: number;
   /** The incident when it affected the most nodes. */
   worst: ActiveIncident;
 }
@@ -60,118 +60,150 @@ export class IncidentTracker {
   next({ present, isWhole, records, notesOf, nowMs }: Observation): readonly HistoryWrite[] {
     this.#startedAtMs ??= nowMs;
     this.#track(present, nowMs);
-    const writes = [...this.#tracked].flatMap(([id, tracked]): readonly HistoryWrite[] => {
+    const writes: HistoryWrite[] = [];
+    for (const [id, tracked] of this.#tracked) {
       const before = records.get(id);
-      const isActive = tracked.lastMs === nowMs;
-      const isOver = isWhole && nowMs - tracked.lastMs >= debounceMs;
-      if (isOver) this.#tracked.delete(id);
-      if (!isActive && !isOver) return [];
-      const times = updatedOccurrences(
-        tracked,
-        storedOccurrences(tracked, before),
-        isOver ? notesOf(id) : undefined,
-      );
-      return times === undefined ? [] : [{ id, before, times: withinRetention(times, nowMs) }];
-    });
-    return withinLimit(isWhole ? [...writes, ...this.#cleanUp(records, nowMs)] : writes, records);
+      const stored = storedOccurrences(tracked, before);
+      const isActive = tracked.lastSeenMs === nowMs;
+      const hasEnded = isWhole && nowMs - tracked.lastSeenMs >= debounceMs;
+      let updated: readonly Occurrence[] | undefined;
+      if (isActive) {
+        updated = withOccurrenceOpened(tracked, stored);
+      } else if (hasEnded) {
+        this.#tracked.delete(id);
+        updated = withOccurrenceClosed(tracked, stored, notesOf(id));
+      }
+      if (updated !== undefined) writes.push({ id, before, times: withinRetention(updated, nowMs) });
+    }
+    if (isWhole) writes.push(...this.#cleanUpWrites(records, nowMs));
+    return withinLimit(writes, records);
   }
 
   #track(present: readonly ActiveIncident[], nowMs: number): void {
     for (const incident of present) {
       const tracked = this.#tracked.get(incident.id);
-      const { sinceMs = nowMs, wasOverBefore = false } = incident;
-      // If the incident was inactive just before it began, any earlier occurrence had ended by then.
-      const earlierEndedByMs = wasOverBefore ? Math.floor(Math.min(sinceMs, nowMs - 1)) : -Infinity;
-      // Start afresh if the incident is new, or is known to have ended and recurred since it was last observed.
-      if (tracked === undefined || earlierEndedByMs > tracked.lastMs + debounceMs)
-        this.#tracked.set(incident.id, { firstMs: nowMs, earlierEndedByMs, lastMs: nowMs, worst: incident });
+      const earlierEndedByMs = lastKnownInactiveMs(incident, nowMs);
+      const hasRecurred = tracked !== undefined && earlierEndedByMs > tracked.lastSeenMs + debounceMs;
+      if (tracked === undefined || hasRecurred)
+        this.#tracked.set(incident.id, {
+          firstSeenMs: nowMs,
+          lastSeenMs: nowMs,
+          earlierEndedByMs,
+          worst: incident,
+        });
       else {
-        tracked.lastMs = nowMs;
+        tracked.lastSeenMs = nowMs;
         if (incident.nodes >= tracked.worst.nodes) tracked.worst = incident;
       }
     }
   }
 
   /** Closes occurrences that ended while no dashboard was running, and deletes records older than a week. */
-  #cleanUp(records: ReadonlyMap<string, IncidentRecord>, nowMs: number): readonly HistoryWrite[] {
+  #cleanUpWrites(records: ReadonlyMap<string, IncidentRecord>, nowMs: number): readonly HistoryWrite[] {
     // A tracker that has just started may not have observed all active incidents yet.
     if (nowMs - (this.#startedAtMs ?? nowMs) < debounceMs) return [];
-    return [...records].flatMap(([id, before]): readonly HistoryWrite[] => {
-      const [latest, ...others] = before.times;
-      if (this.#tracked.has(id)) return [];
-      if (latest !== undefined && latest.untilMs === undefined)
+    const writes: HistoryWrite[] = [];
+    for (const [id, record] of records) {
+      if (this.#tracked.has(id)) continue;
+      if (hasOpenOccurrence(record)) {
         // Leave a recently written occurrence open: another dashboard may have noticed the incident before this one.
-        return nowMs - before.changedAtMs < 2 * debounceMs
-          ? []
-          : [
-              {
-                id,
-                before,
-                times: withinRetention([{ ...latest, untilMs: nowMs, isLate: true }, ...others], nowMs),
-              },
-            ];
-      // A write without `times` deletes the record.
-      return latest === undefined || (latest.untilMs ?? nowMs) < nowMs - weekMs ? [{ id, before }] : [];
-    });
+        if (nowMs - record.changedAtMs < 2 * debounceMs) continue;
+        writes.push({ id, before: record, times: withinRetention(closedLate(record, nowMs), nowMs) });
+      } else if (record.times.length === 0 || endedAtMs(record) < nowMs - weekMs) {
+        writes.push(deletionOf(id, record));
+      }
+    }
+    return writes;
   }
 }
+
+/** The latest time before now at which the incident is known to have been inactive. -Infinity if there is none. */
+const lastKnownInactiveMs = ({ sinceMs, wasOverBefore }: ActiveIncident, nowMs: number): number => {
+  if (wasOverBefore !== true) return -Infinity;
+  return Math.floor(Math.min(sinceMs ?? nowMs, nowMs - 1));
+};
+
+const hasOpenOccurrence = ({ times: [latest] }: IncidentRecord): boolean =>
+  latest !== undefined && latest.untilMs === undefined;
+
+/** Infinity if the incident has not ended. */
+const endedAtMs = ({ times: [latest] }: IncidentRecord): number => latest?.untilMs ?? Infinity;
+
+/** The record's occurrences, with an end for the latest one that no dashboard has observed. */
+const closedLate = (
+  { times: [latest, ...earlier] }: IncidentRecord,
+  untilMs: number,
+): readonly Occurrence[] => (latest === undefined ? [] : [{ ...latest, untilMs, isLate: true }, ...earlier]);
+
+const deletionOf = (id: string, record: IncidentRecord): HistoryWrite => ({ id, before: record });
 
 /** Enforces `incidentsMax`. A new record evicts the one that ended longest ago, or is skipped if all others are active. */
 const withinLimit = (
   writes: readonly HistoryWrite[],
   records: Observation['records'],
 ): readonly HistoryWrite[] => {
-  const added = writes.filter(({ before }) => before === undefined);
-  const excess = Math.min(added.length, records.size + added.length - incidentsMax);
-  if (excess <= 0) return writes;
-  const written = new Set(writes.map(({ id }) => id));
-  const endOf = ({ times: [latest] }: IncidentRecord): number => latest?.untilMs ?? Infinity;
-  const deleted = [...records]
-    .filter(([id, record]) => !written.has(id) && endOf(record) < Infinity)
-    .sort(([, a], [, b]) => endOf(a) - endOf(b))
-    .slice(0, excess)
-    .map(([id, before]) => ({ id, before }));
-  // Skip as many of the new records as the evictions made no room for.
-  const skipped = new Set(added.slice(added.length - excess + deleted.length));
-  return [...deleted, ...writes.filter((write) => !skipped.has(write))];
+  const additions = writes.filter(({ before }) => before === undefined);
+  const freeSlots = Math.max(0, incidentsMax - records.size);
+  if (additions.length <= freeSlots) return writes;
+  const writtenIds = new Set(writes.map(({ id }) => id));
+  const evictions = [...records]
+    .filter(([id, record]) => !writtenIds.has(id) && endedAtMs(record) < Infinity)
+    .sort(([, a], [, b]) => endedAtMs(a) - endedAtMs(b))
+    .slice(0, additions.length - freeSlots)
+    .map(([id, record]) => deletionOf(id, record));
+  const additionsWithoutSlot = new Set(additions.slice(freeSlots + evictions.length));
+  return [...evictions, ...writes.filter((write) => !additionsWithoutSlot.has(write))];
 };
 
-/** The record's occurrences. The latest is closed if the incident ended and recurred while no dashboard was running. */
+/** The record's occurrences. Closes the latest if the incident ended and recurred while no dashboard was running. */
 const storedOccurrences = (
   { earlierEndedByMs }: TrackedIncident,
   record: IncidentRecord | undefined,
 ): readonly Occurrence[] => {
   if (record === undefined) return [];
-  const [latest, ...others] = record.times;
-  if (latest === undefined || latest.untilMs !== undefined || record.changedAtMs >= earlierEndedByMs)
-    return record.times;
-  return [{ ...latest, untilMs: earlierEndedByMs, isLate: true }, ...others];
+  const hasMissedEnd = hasOpenOccurrence(record) && record.changedAtMs < earlierEndedByMs;
+  return hasMissedEnd ? closedLate(record, earlierEndedByMs) : record.times;
 };
 
-/** The new list of occurrences, or undefined if it is unchanged. `closingNotes` is given only if the incident has ended. */
-const updatedOccurrences = (
-  { firstMs, lastMs, worst }: TrackedIncident,
-  times: readonly Occurrence[],
-  closingNotes: readonly Note[] | undefined,
+/** The tracked occurrence as some dashboard has already recorded it: the latest stored one, if the two overlap. */
+const findRecorded = (
+  { firstSeenMs }: TrackedIncident,
+  [latest]: readonly Occurrence[],
+): Occurrence | undefined => {
+  if (latest === undefined) return undefined;
+  return latest.untilMs === undefined || latest.untilMs >= firstSeenMs ? latest : undefined;
+};
+
+const isTooShortToRecord = ({ firstSeenMs, lastSeenMs }: TrackedIncident): boolean =>
+  lastSeenMs - firstSeenMs < debounceMs;
+
+/** The occurrences to store for an active incident. Undefined if nothing needs to be written. */
+const withOccurrenceOpened = (
+  tracked: TrackedIncident,
+  stored: readonly Occurrence[],
 ): readonly Occurrence[] | undefined => {
-  const [latest] = times;
-  // A dashboard may already have recorded this occurrence.
-  const recorded = latest !== undefined && (latest.untilMs ?? Infinity) >= firstMs ? latest : undefined;
-  const observed = occurrenceOf(worst, firstMs);
-  // Too short to record.
-  if (recorded === undefined && lastMs - firstMs < debounceMs) return undefined;
-  // Still active: open an occurrence, unless there is one.
-  if (closingNotes === undefined) return recorded === undefined ? [observed, ...times] : undefined;
-  // The incident has ended: close its occurrence, unless another dashboard has done so.
-  if (recorded?.untilMs !== undefined) return undefined;
-  const { sinceMs } = recorded ?? observed;
-  const ended = {
-    ...(recorded === undefined || worst.nodes > recorded.nodes ? observed : recorded),
-    sinceMs,
-    untilMs: Math.max(sinceMs, lastMs),
-    said: closingNotes.flatMap((note) => (note.atMs < sinceMs ? [] : [noteText(note)])),
-  };
-  return [ended, ...(recorded === undefined ? times : times.slice(1))];
+  if (findRecorded(tracked, stored) !== undefined || isTooShortToRecord(tracked)) return undefined;
+  return [occurrenceOf(tracked.worst, tracked.firstSeenMs), ...stored];
+};
+
+/** The occurrences to store for an incident that has ended. Undefined if nothing needs to be written. */
+const withOccurrenceClosed = (
+  tracked: TrackedIncident,
+  stored: readonly Occurrence[],
+  notes: readonly Note[],
+): readonly Occurrence[] | undefined => {
+  const close = (occurrence: Occurrence): Occurrence => ({
+    ...occurrence,
+    untilMs: Math.max(occurrence.sinceMs, tracked.lastSeenMs),
+    said: notes.filter((note) => note.atMs >= occurrence.sinceMs).map(noteText),
+  });
+  const observed = occurrenceOf(tracked.worst, tracked.firstSeenMs);
+  const recorded = findRecorded(tracked, stored);
+  if (recorded === undefined) return isTooShortToRecord(tracked) ? undefined : [close(observed), ...stored];
+  // Another dashboard has already closed it.
+  if (recorded.untilMs !== undefined) return undefined;
+  const worst = observed.nodes > recorded.nodes ? observed : recorded;
+  return [close({ ...worst, sinceMs: recorded.sinceMs }), ...stored.slice(1)];
 };
 
 const withinRetention = (times: readonly Occurrence[], nowMs: number): readonly Occurrence[] =>
@@ -179,9 +211,9 @@ const withinRetention = (times: readonly Occurrence[], nowMs: number): readonly 
 
 const occurrenceOf = (
   { what, moment, effect, nodes, sinceMs }: ActiveIncident,
-  firstMs: number,
+  firstSeenMs: number,
 ): Occurrence => ({
-  sinceMs: Math.round(sinceMs ?? firstMs),
+  sinceMs: Math.round(sinceMs ?? firstSeenMs),
   what,
   moment,
   effect: effect.length <= effectLengthMax ? effect : `${effect.slice(0, effectLengthMax - 1)}…`,

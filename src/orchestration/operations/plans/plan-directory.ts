@@ -2,8 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, extname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { taskPlacesOf } from '../../work/index.ts';
-import { TaskLibrary } from '../../work/index.ts';
+import { TaskLibrary, taskPlacesOf } from '../../work/index.ts';
 import { OrchestrationError } from '../errors.ts';
 import { readNodeFile } from './node-files.ts';
 import type { OpenedPlan, PlanSource } from './plan-source.ts';
@@ -13,19 +12,21 @@ import { sourceCommit } from './source-commit.ts';
 const plansDirectory = 'orchestration';
 
 /** The built-in plans. A user's plan with the same name takes precedence. */
-const builtInPlans = fileURLToPath(new URL('../../../../puppet/orchestration', import.meta.url));
+const builtInDirectory = fileURLToPath(new URL('../../../../puppet/orchestration', import.meta.url));
 
 const extensions = ['.yaml', '.yml'] as const;
 
-const plansIn = (directory: string): readonly string[] =>
+const hasPlanExtension = (file: string): boolean => extensions.some((extension) => file.endsWith(extension));
+
+const planNamesIn = (directory: string): readonly string[] =>
   existsSync(directory)
     ? readdirSync(directory)
-        .filter((name) => extensions.some((extension) => name.endsWith(extension)))
+        .filter((name) => hasPlanExtension(name))
         .map((name) => basename(name, extname(name)))
         .toSorted()
     : [];
 
-const planIn = (directory: string, plan: string): string | undefined =>
+const findPlanFile = (directory: string, plan: string): string | undefined =>
   extensions.map((extension) => join(directory, `${plan}${extension}`)).find((path) => existsSync(path));
 
 export interface NamedPlan {
@@ -35,24 +36,30 @@ export interface NamedPlan {
 
 /** All plans that can be run by their names alone. */
 export const namedPlans = (root: string): readonly NamedPlan[] => {
-  const places = [builtInPlans, resolve(root, plansDirectory)];
-  const found = new Map(
-    places.flatMap((directory) =>
-      plansIn(directory).map((name) => [name, planIn(directory, name) ?? ''] as const),
-    ),
-  );
-  return [...found].map(([name, file]) => ({ name, file })).toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const fileByName = new Map<string, string>();
+  // The user's plans come last, so that they replace built-in ones.
+  for (const directory of [builtInDirectory, resolve(root, plansDirectory)])
+    for (const name of planNamesIn(directory)) fileByName.set(name, findPlanFile(directory, name) ?? '');
+  return [...fileByName]
+    .map(([name, file]) => ({ name, file }))
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 };
 
 const unknownPlan = (text: string, root: string): Error => {
-  const known = namedPlans(root).map(({ name }) => name);
+  const names = namedPlans(root).map(({ name }) => name);
   return new OrchestrationError(
     'invalid_request',
-    `there is no plan ${text} in ${plansDirectory}/: give one of ${known.join(', ')}, or the path of a file, such as ./${text}.yaml`,
+    `there is no plan ${text} in ${plansDirectory}/: give one of ${names.join(', ')}, or the path of a file, such as ./${text}.yaml`,
   );
 };
 
-/** The absolute path of what to upload: `path` from `directory`, or else `MODULE/FILE` in the module's `files`, as in Bolt. */
+/** `MODULE/FILE`, such as `nginx/conf/site.conf`. */
+const moduleFilePattern = /^([a-z][a-z0-9_]*)\/(.+)$/s;
+
+/**
+ * Finds the file to upload, and returns its absolute path. `path` is relative to `directory`. If nothing is there, it is read as
+ * `MODULE/FILE`, as in Bolt: a file in a Puppet module of the project at `root`.
+ */
 export const uploadSource = (
   path: string,
   directory: string,
@@ -60,43 +67,56 @@ export const uploadSource = (
   { modulepath }: PlanDirectoryOptions = {},
 ): string | undefined => {
   const directPath = resolve(directory, path);
-  const [, module, file] = /^([a-z][a-z0-9_]*)\/(.+)$/s.exec(path) ?? [];
   if (path !== '' && existsSync(directPath)) return directPath;
+  const [, module, file] = moduleFilePattern.exec(path) ?? [];
   if (module === undefined || file === undefined) return undefined;
-  const { modulepath: places, project } = taskPlacesOf(modulepath, root);
-  const modules = [
-    ...(project?.name === module ? [project.directory] : []),
-    ...places.map((one) => join(one, module)),
-  ];
-  return modules.flatMap((one) => [join(one, 'files', file), join(one, file)]).find((one) => existsSync(one));
+  const { modulepath: searchPath, project } = taskPlacesOf(modulepath, root);
+  const moduleDirectories = searchPath.map((parent) => join(parent, module));
+  // A Bolt project is itself a module.
+  if (project?.name === module) moduleDirectories.unshift(project.directory);
+  return moduleDirectories
+    .flatMap((moduleDirectory) => [join(moduleDirectory, 'files', file), join(moduleDirectory, file)])
+    .find((candidate) => existsSync(candidate));
 };
 
-/** `text` is a plan's name or path. The result also reads its sub-plans, scripts and uploads; for these last two, a string is an error. */
-const openPlan = (text: string, root: string, options: PlanDirectoryOptions): OpenedPlan => {
-  const isPath = text.includes('/') || extensions.some((extension) => text.endsWith(extension));
-  const file = resolve(root, isPath ? text : join(plansDirectory, text));
-  const directory = dirname(file);
-  const name = isPath ? basename(file, extname(file)) : text;
-  const pathOf = (plan: string): string | undefined =>
-    plan === name && isPath ? file : (planIn(directory, plan) ?? planIn(builtInPlans, plan));
-  if (isPath && !existsSync(file))
-    throw new OrchestrationError('invalid_request', `there is no file ${text}`);
-  if (isPath && statSync(file).isDirectory())
-    throw new OrchestrationError('invalid_request', `${text} is a directory: specify a plan file`);
-  if (pathOf(name) === undefined) throw unknownPlan(text, root);
+interface PlanLocation {
+  readonly name: string;
+  /** Where the plan's sub-plans are looked for, before the built-in plans. */
+  readonly directory: string;
+  /** Set if the user named the plan by its path. */
+  readonly explicitFile?: string;
+}
+
+const locatePlan = (nameOrPath: string, root: string): PlanLocation => {
+  const isPath = nameOrPath.includes('/') || hasPlanExtension(nameOrPath);
+  if (!isPath) return { name: nameOrPath, directory: dirname(resolve(root, plansDirectory, nameOrPath)) };
+  const file = resolve(root, nameOrPath);
+  if (!existsSync(file)) throw new OrchestrationError('invalid_request', `there is no file ${nameOrPath}`);
+  if (statSync(file).isDirectory())
+    throw new OrchestrationError('invalid_request', `${nameOrPath} is a directory: specify a plan file`);
+  return { name: basename(file, extname(file)), directory: dirname(file), explicitFile: file };
+};
+
+const isBuiltIn = (file: string | undefined): boolean =>
+  file !== undefined && dirname(file) === builtInDirectory;
+
+/** Gives access to a plan, its Git commit, and the files that it refers to. On failure, `script` and `upload` return an error message. */
+const openPlan = (nameOrPath: string, root: string, options: PlanDirectoryOptions): OpenedPlan => {
+  const { name, directory, explicitFile } = locatePlan(nameOrPath, root);
+  /** The file of the plan itself, or of a sub-plan. */
+  const pathOf = (plan: string): string | undefined => {
+    if (plan === name && explicitFile !== undefined) return explicitFile;
+    return findPlanFile(directory, plan) ?? findPlanFile(builtInDirectory, plan);
+  };
+  if (pathOf(name) === undefined) throw unknownPlan(nameOrPath, root);
   return {
     name,
     read: (plan) => {
       const path = pathOf(plan);
-      return path === undefined
-        ? undefined
-        : {
-            file: dirname(path) === builtInPlans ? basename(path) : relative(root, path),
-            content: readFileSync(path),
-          };
+      if (path === undefined) return undefined;
+      return { file: isBuiltIn(path) ? basename(path) : relative(root, path), content: readFileSync(path) };
     },
-    commit: (onProblem) =>
-      dirname(pathOf(name) ?? '') === builtInPlans ? undefined : sourceCommit(directory, onProblem),
+    commit: (onProblem) => (isBuiltIn(pathOf(name)) ? undefined : sourceCommit(directory, onProblem)),
     script: (path, planFile) => {
       try {
         return readFileSync(resolve(root, dirname(planFile), path));
@@ -109,7 +129,7 @@ const openPlan = (text: string, root: string, options: PlanDirectoryOptions): Op
       const found = uploadSource(path, resolve(root, dirname(planFile)), root, options);
       if (found === undefined)
         return `there is no file ${path}: the path is relative to the plan, or MODULE/FILE`;
-      // End the path with the file's own name, even if it is `root` itself, because the uploaded copy is named after it.
+      // The uploaded copy is named after the path's last part. A plain `relative(root, found)` has none if `root` itself is uploaded.
       return { source: join(relative(root, dirname(found)), basename(found)) };
     },
   };
@@ -121,7 +141,7 @@ const planFilesIn = (path: string, root: string): readonly string[] | undefined 
   const isPlan = namedPlans(root).some(({ name }) => name === path);
   if (isPlan || statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) return undefined;
   return readdirSync(directory)
-    .filter((name) => !name.startsWith('.') && extensions.some((extension) => name.endsWith(extension)))
+    .filter((name) => !name.startsWith('.') && hasPlanExtension(name))
     .toSorted()
     .map((name) => join(directory, name));
 };

@@ -19,27 +19,27 @@ const catalogPackagesOf = ({ steps }: Plan): readonly StoredPackage[] =>
     });
 
 /**
- * The packages of scripts and tasks (`work.sent`) that are not needed to repeat their step: either every target has kept a copy, or the
- * work is signed and so cannot be repeated at all.
+ * The package of a script or task (`work.sent`) stays in the store so that its step can be repeated. It is obsolete if every target has kept
+ * a copy, or if the work is signed, since signed work cannot be repeated.
  */
 const obsoleteProgramPackagesOf = ({ id, run: { plan }, orders }: RunFacts): readonly StoredPackage[] =>
   plan.steps.flatMap((step) => {
     const { name, work, targets } = step;
+    if (!('sent' in work) || work.sent === undefined) return [];
     // A plan named `rerun` repeats a step on only some of its targets. The others may still need the package.
-    if (!('sent' in work) || plan.name === 'rerun') return [];
-    // The node reports this in the result of the step's first attempt, the order `STEP.1`.
-    const hasCopy = (node: string): boolean =>
-      orders.get(orderKey(node, id, `${name}.1`))?.result?.keepsSent === true;
-    return isSigned(step) || targets.every(hasCopy) ? (work.sent ?? []) : [];
+    if (plan.name === 'rerun') return [];
+    const hasKeptCopy = (node: string): boolean => {
+      const firstAttempt = orders.get(orderKey(node, id, `${name}.1`));
+      return firstAttempt?.result?.keepsSent === true;
+    };
+    return isSigned(step) || targets.every(hasKeptCopy) ? work.sent : [];
   });
 
-/** Returns no more deletions than fit into one write, because any client can write a run that claims any number of parts. */
+/** The deletions of the packages' parts. They are capped at one write, because the number of parts comes unchecked from a client. */
 export const packageDeletions = (facts: RunFacts): readonly Operation[] => {
+  const packages = [...catalogPackagesOf(facts.run.plan), ...obsoleteProgramPackagesOf(facts)];
   const deletions: Operation[] = [];
-  for (const { digest, parts: count } of [
-    ...catalogPackagesOf(facts.run.plan),
-    ...obsoleteProgramPackagesOf(facts),
-  ])
+  for (const { digest, parts: count } of packages)
     for (let part = 0; part < count && deletions.length < limits.operationsPerWriteMax; part += 1)
       deletions.push({ kind: 'delete', key: packagePartKey(digest, part), preconditions: {} });
   return deletions;

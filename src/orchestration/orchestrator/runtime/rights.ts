@@ -4,7 +4,7 @@
  * A future records its writer in two ways: `producer` is just 'realm:name', and `author` is JSON that also has the token claims or
  * certificate extensions on which policies can depend. Older servers recorded no author.
  */
-import { orderKey, type RunFacts } from '../../plans/index.ts';
+import { orderKey, type RunFacts, type Step } from '../../plans/index.ts';
 import { denied, writeRefusal, type Failure, type Future, type Operation } from '../../../protocol/index.ts';
 import {
   decodeAuthor,
@@ -20,13 +20,15 @@ import {
 } from '../../../protocol/scopes/index.ts';
 import { turnAtWorkKey, turnGrantedKey, turnKey, turnPlanKey } from '../../../protocol/waiting/index.ts';
 
-/** The identity whose permissions a write has: an author, as `actorOf` returns it, or a node's plain 'realm:name'. */
+/** The identity whose permissions a write has: an author's JSON, or a node's plain 'realm:name'. */
 export type Actor = string;
 
 /** The identity of a future's writer. Use this, not `producer`, for a run or a schedule: a deny rule may depend on the author's claims. */
 export const actorOf = ({ author, producer }: Pick<Future, 'author' | 'producer'>): Actor => {
+  if (author !== undefined) return author;
+  // Treat the producer as an author whose claims are unknown. An invalid producer is passed on, and `rightsOf` refuses it.
   const principal = parsePrincipal(producer);
-  return author ?? (principal === undefined ? producer : encodeAuthor(principal));
+  return principal === undefined ? producer : encodeAuthor(principal);
 };
 
 export interface Rights {
@@ -36,29 +38,33 @@ export interface Rights {
   readonly subject: Principal;
   /** What the policies allow this identity. */
   readonly scope: Scope;
-  /** What to add to a refusal. */
+  /** Advice to append to the message of a refusal. Usually empty. */
   readonly hint: string;
 }
 
 const unknownClaimsHint =
   ". An older server accepted this run or schedule without recording its author's claims or certificate extensions, so all deny rules that depend on them apply and such allow rules do not: upgrade all servers, then start the run or add the schedule again";
 
+const nameOf = ({ realm, name }: Principal): string => `${realm}:${name}`;
+
 /** Undefined if the actor is not a valid identity. */
 export const rightsOf = (policies: Policies, actor: Actor): Rights | undefined => {
   // An actor is either an author encoded as JSON or 'realm:name'. Realm names contain no braces.
   const author = actor.startsWith('{') ? decodeAuthor(actor) : undefined;
-  const subject = author === undefined ? parsePrincipal(actor) : principalOf(policies, author);
+  if (author !== undefined) {
+    const subject = principalOf(policies, author);
+    const hint = hasUnknownVariables(policies, author) ? unknownClaimsHint : '';
+    return { name: nameOf(subject), subject, scope: scopeOf(policies, author), hint };
+  }
+  const subject = parsePrincipal(actor);
   if (subject === undefined) return undefined;
-  const hasUnknownClaims = author !== undefined && hasUnknownVariables(policies, author);
-  return {
-    name: `${subject.realm}:${subject.name}`,
-    subject,
-    scope: author === undefined ? policies.scopeFor(subject) : scopeOf(policies, author),
-    hint: hasUnknownClaims ? unknownClaimsHint : '',
-  };
+  return { name: nameOf(subject), subject, scope: policies.scopeFor(subject), hint: '' };
 };
 
-/** The principal to write as, or the refusal. Only gateways enforce a policy file, and the orchestrator's writes bypass them. */
+/**
+ * Returns the principal to write as, or the refusal. The orchestrator must check its own writes, because they bypass the gateways, which
+ * enforce the policy file for clients.
+ */
 export const authorizeWrite = (
   policies: Policies,
   actor: Actor,
@@ -95,9 +101,37 @@ const turnPermissions = (node: string, turn: string): readonly (readonly [KeyVer
   ['reject', turnAtWorkKey(node, turn)],
 ];
 
+const refusalMessage = ({ name, hint }: Rights, verb: KeyVerb, key: string): string =>
+  denied(verb, key, name).failure.message + hint;
+
+const firstTurnRefusal = (rights: Rights, steps: readonly Step[]): string | undefined => {
+  for (const { turn, noop, targets } of steps) {
+    if (turn === undefined || noop) continue;
+    for (const node of targets)
+      for (const [verb, key] of turnPermissions(node, turn.name))
+        if (!rights.scope.allows(verb, key)) return refusalMessage(rights, verb, key);
+  }
+  return undefined;
+};
+
+/** Checks only each node's first order. `STEP.1` is the order for a step's first attempt. */
+const firstOrderRefusal = (rights: Rights, runId: string, steps: readonly Step[]): string | undefined => {
+  const mayOrderAllNodes = rights.scope.allowsPattern('resolve', orderKey('*', runId, '*'));
+  if (mayOrderAllNodes) return undefined;
+  const checkedNodes = new Set<string>();
+  for (const { name, targets } of steps)
+    for (const node of targets) {
+      if (checkedNodes.has(node)) continue;
+      const key = orderKey(node, runId, `${name}.1`);
+      if (!rights.scope.allows('resolve', key)) return refusalMessage(rights, 'resolve', key);
+      checkedNodes.add(node);
+    }
+  return undefined;
+};
+
 /**
- * The first order that the run may not issue, or the first turn that it may not take. This is checked before the run starts, so that it does
- * not fail in the middle.
+ * The refusal message for the first turn that the run may not take, or the first order that it may not issue. This is checked before the run
+ * starts, so that it does not fail in the middle.
  */
 export const missingRight = (
   policies: Policies,
@@ -107,26 +141,10 @@ export const missingRight = (
   const rights = rightsOf(policies, actor);
   // `authorizeWrite` refuses every write of an invalid actor anyway.
   if (rights === undefined) return undefined;
-  const { scope, hint } = rights;
-  const refused = (verb: KeyVerb, key: string): string =>
-    denied(verb, key, rights.name).failure.message + hint;
   const steps = run.plan.steps.filter(
     ({ work, name }) => work.kind !== 'approve' && !run.skip.includes(name),
   );
-  // Check the turns. Noop runs and noop steps take none.
-  for (const { turn, noop, targets } of run.noop ? [] : steps)
-    for (const node of turn === undefined || noop ? [] : targets)
-      for (const [verb, key] of turnPermissions(node, turn?.name ?? ''))
-        if (!scope.allows(verb, key)) return refused(verb, key);
-  // Check the orders: all at once if possible, otherwise each node's first order (`STEP.1` is a step's first attempt).
-  if (scope.allowsPattern('resolve', orderKey('*', id, '*'))) return undefined;
-  const checkedNodes = new Set<string>();
-  for (const { name, targets } of steps)
-    for (const node of targets) {
-      if (checkedNodes.has(node)) continue;
-      const key = orderKey(node, id, `${name}.1`);
-      if (!scope.allows('resolve', key)) return refused('resolve', key);
-      checkedNodes.add(node);
-    }
-  return undefined;
+  // A noop run takes no turns.
+  const turnRefusal = run.noop ? undefined : firstTurnRefusal(rights, steps);
+  return turnRefusal ?? firstOrderRefusal(rights, id, steps);
 };

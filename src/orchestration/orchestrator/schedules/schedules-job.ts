@@ -34,22 +34,24 @@ const retryRefusedMs = 60_000;
 
 /** One schedule, as the subscription has reported it. */
 interface Entry {
-  schedule?: Future | undefined;
+  definition?: Future | undefined;
   state?: Future | undefined;
   /** A start is in progress, or waits for its retry. */
   isBusy: boolean;
-  /** The revision of the job's last write. `state` is outdated until `observedRevision` has reached it. */
+  /** The revision at which this job last wrote the state. */
   writtenRevision: number;
-  /** The revision of the state's last change, which may be its deletion. */
+  /** The revision of the state's last change or deletion that the subscription has reported. */
   observedRevision: number;
   /** The schedule's revision at the last warning, so that a problem is logged once. */
   warnedRevision?: number | undefined;
 }
 
-/** A schedule with its next start time to handle. */
+const isStateOutdated = (entry: Entry): boolean => entry.observedRevision < entry.writtenRevision;
+
+/** A parsed schedule and its parsed state, with the next start time to handle. */
 interface NextStart extends KnownSchedule {
-  /** The future that holds the schedule's definition. */
-  readonly future: Future;
+  /** The future from which `schedule` was parsed. */
+  readonly definition: Future;
   readonly status: 'later' | 'now' | 'missed';
   readonly dueMs: number;
 }
@@ -76,12 +78,12 @@ export class SchedulesJob implements Job {
         observedRevision: 0,
       };
       this.#entries.set(parsedKey.name, entry);
-      if (parsedKey.kind === 'schedule') entry.schedule = futureAfter(change);
+      if (parsedKey.kind === 'schedule') entry.definition = futureAfter(change);
       else {
         entry.state = futureAfter(change);
         entry.observedRevision = change.revision;
       }
-      if (entry.schedule === undefined && entry.state === undefined) this.#entries.delete(parsedKey.name);
+      if (entry.definition === undefined && entry.state === undefined) this.#entries.delete(parsedKey.name);
     }
     this.#isCaughtUp ||= caughtUp;
     this.#entriesChanged.notify();
@@ -94,10 +96,11 @@ export class SchedulesJob implements Job {
       const nowMs = yield* store.clusterTimeMs();
       let waitMs = checkEachMs;
       for (const entry of this.#entries.values()) {
-        if (entry.isBusy || entry.observedRevision < entry.writtenRevision) continue;
+        if (entry.isBusy || isStateOutdated(entry)) continue;
         const next = this.#nextStart(entry, nowMs);
-        if (next?.status === 'later') waitMs = Math.min(waitMs, next.dueMs - nowMs);
-        else if (next !== undefined) driver.spawn(this.#handleStart(entry, next, nowMs));
+        if (next === undefined) continue;
+        if (next.status === 'later') waitMs = Math.min(waitMs, next.dueMs - nowMs);
+        else driver.spawn(this.#handleStart(entry, next, nowMs));
       }
       yield* this.#entriesChanged.wait(Math.max(1, waitMs));
     }
@@ -105,15 +108,16 @@ export class SchedulesJob implements Job {
 
   /** Undefined if the schedule never starts again. Clients write schedules, so an invalid one is logged and ignored. */
   #nextStart(entry: Entry, nowMs: number): NextStart | undefined {
-    const { schedule: future, state } = entry;
-    if (future?.state !== 'resolved') return undefined;
+    const { definition, state } = entry;
+    if (definition?.state !== 'resolved') return undefined;
     try {
-      const read = readKnownSchedule(future, state);
+      const read = readKnownSchedule(definition, state);
       if (!read.ok) throw new Error(read.problem);
       const due = dueAt(read.value.schedule, read.value.state, nowMs);
-      return due.kind === 'never' ? undefined : { ...read.value, future, status: due.kind, dueMs: due.atMs };
+      if (due.kind === 'never') return undefined;
+      return { ...read.value, definition, status: due.kind, dueMs: due.atMs };
     } catch (error) {
-      this.#warnOnce(entry, future, errorMessage(error));
+      this.#warnOnce(entry, definition, errorMessage(error));
       return undefined;
     }
   }
@@ -122,41 +126,48 @@ export class SchedulesJob implements Job {
     assert(!next.state.isPaused, `schedule ${next.name} would start although it is paused`);
     entry.isBusy = true;
     const action = yield* this.#decide(next, nowMs);
-    const outcome = action.kind === 'wait' ? action : yield* this.#write(next, action);
-    if (outcome.kind === 'written') {
-      entry.writtenRevision = outcome.result.revision;
-      entry.warnedRevision = undefined;
-    } else if (outcome.kind === 'refused') {
-      this.#warnOnce(entry, next.future, outcome.failure.message);
-      yield* sleep(retryRefusedMs);
-    } else {
-      yield* sleep(retryMs);
-    }
+    if (action.kind === 'wait') yield* sleep(retryMs);
+    else yield* this.#writeOrBackOff(entry, next, action);
     entry.isBusy = false;
     this.#entriesChanged.notify();
   }
 
   *#decide(next: NextStart, nowMs: number): Coroutine<ScheduleAction | { readonly kind: 'wait' }> {
     const { store } = this.#context;
-    const { name, schedule, state, future, status, dueMs } = next;
+    const { name, schedule, state, definition, status, dueMs } = next;
     // A published plan is started through a request, so its previous run may not exist yet.
     if (state.run !== undefined && (yield* hasOpenRequest(store, name, state.run))) return { kind: 'wait' };
     const previous = state.run && (yield* readPreviousRun(store, state.run));
     if (status === 'missed') return { kind: 'skip', reason: whyMissed(previous, dueMs) };
     // Two runs of one schedule would do the same work twice.
     if (previous !== undefined && isInProgress(previous)) return { kind: 'wait' };
-    const resumes = previous && (yield* progressToResume(store, previous, future));
-    const occurrence = { name, schedule, actor: actorOf(future), dueMs, nowMs, resumes };
+    // If the previous run's window closed before its work was done, the new run may continue that work.
+    const resumes = previous && (yield* progressToResume(store, previous, definition));
+    const occurrence = { name, schedule, actor: actorOf(definition), dueMs, nowMs, resumes };
     if (schedule.published === true) return yield* scheduledRequest(this.#context, occurrence);
     return yield* scheduledRun(this.#context, occurrence);
+  }
+
+  /** Pauses after a failed write. `#watchStartTimes` then retries the start if it is still due. */
+  *#writeOrBackOff(entry: Entry, next: NextStart, action: ScheduleAction): Coroutine {
+    const outcome = yield* this.#write(next, action);
+    if (outcome.kind === 'written') {
+      entry.writtenRevision = outcome.result.revision;
+      entry.warnedRevision = undefined;
+    } else if (outcome.kind === 'refused') {
+      this.#warnOnce(entry, next.definition, outcome.failure.message);
+      yield* sleep(retryRefusedMs);
+    } else {
+      yield* sleep(retryMs);
+    }
   }
 
   /** Writes the run and the new state atomically, as the schedule's author, unless the state has changed since it was read. */
   *#write(next: NextStart, action: ScheduleAction): Coroutine<WriteOutcome> {
     const { store, policies } = this.#context;
-    const { future, stateRevision } = next;
+    const { definition, stateRevision } = next;
     const stateWrite = resolveTo(
-      stateKeyOfSchedule(future.key),
+      stateKeyOfSchedule(definition.key),
       writeScheduleState(stateAfter(next, action)),
       {
         contentType: recordContentType,
@@ -164,11 +175,11 @@ export class SchedulesJob implements Job {
         supersede: true,
       },
     );
-    const actor = actorOf(future);
+    const actor = actorOf(definition);
     // `actor` decides the write's permissions. `attribution` is who the written futures name as their writer.
     const attribution = {
-      producer: rightsOf(policies(), actor)?.name ?? future.producer,
-      author: future.author,
+      producer: rightsOf(policies(), actor)?.name ?? definition.producer,
+      author: definition.author,
     };
     const operations = action.kind === 'start' ? action.operations : [];
     const outcome = yield* store.write(actor, [stateWrite, ...operations], attribution);
@@ -185,15 +196,21 @@ export class SchedulesJob implements Job {
   }
 }
 
+const wasInProgressAt = (run: PreviousRun, atMs: number): boolean => {
+  if (isInProgress(run)) return true;
+  const finishedAtMs = run.result?.changedAtMs ?? 0;
+  return finishedAtMs > atMs;
+};
+
 const whyMissed = (previous: PreviousRun | undefined, dueMs: number): string =>
-  previous !== undefined && (isInProgress(previous) || (previous.result?.changedAtMs ?? 0) > dueMs)
+  previous !== undefined && wasInProgressAt(previous, dueMs)
     ? `the previous run ${previous.id} was still in progress`
     : 'no server could start the run in time';
 
-/** `leftOut` is the stored name of the last skipped start. */
+/** A skipped start is recorded in the state's `leftOut`, and the next run clears that field. */
 const stateAfter = ({ state, dueMs }: NextStart, action: ScheduleAction): ScheduleState => {
-  const { leftOut: _, ...rest } = state;
+  const { leftOut: _, ...stateWithoutSkip } = state;
   return action.kind === 'start'
-    ? { ...rest, sinceMs: dueMs, run: action.run }
-    : { ...rest, sinceMs: dueMs, leftOut: { atMs: dueMs, reason: action.reason } };
+    ? { ...stateWithoutSkip, sinceMs: dueMs, run: action.run }
+    : { ...stateWithoutSkip, sinceMs: dueMs, leftOut: { atMs: dueMs, reason: action.reason } };
 };

@@ -32,15 +32,16 @@ export const resultOf = (
   cause: string | undefined,
 ): PlanResult => {
   const unfinished = outcomeOfUnfinished(outcome, cause);
-  return shrinkToFit({
-    outcome,
-    ...(cause !== undefined && { cause: causeSentence(cause, 'failed') }),
-    steps: steps.map((state) => ({
-      ...stepResult(state, unfinished),
-      // `only` limits a step to targets with certain earlier results. `due` lists those that a resumed run must not test again.
-      ...(state.step.only !== undefined && { due: dueTargets(state, steps) }),
-    })),
+  const stepResults = steps.map((state): StepResult => {
+    const result = stepResult(state, unfinished);
+    if (state.step.only === undefined) return result;
+    // A step with `only` runs on the targets whose earlier results pass a test. Half-done work could make a target fail that test when the
+    // run is resumed, so `due` records the targets that must then run without being tested again.
+    return { ...result, due: dueTargets(state, steps) };
   });
+  if (cause === undefined) return shrinkToFit({ outcome, steps: stepResults });
+  // 'failed' only chooses the wording that replaces a blank cause.
+  return shrinkToFit({ outcome, cause: causeSentence(cause, 'failed'), steps: stepResults });
 };
 
 /** Sorts the step's targets into `done` (succeeded) and `leftOut` (failed, skipped or unfinished). */
@@ -103,8 +104,8 @@ const withShortCauses = (step: StepResult, length: number): StepResult => ({
 
 const withoutFailedTargets = ({ name, outcome, cause, done, due, leftOut }: StepResult): StepResult => {
   const count = Object.keys(leftOut).length;
-  const short = cause && shortened(cause, 30);
-  const summary = count === 0 ? short : tooManyFailuresToList(short, count);
+  const shortCause = cause && shortened(cause, 30);
+  const summary = count === 0 ? shortCause : tooManyFailuresToList(shortCause, count);
   return {
     name,
     outcome,

@@ -34,35 +34,40 @@ export const dependenciesOf = (step: Step): readonly string[] => [
 ];
 
 /** Whether the outcome of an earlier step, or of the same target in that step, satisfies the need. */
-export const isMetBy = ({ ok }: Pick<Need, 'ok'>, outcome: Outcome): boolean => !ok || isOk(outcome);
+export const isMetBy = ({ ok: mustSucceed }: Pick<Need, 'ok'>, outcome: Outcome): boolean =>
+  !mustSucceed || isOk(outcome);
 
-/** A finished step. It is excluded if the operator skipped it or its condition is false: the outcome is then `skipped`, but no failure. */
 export interface StepEnd {
   readonly outcome: Outcome;
+  /** The operator skipped the step, or its condition is false. The outcome is then `skipped`, but this is not a failure. */
   readonly isExcluded: boolean;
 }
 
-/** How one earlier step's outcome counts towards a condition. A condition on a sub-plan has one vote per step. */
+/** A condition such as `when: deploy.ok` refers to one earlier step, or to all steps of a sub-plan. Each of these steps casts a vote. */
 export type Vote = 'for' | 'against' | 'neither';
-
-/**
- * `is` is the outcome that the condition asks for, and `caught` lists the steps whose failures it ignores. `failed` covers every outcome
- * that is not ok. A sub-plan is `ok` if it has not failed and at least one of its steps has run.
- */
-export const voteOf = (
-  { is, caught = [] }: Condition,
-  { name }: Pick<Step, 'name'>,
-  { outcome, isExcluded }: StepEnd,
-): Vote => {
-  const hasFailed = !isOk(outcome) && !isExcluded && !caught.includes(name);
-  if (is === 'failed') return hasFailed ? 'for' : 'neither';
-  if (is === 'ok' && hasFailed) return 'against';
-  return (is === 'ok' ? outcome !== 'skipped' : outcome === is) ? 'for' : 'neither';
-};
 
 /** Evaluates one condition. A step runs only if all of its conditions hold. */
 export const conditionHolds = (votes: readonly Vote[]): boolean =>
   votes.includes('for') && !votes.includes('against');
+
+/** The vote of one finished step. `caught` lists the steps whose failures are caught inside their sub-plan. */
+export const voteOf = (
+  { is: wantedOutcome, caught = [] }: Condition,
+  { name }: Pick<Step, 'name'>,
+  { outcome, isExcluded }: StepEnd,
+): Vote => {
+  const hasFailed = !isOk(outcome) && !isExcluded && !caught.includes(name);
+  switch (wantedOutcome) {
+    case 'ok':
+      // No step may have failed, and at least one must have run.
+      if (hasFailed) return 'against';
+      return outcome === 'skipped' ? 'neither' : 'for';
+    case 'failed':
+      return hasFailed ? 'for' : 'neither';
+    default:
+      return outcome === wantedOutcome ? 'for' : 'neither';
+  }
+};
 
 /** Whether the step runs only after a failure, such as a rollback. */
 export const isRecoveryStep = ({ when }: Step): boolean =>
@@ -98,12 +103,14 @@ export const admissionOf = (
   window?: ClosedWindow,
 ): Admission => {
   const concurrency = concurrencyOf(step);
-  const { maxFailures = Infinity } = step;
-  if (failed > maxFailures) return { kind: 'never', reason: words.tooManyFailed(maxFailures) };
+  // Without `max_failures`, all targets are tried, although the first failure already fails the step.
+  const { maxFailures } = step;
+  if (maxFailures !== undefined && failed > maxFailures)
+    return { kind: 'never', reason: words.tooManyFailed(maxFailures) };
   if (isBlockedByWindow(step, window)) {
-    // A step that has already failed finishes now, so that its recovery steps can start.
-    const isOver = window === 'closed' || failed > (step.maxFailures ?? 0);
-    return { kind: isOver ? 'never' : 'later', reason: words.windowClosed };
+    // A step that has already failed finishes without waiting for `closed`, so that its recovery steps can still start.
+    const hasStepFailed = failed > (maxFailures ?? 0);
+    return { kind: window === 'closed' || hasStepFailed ? 'never' : 'later', reason: words.windowClosed };
   }
   return running < concurrency ? now : { kind: 'later', reason: words.waitsForSlot(concurrency) };
 };
@@ -122,23 +129,25 @@ export const outcomeOfStep = (
   let failures = 0;
   for (const count of bad.values()) failures += count;
   // `max_failures` never overrides a refused approval.
-  if (failures <= (work.kind === 'approve' ? 0 : maxFailures)) return hasChanged ? 'changed' : 'unchanged';
-  // Skipped targets are only a consequence, so the other outcomes decide.
-  const [outcome = 'skipped', ...others] = [...bad.keys()].filter((badOutcome) => badOutcome !== 'skipped');
-  return others.length === 0 ? outcome : 'failed';
+  const failuresTolerated = work.kind === 'approve' ? 0 : maxFailures;
+  if (failures <= failuresTolerated) return hasChanged ? 'changed' : 'unchanged';
+  // Targets are skipped as a consequence of other problems. If all other bad outcomes agree, such as `timed_out`, the step has that outcome.
+  const causes = [...bad.keys()].filter((outcome) => outcome !== 'skipped');
+  if (causes.length > 1) return 'failed';
+  return causes[0] ?? 'skipped';
 };
 
-/** Maps the step's concurrency and failure limits. If `change` returns undefined, the limit is removed. */
+/** Passes the step's `concurrency` (as 'work') and `maxFailures` (as 'failures') through `change`. Undefined removes a limit. */
 export const withLimits = (
   { concurrency, maxFailures, ...rest }: Step,
-  change: (limit: number, of: 'work' | 'failures') => number | undefined,
+  change: (limit: number, kind: 'work' | 'failures') => number | undefined,
 ): Step => {
-  const work = concurrency && change(concurrency, 'work');
-  const failures = maxFailures === undefined ? undefined : change(maxFailures, 'failures');
+  const newConcurrency = concurrency && change(concurrency, 'work');
+  const newMaxFailures = maxFailures === undefined ? undefined : change(maxFailures, 'failures');
   return {
     ...rest,
-    ...(work !== undefined && { concurrency: work }),
-    ...(failures !== undefined && { maxFailures: failures }),
+    ...(newConcurrency !== undefined && { concurrency: newConcurrency }),
+    ...(newMaxFailures !== undefined && { maxFailures: newMaxFailures }),
   };
 };
 
@@ -161,20 +170,18 @@ const limitsCache = new WeakMap<Step, Limits>();
 export const limitsOf = (step: Step): Limits => {
   const cached = limitsCache.get(step);
   if (cached !== undefined) return cached;
-  const count = Math.max(step.targets.length, 1);
+  const canRunAtOnce = (count: number): boolean =>
+    count === 0 || admissionOf(step, { running: count - 1, failed: 0 }).kind === 'now';
+  const continuesAfter = (failed: number): boolean =>
+    admissionOf(step, { running: 0, failed }).kind !== 'never';
+  const succeedsDespite = (failed: number): boolean =>
+    isOk(outcomeOfStep(step, { hasChanged: false, bad: new Map([['failed', failed]]) }));
+  // An approval step has no targets, and is treated as one.
+  const targetCount = Math.max(step.targets.length, 1);
   const limits = {
-    atOnce: largestWhere(
-      count,
-      (concurrent) =>
-        concurrent === 0 || admissionOf(step, { running: concurrent - 1, failed: 0 }).kind === 'now',
-    ),
-    failuresMaxToContinue: largestWhere(
-      count,
-      (failed) => admissionOf(step, { running: 0, failed }).kind !== 'never',
-    ),
-    failuresMaxToSucceed: largestWhere(count, (failed) =>
-      isOk(outcomeOfStep(step, { hasChanged: false, bad: new Map([['failed', failed]]) })),
-    ),
+    atOnce: largestWhere(targetCount, canRunAtOnce),
+    failuresMaxToContinue: largestWhere(targetCount, continuesAfter),
+    failuresMaxToSucceed: largestWhere(targetCount, succeedsDespite),
   };
   limitsCache.set(step, limits);
   return limits;

@@ -4,8 +4,9 @@
  */
 import type { NodeRecord } from './node-record.ts';
 
-/** A fact with a longer string, or with more JSON in all, is not published: each selection reads the records of all nodes. */
+/** The limit for one string in a published fact. Facts must be small, because selecting nodes reads the records of all nodes. */
 export const factLengthMax = 256;
+/** The limit for a whole array or hash, as JSON. */
 export const structuredFactLengthMax = 4096;
 
 type Leaf = readonly [name: string, value: string];
@@ -17,7 +18,7 @@ const leavesOf = (name: string, value: unknown): readonly Leaf[] => {
   return isScalar && value !== '' ? [[name, String(value)]] : [];
 };
 
-/** A fact is published whole or not at all: with half of an array, `!=` would select the wrong nodes. */
+/** A fact is published whole or not at all: with half of an array, a selector with `!=` would select the wrong nodes. */
 export const isFactPublishable = (value: unknown): boolean =>
   JSON.stringify(value ?? null).length <= structuredFactLengthMax &&
   leavesOf('', value).every(([, text]) => text.length <= factLengthMax);
@@ -53,6 +54,12 @@ export const factValues = ({ facts = {} }: NodeRecord, name: string): readonly s
     .filter(([leaf]) => leaf === name || leaf.replaceAll(arrayIndexes, '') === name)
     .map(([, value]) => value);
 
-/** Whether the record has the whole fact, or says that the node has none. Otherwise the node may have any value. */
+/** `os.release.major` is within `os`, within `os.release`, and within itself. */
+const isWithin = (name: string, outerName: string): boolean =>
+  name === outerName || name.startsWith(`${outerName}.`);
+
+/** Whether the record shows the fact's value, or shows that the node has none. False for a fact that the node does not publish. */
 export const isFactKnown = ({ facts = {}, lacks = [], structured = [] }: NodeRecord, name: string): boolean =>
-  Object.hasOwn(facts, name) || [...lacks, ...structured].some((whole) => `${name}.`.startsWith(`${whole}.`));
+  Object.hasOwn(facts, name) ||
+  lacks.some((absentFact) => isWithin(name, absentFact)) ||
+  structured.some((wholeFact) => isWithin(name, wholeFact));

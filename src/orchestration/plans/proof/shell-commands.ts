@@ -22,60 +22,92 @@ export interface ShellCommands {
   readonly variables: readonly string[];
 }
 
+const lineContinuation = String.raw`\\\n`;
+const backtick = '`';
+const variableName = String.raw`[A-Za-z]\w*`;
 /**
- * `$NAME` or `${NAME}`. A placeholder marks where a parameter's value will be inserted. It must not follow `$NAME` directly, because the
- * value would become a part of the name.
+ * What would extend an unbraced variable name. That includes a placeholder, which marks where the value of a plan's parameter will be
+ * inserted.
  */
-const variable = String.raw`\$(?:\{[A-Za-z]\w*\}|[A-Za-z]\w*(?![\w${placeholderStart}]|\\\n))`;
+const moreOfName = String.raw`\w|${placeholderStart}|${lineContinuation}`;
+/** `${NAME}` or `$NAME`. */
+const variable = String.raw`\$(?:\{${variableName}\}|${variableName}(?!${moreOfName}))`;
+/** A backslash and the next character, which must not start a placeholder. */
 const escape = String.raw`\\[^${placeholderStart}]`;
-const doubleQuoted = String.raw`"(?:[^"\x60$\\]|${escape}|${variable})*"`;
-/** One piece of a word: an ordinary character, a quoted string, an escape or a variable. \x60 is the backtick. */
-const piece = [String.raw`[^ \t\n;&|<>()'"$\\\x60]`, "'[^']*'", doubleQuoted, escape, variable].join('|');
-/** Blanks and comments match without a capture. The groups are a command separator, a redirection operator, and a word. */
+const singleQuoted = "'[^']*'";
+const doubleQuoted = String.raw`"(?:[^"${backtick}$\\]|${escape}|${variable})*"`;
+const ordinaryCharacter = String.raw`[^ \t\n;&|<>()'"$\\${backtick}]`;
+const wordPiece = [ordinaryCharacter, singleQuoted, doubleQuoted, escape, variable].join('|');
+
+const blankOrComment = String.raw`[ \t]+|${lineContinuation}|#[^\n]*`;
+/** `&&`, `||`, `;`, a line break or `|`. */
+const commandSeparator = String.raw`&&|\|\||[;\n|]`;
+/** `>>`, `>&`, `>` or `<`, after an optional file descriptor. The `<<` of a here-document is not supported. */
+const redirectionOperator = String.raw`\d?(?:>>|>&|>|<(?!<))`;
 const token = new RegExp(
-  String.raw`[ \t]+|\\\n|#[^\n]*|(&&|\|\||[;\n|])|(\d?(?:>>|>&|>|<(?!<)))|((?:${piece})+)`,
+  `${blankOrComment}|(${commandSeparator})|(${redirectionOperator})|((?:${wordPiece})+)`,
   'y',
 );
-const reserved = /^(?:if|then|elif|else|fi|while|until|do|done|!)$/;
+const reservedWord = /^(?:if|then|elif|else|fi|while|until|do|done|!)$/;
 
-/** `values`: the variables whose values are known. Returns the start of the unsupported syntax, if there is any. */
+/** Removes the word's quotes and escapes, and replaces its variables. */
+const expandWord = (word: string, expandVariable: (name: string) => string): string => {
+  // A lone `[` is the test command, not a glob.
+  if (word === '[') return word;
+  const expandEscapeOrVariable = (text: string): string => {
+    if (text.startsWith('$')) return expandVariable(text.replaceAll(/[${}]/g, ''));
+    const escapedCharacter = text.slice(1);
+    return escapedCharacter === '\n' ? '' : escapedCharacter;
+  };
+  return word.replaceAll(new RegExp(wordPiece, 'g'), (piece) => {
+    if (piece.startsWith("'")) return piece.slice(1, -1);
+    if (piece.startsWith('"'))
+      return piece.slice(1, -1).replaceAll(new RegExp(`${escape}|${variable}`, 'g'), expandEscapeOrVariable);
+    if (piece.startsWith('$') || piece.startsWith('\\')) return expandEscapeOrVariable(piece);
+    // Globs, braces and `~` are expanded on the node.
+    return /[*?[{~]/.test(piece) ? unknownExpansion : piece;
+  });
+};
+
+/**
+ * `values` has the variables whose values are known. With F=log, `cat "$F" | wc > out` gives these commands:
+ *
+ *     { words: ['cat', 'log'], files: [], feedsPipe: true }
+ *     { words: ['wc'], files: ['out'], feedsPipe: false }
+ *
+ * At unsupported syntax, parsing stops and the result is a string: the rest of the line.
+ */
 export const shellCommands = (line: string, values: ReadonlyMap<string, string>): ShellCommands | string => {
   const variables: string[] = [];
-  const expanded = (text: string): string => {
-    if (text.startsWith('\\')) return text === '\\\n' ? '' : text.slice(1);
-    const name = text.replaceAll(/\W/g, '');
+  const recordAndLookUp = (name: string): string => {
     variables.push(name);
     return values.get(name) ?? unknownExpansion;
   };
-  const withoutQuotes = (word: string): string =>
-    word.replaceAll(new RegExp(piece, 'g'), (text) => {
-      if (text.startsWith("'")) return text.slice(1, -1);
-      if (text.startsWith('"'))
-        return text.slice(1, -1).replaceAll(new RegExp(`${escape}|${variable}`, 'g'), expanded);
-      if (/^[$\\]/.test(text)) return expanded(text);
-      // Globs, braces and `~` are expanded on the node. A lone `[` is the test command.
-      return /[*?[{~]/.test(text) && word !== '[' ? unknownExpansion : text;
-    });
   const commands: SimpleCommand[] = [];
-  let [words, files]: [string[], string[]] = [[], []];
+  let words: string[] = [];
+  let files: string[] = [];
   let expectsFileName = false;
   for (let at = 0; at < line.length; at = token.lastIndex) {
     token.lastIndex = at;
-    const found = token.exec(line);
-    if (found === null) return line.slice(at);
-    const [, separator, redirection, word] = found;
+    const match = token.exec(line);
+    if (match === null) return line.slice(at);
+    const [, separator, redirection, word] = match;
     if (separator !== undefined) {
       if (expectsFileName) return line.slice(at);
-      // A pipeline continues after line breaks.
-      if (separator === '\n' && words.length + files.length === 0) continue;
+      // Add no empty command for a line break, so that a pipe at the end of a line feeds the command on the next.
+      if (separator === '\n' && words.length === 0 && files.length === 0) continue;
       commands.push({ words, files, feedsPipe: separator === '|' });
-      [words, files] = [[], []];
-    } else if (redirection !== undefined) expectsFileName = true;
-    else if (word !== undefined) {
-      if (expectsFileName) files.push(withoutQuotes(word));
-      else if (words.length > 0 || !reserved.test(word)) words.push(withoutQuotes(word));
+      words = [];
+      files = [];
+    } else if (redirection !== undefined) {
+      expectsFileName = true;
+    } else if (word !== undefined) {
+      const isKeyword = words.length === 0 && reservedWord.test(word);
+      if (expectsFileName) files.push(expandWord(word, recordAndLookUp));
+      else if (!isKeyword) words.push(expandWord(word, recordAndLookUp));
       expectsFileName = false;
     }
   }
-  return { commands: [...commands, { words, files, feedsPipe: false }], variables };
+  commands.push({ words, files, feedsPipe: false });
+  return { commands, variables };
 };
