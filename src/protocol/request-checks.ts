@@ -1,34 +1,36 @@
 /**
- * Checks the limits of what a client may send, on the plain data. Servers use this to refuse a request, and clients to
- * refuse to send it. Texts name the field as the .proto files do, and show its value, but never the value of a future.
+ * Checks the limits of what a client may send. Servers use this to refuse a request, and clients to refuse to send it.
+ *
+ * Each check returns the first problem that it finds, or undefined if there is none, so checks are chained with `??`. Messages name the
+ * field as the .proto files do, and show its value, but never the value of a future.
  */
-import { isSegment, keyProblem, parsePattern, parseSerial, type Revocation } from './scopes/index.ts';
+import { isSegment, parseSerial, type Revocation } from './scopes/index.ts';
 import { isAgentsUrl, isMemberName, isPeersAddress } from './addresses.ts';
-import type { ErrorCode, Failure } from './errors.ts';
+import type { Failure } from './errors.ts';
+import {
+  durationProblem,
+  failure,
+  invalid,
+  isPrintableAscii,
+  keyFieldProblem,
+  numberProblem,
+  patternFieldProblem,
+  quotedForError,
+} from './field-checks.ts';
 import type { Hello, Request, RequestBody, SubscriptionStart } from './frames.ts';
 import { limits } from './futures.ts';
-import type { Operation, Preconditions } from './futures.ts';
+import { writeProblem } from './write-checks.ts';
 
-const shownCharactersMax = 64;
-const printableAscii = /^[\x20-\x7e]*$/;
-const rejectionCodePattern = /^[A-Z][A-Z0-9_]{0,63}$/;
+export { quotedForError } from './field-checks.ts';
+export { loneSurrogate, operationProblem } from './write-checks.ts';
+
 const sessionPattern = /^[0-9a-f]{32}$/;
 const tokenPattern = /^[\w-]+\.[\w-]+\.[\w-]*$/;
 const clusterIdLengthMax = 128;
-/** Puppet defines about 30. */
+/** The most certificate extensions in a `rights_of` request. Puppet defines about 30. */
 const extensionsMax = 256;
 const waitsCursorPattern = /^\d{1,16}(\.\d{1,16}){3}$/;
 
-/** Makes a received text safe for an error message: quoted, shortened, and without unprintable characters. */
-export function quotedForError(text: string): string {
-  const quoted = JSON.stringify(text.slice(0, shownCharactersMax)).replaceAll(/[^\x20-\x7e]/g, '?');
-  return text.length > shownCharactersMax ? `${quoted}…` : quoted;
-}
-
-const failure = (code: ErrorCode, message: string): Failure => ({ code, message });
-const invalid = (message: string): Failure => failure('INVALID_ARGUMENT', message);
-
-/** What is wrong with the hello. Undefined: nothing. */
 export function helloProblem(hello: Hello): Failure | undefined {
   return (
     clientTextProblem('hello.client_name', hello.clientName) ??
@@ -38,13 +40,13 @@ export function helloProblem(hello: Hello): Failure | undefined {
 }
 
 function clientTextProblem(field: string, text: string): Failure | undefined {
-  if (text.length <= limits.clientNameBytesMax && printableAscii.test(text)) return undefined;
+  if (isPrintableAscii(text, limits.clientNameBytesMax)) return undefined;
   return invalid(
     `${field} is ${quotedForError(text)}: it must be at most ${limits.clientNameBytesMax} printable ASCII characters`,
   );
 }
 
-/** The text never shows the token. */
+/** The message never shows the token. */
 function tokenProblem(field: string, token: string): Failure | undefined {
   if (token.length <= limits.tokenBytesMax && tokenPattern.test(token)) return undefined;
   return invalid(
@@ -56,7 +58,7 @@ export function isRequestId(id: number): boolean {
   return Number.isSafeInteger(id) && id >= 1;
 }
 
-/** What is wrong with the request, except for its id. Undefined: nothing. */
+/** Checks everything except the request's id. */
 export function requestProblem(request: Request): Failure | undefined {
   const { timeoutMs } = request;
   return (
@@ -65,9 +67,9 @@ export function requestProblem(request: Request): Failure | undefined {
   );
 }
 
-/** The members of a union of messages that have no fields, so there is nothing to check in them. */
+/** Keeps those members of a union that have no field except `kind`. */
 type WithoutFields<Message> = Message extends unknown
-  ? [Exclude<keyof Message, 'kind'>] extends [never]
+  ? keyof Message extends 'kind'
     ? Message
     : never
   : never;
@@ -79,7 +81,7 @@ function bodyProblem(body: RequestBody): Failure | undefined {
     case 'write':
       return writeProblem(body.sequence, body.answeredBelow, body.operations);
     case 'get':
-      return keyFailure('get.key', body.key);
+      return keyFieldProblem('get.key', body.key);
     case 'list':
       return listProblem(body.pattern, body.after, body.limit);
     case 'await':
@@ -123,6 +125,7 @@ function bodyProblem(body: RequestBody): Failure | undefined {
     case 'acl_restore':
       return revocationProblem('acl_restore.revocation', body.revocation);
     default:
+      // The other requests have no fields to check. This line fails to compile if a request with fields has no case above.
       body satisfies WithoutFields<RequestBody>;
       return undefined;
   }
@@ -136,31 +139,7 @@ function rightsOfProblem(name: string, extensions: number): Failure | undefined 
     : undefined;
 }
 
-function keyFailure(field: string, key: string): Failure | undefined {
-  const problem = keyProblem(key);
-  return problem === undefined
-    ? undefined
-    : failure('INVALID_KEY', `${field} ${quotedForError(key)} ${problem}`);
-}
-
-function patternFailure(field: string, text: string): Failure | undefined {
-  const parsed = parsePattern(text);
-  return parsed.ok ? undefined : failure('INVALID_KEY', `${field} ${quotedForError(text)} ${parsed.problem}`);
-}
-
-function numberProblem(field: string, value: number, min: number): Failure | undefined {
-  if (Number.isSafeInteger(value) && value >= min) return undefined;
-  return invalid(`${field} is ${value}: it must be a whole number, ${min}..2^53-1`);
-}
-
-function durationProblem(field: string, milliseconds: number): Failure | undefined {
-  if (Number.isSafeInteger(milliseconds) && milliseconds >= 1 && milliseconds <= limits.durationMsMax)
-    return undefined;
-  return invalid(
-    `${field} is ${milliseconds}: it must be a whole number of milliseconds, 1..${limits.durationMsMax}`,
-  );
-}
-
+/** The message mentions 0 because that means "absent" on the wire. An absent grace period is not checked. */
 function graceProblem(field: string, milliseconds: number): Failure | undefined {
   const { departureGraceMsMax } = limits;
   if (Number.isSafeInteger(milliseconds) && milliseconds >= 1 && milliseconds <= departureGraceMsMax)
@@ -185,12 +164,13 @@ function openSessionProblem(session: string, graceMs: number): Failure | undefin
 
 function listProblem(pattern: string, after: string, limit: number): Failure | undefined {
   return (
-    patternFailure('list.pattern', pattern) ??
-    (after === '' ? undefined : keyFailure('list.after', after)) ??
+    patternFieldProblem('list.pattern', pattern) ??
+    (after === '' ? undefined : keyFieldProblem('list.after', after)) ??
     pageLimitProblem('list.limit', limit)
   );
 }
 
+/** A 0 on the wire does not get here: decoding replaces it with the default. */
 function pageLimitProblem(field: string, limit: number): Failure | undefined {
   if (Number.isSafeInteger(limit) && limit >= 1 && limit <= limits.listPageFuturesMax) return undefined;
   return invalid(
@@ -199,45 +179,51 @@ function pageLimitProblem(field: string, limit: number): Failure | undefined {
 }
 
 function waitsProblem(pattern: string, after: string, limit: number): Failure | undefined {
-  const problem = patternFailure('waits.pattern', pattern) ?? pageLimitProblem('waits.limit', limit);
-  if (problem !== undefined || after === '' || isWaitsCursor(after)) return problem;
+  const problem = patternFieldProblem('waits.pattern', pattern) ?? pageLimitProblem('waits.limit', limit);
+  if (problem !== undefined) return problem;
+  if (after === '' || isWaitsCursor(after)) return undefined;
   return invalid(`waits.after is ${quotedForError(after)}: pass \`next\` back unchanged`);
 }
 
-/** Whether the text is a valid cursor for a page of open awaits: four numbers, see `OpenAwaits`. */
+/** Whether the text is a valid cursor for a page of open awaits: four numbers, separated by dots. */
 export function isWaitsCursor(text: string): boolean {
   return waitsCursorPattern.test(text) && text.split('.').every((part) => Number.isSafeInteger(Number(part)));
 }
 
-function awaitProblem(body: Extract<RequestBody, { kind: 'await' }>): Failure | undefined {
-  const { alternatives, leastGeneration, atLeast, pattern } = body;
+type AwaitBody = Extract<RequestBody, { kind: 'await' }>;
+
+function awaitProblem(body: AwaitBody): Failure | undefined {
+  const { leastGeneration } = body;
   return (
-    (pattern === undefined
-      ? alternativesProblem(alternatives, atLeast !== undefined)
-      : patternFailure('await.pattern', pattern)) ??
-    (pattern !== undefined && alternatives.length > 0
-      ? invalid('await has both alternatives and a pattern: send two separate awaits')
-      : undefined) ??
-    (atLeast === undefined ? undefined : atLeastProblem(atLeast, alternatives.length)) ??
+    awaitedKeysProblem(body) ??
+    atLeastProblem(body) ??
     (leastGeneration === undefined ? undefined : numberProblem('await.least_generation', leastGeneration, 1))
   );
 }
 
-/** `alternatives`: how many there are; 0 for a pattern. */
-function atLeastProblem(atLeast: number, alternatives: number): Failure | undefined {
-  const most = alternatives === 0 ? limits.awaitMatchesMax : alternatives;
-  if (Number.isSafeInteger(atLeast) && atLeast >= 1 && atLeast <= most) return undefined;
-  const why = alternatives === 0 ? 'the maximum for a pattern' : 'the number of alternatives';
-  return invalid(`await.at_least is ${atLeast}: it must be 1..${most}, ${why}`);
+/** An await names its keys either with a pattern or with alternatives, each of which is a set of keys. */
+function awaitedKeysProblem(body: AwaitBody): Failure | undefined {
+  if (body.pattern === undefined) return alternativesProblem(body);
+  const problem = patternFieldProblem('await.pattern', body.pattern);
+  if (problem !== undefined) return problem;
+  if (body.alternatives.length === 0) return undefined;
+  return invalid('await has both alternatives and a pattern: send two separate awaits');
 }
 
-/** `hasAtLeast`: the await counts alternatives. Each may be a single key, so more of them are allowed. */
-function alternativesProblem(
-  alternatives: readonly (readonly string[])[],
-  hasAtLeast: boolean,
-): Failure | undefined {
+/** `atLeast` is how many of the pattern's keys, or how many alternatives, the await needs. */
+function atLeastProblem({ atLeast, pattern, alternatives }: AwaitBody): Failure | undefined {
+  if (atLeast === undefined) return undefined;
+  const hasPattern = pattern !== undefined;
+  const max = hasPattern ? limits.awaitMatchesMax : alternatives.length;
+  if (Number.isSafeInteger(atLeast) && atLeast >= 1 && atLeast <= max) return undefined;
+  const why = hasPattern ? 'the maximum for a pattern' : 'the number of alternatives';
+  return invalid(`await.at_least is ${atLeast}: it must be 1..${max}, ${why}`);
+}
+
+function alternativesProblem({ alternatives, atLeast }: AwaitBody): Failure | undefined {
   const { awaitKeysMax } = limits;
-  const awaitAlternativesMax = hasAtLeast ? awaitKeysMax : limits.awaitAlternativesMax;
+  // "At least 3 of these keys" has one alternative per key, so such an await may have as many alternatives as keys.
+  const awaitAlternativesMax = atLeast === undefined ? limits.awaitAlternativesMax : awaitKeysMax;
   if (alternatives.length === 0)
     return invalid('await.alternatives is empty: name at least one key to wait for');
   if (alternatives.length > awaitAlternativesMax) {
@@ -259,7 +245,7 @@ function alternativesProblem(
       return invalid(`await.alternatives[${index}].keys is empty: name at least one key`);
     for (const [keyIndex, key] of alternative.entries()) {
       const field = `await.alternatives[${index}].keys[${keyIndex}]`;
-      const problem = keyFailure(field, key);
+      const problem = keyFieldProblem(field, key);
       if (problem !== undefined) return problem;
       if (alternative.indexOf(key) !== keyIndex)
         return invalid(`${field} ${quotedForError(key)} is repeated: name each key once`);
@@ -278,12 +264,12 @@ function subscribeProblem(patterns: readonly string[], start: SubscriptionStart)
     );
   }
   for (const [index, pattern] of patterns.entries()) {
-    const problem = patternFailure(`subscribe.patterns[${index}]`, pattern);
+    const problem = patternFieldProblem(`subscribe.patterns[${index}]`, pattern);
     if (problem !== undefined) return problem;
   }
   if (start.kind !== 'after') return undefined;
   const { clusterId, epoch, revision } = start.position;
-  if (clusterId === '' || clusterId.length > clusterIdLengthMax || !printableAscii.test(clusterId)) {
+  if (clusterId === '' || !isPrintableAscii(clusterId, clusterIdLengthMax)) {
     return invalid(
       `subscribe.position.cluster_id is ${quotedForError(clusterId)}: pass the server's position back unchanged`,
     );
@@ -331,31 +317,30 @@ function aclApplyProblem(document: Uint8Array, ifRevision: number | undefined): 
   return ifRevision === undefined ? undefined : numberProblem('acl_apply.if_revision', ifRevision, 0);
 }
 
-/** What is wrong with a revocation. Undefined: nothing. */
 function revocationProblem(field: string, revocation: Revocation): Failure | undefined {
   const { realm } = revocation;
   if (!isSegment(realm) || realm.includes(':'))
     return invalid(`${field}.realm is ${quotedForError(realm)}: it must be the name of a realm`);
   switch (revocation.kind) {
     case 'certificate':
+      // The serial must already be in the normal form that `parseSerial` returns.
       if (parseSerial(revocation.serial) === revocation.serial) return undefined;
       return invalid(
         `${field}.serial is ${quotedForError(revocation.serial)}: it must be lower-case hexadecimal digits without leading zeros`,
       );
     case 'principal':
-      return isSegment(revocation.name) ? undefined : nameProblem(field, revocation.name);
+      return isSegment(revocation.name) ? undefined : invalidName(field, revocation.name);
     case 'token': {
       const { tokenId } = revocation;
       const { tokenIdBytesMax } = limits;
-      if (tokenId !== '' && tokenId.length <= tokenIdBytesMax && printableAscii.test(tokenId))
-        return undefined;
+      if (tokenId !== '' && isPrintableAscii(tokenId, tokenIdBytesMax)) return undefined;
       return invalid(
         `${field}.token_id is ${quotedForError(tokenId)}: it must be 1..${tokenIdBytesMax} printable ASCII characters`,
       );
     }
     case 'issued_before': {
       const { name, atMs } = revocation;
-      if (name !== undefined && !isSegment(name)) return nameProblem(`${field}.issued_before`, name);
+      if (name !== undefined && !isSegment(name)) return invalidName(`${field}.issued_before`, name);
       return numberProblem(`${field}.issued_before.at_ms`, atMs, 1);
     }
     default:
@@ -363,7 +348,7 @@ function revocationProblem(field: string, revocation: Revocation): Failure | und
   }
 }
 
-const nameProblem = (field: string, name: string): Failure =>
+const invalidName = (field: string, name: string): Failure =>
   invalid(`${field}.name is ${quotedForError(name)}: it must be a principal's name without its realm`);
 
 function snapshotReadProblem(snapshot: number | undefined, part: number): Failure | undefined {
@@ -374,115 +359,4 @@ function snapshotReadProblem(snapshot: number | undefined, part: number): Failur
     );
   }
   return numberProblem('snapshot_read.snapshot', snapshot, 1) ?? numberProblem('snapshot_read.part', part, 0);
-}
-
-function writeProblem(
-  sequence: number,
-  answeredBelow: number,
-  operations: readonly Operation[],
-): Failure | undefined {
-  const problem =
-    numberProblem('write.sequence', sequence, 1) ?? numberProblem('write.answered_below', answeredBelow, 0);
-  if (problem !== undefined) return problem;
-  if (answeredBelow > sequence) {
-    return invalid(
-      `write.answered_below is ${answeredBelow}, but the write's own sequence ${sequence} has no answer yet: it must be at most ${sequence}`,
-    );
-  }
-  if (operations.length === 0) return invalid('write.operations is empty: name at least one operation');
-  if (operations.length > limits.operationsPerWriteMax) {
-    return failure(
-      'LIMIT_EXCEEDED',
-      `write.operations has more than ${limits.operationsPerWriteMax} entries: send them as several writes`,
-    );
-  }
-  for (let index = 0; index < operations.length; index += 1) {
-    const operation = operations[index];
-    const found = operation === undefined ? undefined : operationProblem(operation);
-    if (found !== undefined) {
-      return { code: found.code, message: `write.operations[${index}].${found.message}`, operation: index };
-    }
-  }
-  return undefined;
-}
-
-/** What is wrong with the operation. Undefined: nothing. The message begins with the field's name. */
-export function operationProblem(operation: Operation): Failure | undefined {
-  return (
-    keyFailure('key', operation.key) ??
-    preconditionsProblem(operation.preconditions) ??
-    effectProblem(operation)
-  );
-}
-
-function preconditionsProblem({ ifRevision, ifGeneration, ifAbsent }: Preconditions): Failure | undefined {
-  if (ifRevision === undefined && ifGeneration === undefined) return undefined;
-  if (ifAbsent === true)
-    return invalid('if_absent contradicts if_revision and if_generation: an absent key has neither');
-  // Other stores use 0 for "absent", so this mistake gets its own message.
-  if (ifRevision === 0 || ifGeneration === 0)
-    return invalid(
-      'if_revision or if_generation is 0: both start at 1; for a key that must not exist use if_absent',
-    );
-  return (
-    (ifRevision === undefined ? undefined : numberProblem('if_revision', ifRevision, 1)) ??
-    (ifGeneration === undefined ? undefined : numberProblem('if_generation', ifGeneration, 1))
-  );
-}
-
-function effectProblem(operation: Operation): Failure | undefined {
-  switch (operation.kind) {
-    case 'declare':
-      return operation.deadlineMs === undefined
-        ? undefined
-        : durationProblem('declare.deadline_ms', operation.deadlineMs);
-    case 'resolve': {
-      const { value, contentType, ttlMs } = operation;
-      if (value.length > limits.valueBytesMax) {
-        return failure(
-          'VALUE_TOO_LARGE',
-          `resolve.value has ${value.length} bytes: at most ${limits.valueBytesMax} are allowed`,
-        );
-      }
-      if (
-        contentType === '' ||
-        contentType.length > limits.contentTypeBytesMax ||
-        !printableAscii.test(contentType)
-      ) {
-        return invalid(
-          `resolve.content_type is ${quotedForError(contentType)}: it must be 1..${limits.contentTypeBytesMax} printable ASCII characters`,
-        );
-      }
-      return ttlMs === undefined ? undefined : durationProblem('resolve.ttl_ms', ttlMs);
-    }
-    case 'reject': {
-      const { rejection, ttlMs } = operation;
-      if (!rejectionCodePattern.test(rejection.code)) {
-        return invalid(
-          `reject.code is ${quotedForError(rejection.code)}: it must start with A-Z, contain only A-Z, 0-9 and _, and have at most ${limits.rejectionCodeBytesMax} characters`,
-        );
-      }
-      if (exceedsUtf8Bytes(rejection.message, limits.rejectionMessageBytesMax)) {
-        return invalid(`reject.message is longer than ${limits.rejectionMessageBytesMax} bytes of UTF-8`);
-      }
-      if (loneSurrogate.test(rejection.message))
-        return invalid('reject.message is not valid Unicode: it contains an unpaired surrogate');
-      return ttlMs === undefined ? undefined : durationProblem('reject.ttl_ms', ttlMs);
-    }
-    case 'touch':
-      return durationProblem('touch.ttl_ms', operation.ttlMs);
-    case 'delete':
-      return undefined;
-    default:
-      return operation satisfies never;
-  }
-}
-
-/** Half a surrogate pair has no UTF-8 form: an encoder would silently replace it by another character. */
-export const loneSurrogate = /\p{Surrogate}/u;
-
-function exceedsUtf8Bytes(text: string, bytesMax: number): boolean {
-  if (text.length > bytesMax) return true;
-  // A UTF-16 code unit takes at most three bytes, so a short string need not be measured.
-  return text.length * 3 > bytesMax && Buffer.byteLength(text) > bytesMax;
 }

@@ -1,4 +1,7 @@
-/** Compares a running server's policy file with the cluster's policies, and applies the file for `acl recover`. */
+/**
+ * A server's policy file is in force only until policies are applied to the cluster, which stores them in the replicated state. This class
+ * warns if the file differs from the applied policies, and applies the file for `futurestore acl recover`.
+ */
 import { errorMessage } from '../../lib/values/index.ts';
 import {
   policyChanges,
@@ -29,17 +32,23 @@ type Member = Pick<RunningMember, 'status' | 'attachGateway'>;
 /** The server's in-process interface for gateways, which takes requests without a network connection. */
 type Port = ReturnType<Member['attachGateway']>;
 
+/** The result of comparing one version of the file with the applied policies. */
+interface Comparison {
+  readonly fileVersion: string | undefined;
+  readonly applied: PolicyDocument;
+  readonly atMs: number;
+  readonly warnings: readonly string[];
+}
+
 export class PolicyFileKeeper {
   readonly #configuration: ServerConfiguration;
   readonly #logger: { warn(fields: object, message: string): void };
   #port: Port | undefined;
   readonly #answerCallbacks = new Map<number, (answer: AnswerBody) => void>();
   #lastRequestId = 0;
-  /** The policies that were applied to the cluster. */
+  /** The policies that were applied to the cluster, if any. */
   #applied: PolicyDocument | undefined;
-  #lastComparison:
-    | { version: string | undefined; applied: PolicyDocument; atMs: number; warnings: readonly string[] }
-    | undefined;
+  #lastComparison: Comparison | undefined;
 
   constructor(configuration: ServerConfiguration, logger: { warn(fields: object, message: string): void }) {
     this.#configuration = configuration;
@@ -67,33 +76,37 @@ export class PolicyFileKeeper {
   get warnings(): readonly string[] {
     const applied = this.#applied;
     if (applied === undefined) return [];
-    const { policyFile, file } = this.#configuration;
-    const version = fileReader.version(policyFile);
-    const atMs = performance.now();
+    const fileVersion = fileReader.version(this.#configuration.policyFile);
+    const nowMs = performance.now();
     const last = this.#lastComparison;
-    if (last?.applied === applied && last.version === version && atMs - last.atMs < warningIntervalMs)
-      return last.warnings;
-    const warnings: string[] = [];
-    try {
-      const changes = managedPattern.test(readText(policyFile, 'the policy'))
-        ? this.#changesTo(this.#readFile())
-        : [];
-      if (changes.length > 0)
-        warnings.push(
-          `${driftWarningStart} ${policyFile}, so that file is ignored, ` +
-            'and an administrator who is removed from it keeps all permissions: to apply the file, ' +
-            `run futurestore acl recover --config ${file} on this server`,
-        );
-    } catch (error) {
-      warnings.push(errorMessage(error));
-    }
+    const isUnchanged = last !== undefined && last.applied === applied && last.fileVersion === fileVersion;
+    if (isUnchanged && nowMs - last.atMs < warningIntervalMs) return last.warnings;
+    const warnings = this.#computeWarnings();
     for (const problem of warnings) this.#logger.warn({ problem }, 'the policy file is not in effect');
-    this.#lastComparison = { version, applied, atMs, warnings };
+    this.#lastComparison = { fileVersion, applied, atMs: nowMs, warnings };
     return warnings;
   }
 
-  /** Throws CONFIGURATION_INVALID if the file is invalid. */
+  #computeWarnings(): readonly string[] {
+    const { policyFile, file: configurationFile } = this.#configuration;
+    try {
+      const isManaged = managedPattern.test(readText(policyFile, 'the policy'));
+      if (!isManaged) return [];
+      const changes = this.#changesTo(this.#readFile());
+      if (changes.length === 0) return [];
+      return [
+        `${driftWarningStart} ${policyFile}, so that file is ignored, ` +
+          'and an administrator who is removed from it keeps all permissions: to apply the file, ' +
+          `run futurestore acl recover --config ${configurationFile} on this server`,
+      ];
+    } catch (error) {
+      return [errorMessage(error)];
+    }
+  }
+
+  /** Returns what `recover` would change. Throws CONFIGURATION_INVALID if the file is invalid. */
   compare(): Recovery {
+    // The applied policies are unknown until `watch` has attached to the server.
     this.#requirePort();
     return { changes: this.#changesTo(this.#readFile()) };
   }
@@ -104,7 +117,8 @@ export class PolicyFileKeeper {
     const changes = this.#changesTo(document);
     const port = this.#requirePort();
     const server = { realm: 'server', name: this.#configuration.self.name };
-    const request = (this.#lastRequestId += 1);
+    this.#lastRequestId += 1;
+    const request = this.#lastRequestId;
     const answer = await new Promise<AnswerBody>((resolve) => {
       this.#answerCallbacks.set(request, resolve);
       port.submit([

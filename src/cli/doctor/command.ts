@@ -51,25 +51,33 @@ const printSummaryAndExit = async (
   if (worst === 'unknown') throw new EndedWith(exitCodes.undecided);
 };
 
+/** With --node or a named profile, a missing profile is an error. Otherwise the checks use a default profile if one exists. */
+const findUserProfile = (
+  environment: CommandEnvironment,
+  { node, profile }: DoctorOptions,
+): string | undefined => {
+  const isRequired = node !== undefined || namedProfile(profile, environment) !== undefined;
+  if (isRequired) return locateProfile(profile, environment);
+  return firstDefaultProfile(administratorsProfile(environment), environment);
+};
+
 const doctor = async (environment: CommandEnvironment, options: DoctorOptions): Promise<void> => {
   const { node, json = false } = options;
   if (node !== undefined && !isSegment(node)) throw badOption('--node', node, 'not the name of one node');
   const timeoutMs = Math.min(await timeoutOf(options), timerMsMax);
+  // The command examines either this machine or, with --node, another node through the cluster.
   const machine = node === undefined ? findMachine(options, environment) : undefined;
-  // With --node or a named profile, a missing profile is an error. Otherwise the checks use a default profile if one exists.
-  const needsProfile = (node ?? namedProfile(options.profile, environment)) !== undefined;
-  const profile = needsProfile
-    ? locateProfile(options.profile, environment)
-    : firstDefaultProfile(administratorsProfile(environment), environment);
+  const profile = findUserProfile(environment, options);
   const tokenFile = options.tokenFile && resolve(environment.workingDirectory, options.tokenFile);
-  const userHasOnlyRelayProfile = profile === machine?.relay?.profile && tokenFile === undefined;
+  // The checks connect as this machine's relay, and also as the user if that is another identity, which may have more permissions.
+  const isUserSameAsRelay = profile === machine?.relay?.profile && tokenFile === undefined;
 
   const findings: (Finding & { readonly check: string })[] = [];
-  const opened: ConnectionAttempt[] = [];
-  const open = async (file: string, token?: string): Promise<ConnectionAttempt> => {
-    const dialled = await dial(file, timeoutMs, token);
-    opened.push(dialled);
-    return dialled;
+  const attemptsToClose: ConnectionAttempt[] = [];
+  const dialAndTrack = async (file: string, token?: string): Promise<ConnectionAttempt> => {
+    const attempt = await dial(file, timeoutMs, token);
+    attemptsToClose.push(attempt);
+    return attempt;
   };
   const examination: Examination = {
     run: async (name, check) => {
@@ -79,9 +87,9 @@ const doctor = async (environment: CommandEnvironment, options: DoctorOptions): 
           environment.stdout.write(`${status.padEnd(9)}${name.padEnd(13)}${escapeForTerminal(message)}\n`);
       }
     },
-    dialAsRelay: open,
+    dialAsRelay: dialAndTrack,
     dialAsUser: () =>
-      profile === undefined || userHasOnlyRelayProfile ? undefined : open(profile, tokenFile),
+      profile === undefined || isUserSameAsRelay ? undefined : dialAndTrack(profile, tokenFile),
     now: () => environment.now(),
     timeoutMs,
   };
@@ -89,7 +97,7 @@ const doctor = async (environment: CommandEnvironment, options: DoctorOptions): 
     if (machine !== undefined) await examineMachine(examination, machine);
     if (node !== undefined) await examineNode(examination, node);
   } finally {
-    for (const { connection } of opened) await connection?.client.close();
+    for (const { connection } of attemptsToClose) await connection?.client.close();
   }
   await printSummaryAndExit(environment, findings, json);
 };

@@ -18,11 +18,16 @@ import { isBehind, newestOf } from '../command/version-order.ts';
 import { packageVersion } from '../package-version.ts';
 import { withOperations } from '../runs/with-operations.ts';
 
+type NodeRecord = NonNullable<NodeStateWithRecord['nodeRecord']>;
+
 interface NodesOptions extends ClientOptions {
   readonly forget?: true;
 }
 
-/** The version that relays should have: the newest server's. Empty if it is unknown. */
+/** `isBehind` is false if either version is unknown. */
+const unknownVersion = '';
+
+/** The version that relays should have: the newest server's. */
 const serverVersion = async (
   environment: CommandEnvironment,
   client: FuturesClient,
@@ -32,16 +37,18 @@ const serverVersion = async (
     return newestOf((await client.status({ timeoutMs })).members.map(({ version }) => version));
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;
-    // Listing nodes does not require `cluster.status`, so its absence must not cause a warning on every call.
+    // A user may list nodes without the permission `cluster.status`. Use this command's own version then, instead of warning each time.
     if (error.code === 'PERMISSION_DENIED') return packageVersion();
     warningPrinter(environment)(`cannot tell which relays are behind the servers: ${error.message}`);
-    return '';
+    return unknownVersion;
   }
 };
 
-/** Empty for a node without a relay. Only such a node has `ownSchedule`, because its Puppet agent decides when it runs. */
+/** Only a node without a relay has `ownSchedule`, because its Puppet agent decides when it runs. */
+const hasRelay = ({ ownSchedule }: NodeRecord): boolean => ownSchedule === undefined;
+
 const relayVersion = ({ nodeRecord }: NodeStateWithRecord): string =>
-  nodeRecord === undefined || nodeRecord.ownSchedule !== undefined ? '' : nodeRecord.version;
+  nodeRecord !== undefined && hasRelay(nodeRecord) ? nodeRecord.version : unknownVersion;
 
 const nodes = async (
   environment: CommandEnvironment,
@@ -81,7 +88,7 @@ const asJson = ({
   runs,
   nodeRecord,
 }: NodeStateWithRecord) => {
-  const [run] = runs;
+  const [lastRun] = runs;
   return {
     node,
     connection: connection.kind,
@@ -90,22 +97,24 @@ const asJson = ({
     status,
     ...(detail !== '' && { detail }),
     ...(sinceMs !== undefined && { since: isoTime(sinceMs) }),
-    ...(run !== undefined && {
+    ...(lastRun !== undefined && {
       lastRun: {
-        id: run.id,
-        status: run.status,
-        [run.isRunning ? 'since' : 'endedAt']: isoTime(run.changedAtMs),
+        id: lastRun.id,
+        status: lastRun.status,
+        [lastRun.isRunning ? 'since' : 'endedAt']: isoTime(lastRun.changedAtMs),
       },
     }),
-    ...(nodeRecord !== undefined && {
-      ...(nodeRecord.ownSchedule === undefined && { relay: nodeRecord.version }),
-      // The kinds of orders that the node accepts.
-      takes: nodeRecord.takes,
-      variables: nodeRecord.variables,
-      ...(nodeRecord.facts !== undefined && { facts: nodeRecord.facts }),
-    }),
+    ...(nodeRecord !== undefined && nodeRecordAsJson(nodeRecord)),
   };
 };
+
+const nodeRecordAsJson = (nodeRecord: NodeRecord) => ({
+  ...(hasRelay(nodeRecord) && { relay: nodeRecord.version }),
+  // The kinds of orders that the node accepts.
+  takes: nodeRecord.takes,
+  variables: nodeRecord.variables,
+  ...(nodeRecord.facts !== undefined && { facts: nodeRecord.facts }),
+});
 
 const writeNodes = (
   environment: CommandEnvironment,
@@ -133,7 +142,8 @@ const detailText = (state: NodeStateWithRecord, newestServerVersion: string): st
   const detail = state.status === 'away' ? (state.runs[0]?.detail ?? '') : state.detail;
   const version = relayVersion(state);
   if (!isBehind(version, newestServerVersion)) return detail;
-  return `${detail === '' ? '' : `${detail}; `}version ${version} is behind ${newestServerVersion}`;
+  const versionNote = `version ${version} is behind ${newestServerVersion}`;
+  return detail === '' ? versionNote : `${detail}; ${versionNote}`;
 };
 
 const connectionText = ({ connection, lastSeenMs }: NodeStateWithRecord, nowMs: number): string => {
@@ -142,10 +152,10 @@ const connectionText = ({ connection, lastSeenMs }: NodeStateWithRecord, nowMs: 
   return lastSeenMs === undefined ? 'not known' : `seen ${roughDuration(nowMs - lastSeenMs)} ago`;
 };
 
-const runText = ({ runs: [run] }: NodeStateWithRecord, nowMs: number): string => {
-  if (run === undefined) return 'none';
-  const span = roughDuration(nowMs - run.changedAtMs);
-  return `${escapeForTerminal(run.status)} ${run.isRunning ? `for ${span}` : `${span} ago`}`;
+const runText = ({ runs: [lastRun] }: NodeStateWithRecord, nowMs: number): string => {
+  if (lastRun === undefined) return 'none';
+  const span = roughDuration(nowMs - lastRun.changedAtMs);
+  return `${escapeForTerminal(lastRun.status)} ${lastRun.isRunning ? `for ${span}` : `${span} ago`}`;
 };
 
 export const addNodeCommands = (program: Command, environment: CommandEnvironment): void => {

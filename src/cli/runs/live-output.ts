@@ -42,13 +42,10 @@ export class LiveOutput {
     while (!signal.aborted) {
       for (const { order, sinceMs } of this.#run.runningOrders) {
         if (this.#activeReads.size >= nodesMax) break;
-        if (this.#progress.has(order) || clusterTime() - sinceMs < streamAfterMs) continue;
-        this.#progress.set(order, { offset: 0, isLast: false });
-        const reading = this.#read(order)
-          // `finish` reports what is missing.
-          .catch(() => undefined)
-          .finally(() => this.#activeReads.delete(reading));
-        this.#activeReads.add(reading);
+        const isAlreadyFollowed = this.#progress.has(order);
+        if (isAlreadyFollowed) continue;
+        const runningForMs = clusterTime() - sinceMs;
+        if (runningForMs >= streamAfterMs) this.#startReading(order);
       }
       await sleep(pollMs, undefined, { signal }).catch(() => undefined);
     }
@@ -56,35 +53,50 @@ export class LiveOutput {
 
   /** Prints the rest after the run has finished. Returns a warning for each output that is incomplete. */
   async finish(interrupted: AbortSignal): Promise<readonly string[]> {
-    // Wait for the reads in rounds, and stop after a round in which no chunk has arrived.
-    for (let chunksBefore = -1; chunksBefore !== this.#chunksRead && !interrupted.aborted;) {
-      chunksBefore = this.#chunksRead;
-      const silence = sleep(silenceMsMax, undefined, { ref: false, signal: interrupted }).catch(
+    // Each round lasts until all reads are done, or for `silenceMsMax`. A round without a new chunk is the last.
+    while (!interrupted.aborted) {
+      const chunksBefore = this.#chunksRead;
+      const roundTimeout = sleep(silenceMsMax, undefined, { ref: false, signal: interrupted }).catch(
         () => undefined,
       );
-      await Promise.race([Promise.all(this.#activeReads), silence]);
+      await Promise.race([Promise.all(this.#activeReads), roundTimeout]);
+      if (this.#chunksRead === chunksBefore) break;
     }
-    const orders = this.#run.facts?.orders;
+    const storedOrders = this.#run.facts?.orders;
     const warnings: string[] = [];
-    for (const [order, { offset, isLast }] of this.#progress) {
-      const stored = orders?.get(order);
-      const missingBytes = bytesAfter(stored, offset);
-      if (isLast && missingBytes === 0) this.fullyShownOrders.add(order);
-      // The summary covers an output of which nothing was printed.
-      else if (offset > 0) {
-        const node = escapeForTerminal(nodeOfKey(order) ?? '');
-        const what = missingBytes > 0 ? `lacks its last ${amountOfBytes(missingBytes)}` : 'may lack its end';
-        const advice = isLast
-          ? 'the node has lost them, and the summary shows what the result contains'
-          : `fetch it with futurestore output ${this.#run.commandLineReference} ${node}`;
-        warnings.push(`the output of ${node} above ${what}: ${advice}`);
+    for (const [order, progress] of this.#progress) {
+      const { offset: printedBytes, isLast: hasNodeSentAll } = progress;
+      const missingBytes = bytesAfter(storedOrders?.get(order), printedBytes);
+      if (hasNodeSentAll && missingBytes === 0) {
+        this.fullyShownOrders.add(order);
+        continue;
       }
+      // If nothing was printed, no warning is needed: the run's final summary shows that output.
+      if (printedBytes > 0) warnings.push(this.#incompleteOutputWarning(order, missingBytes, hasNodeSentAll));
     }
     return warnings;
   }
 
+  #incompleteOutputWarning(order: string, missingBytes: number, hasNodeSentAll: boolean): string {
+    const node = escapeForTerminal(nodeOfKey(order) ?? '');
+    const what = missingBytes > 0 ? `lacks its last ${amountOfBytes(missingBytes)}` : 'may lack its end';
+    const advice = hasNodeSentAll
+      ? 'the node has lost them, and the summary shows what the result contains'
+      : `fetch it with futurestore output ${this.#run.commandLineReference} ${node}`;
+    return `the output of ${node} above ${what}: ${advice}`;
+  }
+
   abort(): void {
     this.#stopped.abort();
+  }
+
+  #startReading(order: string): void {
+    this.#progress.set(order, { offset: 0, isLast: false });
+    const reading = this.#read(order)
+      // `finish` reports what is missing.
+      .catch(() => undefined)
+      .finally(() => this.#activeReads.delete(reading));
+    this.#activeReads.add(reading);
   }
 
   async #read(order: string): Promise<void> {

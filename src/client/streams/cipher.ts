@@ -21,9 +21,10 @@ export interface StreamRecord {
 }
 
 const algorithm = 'aes-256-gcm';
+const keyBytes = 32;
+const kindBytes = 1;
 const offsetBytes = 6;
-/** The record's kind and offset. The tag follows. */
-const labelBytes = 1 + offsetBytes;
+const labelBytes = kindBytes + offsetBytes;
 const authTagLength = 16;
 
 export const offsetMax = 2 ** (8 * offsetBytes) - 1;
@@ -52,6 +53,14 @@ export class KeyPair {
 /** Encodes a caller key, the public key of the client that gave an order, as it is stored in runs and orders. */
 export const keyText = (publicKey: Uint8Array): string => Buffer.from(publicKey).toString('base64url');
 
+/** Binds the keys to the order, the stream's name and both ephemeral keys, so that a server cannot change any of them unnoticed. */
+const saltOf = ({ order, name, key: openerKey, caller }: StreamOpen, nodeKey: Uint8Array): Buffer => {
+  const hash = createHash('sha256').update(`${order}\n${name}\n`).update(openerKey).update(nodeKey);
+  // If the ends authenticate each other, the packet also has the opener's caller key, and a secret encrypted for the node.
+  if (caller !== undefined) hash.update(caller.key).update(caller.secret);
+  return hash.digest();
+};
+
 export class StreamCipher {
   readonly #sendKey: Buffer;
   readonly #receiveKey: Buffer;
@@ -59,26 +68,21 @@ export class StreamCipher {
   #receivedRecords = 0;
 
   /**
-   * Derives a key for each direction. `open`: the opener's first packet. `nodeKey`: the node's ephemeral public key. `secrets`: what only
-   * the two ends know.
+   * Derives a key for each direction from `secrets`, which only the two ends know. `openPacket` is the opener's first packet, and
+   * `nodeKey` is the node's ephemeral public key.
    */
   constructor(
     side: 'opener' | 'node',
-    open: StreamOpen,
+    openPacket: StreamOpen,
     nodeKey: Uint8Array,
     secrets: readonly Uint8Array[],
   ) {
-    // The salt binds the keys to this order, this stream name and both ephemeral keys, so a server cannot change any of them unnoticed.
-    const salt = createHash('sha256')
-      .update(`${open.order}\n${open.name}\n`)
-      .update(open.key)
-      .update(nodeKey);
-    // If the ends authenticate each other, the packet also has the opener's caller key, and a secret encrypted for the node.
-    if (open.caller !== undefined) salt.update(open.caller.key).update(open.caller.secret);
+    const salt = saltOf(openPacket, nodeKey);
     const keys = Buffer.from(
-      hkdfSync('sha256', Buffer.concat(secrets), salt.digest(), 'futurestore stream 1', 64),
+      hkdfSync('sha256', Buffer.concat(secrets), salt, 'futurestore stream 1', 2 * keyBytes),
     );
-    const [toNode, toOpener] = [keys.subarray(0, 32), keys.subarray(32)];
+    const toNode = keys.subarray(0, keyBytes);
+    const toOpener = keys.subarray(keyBytes);
     this.#sendKey = side === 'opener' ? toNode : toOpener;
     this.#receiveKey = side === 'opener' ? toOpener : toNode;
   }
@@ -86,7 +90,7 @@ export class StreamCipher {
   seal(stream: number, { kind, offset, bytes }: StreamRecord): StreamData {
     const seal = Buffer.allocUnsafe(labelBytes + authTagLength);
     seal[0] = recordKinds.indexOf(kind);
-    seal.writeUIntBE(offset, 1, offsetBytes);
+    seal.writeUIntBE(offset, kindBytes, offsetBytes);
     const cipher = createCipheriv(algorithm, this.#sendKey, nonceOf(this.#sentRecords));
     this.#sentRecords += 1;
     cipher.setAAD(seal.subarray(0, labelBytes));
@@ -113,12 +117,13 @@ export class StreamCipher {
       throw tamperedError(`record ${this.#receivedRecords} is not authentic`);
     }
     this.#receivedRecords += 1;
-    return { kind, offset: label.readUIntBE(1, offsetBytes), bytes };
+    return { kind, offset: label.readUIntBE(kindBytes, offsetBytes), bytes };
   }
 }
 
-const nonceOf = (count: number): Buffer => {
+/** The 12-byte GCM nonce: six zero bytes, then the number of the record. */
+const nonceOf = (recordNumber: number): Buffer => {
   const nonce = Buffer.alloc(12);
-  nonce.writeUIntBE(count, 6, 6);
+  nonce.writeUIntBE(recordNumber, 6, 6);
   return nonce;
 };

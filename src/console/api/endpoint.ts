@@ -8,7 +8,9 @@ import type { Person } from '../people/person.ts';
 
 export const apiRoot = '/api/v1';
 
+/** The schemas of an object's fields, by name. */
 type Fields = v.ObjectEntries;
+/** The type of the object that these schemas describe. */
 type Values<Entries extends Fields> = v.InferOutput<v.ObjectSchema<Entries, undefined>>;
 
 /** A deeply read-only version of a response's type, because operations return read-only data. */
@@ -36,7 +38,12 @@ export interface EndpointDefinition<
   readonly query?: Query;
   /** The fields of a JSON object. The body may be omitted if all are optional. */
   readonly body?: Body;
-  /** `honoured`: a repeated request returns the same run. `refused`: it could start a second one. Absent: repeating it does no harm. */
+  /**
+   * How the endpoint treats the header Idempotency-Key.
+   * - `honoured`: a request that repeats a key returns the run that the first request started.
+   * - `refused`: the header is an error, because the endpoint cannot keep a repeated request from starting a second run.
+   * - absent: the header is ignored, because repeating the request does no harm.
+   */
   readonly idempotencyKey?: 'honoured' | 'refused';
 }
 
@@ -71,6 +78,7 @@ const invalid = (problems: readonly string[]): HttpError =>
 
 const problemOf = (place: string, issue: v.BaseIssue<unknown>): string => {
   const name = `${place} ${v.getDotPath(issue)?.slice(0, 100) ?? ''}`.trim();
+  // This is how valibot reports a field that the schema does not list.
   if (issue.expected === 'never') return `${name} is unknown`;
   return issue.input === undefined ? `${name} is missing` : `${name}: ${issue.message.slice(0, 200)}`;
 };
@@ -84,6 +92,7 @@ const validate = <Entries extends Fields>(
   entries: Entries | undefined,
   input: unknown,
 ): Values<Entries> => {
+  // Path parameters and the query are always objects, so only a body can fail here.
   if (!isObject(input)) throw invalid(['the body must be a JSON object']);
   const { issues } = v.safeParse(v.strictObject(entries ?? {}), input);
   if (issues !== undefined)
@@ -98,23 +107,31 @@ const checkStorable = (value: unknown, depth = 0): void => {
     throw invalid(['a number in the body is beyond 2^53, and would be rounded: send it as a string']);
   if (typeof value === 'string' && /\p{Surrogate}/u.test(value))
     throw invalid(['a string in the body has half of a surrogate pair']);
-  if (typeof value === 'object' && value !== null)
-    for (const part of Object.entries(value).flat()) checkStorable(part, depth + 1);
+  if (typeof value !== 'object' || value === null) return;
+  for (const [name, member] of Object.entries(value)) {
+    checkStorable(name, depth + 1);
+    checkStorable(member, depth + 1);
+  }
 };
 
-const isNumeric = (schema: Fields[string] | undefined): boolean =>
-  schema !== undefined && ('wrapped' in schema ? schema.wrapped : schema).type === 'number';
+/** Whether the schema is `number` or `optional(number)`. */
+const expectsNumber = (schema: Fields[string] | undefined): boolean => {
+  if (schema === undefined) return false;
+  const innerSchema = 'wrapped' in schema ? schema.wrapped : schema;
+  return innerSchema.type === 'number';
+};
 
-/** The query as an object. Digits become a number where the schema, which may be wrapped in `optional`, expects one. */
-const queryOf = ({ searchParams }: URL, entries: Fields = {}): object =>
-  Object.fromEntries(
-    [...new Set(searchParams.keys())].map((name) => {
-      const [text = '', duplicate] = searchParams.getAll(name);
-      if (duplicate !== undefined)
-        throw invalid([`the query parameter ${name.slice(0, 100)} is given twice`]);
-      return [name, /^-?\d+$/.test(text) && isNumeric(entries[name]) ? Number(text) : text];
-    }),
-  );
+/** The query as an object. Digits become a number where the schema expects one. */
+const queryOf = ({ searchParams }: URL, entries: Fields = {}): object => {
+  const values = new Map<string, string | number>();
+  for (const [name, text] of searchParams) {
+    if (searchParams.getAll(name).length > 1)
+      throw invalid([`the query parameter ${name.slice(0, 100)} is given twice`]);
+    const isNumber = /^-?\d+$/.test(text) && expectsNumber(entries[name]);
+    values.set(name, isNumber ? Number(text) : text);
+  }
+  return Object.fromEntries(values);
+};
 
 const bodyOf = async (call: Call): Promise<unknown> => {
   if ((await call.body()).length === 0) return {};
@@ -125,22 +142,23 @@ const bodyOf = async (call: Call): Promise<unknown> => {
 
 const idempotencyKeyOf = (
   { request }: Call,
-  use: EndpointDefinition['idempotencyKey'],
+  treatment: EndpointDefinition['idempotencyKey'],
 ): string | undefined => {
   const [key, duplicate] = request.headersDistinct['idempotency-key'] ?? [];
-  if (key === undefined || use === undefined) return undefined;
-  if (use === 'refused') throw invalid(['this operation cannot honour an Idempotency-Key: omit the header']);
+  if (key === undefined || treatment === undefined) return undefined;
+  if (treatment === 'refused')
+    throw invalid(['this operation cannot honour an Idempotency-Key: omit the header']);
   if (duplicate === undefined && v.is(idempotencyKey, key)) return key;
   throw invalid(['the Idempotency-Key must be one header of 1 to 255 printable ASCII characters']);
 };
 
-type Handle<Params extends Fields, Query extends Fields, Body extends Fields, Result> = (
+type Handler<Params extends Fields, Query extends Fields, Body extends Fields, Result> = (
   request: ValidatedRequest<Params, Query, Body>,
 ) => Promise<Result>;
 
 const routeOf = <Params extends Fields, Query extends Fields, Body extends Fields>(
   definition: EndpointDefinition<Params, Query, Body>,
-  handle: Handle<Params, Query, Body, void>,
+  handle: Handler<Params, Query, Body, void>,
 ): Route => ({
   method: definition.method,
   path: apiRoot + definition.path,
@@ -155,21 +173,22 @@ const routeOf = <Params extends Fields, Query extends Fields, Body extends Field
 });
 
 // oxlint-disable-next-line typescript/no-generated-empty-object-type -- an object without fields is meant
-type None = Record<never, never>;
+type NoFields = Record<never, never>;
 
 /** Defines an endpoint that returns JSON. Fields outside the response's schema are dropped, so the OpenAPI document is complete. */
 export const jsonEndpoint = <
   Result extends v.GenericSchema,
-  Params extends Fields = None,
-  Query extends Fields = None,
-  Body extends Fields = None,
+  Params extends Fields = NoFields,
+  Query extends Fields = NoFields,
+  Body extends Fields = NoFields,
 >(
   definition: EndpointDefinition<Params, Query, Body> & { readonly status?: 201; readonly returns: Result },
-  handle: Handle<Params, Query, Body, DeepReadonly<v.InferInput<Result>>>,
+  handle: Handler<Params, Query, Body, DeepReadonly<v.InferInput<Result>>>,
 ): Endpoint => {
   const { status = 200, returns } = definition;
   const route = routeOf(definition, async (request) => {
-    const text = `${jsonText(v.parse(returns, await handle(request)))}\n`;
+    const result = await handle(request);
+    const text = `${jsonText(v.parse(returns, result))}\n`;
     const headers = { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(text) };
     request.response.writeHead(status, headers).end(text);
   });
@@ -177,7 +196,7 @@ export const jsonEndpoint = <
 };
 
 /** Defines an endpoint whose `handle` writes the response itself. */
-export const streamEndpoint = <Params extends Fields = None, Query extends Fields = None>(
-  definition: EndpointDefinition<Params, Query, None> & { readonly returns: readonly string[] },
-  handle: Handle<Params, Query, None, void>,
+export const streamEndpoint = <Params extends Fields = NoFields, Query extends Fields = NoFields>(
+  definition: EndpointDefinition<Params, Query, NoFields> & { readonly returns: readonly string[] },
+  handle: Handler<Params, Query, NoFields, void>,
 ): Endpoint => ({ ...definition, status: 200, route: routeOf(definition, handle) });

@@ -5,6 +5,9 @@
  *
  * Nodes and edges are integers that index typed arrays (columns); 0 means none. A hundred thousand waits thus use a few megabytes,
  * and can be visited in a few milliseconds.
+ *
+ * An edge leads from an input (`source`) to the node that needs it (`target`). Each edge is in two linked lists: the inputs of its target,
+ * and the outputs of its source.
  */
 import assert from 'node:assert/strict';
 
@@ -24,7 +27,7 @@ const initialSize = 64;
 /** Columns grow by a quarter. If they doubled, half of their memory could be unused. */
 const growth = 1.25;
 
-type Column = 'needed' | 'liveInputs' | 'firstInput' | 'firstOutput';
+type NodeColumn = 'needed' | 'liveInputs' | 'firstInput' | 'firstOutput';
 type EdgeColumn = 'source' | 'target' | 'nextInput' | 'nextOutput' | 'previousOutput';
 
 const grown = (column: Int32Array, size: number): Int32Array<ArrayBuffer> => {
@@ -40,6 +43,7 @@ const grownBytes = (column: Uint8Array, size: number): Uint8Array<ArrayBuffer> =
 };
 
 export class Dependencies {
+  // Columns indexed by node.
   label = new Uint8Array(initialSize);
   /** A tag that the caller chooses, to distinguish kinds of nodes without the cache miss of reading an object. */
   kind = new Uint8Array(initialSize);
@@ -47,14 +51,17 @@ export class Dependencies {
   needed = new Int32Array(initialSize);
   /** How many of the node's inputs are live. */
   liveInputs = new Int32Array(initialSize);
-  /** The head of the node's list of input edges, in insertion order. For an unused node, the next entry in the free list. */
+  /** The head of the node's list of input edges, in insertion order. */
   firstInput = new Int32Array(initialSize);
+  /** The head of the node's list of output edges. */
   firstOutput = new Int32Array(initialSize);
 
-  /** This and the following columns are indexed by edge. An edge leads from an input (`source`) to the node that needs it. */
+  // Columns indexed by edge.
   source = new Int32Array(initialSize);
   target = new Int32Array(initialSize);
+  /** The next edge with the same target. */
   nextInput = new Int32Array(initialSize);
+  /** The next edge with the same source. */
   nextOutput = new Int32Array(initialSize);
   /** Outputs are doubly linked, because a key can have ten thousand that are removed one by one. */
   previousOutput = new Int32Array(initialSize);
@@ -63,8 +70,10 @@ export class Dependencies {
   changed: number[] = [];
 
   #nodesEnd = 1;
+  /** The head of the list of removed nodes, whose numbers are reused. The list borrows `firstInput` for its links. */
   #firstFreeNode = 0;
   #edgesEnd = 1;
+  /** The same for edges. This list borrows `nextInput`. */
   #firstFreeEdge = 0;
 
   /** The exclusive upper bound of node numbers. */
@@ -89,9 +98,7 @@ export class Dependencies {
   removeNode(node: number): void {
     assert.equal(this.firstOutput[node], 0, `node ${node} is removed, but others depend on it`);
     this.removeInputs(node);
-    this.label[node] = labels.none;
-    this.firstInput[node] = this.#firstFreeNode;
-    this.#firstFreeNode = node;
+    this.#freeNode(node);
   }
 
   setNeeded(node: number, needed: number): void {
@@ -139,8 +146,10 @@ export class Dependencies {
     const edge = this.#allocateEdge();
     this.source[edge] = source;
     this.target[edge] = target;
+    // Prepend the edge to the target's inputs.
     this.nextInput[edge] = this.firstInput[target] ?? 0;
     this.firstInput[target] = edge;
+    // Prepend it to the source's outputs.
     const next = this.firstOutput[source] ?? 0;
     this.nextOutput[edge] = next;
     this.previousOutput[edge] = 0;
@@ -156,8 +165,18 @@ export class Dependencies {
     if (next !== 0) this.previousOutput[next] = previous;
     if (previous === 0) this.firstOutput[this.source[edge] ?? 0] = next;
     else this.nextOutput[previous] = next;
+    this.#freeEdge(edge);
+  }
+
+  #freeEdge(edge: number): void {
     this.nextInput[edge] = this.#firstFreeEdge;
     this.#firstFreeEdge = edge;
+  }
+
+  #freeNode(node: number): void {
+    this.label[node] = labels.none;
+    this.firstInput[node] = this.#firstFreeNode;
+    this.#firstFreeNode = node;
   }
 
   #allocateNode(): number {
@@ -168,7 +187,7 @@ export class Dependencies {
     }
     if (this.#nodesEnd === this.needed.length) {
       const size = Math.ceil(this.#nodesEnd * growth);
-      const columns: readonly Column[] = ['needed', 'liveInputs', 'firstInput', 'firstOutput'];
+      const columns: readonly NodeColumn[] = ['needed', 'liveInputs', 'firstInput', 'firstOutput'];
       for (const column of columns) this[column] = grown(this[column], size);
       this.label = grownBytes(this.label, size);
       this.kind = grownBytes(this.kind, size);

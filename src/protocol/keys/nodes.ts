@@ -8,10 +8,10 @@ export const nodeKey = (node: string, path: string): string => `nodes/${node}/${
 /** Matches the values that a node publishes. */
 export const nodeValuesPattern = (node: string): string => nodeKey(node, 'out/**');
 
-/** A key without its node's folder and without `out/`. Other keys stay as they are. */
+/** Removes the node's folder and `out/`: 'nodes/db1/out/port' becomes 'port'. Other keys stay as they are. */
 export const valueNameOf = (key: string): string => key.replace(/^nodes\/[^/]+\/(out\/)?/, '');
 
-/** The same key of another node. Keys outside of `nodes/` stay as they are. */
+/** Replaces NODE in 'nodes/NODE/…'. Keys outside of `nodes/` stay as they are. */
 export const replaceNode = (key: string, newNodeFor: (node: string) => string): string =>
   key.replace(/(?<=^nodes\/)[^/]+/, newNodeFor);
 
@@ -21,7 +21,7 @@ export const nodeOfKey = (key: string): string | undefined => {
   return root === 'nodes' ? node : undefined;
 };
 
-/** Narrows a pattern for all nodes to one node. Other patterns stay as they are. */
+/** Narrows a pattern for all nodes to one node, by replacing the `*` after `nodes/`. Other patterns stay as they are. */
 export const withNode = (pattern: string, node: string): string =>
   pattern.replace(/^nodes\/\*(?=\/)/, () => `nodes/${node}`);
 
@@ -56,16 +56,20 @@ export type ParsedNodeKey =
     }
   | { readonly kind: 'run'; readonly node: string; readonly run: string };
 
-/** Parses these keys. `last_run` is `nodes/NODE/run`, which the Puppet module writes. Undefined for all other keys. */
+/** Recognises the keys of a node's record, classes, connection, certificate and Puppet runs. Undefined for all other keys. */
 export const parseNodeKey = (key: string): ParsedNodeKey | undefined => {
   const [root, node = '', folder, name, extraSegment] = key.split('/', 5);
   if (root !== 'nodes' || extraSegment !== undefined) return undefined;
-  if (folder === 'runs') return name === undefined ? undefined : { kind: 'run', node, run: name };
+  if (name === undefined) {
+    if (folder === 'relay') return { kind: 'nodeRecord', node };
+    if (folder === 'classes') return { kind: 'classes', node };
+    // The Puppet module writes `nodes/NODE/run`.
+    if (folder === 'run') return { kind: 'last_run', node };
+    return undefined;
+  }
+  if (folder === 'runs') return { kind: 'run', node, run: name };
   if (folder === 'relay' && (name === 'connection' || name === 'certificate')) return { kind: name, node };
-  if (name !== undefined) return undefined;
-  if (folder === 'relay') return { kind: 'nodeRecord', node };
-  if (folder === 'run') return { kind: 'last_run', node };
-  return folder === 'classes' ? { kind: 'classes', node } : undefined;
+  return undefined;
 };
 
 const bookkeeping = /^nodes\/[^/]+\/(?:waiting|runs|relay)\//;

@@ -10,45 +10,66 @@ import { segmentAt, type Pattern } from './patterns.ts';
 const afterSlash = '0';
 
 /**
- * Says where a walk over the sorted keys continues after `key`, which does not match the pattern. No key before the returned
- * place matches. If `key` itself is returned, the walk continues with the very next key. undefined: no later key matches.
+ * Returns the position at which a walk over the sorted keys continues after `key`, which does not match the pattern. No key between
+ * the two matches. Returns `key` itself if nothing can be skipped, and undefined if no later key matches.
  */
 export function skipFrom(pattern: Pattern, key: string): string | undefined {
   const { segments, literalPrefix } = pattern;
   if (pattern.exact || !key.startsWith(literalPrefix)) return undefined;
+  // Find the first segment at which the key stops matching. The examples are for the pattern 'nodes/*/out'.
   let segmentStart = 0;
   for (let index = 0; ; index += 1) {
     const segment = segmentAt(pattern, index);
-    // The key has too many segments. So does every key that begins with the same `index` segments and a slash.
-    if (segment === undefined) return afterPrefix(key, segmentStart, literalPrefix);
-    const slashAt = key.indexOf('/', segmentStart);
-    const end = slashAt < 0 ? key.length : slashAt;
-    if (
-      segment.kind === 'literal' &&
-      !(end - segmentStart === segment.text.length && key.startsWith(segment.text, segmentStart))
-    ) {
-      // The key differs from the pattern in this segment. Jump to the wanted text if that sorts later, or else past the key's parent.
-      const nextCandidate =
-        key.slice(0, segmentStart) + segment.text + (index === segments.length - 1 ? '' : '/');
-      return nextCandidate > key ? nextCandidate : afterPrefix(key, segmentStart, literalPrefix);
+    // The key has too many segments. At 'nodes/a/out/x', skip everything below 'nodes/a/out/'.
+    if (segment === undefined) return positionAfterFolder(key, segmentStart, literalPrefix);
+
+    const segmentEnd = endOfSegment(key, segmentStart);
+    if (segment.kind === 'literal' && !sliceEquals(key, segmentStart, segmentEnd, segment.text)) {
+      const separator = index === segments.length - 1 ? '' : '/';
+      const wantedPosition = key.slice(0, segmentStart) + segment.text + separator;
+      // At 'nodes/a/classes', jump ahead to 'nodes/a/out'.
+      if (wantedPosition > key) return wantedPosition;
+      // At 'nodes/a/relay', the walk has already passed 'nodes/a/out', so skip the rest of 'nodes/a/'.
+      return positionAfterFolder(key, segmentStart, literalPrefix);
     }
-    // The key has too few segments. Continue with the next key, not with the first one below this key, because others can lie
-    // between: 'a-b/c' sorts after 'a' and before 'a/c'.
-    if (slashAt < 0) return key;
-    segmentStart = end + 1;
+
+    // The key has too few segments. At 'nodes/a', skip nothing: a jump to 'nodes/a/out' would miss 'nodes/a-b/out', which sorts earlier.
+    if (segmentEnd === key.length) return key;
+    segmentStart = segmentEnd + 1;
   }
 }
 
-/** The place after all keys that begin with the segments before `segmentStart`. undefined: that is after the literal prefix's keys. */
-const afterPrefix = (key: string, segmentStart: number, literalPrefix: string): string | undefined =>
-  segmentStart <= literalPrefix.length ? undefined : key.slice(0, segmentStart - 1) + afterSlash;
+/** The index of the next slash, or the key's length for the last segment. */
+const endOfSegment = (key: string, segmentStart: number): number => {
+  const slashAt = key.indexOf('/', segmentStart);
+  return slashAt < 0 ? key.length : slashAt;
+};
+
+/** `key.slice(start, end) === text`, without allocating a string. */
+const sliceEquals = (key: string, start: number, end: number, text: string): boolean =>
+  end - start === text.length && key.startsWith(text, start);
+
+/**
+ * The position after all keys in a folder, such as 'nodes/a0' for 'nodes/a/'. The folder is the first `folderLength` characters of `key`.
+ * Undefined if no match can follow it.
+ */
+const positionAfterFolder = (
+  key: string,
+  folderLength: number,
+  literalPrefix: string,
+): string | undefined => {
+  const containsAllMatches = folderLength <= literalPrefix.length;
+  return containsAllMatches ? undefined : key.slice(0, folderLength - 1) + afterSlash;
+};
 
 /**
  * The shape of a pattern: which of its segments are literal text, and which are `*`. A shape divides keys into groups. The
  * keys of a group have the same text in the literal segments, so they are exactly the matches of one pattern of this shape.
+ *
+ * For example, with the shape (literal, `*`, literal), 'nodes/a/out' and 'nodes/b/out' are both in the group 'nodes/out/'.
  */
 export class KeyShape {
-  /** Equal for all patterns of the same shape. */
+  /** Equal for all patterns of the same shape. It has one character per segment: '=' for a literal, '*' for `*` and '+' for `**`. */
   readonly id: string;
   readonly #isLiteral: readonly boolean[];
   /** Whether the pattern ends with `**`. */
@@ -68,11 +89,11 @@ export class KeyShape {
     let segmentStart = 0;
     for (const isLiteral of this.#isLiteral) {
       if (segmentStart > key.length) return undefined;
-      const slashAt = key.indexOf('/', segmentStart);
-      const end = slashAt < 0 ? key.length : slashAt;
+      const end = endOfSegment(key, segmentStart);
       if (isLiteral) group += `${key.slice(segmentStart, end)}/`;
       segmentStart = end + 1;
     }
+    // A final `**` needs at least one more segment. Without it, the key must end here.
     const hasMoreSegments = segmentStart <= key.length;
     return hasMoreSegments === this.#endsWithRest ? group : undefined;
   }

@@ -18,6 +18,9 @@ import type { OrderServices } from './order-parts.ts';
 import type { OrderResultWriter } from './results.ts';
 import { connectedServer } from './version-trial.ts';
 
+/** These kinds of order come with encrypted content. A node that accepts one publishes the key to encrypt it with, as `catalogKey`. */
+const kindsWithPackages: ReadonlySet<string> = new Set(['apply', 'script', 'task']);
+
 const isOutcomeKey = (key: string): boolean =>
   parseNodeKey(key)?.kind === 'last_run' || parseOrderKey(key)?.kind === 'order_result';
 
@@ -42,22 +45,32 @@ export class NodeReporter {
   }
 
   async maintainNodeRecord(): Promise<void> {
-    const { uplink, version, stopping, host, settings, catalogs, incarnation, sessionGraceMs } = this.#relay;
+    const { uplink, stopping, host, settings, catalogs: packages } = this.#relay;
     await connectedServer(uplink, stopping);
+    const acceptedKinds = settings?.take ?? [];
+    const receivesPackages = acceptedKinds.some((kind) => kindsWithPackages.has(kind));
+    const catalogKey = receivesPackages ? await packages.publicKey(stopping) : undefined;
+    const fixedFields = this.#fixedFields(catalogKey);
+    const facts = this.#facts;
+    const nodeRecord = (): Omit<NodeRecord, 'variables'> => ({ ...fixedFields, ...facts.published });
+    await maintainNodeRecord(uplink, this.#write, nodeRecord, stopping, {
+      changeNotifiers: [facts.changed],
+      timers: host,
+    });
+  }
+
+  /** The fields of the node record that stay the same while the relay runs. */
+  #fixedFields(catalogKey: NodeRecord['catalogKey']): Omit<NodeRecord, 'variables'> {
+    const { version, settings, incarnation, sessionGraceMs, hasPuppet } = this.#relay;
     const { take: acceptedKinds = [], signed, classes } = settings ?? {};
-    // These kinds of order come with encrypted content (packages), so the node publishes a key to encrypt it with.
-    const getsPackages = ['apply', 'script', 'task'].some((kind) =>
-      acceptedKinds.some((one) => one === kind),
-    );
-    const catalogKey = getsPackages ? await catalogs.publicKey(stopping) : undefined;
-    const fixedFields = {
+    return {
       version,
       takes: acceptedKinds,
       // What this version of the relay supports, whether or not its profile accepts it.
       knows: [...workKinds, ...featureNames, signedPlansFeature, streamsFeature, rerunsFeature],
       // The node runs its own version of the built-in patch task, whichever version an order names.
       ...(acceptedKinds.includes('task') && { runsOwnPatch: true as const }),
-      ...(acceptedKinds.includes('script') && this.#relay.hasPuppet === true && { hasPuppet: true as const }),
+      ...(acceptedKinds.includes('script') && hasPuppet === true && { hasPuppet: true as const }),
       // The kinds of order that need an operator's signature.
       ...(signed !== undefined && { signed }),
       // Ordered classes are compiled by the Puppet server, not on the node.
@@ -67,12 +80,6 @@ export class NodeReporter {
       sessionGraceMs,
       ...(catalogKey !== undefined && { catalogKey }),
     };
-    const facts = this.#facts;
-    const nodeRecord = (): Omit<NodeRecord, 'variables'> => ({ ...fixedFields, ...facts.published });
-    await maintainNodeRecord(uplink, this.#write, nodeRecord, stopping, {
-      changeNotifiers: [facts.changed],
-      timers: host,
-    });
   }
 
   async maintainCertificate(): Promise<void> {

@@ -10,15 +10,19 @@ import type { FeedEvent } from './types.ts';
 import type { Work } from './work.ts';
 import type { Connection, FeedRequest } from './subscription.ts';
 
-/** Stays registered in place of a finished request until its last notice is taken, so that it can still be cancelled. */
-class EndedRequest implements FeedRequest {
+/**
+ * A finished request is no longer registered, but its last notice may still be queued. This placeholder is registered instead, so that a
+ * cancellation or a disconnect drops that notice too.
+ */
+class PlaceholderRequest implements FeedRequest {
   readonly connection: Connection;
+  /** The request's id. */
   readonly request: number;
   over = false;
 
-  constructor(connection: Connection, request: number) {
+  constructor(connection: Connection, requestId: number) {
     this.connection = connection;
-    this.request = request;
+    this.request = requestId;
   }
 
   end(): void {
@@ -29,7 +33,7 @@ class EndedRequest implements FeedRequest {
 /** Answers, and the ends of subscriptions, in the order in which the next `take` returns them. */
 export class Notices {
   readonly #connections: Connections;
-  readonly #queue = new Queue<{ readonly entry: FeedRequest; readonly event: FeedEvent }>();
+  readonly #queue = new Queue<{ readonly request: FeedRequest; readonly event: FeedEvent }>();
 
   constructor(connections: Connections) {
     this.#connections = connections;
@@ -40,15 +44,15 @@ export class Notices {
   }
 
   /** Queues an event of an open request. The event is dropped if the request ends first. */
-  add(entry: FeedRequest, event: FeedEvent): void {
-    this.#queue.push({ entry, event });
+  add(request: FeedRequest, event: FeedEvent): void {
+    this.#queue.push({ request, event });
   }
 
   /** Adds the last event of a request that was refused, or that has just been removed. */
-  addFinal(connection: Connection, request: number, event: FeedEvent): void {
-    const entry = new EndedRequest(connection, request);
-    connection.add(entry);
-    this.#queue.push({ entry, event });
+  addFinal(connection: Connection, requestId: number, event: FeedEvent): void {
+    const placeholder = new PlaceholderRequest(connection, requestId);
+    connection.add(placeholder);
+    this.add(placeholder, event);
   }
 
   /** Moves queued events to `work`, which collects the output of one iteration of the server, until its budget is spent. */
@@ -56,14 +60,16 @@ export class Notices {
     while (!work.exhausted) {
       const notice = this.#queue.shift();
       if (notice === undefined) return;
-      const { entry, event } = notice;
-      if (entry.over) continue;
+      const { request, event } = notice;
+      if (request.over) continue;
       work.events.push(event);
       work.spend(/* visits */ 1, /* bytes */ 0);
-      if (!(entry instanceof EndedRequest)) continue;
-      // That was the request's last event, so remove its placeholder.
-      entry.connection.finish(entry);
-      this.#connections.removeIfIdle(entry.connection);
+      if (request instanceof PlaceholderRequest) this.#unregister(request);
     }
+  }
+
+  #unregister(placeholder: PlaceholderRequest): void {
+    placeholder.connection.finish(placeholder);
+    this.#connections.removeIfIdle(placeholder.connection);
   }
 }

@@ -6,7 +6,7 @@
 import { violated } from './assert.ts';
 import { checkConfiguration } from './configuration.ts';
 import { compactTo, configurationAt, presentConfiguration } from './configuration-history.ts';
-import { Core } from './core.ts';
+import { Core, type PendingSnapshot } from './core.ts';
 import {
   campaign,
   campaignByTransfer,
@@ -190,6 +190,7 @@ export class Raft {
   }
 
   #leave(): void {
+    // A nested call has failed in `#enter`, and its caller has swallowed the exception.
     if (this.#state === 'broken')
       violated('the core was called while it was busy, and cannot be used any more');
     this.#state = 'idle';
@@ -203,32 +204,32 @@ export class Raft {
     replicate(core);
     handOverIfRemoved(core);
     const persist = this.#takePersist();
-    const toApply =
-      core.pendingSnapshot === undefined ? core.log.takeToApply(core.settings.applyBytesMax) : noEntries;
+    const isInstallingSnapshot = core.pendingSnapshot !== undefined;
+    const toApply = isInstallingSnapshot ? noEntries : core.log.takeToApply(core.settings.applyBytesMax);
     return core.outbox.takeReady(persist, toApply, core);
   }
 
   /** The next disk write, if any. It has a sequence number, which the caller reports in a `persisted` input once it is durable. */
   #takePersist(): Persist | undefined {
     const { log, outbox, pendingSnapshot, term, vote } = this.#core;
-    // A received snapshot has no sequence number until its write is handed out, which happens below.
-    const isInstalling = pendingSnapshot !== undefined && pendingSnapshot.sequence === undefined;
+    // A received snapshot is written first. Once it has a sequence number, its write has been handed out.
+    if (pendingSnapshot !== undefined && pendingSnapshot.sequence === undefined)
+      return this.#takeSnapshotPersist(pendingSnapshot);
     // Most iterations of an idle member end here, without allocating anything.
-    if (!isInstalling && !log.hasUnsaved && !outbox.hasToWrite(term, vote, log.commit)) return undefined;
+    if (!log.hasUnsaved && !outbox.hasToWrite(term, vote, log.commit)) return undefined;
     const hardState: HardState = this.#core.hardState;
-    if (isInstalling) {
-      pendingSnapshot.sequence = outbox.nextSequence;
-      log.submitSnapshot(pendingSnapshot.sequence, pendingSnapshot.snapshot.index);
-      return outbox.takePersist(hardState, {
-        truncateFrom: undefined,
-        entries: noEntries,
-        snapshot: pendingSnapshot.snapshot,
-      });
-    }
     const { truncateFrom, entries } = log.hasUnsaved
       ? log.takeUnsaved(outbox.nextSequence)
       : { truncateFrom: undefined, entries: noEntries };
     return outbox.takePersist(hardState, { truncateFrom, entries, snapshot: undefined });
+  }
+
+  #takeSnapshotPersist(pending: PendingSnapshot): Persist | undefined {
+    const { log, outbox, hardState } = this.#core;
+    const { snapshot } = pending;
+    pending.sequence = outbox.nextSequence;
+    log.submitSnapshot(pending.sequence, snapshot.index);
+    return outbox.takePersist(hardState, { truncateFrom: undefined, entries: noEntries, snapshot });
   }
 
   #handle(input: Input): void {
@@ -277,6 +278,7 @@ export class Raft {
       return;
     }
     tickTransfer(core);
+    // A leader uses the election timer to check that it still hears from a majority.
     core.electionElapsed += 1;
     if (core.electionElapsed >= core.settings.electionTicks) {
       core.electionElapsed = 0;
@@ -287,8 +289,10 @@ export class Raft {
 
   #persisted(sequence: number): void {
     const core = this.#core;
-    if (!core.outbox.persisted(sequence)) return;
+    const isFirstReport = core.outbox.persisted(sequence);
+    if (!isFirstReport) return;
     core.log.persisted(sequence);
+    // Each of these may have been waiting for the write: a received snapshot, a candidate's own vote, and a leader's own entries.
     finishInstall(core);
     countOwnVote(core);
     advanceCommit(core);
@@ -301,11 +305,12 @@ export class Raft {
         `member ${core.id} was given a message from ${message.from} to ${message.to}: check its connections`,
       );
     }
-    // A pre-vote request never changes the term. Its answer is matched to the campaign by the campaign's term.
+    // A pre-vote request never changes the term, so it skips the term checks below.
     if (message.kind === 'pre_vote_request') return handlePreVoteRequest(core, message);
     // Ignore a request to vote against a leader that this member still hears.
     if (isDisruptive(core, message)) return;
-    if (message.term > core.term) becomeFollower(core, message.term, undefined);
+    // A pre-vote response is valid even if its sender's term is older: its handler checks which campaign it answers.
+    if (message.term > core.term) becomeFollower(core, message.term, /* leader */ undefined);
     else if (message.term < core.term && message.kind !== 'pre_vote_response')
       return this.#answerStale(message);
     this.#dispatch(message);
@@ -318,7 +323,7 @@ export class Raft {
       case 'append_request':
       case 'heartbeat_request':
       case 'install_snapshot':
-        // Heartbeat answers also confirm a leader's reads. Round 0 confirms none.
+        // A heartbeat response normally confirms a round of the leader's reads. An outdated leader gets round 0, which confirms none.
         return core.send(message.from, { kind: 'heartbeat_response', readRound: 0 });
       case 'vote_request':
         return core.send(message.from, { kind: 'vote_response', granted: false });

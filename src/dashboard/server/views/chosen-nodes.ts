@@ -2,17 +2,22 @@
 import { selectNodes, type KnownNode } from '../../../orchestration/plans/index.ts';
 import type { Snapshot } from './snapshot.ts';
 
+/** Characters that mark a selector, such as 'web*' or 'web1,db1'. */
+const selectorSyntax = /[\s=*,({]/;
+
+type ErrorMessage = string;
+
 /** Returns the selected nodes, or an error message. Undefined if the filter has no selector syntax, and is a plain substring. */
 export const selectNodesByFilter = (
   { facts, nodes }: Pick<Snapshot, 'facts' | 'nodes'>,
   filter: string,
-): ReadonlySet<string> | string | undefined => {
-  if (!/[\s=*,({]/.test(filter.trim())) return undefined;
-  const known = nodes.sorted.map(({ node }): KnownNode => {
+): ReadonlySet<string> | ErrorMessage | undefined => {
+  if (!selectorSyntax.test(filter.trim())) return undefined;
+  const allNodes = nodes.sorted.map(({ node }): KnownNode => {
     const nodeRecord = facts.nodes.nodeRecords.get(node);
     return { name: node, ...(nodeRecord !== undefined && { nodeRecord }) };
   });
-  const selected = selectNodes(filter, known, facts.selectorFacts);
+  const selected = selectNodes(filter, allNodes, facts.selectorFacts);
   if (selected.ok) return new Set(selected.nodes);
   // The selector is either invalid, or needs data that has not been loaded.
   const [missingData] = selected.wanted;

@@ -7,13 +7,15 @@
 import { FuturestoreError, type Future } from '../../../protocol/index.ts';
 import { answerKey, planResultKey, planRunKey, questionKey } from '../../../protocol/keys/index.ts';
 import { answerWrite, readRunFacts, approvalRuleOf } from '../../plans/index.ts';
-import type { RunFacts } from '../../plans/index.ts';
+import type { Question, RunFacts } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
 import { NoQuestionError, OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';
 import { approvalPreview, type ApprovalPreview } from './approval-preview.ts';
 import type { RunAddress } from './followed-run.ts';
 import { readNewerRunsWarning } from './newer-runs.ts';
+
+const noSuchRun = (run: string): Error => new OrchestrationError('not_found', `there is no run ${run}`);
 
 /** The approvals with a rule that wait for answers. */
 export const openQuestions = async (
@@ -22,27 +24,48 @@ export const openQuestions = async (
 ): Promise<readonly ApprovalPreview[]> => {
   const { client, timeoutMs, now } = context;
   const key = planRunKey(plan, run);
-  const [runFuture, others] = await Promise.all([
+  const [runFuture, futuresBelow] = await Promise.all([
     client.get(key, { timeoutMs }),
     listAll(client, `${key}/**`, { timeoutMs, values: true }),
   ]);
-  const facts =
-    runFuture && readRunFacts(new Map([runFuture, ...others].map((future) => [future.key, future])));
-  if (runFuture === undefined || facts === undefined)
-    throw new OrchestrationError('not_found', `there is no run ${run}`);
-  const stepsWithQuestion = facts.result === undefined ? [...(facts.questions?.keys() ?? [])] : [];
-  const warning = stepsWithQuestion.length === 0 ? undefined : await readNewerRunsWarning(context, facts);
+  if (runFuture === undefined) throw noSuchRun(run);
+  const futuresByKey = new Map([runFuture, ...futuresBelow].map((future) => [future.key, future]));
+  const facts = readRunFacts(futuresByKey);
+  if (facts === undefined) throw noSuchRun(run);
+  const hasRunFinished = facts.result !== undefined;
+  const stepsWithQuestion = [...(facts.questions?.keys() ?? [])];
+  if (hasRunFinished || stepsWithQuestion.length === 0) return [];
+  const warning = await readNewerRunsWarning(context, facts);
+  // A question that is no longer open has no preview.
   return stepsWithQuestion.flatMap(
     (step) => approvalPreview(facts, { step, startedBy: runFuture.producer, now, warning }) ?? [],
   );
 };
 
+/** The stored question that the user saw in the preview. Undefined if it has been deleted or replaced. */
+const previewedQuestion = (
+  facts: RunFacts,
+  { step, question: questionId }: ApprovalPreview,
+): Question | undefined => {
+  const question = facts.questions?.get(step);
+  return question?.id === questionId ? question : undefined;
+};
+
+const isJudgementPending = (facts: RunFacts, preview: ApprovalPreview, answerRevision: number): boolean => {
+  const hasRunFinished = facts.result !== undefined;
+  const isStepDecided = facts.approvals.has(preview.step);
+  if (hasRunFinished || isStepDecided) return false;
+  const question = previewedQuestion(facts, preview);
+  return question !== undefined && question.judgedUpTo < answerRevision;
+};
+
 /** Waits until the answer with this revision has been judged, or never will be, and returns the run's state. */
 const factsOnceJudged = async (
   { client, timeoutMs }: OperationContext,
-  { plan, run, step, question: questionId }: ApprovalPreview,
-  revision: number,
+  preview: ApprovalPreview,
+  answerRevision: number,
 ): Promise<RunFacts | undefined> => {
+  const { plan, run, step } = preview;
   const keys = [planRunKey(plan, run), planResultKey(plan, run), questionKey(plan, run, step)];
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(), timeoutMs);
@@ -50,21 +73,28 @@ const factsOnceJudged = async (
   let isCaughtUp = false;
   try {
     for await (const event of client.subscribe(keys, { from: 'present', signal: stop.signal })) {
-      if (event.kind === 'future') futures.set(event.key, event.future);
-      else if (event.kind === 'deleted') futures.delete(event.key);
-      else isCaughtUp = event.kind === 'caught_up';
-      if (event.kind === 'reset') futures.clear();
+      switch (event.kind) {
+        case 'future':
+          futures.set(event.key, event.future);
+          break;
+        case 'deleted':
+          futures.delete(event.key);
+          break;
+        case 'reset':
+          futures.clear();
+          isCaughtUp = false;
+          break;
+        case 'caught_up':
+          isCaughtUp = true;
+          break;
+      }
       if (!isCaughtUp) continue;
       const facts = readRunFacts(futures);
-      const storedQuestion = facts?.questions?.get(step);
-      const isOpen =
-        storedQuestion?.id === questionId &&
-        facts?.result === undefined &&
-        facts?.approvals.has(step) === false;
-      if (!isOpen || storedQuestion.judgedUpTo >= revision) return facts;
+      if (facts === undefined || !isJudgementPending(facts, preview, answerRevision)) return facts;
     }
   } catch (error) {
-    if (!stop.signal.aborted) throw error;
+    const hasTimedOut = stop.signal.aborted;
+    if (!hasTimedOut) throw error;
   } finally {
     clearTimeout(timer);
     stop.abort();
@@ -75,6 +105,24 @@ const factsOnceJudged = async (
   );
 };
 
+const checkAnswerAccepted = (question: Question, principal: string, isApproval: boolean): void => {
+  const ignoredAnswer = question.ignored.find(({ by }) => by === principal);
+  if (ignoredAnswer !== undefined)
+    throw new OrchestrationError('answer_ignored', `your answer does not count: ${ignoredAnswer.reason}`);
+  const isRecorded = isApproval
+    ? question.approvedBy.includes(principal)
+    : question.refusal?.by === principal;
+  if (!isRecorded) throw new OrchestrationError('answer_ignored', 'your answer does not count');
+};
+
+const approvalsNeeded = (facts: RunFacts, stepName: string): number => {
+  for (const step of facts.run.plan.steps) {
+    const rule = approvalRuleOf(step);
+    if (step.name === stepName && rule !== undefined) return rule.count;
+  }
+  return 0;
+};
+
 /** Approves, or refuses with the reason `refusal`. Returns how many approvals are still missing. Throws unless the answer is accepted. */
 export const answerApprovalWithRule = async (
   context: OperationContext,
@@ -83,31 +131,24 @@ export const answerApprovalWithRule = async (
 ): Promise<number> => {
   const { client, timeoutMs } = context;
   const { plan, run, step, question: questionId } = preview;
-  // The user's principal. A client that goes through a relay has to ask for it.
-  const by = client.state.server?.principal ?? (await client.identify?.());
-  if (by === undefined)
+  // A client that goes through a relay has to ask for the user's principal.
+  const principal = client.state.server?.principal ?? (await client.identify?.());
+  if (principal === undefined)
     throw new FuturestoreError('UNAVAILABLE', 'the connection to the servers was lost: answer again');
-  const previousAnswer = await client.get(answerKey(plan, run, step, by), { timeoutMs });
+  const previousAnswer = await client.get(answerKey(plan, run, step, principal), { timeoutMs });
   const answer = { question: questionId, ...(refusal !== undefined && { refusal }) };
-  const { revision } = await client.batch([answerWrite({ plan, run, step, by }, answer, previousAnswer)], {
-    timeoutMs,
-  });
-  const facts = await factsOnceJudged(context, preview, revision);
-  const judged = facts?.questions?.get(step);
-  if (facts === undefined || judged?.id !== questionId || judged.judgedUpTo < revision)
+  const operation = answerWrite({ plan, run, step, by: principal }, answer, previousAnswer);
+  const { revision: answerRevision } = await client.batch([operation], { timeoutMs });
+
+  const facts = await factsOnceJudged(context, preview, answerRevision);
+  const question = facts && previewedQuestion(facts, preview);
+  const wasJudged = question !== undefined && question.judgedUpTo >= answerRevision;
+  if (facts === undefined || !wasJudged)
     throw new NoQuestionError(
       `step ${step} is no longer waiting for approval, so your answer does not count`,
       /* earlierAnswer */ '',
     );
-  const ignored = judged.ignored.find((one) => one.by === by);
-  const isRecorded = refusal === undefined ? judged.approvedBy.includes(by) : judged.refusal?.by === by;
-  if (ignored !== undefined || !isRecorded)
-    throw new OrchestrationError(
-      'answer_ignored',
-      `your answer does not count${ignored === undefined ? '' : `: ${ignored.reason}`}`,
-    );
-  const approvalsNeeded =
-    facts.run.plan.steps.map((one) => (one.name === step ? approvalRuleOf(one) : undefined)).find(Boolean)
-      ?.count ?? 0;
-  return refusal === undefined ? Math.max(0, approvalsNeeded - judged.approvedBy.length) : 0;
+  const isApproval = refusal === undefined;
+  checkAnswerAccepted(question, principal, isApproval);
+  return isApproval ? Math.max(0, approvalsNeeded(facts, step) - question.approvedBy.length) : 0;
 };

@@ -13,6 +13,7 @@ import {
   hasApprovalRule,
   approvalRuleOf,
 } from '../../plans/index.ts';
+import type { PlanView, RunFacts } from '../../plans/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { NoQuestionError, OrchestrationError } from '../errors.ts';
@@ -39,90 +40,110 @@ export interface Answered {
   readonly missing: number;
 }
 
-/** Finds the steps that are waiting for approval, chooses the requested or only one, and writes the answer. */
+const isShownAsWaiting = (view: PlanView, stepIndex: number): boolean =>
+  view.steps[stepIndex]?.asks !== undefined;
+
+/** A step with a rule is shown as waiting a moment before the orchestrator writes its question. Returns the keys of such questions. */
+const unwrittenQuestionKeys = ({ plan, run }: RunAddress, facts: RunFacts, view: PlanView): string[] =>
+  facts.run.plan.steps
+    .filter((step, index) => approvalRuleOf(step) !== undefined && isShownAsWaiting(view, index))
+    .filter(({ name }) => facts.questions?.has(name) !== true)
+    .map(({ name }) => questionKey(plan, run, name));
+
+/** The names of the steps that can be answered now. A step with a rule needs an open question for that. */
+const waitingStepsOf = (facts: RunFacts, view: PlanView, questions: readonly ApprovalPreview[]): string[] =>
+  facts.run.plan.steps
+    .filter((step, index) => {
+      if (approvalRuleOf(step) === undefined) return isShownAsWaiting(view, index);
+      return questions.some((question) => question.step === step.name);
+    })
+    .map(({ name }) => name);
+
+/** The step to answer if the user has named none. Undefined if no step is waiting. */
+const onlyWaitingStep = (waitingSteps: readonly string[]): string | undefined => {
+  if (waitingSteps.length <= 1) return waitingSteps[0];
+  throw new OrchestrationError(
+    'invalid_request',
+    `several steps are waiting for approval: specify one of ${waitingSteps.join(', ')}`,
+  );
+};
+
+const notWaitingMessage = (step: string, waitingSteps: readonly string[]): string => {
+  const others = waitingSteps.filter((name) => name !== step);
+  const problem = `step ${step} is not waiting for approval`;
+  if (others.length === 0) return `${problem}, nor is any other step`;
+  return `${problem}, but ${others.join(', ')} ${others.length === 1 ? 'is' : 'are'}`;
+};
+
 export const answerStep = async (
   context: OperationContext,
   address: RunAddress,
-  { step: requestedStep, refusal, question, confirm }: Answer,
+  { step: requestedStep, refusal, question: expectedQuestion, confirm }: Answer,
 ): Promise<Answered> => {
   const { client, timeoutMs } = context;
   const followed = new FollowedRun(client, address);
   await followed.load(timeoutMs);
-  // `facts` has the run's stored records, and `view` each step's status, in which `asks` is set while the step waits for approval.
+  // `facts` has the run's stored records, and `view` each step's status.
   const { facts, view } = followed;
   if (facts === undefined || view === undefined)
     throw new OrchestrationError('not_found', `there is no run ${address.run}`);
-  const answerOf = (step: string) => client.get(approvalKey(address.plan, address.run, step), { timeoutMs });
-  // A step's status shows that it `asks` a moment before the orchestrator has written its question. Wait for that, or for the run's end.
-  const unwrittenQuestionKeys = facts.run.plan.steps
-    .filter((one, index) => approvalRuleOf(one) !== undefined && view.steps[index]?.asks !== undefined)
-    .filter(({ name }) => facts.questions?.has(name) !== true)
-    .map(({ name }) => questionKey(address.plan, address.run, name));
-  if (unwrittenQuestionKeys.length > 0)
-    await client.await(
-      { anyOf: [unwrittenQuestionKeys, [planResultKey(address.plan, address.run)]] },
-      { timeoutMs },
-    );
-  const questionsWithRule = hasApprovalRule(facts.run.plan) ? await openQuestions(context, address) : [];
-  const waitingSteps = facts.run.plan.steps
-    .filter((one, index) =>
-      approvalRuleOf(one) === undefined
-        ? view.steps[index]?.asks !== undefined
-        : questionsWithRule.some(({ step }) => step === one.name),
-    )
-    .map(({ name }) => name);
-  const step = requestedStep ?? waitingSteps[0];
-  if (step === undefined) {
-    const lastAnsweredStep = facts.run.plan.steps.findLast(({ name }) => facts.approvals.has(name))?.name;
-    const earlierAnswerText =
-      lastAnsweredStep === undefined
-        ? ''
-        : existingAnswerText(lastAnsweredStep, await answerOf(lastAnsweredStep));
-    throw new NoQuestionError(`run ${address.run} is not waiting for approval`, earlierAnswerText);
+  const approvalKeyOf = (stepName: string): string => approvalKey(address.plan, address.run, stepName);
+  const readAnswer = (stepName: string) => client.get(approvalKeyOf(stepName), { timeoutMs });
+  const isApproving = refusal === undefined;
+
+  // Find the waiting steps, once all their questions are written or the run has finished.
+  const unwrittenKeys = unwrittenQuestionKeys(address, facts, view);
+  if (unwrittenKeys.length > 0) {
+    const runResultKey = planResultKey(address.plan, address.run);
+    await client.await({ anyOf: [unwrittenKeys, [runResultKey]] }, { timeoutMs });
   }
-  if (requestedStep === undefined && waitingSteps.length > 1)
-    throw new OrchestrationError(
-      'invalid_request',
-      `several steps are waiting for approval: specify one of ${waitingSteps.join(', ')}`,
-    );
-  const questionPreview = questionsWithRule.find((one) => one.step === step);
-  if (question !== undefined && question !== questionPreview?.question && waitingSteps.includes(step))
+  const questions = hasApprovalRule(facts.run.plan) ? await openQuestions(context, address) : [];
+  const waitingSteps = waitingStepsOf(facts, view, questions);
+
+  // Choose the step. If there is none, the error mentions the last answer that was given.
+  const step = requestedStep ?? onlyWaitingStep(waitingSteps);
+  if (step === undefined) {
+    const message = `run ${address.run} is not waiting for approval`;
+    const answeredStep = facts.run.plan.steps.findLast(({ name }) => facts.approvals.has(name))?.name;
+    if (answeredStep === undefined) throw new NoQuestionError(message, /* earlierAnswer */ '');
+    throw new NoQuestionError(message, existingAnswerText(answeredStep, await readAnswer(answeredStep)));
+  }
+  const isWaiting = waitingSteps.includes(step);
+  const preview = questions.find((question) => question.step === step);
+  const hasQuestionChanged = expectedQuestion !== undefined && expectedQuestion !== preview?.question;
+  if (isWaiting && hasQuestionChanged)
     throw new OrchestrationError(
       'run_changed',
-      `step ${step} of run ${address.run} is not asking question ${question}: review the run again`,
+      `step ${step} of run ${address.run} is not asking question ${expectedQuestion}: review the run again`,
     );
-  if (questionPreview !== undefined) {
-    if (confirm !== undefined) await confirm(questionPreview);
-    else if (refusal === undefined && questionPreview.warning !== undefined)
-      warn(context, questionPreview.warning);
-    return { step, missing: await answerApprovalWithRule(context, questionPreview, refusal) };
+
+  // A waiting step with a rule: answer its question. `confirm` gets the warning as part of the preview.
+  if (preview !== undefined) {
+    if (confirm !== undefined) await confirm(preview);
+    else if (isApproving && preview.warning !== undefined) warn(context, preview.warning);
+    return { step, missing: await answerApprovalWithRule(context, preview, refusal) };
   }
-  // From here on, the step has no rule or is not waiting. The text is empty if nobody has answered it.
-  const existingAnswer = await answerOf(step);
-  const earlierAnswerText = existingAnswerText(step, existingAnswer);
-  if (!waitingSteps.includes(step) || earlierAnswerText !== '') {
-    const others = waitingSteps.filter((name) => name !== step);
-    const hint =
-      others.length === 0
-        ? 'nor is any other step'
-        : `but ${others.join(', ')} ${others.length === 1 ? 'is' : 'are'}`;
-    throw new NoQuestionError(`step ${step} is not waiting for approval, ${hint}`, earlierAnswerText);
-  }
-  const warning = refusal === undefined ? await readNewerRunsWarning(context, facts) : undefined;
+
+  const existingAnswer = await readAnswer(step);
+  const isAnswered = existingAnswer?.state === 'resolved' || existingAnswer?.state === 'rejected';
+  if (!isWaiting || isAnswered)
+    throw new NoQuestionError(
+      notWaitingMessage(step, waitingSteps),
+      existingAnswerText(step, existingAnswer),
+    );
+
+  // A waiting step without a rule: settle its key.
+  const warning = isApproving ? await readNewerRunsWarning(context, facts) : undefined;
   if (warning !== undefined) warn(context, warning);
   try {
-    const operation = confirmationWrite(
-      approvalKey(address.plan, address.run, step),
-      existingAnswer,
-      refusal,
-    );
-    await client.batch([operation], { timeoutMs });
+    await client.batch([confirmationWrite(approvalKeyOf(step), existingAnswer, refusal)], { timeoutMs });
     return { step, missing: 0 };
   } catch (error) {
     if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
+    // The key has changed since it was read, usually because another user answered first.
     throw new NoQuestionError(
       `step ${step} is not waiting for approval`,
-      existingAnswerText(step, await answerOf(step)),
+      existingAnswerText(step, await readAnswer(step)),
     );
   }
 };

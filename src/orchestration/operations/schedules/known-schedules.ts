@@ -34,6 +34,7 @@ export const knownSchedules = async ({
     listAll(client, stateKeyOfSchedule(schedulesPattern), options),
   ]);
   const stateOf = new Map(states.map((state) => [state.key, state]));
+  // Schedules that this version cannot parse are omitted.
   return schedules.flatMap(
     (future) => knownSchedule(future, stateOf.get(stateKeyOfSchedule(future.key))) ?? [],
   );
@@ -69,24 +70,28 @@ export const findSchedule = async (
   );
 };
 
+/** Replaces the key's value, on condition that the key still has `expectedRevision`. If that is undefined, the key must be absent. */
+const writeIfUnchanged = (key: string, value: Uint8Array, expectedRevision: number | undefined): Operation =>
+  resolveTo(key, value, {
+    contentType: recordContentType,
+    supersede: true,
+    preconditions: expectedRevision === undefined ? { ifAbsent: true } : { ifRevision: expectedRevision },
+  });
+
 /** Pauses or resumes a schedule. Start times during a pause are skipped. Fails if the schedule's state changes concurrently. */
 export const pauseSchedule = async (
   context: OperationContext,
   name: string,
-  isPaused: boolean,
+  shouldPause: boolean,
 ): Promise<void> => {
   const { client, timeoutMs } = context;
   const nowMs = await clusterTime(context);
   const { state, stateRevision } = await findSchedule(context, name);
-  // The schedule is already active. Writing its state would skip a due run that is waiting for the previous one to finish.
-  if (!isPaused && !state.isPaused) return;
-  const key = stateKeyOfSchedule(scheduleKey(name));
-  const operation = resolveTo(key, writeScheduleState({ ...state, sinceMs: nowMs, isPaused }), {
-    contentType: recordContentType,
-    supersede: true,
-    preconditions: stateRevision === undefined ? { ifAbsent: true } : { ifRevision: stateRevision },
-  });
-  await client.batch([operation], { timeoutMs });
+  // Resuming an active schedule must do nothing. Advancing `sinceMs` would skip a due run that is waiting for the previous one to finish.
+  if (!shouldPause && !state.isPaused) return;
+  const stateKey = stateKeyOfSchedule(scheduleKey(name));
+  const encodedState = writeScheduleState({ ...state, sinceMs: nowMs, isPaused: shouldPause });
+  await client.batch([writeIfUnchanged(stateKey, encodedState, stateRevision)], { timeoutMs });
 };
 
 interface NewSchedule {
@@ -96,6 +101,19 @@ interface NewSchedule {
   readonly replaces: boolean;
 }
 
+/**
+ * A schedule runs with the permissions of the user who wrote its definition. The store ignores a write of an identical value, which would
+ * keep the previous author, so an identical definition is deleted first.
+ */
+const definitionWrites = (key: string, value: Uint8Array, existing: Future | undefined): Operation[] => {
+  const isIdentical = existing?.value !== undefined && Buffer.from(existing.value).equals(value);
+  if (!isIdentical) return [writeIfUnchanged(key, value, existing?.revision)];
+  return [
+    { kind: 'delete', key, preconditions: { ifRevision: existing.revision } },
+    writeIfUnchanged(key, value, /* expectedRevision */ undefined),
+  ];
+};
+
 export const storeSchedule = async (
   { client, timeoutMs }: OperationContext,
   { name, schedule, replaces }: NewSchedule,
@@ -103,32 +121,22 @@ export const storeSchedule = async (
 ): Promise<void> => {
   const key = scheduleKey(name);
   const stateKey = stateKeyOfSchedule(key);
-  const [before, stateBefore] = await Promise.all([
+  const [oldDefinition, oldState] = await Promise.all([
     client.get(key, { timeoutMs }),
     client.get(stateKey, { timeoutMs }),
   ]);
-  if (before !== undefined && !replaces)
+  if (oldDefinition !== undefined && !replaces)
     throw new OrchestrationError(
       'name_taken',
       `the schedule ${name} already exists: use --replace, or choose another name`,
     );
-  // The earlier schedule's run may still be in progress.
-  const run = before && knownSchedule(before, stateBefore)?.state.run;
+  // Keep track of the replaced schedule's last run, which may still be in progress.
+  const run = oldDefinition && knownSchedule(oldDefinition, oldState)?.state.run;
   const state = { sinceMs: nowMs, isPaused: false, ...(run !== undefined && { run }) };
-  const writeTo = (targetKey: string, value: Uint8Array, existing: Future | undefined): Operation =>
-    resolveTo(targetKey, value, {
-      contentType: recordContentType,
-      supersede: true,
-      preconditions: existing === undefined ? { ifAbsent: true } : { ifRevision: existing.revision },
-    });
-  const value = writeSchedule(schedule);
-  // Delete an identical schedule first. Rewriting the same value changes nothing, so it would keep its previous author's rights.
-  const isSame = before?.value !== undefined && Buffer.from(before.value).equals(value);
   await client.batch(
     [
-      ...(isSame ? [{ kind: 'delete', key, preconditions: { ifRevision: before.revision } } as const] : []),
-      writeTo(key, value, isSame ? undefined : before),
-      writeTo(stateKey, writeScheduleState(state), stateBefore),
+      ...definitionWrites(key, writeSchedule(schedule), oldDefinition),
+      writeIfUnchanged(stateKey, writeScheduleState(state), oldState?.revision),
     ],
     { timeoutMs },
   );

@@ -25,12 +25,14 @@ import { writeAsNodes } from './node-writes.ts';
 import { isSettled } from './run-index.ts';
 import { cancelOpenOrders, resultWrite, type RunWrite } from './run-writes.ts';
 
-/** After a conflict or a transient failure. */
+/** The delay of the next decision after a conflict or a transient failure. */
 const retryMs = 500;
-/** After a refusal, in case the policies have changed. */
+/** The delay after a refusal. A retry can succeed if the policies have changed. */
 const retryRefusedMs = 60_000;
 /** The run's pending result gets a deadline this long after the run's timeout, in case no orchestrator ever finishes the run. */
 const abandonedAfterMs = 24 * 3600 * 1000;
+/** Stands for the revision of a key that does not exist. */
+const absentRevision = 0;
 
 export interface RunWriterContext extends Pick<JobContext, 'driver' | 'logger'> {
   readonly store: Pick<StoreClient, 'get' | 'write'>;
@@ -46,11 +48,11 @@ export class RunWriter {
   #queue: RunWrite[] = [];
   #isWriting = false;
   #isDecisionRequested = false;
-  /** The queue holds the reaction to a refused write. A new decision would only repeat that write. */
+  /** Set once the queue holds the cleanup after a refused write. A new decision would replace it with the same refused write. */
   #mustFinishQueue = false;
   #writtenRevision = 0;
-  /** The revision that the run's pending result must still have. 0: the result must be absent. */
-  #expectedResultRevision = 0;
+  /** The revision that the run's pending result must still have. */
+  #expectedResultRevision = absentRevision;
   #mayWriteNotices = true;
   #wasBlocked = false;
 
@@ -77,8 +79,8 @@ export class RunWriter {
   /** The writes must have been decided from the current records. */
   start(writes: readonly RunWrite[]): void {
     assert(!this.#isWriting, 'a run would write two decisions at once');
-    this.#queue = writes.filter(({ kind }) => kind !== 'notice' || this.#mayWriteNotices);
-    this.#expectedResultRevision = this.#records.result?.revision ?? 0;
+    this.#queue = this.#mayWriteNotices ? [...writes] : writes.filter(({ kind }) => kind !== 'notice');
+    this.#expectedResultRevision = this.#records.result?.revision ?? absentRevision;
     this.#isDecisionRequested = false;
     this.#mustFinishQueue = false;
     if (this.#queue.length > 0) this.#context.driver.spawn(this.#writeQueue());
@@ -93,14 +95,22 @@ export class RunWriter {
     this.#queue = [];
   }
 
-  /** Stops early once a new decision is possible, because much may have changed since this one. */
   *#writeQueue(): Coroutine {
     this.#isWriting = true;
-    let wasWritten = yield* this.#writeNext();
-    while (this.#queue.length > 0 && (this.#mustFinishQueue || this.#context.isPausing()))
-      wasWritten = yield* this.#writeNext();
+    let didLastWriteSucceed: boolean;
+    do {
+      didLastWriteSucceed = yield* this.#writeNext();
+    } while (this.#shouldKeepWriting());
     this.#isWriting = false;
-    if (wasWritten || this.#queue.length > 0 || this.#isDecisionRequested) this.#wakeAfter(0);
+    const hasStoppedEarly = this.#queue.length > 0;
+    if (didLastWriteSucceed || hasStoppedEarly || this.#isDecisionRequested) this.#wakeAfter(0);
+  }
+
+  #shouldKeepWriting(): boolean {
+    if (this.#queue.length === 0) return false;
+    if (this.#mustFinishQueue) return true;
+    // The queued writes may be outdated by now, so they are used only until the job's pause ends and a new decision can replace them.
+    return this.#context.isPausing();
   }
 
   /** Returns whether the write succeeded. */
@@ -118,14 +128,17 @@ export class RunWriter {
   }
 
   /**
-   * Each write of orders redeclares the run's result, on condition that it has not changed since the decision. So no order follows
-   * the end of the run, and if two servers believe that they lead, one has to decide again.
+   * Makes writes of kind `orders` and `result` conditional on the run's result being unchanged since the decision. So no order follows the
+   * end of the run, and if two servers believe that they lead, one has to decide again.
    */
   #guardedOperations(run: Future, { kind, operations }: RunWrite): readonly Operation[] {
     if (kind !== 'orders' && kind !== 'result') return operations;
     const preconditions: Preconditions =
-      this.#expectedResultRevision === 0 ? { ifAbsent: true } : { ifRevision: this.#expectedResultRevision };
+      this.#expectedResultRevision === absentRevision
+        ? { ifAbsent: true }
+        : { ifRevision: this.#expectedResultRevision };
     if (kind === 'result') return operations.map((operation) => ({ ...operation, preconditions }));
+    // A precondition applies only to its operation's own key. Orders therefore get an extra operation, which redeclares the result.
     const timeoutMs = this.#records.plan?.timeoutMs ?? 0;
     const guard: Operation = {
       kind: 'declare',
@@ -142,53 +155,63 @@ export class RunWriter {
     for (const { unchanged, revision } of results)
       if (!unchanged) this.#writtenRevision = Math.max(this.#writtenRevision, revision);
     // The first operation was the guard, which redeclared the run's result.
-    if (kind === 'orders') this.#expectedResultRevision = results[0]?.revision ?? 0;
+    if (kind === 'orders') this.#expectedResultRevision = results[0]?.revision ?? absentRevision;
   }
 
-  /**
-   * `write.kind` is what was written. The failure's `kind` is 'conflict' if another write came first, or 'refused' if a retry is futile.
-   */
-  *#handleFailure(write: RunWrite, { kind, failure }: FailedWrite): Coroutine {
+  *#handleFailure(write: RunWrite, outcome: FailedWrite): Coroutine {
+    const { code, message, operation: failedIndex } = outcome.failure;
+    const isConflict = outcome.kind === 'conflict';
+    const isRefused = outcome.kind === 'refused';
     // The duplicate run already has a result.
-    if (write.kind === 'duplicate' && kind === 'conflict') return;
-    if (write.kind === 'order_results' && kind === 'conflict' && failure.operation !== undefined) {
-      // One node reported its own result first. Retry without that operation.
-      const operations = write.operations.toSpliced(failure.operation, 1);
-      if (operations.length > 0) this.#queue.unshift({ ...write, operations });
-    } else if (write.kind === 'order_results' && failure.code === 'PERMISSION_DENIED') {
-      this.#wakeAfter(retryRefusedMs);
-      // The run's user has lost permission. The orders must still stop, so their results are written with their nodes' permissions.
-      const ownOrderResults = write.operations.filter(({ key }) => this.#isResultOfOwnOrder(key));
-      yield* writeAsNodes(this.#context.store, ownOrderResults);
-    } else if (write.kind === 'notice' && kind === 'refused') {
+    if (write.kind === 'duplicate' && isConflict) return;
+    if (write.kind === 'order_results') {
+      // One node has written to its order's result first.
+      if (isConflict && failedIndex !== undefined) return this.#retryWithout(write, failedIndex);
+      if (code === 'PERMISSION_DENIED') return yield* this.#stopOrdersAsNodes(write);
+    }
+    if (write.kind === 'notice' && isRefused) {
       // The run works without notices, so stop trying.
       this.#mayWriteNotices = false;
-    } else if (kind === 'refused') {
-      this.#handleRefusal(write, failure.message);
-    } else {
-      this.discardQueue();
-      this.#wakeAfter(retryMs);
+      return;
     }
+    if (isRefused) return this.#handleRefusal(write, message);
+    this.discardQueue();
+    this.#wakeAfter(retryMs);
   }
 
-  /** False for an order that a client has written directly. */
+  #retryWithout(write: RunWrite, operationIndex: number): void {
+    const operations = write.operations.toSpliced(operationIndex, 1);
+    if (operations.length > 0) this.#queue.unshift({ ...write, operations });
+  }
+
+  /** The run's user has lost permission. The orders must still stop, so their results are written with their nodes' permissions. */
+  *#stopOrdersAsNodes({ operations }: RunWrite): Coroutine {
+    this.#wakeAfter(retryRefusedMs);
+    const ownOrderResults = operations.filter(({ key }) => this.#isResultOfOwnOrder(key));
+    yield* writeAsNodes(this.#context.store, ownOrderResults);
+  }
+
+  /** Whether the key is the result of an order that the orchestrator has issued, and not one that a client has written directly. */
   #isResultOfOwnOrder(key: string): boolean {
-    const part = parsePlanOrOrderKey(key);
-    return (
-      part?.kind === 'order_result' &&
-      this.#records.orders.get(part.order)?.order?.producer === orchestratorName
-    );
+    const parsedKey = parsePlanOrOrderKey(key);
+    if (parsedKey?.kind !== 'order_result') return false;
+    const orderFuture = this.#records.orders.get(parsedKey.order)?.order;
+    return orderFuture?.producer === orchestratorName;
   }
 
-  /** Refused orders fail the run. If its result is refused too, the run stays open, but its nodes are stopped. */
+  /** Replaces the queue with the cleanup after a refused write. */
   #handleRefusal({ kind }: RunWrite, problem: string): void {
     const { facts, run, result, orders } = this.#records;
     this.#mustFinishQueue = true;
-    if (kind === 'orders' && run !== undefined && facts !== undefined && !isSettled(result)) {
+    const isInProgress = run !== undefined && facts !== undefined && !isSettled(result);
+    if (kind === 'orders' && isInProgress) {
+      // Refused orders fail the run.
       this.#queue = [resultWrite(run, failedResult(facts, problem))];
       return;
     }
-    this.#queue = kind === 'result' ? [...cancelOpenOrders(orders, problem)] : [];
+    // If the run's result is refused, the run has to stay open, but its nodes can still be stopped.
+    if (kind === 'result') this.#queue = [...cancelOpenOrders(orders, problem)];
+    else this.discardQueue();
     this.#wakeAfter(retryRefusedMs);
     if (!this.#wasBlocked)
       this.#context.logger.warn(

@@ -2,9 +2,10 @@
  * Keeps the wait graph up to date with all waiting records and turn queues, and fails deadlocked waits.
  *
  * A waiting client publishes a waiting record, which lists what it awaits, and declares a future called the verdict. This job fails a wait
- * by resolving that verdict with an error. The type `Verdict` is the graph's choice of the wait to fail; its `record` is a record's key.
+ * by resolving that verdict with an error.
  *
- * After each change, the job updates the graph and searches it. It verifies each deadlock against the store before it writes the verdict.
+ * After each change, the job updates the graph and searches it. For each deadlock, the graph chooses one wait to fail: the victim. The job
+ * verifies the deadlock against the store, and then writes the victim's verdict.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import { resolveTo, type Change, type Future, type Operation } from '../../../protocol/index.ts';
@@ -21,14 +22,14 @@ import {
   waitingRecordsPattern,
 } from '../../../protocol/waiting/index.ts';
 import { deadlockText, holdersAndWaiters, TurnQueues, turnWaits, WaitGraph } from '../../waits/index.ts';
-import type { CanSeeKey, WillNeverBeDeclared, StoredRecord, Verdict } from '../../waits/index.ts';
+import type { CanSeeKey, WillNeverBeDeclared, StoredRecord, Verdict as Victim } from '../../waits/index.ts';
 import { all, nextTick, sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { canSeeKey } from '../runtime/rights.ts';
 import type { KeyRead } from '../runtime/store-client.ts';
 
-/** Before a deadlock is verified again, if the state changed during the verification. */
+/** The delay before a deadlock is verified again, if the state changed during the verification. */
 const retryMs = 20;
 /** A waiter that has not deleted its record this long after its verdict is considered lost. */
 const acknowledgeWithinMs = 60_000;
@@ -44,18 +45,31 @@ interface Waiter {
   verdict: Future | undefined;
 }
 
+/** Returns the waiter's record if the client is still waiting, which it is only while its verdict is pending. */
+const activeRecordOf = ({ record, verdict }: Waiter): Future | undefined =>
+  record?.state === 'resolved' && verdict?.state === 'pending' ? record : undefined;
+
+/** A future from which a record in the graph was built, with the revision that the subscription has reported. */
+interface RecordSource {
+  readonly key: string;
+  readonly revision: number | undefined;
+}
+
+const isSameVictim = (a: Victim, b: Victim): boolean =>
+  a.record === b.record && a.revision === b.revision && a.wait === b.wait;
+
 /** Returns a verdict's message, without keys that the waiter may not see. */
 type Explain = (canSee: CanSeeKey) => string;
 
-/** Maps the key of a verdict to that of its record. */
+/** Maps the key of a verdict to that of its record. A record's key is returned unchanged. */
 const recordKeyOf = (key: string): string => {
   const part = parseWaitingKey(key);
   return part?.kind === 'verdict' ? waitingRecordKey(part.name, part.id) : key;
 };
 
 /**
- * Whether all futures were in these states at one moment. Each was in its state from its last change until it was read, so the
- * intervals overlap if the last change is not after the first read.
+ * Whether separate reads show the store as it was at one revision. They do if every future's last change came no later than the earliest
+ * read, because all futures then already had these states at that read.
  */
 const isConsistentSnapshot = (reads: readonly KeyRead[]): boolean => {
   let lastChange = 0;
@@ -66,6 +80,16 @@ const isConsistentSnapshot = (reads: readonly KeyRead[]): boolean => {
   }
   return lastChange <= firstRead;
 };
+
+/** Runs the reads, which have not started yet, and returns their results in the same order. */
+function* readInBatches(reads: readonly Coroutine<KeyRead>[]): Coroutine<KeyRead[]> {
+  const results: KeyRead[] = [];
+  for (let start = 0; start < reads.length; start += concurrentReadsMax) {
+    const batch = yield* all(reads.slice(start, start + concurrentReadsMax));
+    results.push(...batch);
+  }
+  return results;
+}
 
 export class DeadlocksJob implements Job {
   readonly patterns = [waitingRecordsPattern, verdictKey(waitingRecordsPattern), ...turnPatterns()];
@@ -78,7 +102,7 @@ export class DeadlocksJob implements Job {
   readonly #turnRecords = new Map<string, readonly StoredRecord[]>();
   /** Records that made the graph throw. */
   readonly #ignoredRecords = new WeakSet<Future>();
-  #hasWarned = false;
+  #hasWarnedOfPermissions = false;
 
   constructor(context: JobContext) {
     this.#context = context;
@@ -86,24 +110,17 @@ export class DeadlocksJob implements Job {
 
   /** A record and its verdict arrive together, because they are written in one revision. */
   changed(changes: readonly Change[]): void {
-    const waiters = new Set<Waiter>();
-    const turns = new Set<string>();
+    const changedWaiters = new Set<Waiter>();
+    const changedTurns = new Set<string>();
     for (const change of changes) {
       const future = futureAfter(change);
+      // `set` stores a turn's future and returns the turn's name. It ignores all other keys.
       const turn = this.#turns.set(change.key, future);
-      if (turn !== undefined) {
-        turns.add(turn);
-        continue;
-      }
-      const key = recordKeyOf(change.key);
-      const waiter = this.#waiters.get(key) ?? { key, record: undefined, verdict: undefined };
-      this.#waiters.set(key, waiter);
-      if (change.key === key) waiter.record = future;
-      else waiter.verdict = future;
-      waiters.add(waiter);
+      if (turn !== undefined) changedTurns.add(turn);
+      else changedWaiters.add(this.#setRecordOrVerdict(change.key, future));
     }
-    for (const waiter of waiters) this.#updateWaiter(waiter);
-    for (const turn of turns) this.#updateTurn(turn);
+    for (const waiter of changedWaiters) this.#updateWaiter(waiter);
+    for (const turn of changedTurns) this.#updateTurn(turn);
     this.#searchSoon();
   }
 
@@ -113,15 +130,28 @@ export class DeadlocksJob implements Job {
   }
 
   /** Fails a wait that the caller has verified, unless its record has changed since. */
-  failWait(verdict: Verdict, explain: Explain): void {
-    if (this.#waiters.get(verdict.record)?.record?.revision !== verdict.revision) return;
-    this.#context.driver.spawnUnlessRunning(`fail ${verdict.record}`, this.#writeVerdict(verdict, explain));
+  failWait(victim: Victim, explain: Explain): void {
+    const { record: recordKey, revision } = victim;
+    const currentRecord = this.#waiters.get(recordKey)?.record;
+    if (currentRecord?.revision !== revision) return;
+    this.#context.driver.spawnUnlessRunning(`fail ${recordKey}`, this.#writeVerdict(victim, explain));
+  }
+
+  /** Stores the future in the waiter that its key belongs to, and returns that waiter. */
+  #setRecordOrVerdict(key: string, future: Future | undefined): Waiter {
+    const recordKey = recordKeyOf(key);
+    const waiter = this.#waiters.get(recordKey) ?? { key: recordKey, record: undefined, verdict: undefined };
+    this.#waiters.set(recordKey, waiter);
+    if (key === recordKey) waiter.record = future;
+    else waiter.verdict = future;
+    return waiter;
   }
 
   #updateWaiter(waiter: Waiter): void {
+    const activeRecord = activeRecordOf(waiter);
+    if (activeRecord !== undefined) return this.#addRecord(activeRecord);
+    // The wait is over. The client should now delete both futures.
     const { key, record, verdict } = waiter;
-    // A client counts as waiting only while its verdict is pending.
-    if (record?.state === 'resolved' && verdict?.state === 'pending') return this.#addRecord(record);
     this.#graph.removeRecord(key);
     if (record === undefined && verdict === undefined) this.#waiters.delete(key);
     if (record !== undefined && verdict !== undefined)
@@ -153,7 +183,7 @@ export class DeadlocksJob implements Job {
         return;
       }
       this.#graph.setRecord({ key, revision, principal: producer, record: read.record, value });
-      // Known keys are read again too, because no subscription reports their changes.
+      // Read every key that the record names, even if the graph already has its state: no subscription reports changes of these keys.
       for (const named of namedKeys(read.record)) driver.spawn(this.#lookUp(named));
     } catch (error) {
       // Any agent can write a record, so a bad one must not stop the job. The graph may already contain a part of it.
@@ -165,9 +195,10 @@ export class DeadlocksJob implements Job {
 
   #rebuildGraph(): void {
     this.#graph = new WaitGraph();
-    for (const { record, verdict } of this.#waiters.values())
-      if (record?.state === 'resolved' && verdict?.state === 'pending' && !this.#ignoredRecords.has(record))
-        this.#addRecord(record);
+    for (const waiter of this.#waiters.values()) {
+      const record = activeRecordOf(waiter);
+      if (record !== undefined && !this.#ignoredRecords.has(record)) this.#addRecord(record);
+    }
     this.#turnRecords.clear();
     for (const turn of this.#turns.names) this.#updateTurn(turn);
   }
@@ -189,51 +220,48 @@ export class DeadlocksJob implements Job {
 
   *#search(): Coroutine {
     yield* nextTick();
-    for (const verdict of this.#graph.verdicts())
-      this.#context.driver.spawnUnlessRunning(`fail ${verdict.record}`, this.#breakDeadlock(verdict));
+    for (const victim of this.#graph.verdicts())
+      this.#context.driver.spawnUnlessRunning(`fail ${victim.record}`, this.#breakDeadlock(victim));
   }
 
-  *#breakDeadlock(verdict: Verdict): Coroutine {
-    if (yield* this.#verify(verdict)) {
-      yield* this.#writeVerdict(verdict, (canSee) => deadlockText(this.#graph.cycleOf(verdict), canSee));
+  *#breakDeadlock(victim: Victim): Coroutine {
+    if (yield* this.#isStillDeadlocked(victim)) {
+      yield* this.#writeVerdict(victim, (canSee) => deadlockText(this.#graph.cycleOf(victim), canSee));
     } else {
       yield* sleep(retryMs);
       this.#searchSoon();
     }
   }
 
-  /** The graph may hold outdated states, so everything that the verdict depends on is read again. */
-  *#verify(verdict: Verdict): Coroutine<boolean> {
-    const { records, keys } = this.#graph.evidenceFor(verdict);
-    const sources = records.flatMap((record) => this.#sourcesOf(record));
-    const pending = [
-      ...sources.map(({ key }) => this.#context.store.getWithRevision(key)),
-      ...Array.from(keys, (key) => this.#readIntoGraph(key)),
-    ];
-    const reads: KeyRead[] = [];
-    while (pending.length > 0) reads.push(...(yield* all(pending.splice(0, concurrentReadsMax))));
+  /** The graph may be outdated, so this reads the deadlock's records and keys again. */
+  *#isStillDeadlocked(victim: Victim): Coroutine<boolean> {
+    const evidence = this.#graph.evidenceFor(victim);
+    const sources = evidence.records.flatMap((recordKey) => this.#sourcesOf(recordKey));
+    const sourceReads = sources.map(({ key }) => this.#context.store.getWithRevision(key));
+    const keyReads = Array.from(evidence.keys, (key) => this.#readIntoGraph(key));
+    const results = yield* readInBatches([...sourceReads, ...keyReads]);
 
-    const areSourcesUnchanged = sources.every(
-      ({ revision }, index) => reads[index]?.future?.revision === revision,
+    // The sources come first in `results`, so they have the same indexes there.
+    const hasSourceChanged = sources.some(
+      ({ revision }, index) => results[index]?.future?.revision !== revision,
     );
-    const isSame = ({ record, revision, wait }: Verdict): boolean =>
-      record === verdict.record && revision === verdict.revision && wait === verdict.wait;
-    return areSourcesUnchanged && isConsistentSnapshot(reads) && this.#graph.verdicts().some(isSame);
+    if (hasSourceChanged || !isConsistentSnapshot(results)) return false;
+    // The graph now has the keys' current states, and must still choose the same victim.
+    return this.#graph.verdicts().some((current) => isSameVictim(current, victim));
   }
 
-  /** The futures from which a record in the graph was built, with the revisions that the subscription has reported. */
-  #sourcesOf(record: string): readonly { readonly key: string; readonly revision: number | undefined }[] {
-    const turn = parseTurnKey(record)?.turn;
+  #sourcesOf(recordKey: string): readonly RecordSource[] {
+    const turn = parseTurnKey(recordKey)?.turn;
     // A turn's records are not stored, but derived from the `granted` futures of all nodes in its queue.
     if (turn !== undefined) return holdersAndWaiters(this.#turns.get(turn)).map(({ granted }) => granted);
-    const waiter = this.#waiters.get(record);
+    const waiter = this.#waiters.get(recordKey);
     return [
-      { key: record, revision: waiter?.record?.revision },
-      { key: verdictKey(record), revision: waiter?.verdict?.revision },
+      { key: recordKey, revision: waiter?.record?.revision },
+      { key: verdictKey(recordKey), revision: waiter?.verdict?.revision },
     ];
   }
 
-  *#writeVerdict({ record: key, wait }: Verdict, explain: Explain): Coroutine {
+  *#writeVerdict({ record: key, wait }: Victim, explain: Explain): Coroutine {
     const { policies, logger } = this.#context;
     const { record, verdict } = this.#waiters.get(key) ?? {};
     if (record === undefined || verdict === undefined) return;
@@ -249,7 +277,8 @@ export class DeadlocksJob implements Job {
         ttlMs: verdictTtlMs,
       }),
     ]);
-    // If the write has failed, the next search finds the same deadlock.
+    // While this coroutine sleeps, `spawnUnlessRunning` starts no other attempt for the record. If the write has failed, the search
+    // afterwards finds the same deadlock and tries again.
     yield* sleep(acknowledgeWithinMs);
     this.#searchSoon();
   }
@@ -269,8 +298,9 @@ export class DeadlocksJob implements Job {
     const subject = parsePrincipal(producer);
     if (subject === undefined) return;
     const outcome = yield* this.#context.store.writeAsSubject(subject, operations);
-    if (outcome.kind !== 'refused' || outcome.failure.code !== 'PERMISSION_DENIED' || this.#hasWarned) return;
-    this.#hasWarned = true;
+    const isDenied = outcome.kind === 'refused' && outcome.failure.code === 'PERMISSION_DENIED';
+    if (!isDenied || this.#hasWarnedOfPermissions) return;
+    this.#hasWarnedOfPermissions = true;
     this.#context.logger.warn(
       { producer },
       `could not fail a deadlocked wait: the policies must allow ${producer} to declare, resolve and delete nodes/<its name>/waiting/**`,

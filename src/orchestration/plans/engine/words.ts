@@ -21,17 +21,24 @@ const verbs: Readonly<Record<Outcome, string>> = {
   stuck: 'got stuck',
 };
 
+/** Rounds durations of a second or more to whole seconds. */
+const duration = (milliseconds: number): string => {
+  const unitMs = milliseconds < 1000 ? 1 : 1000;
+  return formatDuration(Math.max(0, Math.round(milliseconds / unitMs) * unitMs));
+};
+
 const loneSurrogates = /\p{Surrogate}/gu;
+
+/** Cuts the text to `length`. If the cut splits a surrogate pair, the remaining half is removed. */
+export const shortened = (text: string, length: number): string =>
+  text.length <= length ? text : `${text.slice(0, length - 1)}…`.replaceAll(loneSurrogates, '');
 
 /** Formats a cause as one line of limited length. An empty cause is replaced with a description of the outcome. */
 export const causeSentence = (cause: string | undefined, outcome: Outcome): string => {
   const line = (cause ?? '').replaceAll(/\s+/g, ' ').trim();
   if (line === '') return `the order ${verbs[outcome]}, and no cause was given`;
-  return line.length <= causeLengthMax ? line : shortened(line, causeLengthMax);
+  return shortened(line, causeLengthMax);
 };
-
-export const shortened = (text: string, length: number): string =>
-  text.length <= length ? text : `${text.slice(0, length - 1)}…`.replaceAll(loneSurrogates, '');
 
 export const attemptFailed = (cause: string): string => `retrying after: ${cause}`;
 export const checkFailed = (cause: string): string => `the check failed: ${cause}`;
@@ -50,10 +57,11 @@ export const reportedNoResult = (withinMs: number): string =>
 export const failedInEarlierStep = (node: string, outcome: Outcome, step: string, cause: string): string =>
   `${node} ${verbs[outcome]} in step ${step}: ${cause}`;
 
-/** `reason` comes from `failedOn` or, for an approval, from `refused`. */
+/** 'step deploy failed on web1: …' with a `reason` from `failedOn`, or 'step confirm was refused by …' with one from `refused`. */
 export const stepFailed = ({ name, work }: Step, outcome: Outcome, reason: string): string => {
   if (outcome === 'skipped') return `step ${name} was skipped: ${reason}`;
-  return `step ${name} ${work.kind === 'approve' ? 'was ' : ''}${reason}`;
+  if (work.kind === 'approve') return `step ${name} was ${reason}`;
+  return `step ${name} ${reason}`;
 };
 
 export interface NodeFailure {
@@ -69,19 +77,29 @@ interface StepFailures {
 }
 
 /** How current and older relays start the cause when a program exits with an error. */
-const exitStatus = /^(?:exited with code|it ended with exit code) (\d+)(?:: |$)/;
+const exitStatusPrefix = /^(?:exited with code|it ended with exit code) (\d+)(?:: |$)/;
 
-/** 'failed on 3 of 3 nodes (exit 1): disk full'. Names a node if only one failed, or as an example if the causes differ. */
-export const failedOn = (outcome: Outcome, { first, others, skipped, targets }: StepFailures): string => {
-  const example = others.every(({ reason }) => reason === first.reason) ? '' : `, for example ${first.node}`;
-  const where = others.length === 0 ? first.node : `${others.length + 1} of ${targets} nodes${example}`;
-  const [prefix = '', exitCode] = exitStatus.exec(first.reason) ?? [];
-  const notes = [
-    ...(exitCode === undefined ? [] : [`exit ${exitCode}`]),
-    ...(skipped === 0 ? [] : [`${skipped} ${skipped === 1 ? 'node' : 'nodes'} skipped`]),
-  ];
-  const cause = first.reason.slice(prefix.length);
-  return `${verbs[outcome]} on ${where}${notes.length === 0 ? '' : ` (${notes.join('; ')})`}${cause === '' ? '' : `: ${cause}`}`;
+/** 'web1', '3 of 5 nodes', or '3 of 5 nodes, for example web1' if the nodes failed for different reasons. */
+const failedNodesText = ({ first, others, targets }: StepFailures): string => {
+  if (others.length === 0) return first.node;
+  const countText = `${others.length + 1} of ${targets} nodes`;
+  const haveSameReason = others.every(({ reason }) => reason === first.reason);
+  return haveSameReason ? countText : `${countText}, for example ${first.node}`;
+};
+
+/** 'failed on 3 of 5 nodes (exit 1; 2 nodes skipped): disk full', if the first node's reason is 'exited with code 1: disk full'. */
+export const failedOn = (outcome: Outcome, failures: StepFailures): string => {
+  const { first, skipped } = failures;
+  const exitCode = exitStatusPrefix.exec(first.reason)?.[1];
+  const cause = first.reason.replace(exitStatusPrefix, '');
+  const notes: string[] = [];
+  if (exitCode !== undefined) notes.push(`exit ${exitCode}`);
+  if (skipped !== 0) notes.push(`${skipped} ${skipped === 1 ? 'node' : 'nodes'} skipped`);
+
+  let text = `${verbs[outcome]} on ${failedNodesText(failures)}`;
+  if (notes.length > 0) text += ` (${notes.join('; ')})`;
+  if (cause !== '') text += `: ${cause}`;
+  return text;
 };
 
 export const tooManyFailed = (maxFailures: number): string =>
@@ -90,14 +108,15 @@ export const tooManyFailed = (maxFailures: number): string =>
     : `not started, because more than ${maxFailures} ${maxFailures === 1 ? 'node' : 'nodes'} failed`;
 
 const andOthers = (count: number): string => (count === 0 ? '' : ` (and ${count} more)`);
-// A rolling step takes its targets (members) down a few at a time, and only while the others are healthy. The next two texts are values
-// for `why` below.
-export const memberNotResponding = 'it has not responded yet';
-export const memberCheckRunning = 'its check is running';
+
+/** A rolling step takes its targets (members) down a few at a time, and only while the others are healthy. */
 export const waitsForMember = (node: string, why: string, others: number): string =>
   `waiting until ${node}${andOthers(others)} is known to be healthy: ${why}`;
 export const memberIsDown = (node: string, why: string, others: number): string =>
   `not started, because ${node}${andOthers(others)} is down: ${why}`;
+// Values for `why` in these messages.
+export const memberNotResponding = 'it has not responded yet';
+export const memberCheckRunning = 'its check is running';
 
 export const windowClosed = "not started, because the run's window closed";
 export const windowClosedTooEarly = "the run's window closed before all nodes had started";
@@ -109,11 +128,15 @@ export const waitsForSlot = (concurrency: number): string =>
 /** `why` describes what blocks the node, if that is known. */
 export const waitsForTurnOf = (turn: string, why?: string): string =>
   `waiting for turn ${turn}${why === undefined ? '' : `: ${why}`}`;
+// Two values for `why`, in which "it" is the turn.
+export const turnHasTooManyHolders = (atMost: number): string =>
+  `other nodes hold it, and this step allows only ${atMost} at a time`;
 export const turnUsedByPlan = ({ run, step }: PlanTurn): string =>
   `this node holds it for step ${step} of run ${run}`;
+
 export const aboutToBegin = 'about to start';
 export const waitsForApproval = (text: string): string =>
-  `waiting for approval: ${causeSentence(text, 'skipped')}`;
+  `waiting for approval: ${causeSentence(text, /* described only if the text is blank */ 'skipped')}`;
 export const refused = (reason: string, by?: string): string => {
   const verdict = by === undefined ? 'refused' : `refused by ${by}`;
   return reason.trim() === ''
@@ -127,14 +150,18 @@ export const skippedByCondition = (condition: Condition): string => {
   return `not needed: it runs only if ${steps.length === 1 ? steps[0] : `one of ${steps.join(', ')}`} is ${condition.is}`;
 };
 
-/** For a target that is skipped because an earlier step's result, `actual`, does not satisfy the comparison with `text`. */
+/**
+ * For a target that is skipped because an earlier step's result, `actual`, fails the comparison. For example:
+ * 'nothing to do: probe.data.role is replica, not primary'.
+ */
 export const skippedByComparison = (
-  { step, path, isEqual, text }: Comparison,
+  { step, path, isEqual: mustBeEqual, text: comparedText }: Comparison,
   actual: string | undefined,
 ): string => {
-  const what = path.length === 0 ? `the output of ${step}` : `${step}.data.${path.join('.')}`;
-  const is = actual === undefined ? 'nothing' : shortened(actual, 80);
-  return `nothing to do: ${what} is ${is}${isEqual ? `, not ${shortened(text, 80)}` : ''}`;
+  const subject = path.length === 0 ? `the output of ${step}` : `${step}.data.${path.join('.')}`;
+  const actualText = actual === undefined ? 'nothing' : shortened(actual, 80);
+  const message = `nothing to do: ${subject} is ${actualText}`;
+  return mustBeEqual ? `${message}, not ${shortened(comparedText, 80)}` : message;
 };
 
 export const planTimedOut = (timeoutMs: number): string =>
@@ -144,12 +171,6 @@ export const planHasEnded = (outcome: PlanResult['outcome'], cause: string | und
     ? `the run finished: ${outcome}`
     : `the run finished: ${causeSentence(cause, 'cancelled')}`;
 export const planCannotRun = (problem: string): string => `the plan cannot run: ${problem}`;
-
-/** Rounds durations of a second or more to whole seconds. */
-const duration = (milliseconds: number): string => {
-  const unitMs = milliseconds < 1000 ? 1 : 1000;
-  return formatDuration(Math.max(0, Math.round(milliseconds / unitMs) * unitMs));
-};
 
 export const tooManyFailuresToList = (cause = '', count = 0): string =>
   `${cause} (${count} targets did not succeed: too many to list)`;
@@ -163,6 +184,3 @@ export const relayDidNotReturn = ({ work, timeoutMs }: Order): string =>
 export const orderDeleted = 'the order was deleted';
 export const resultExpired = 'the result has expired';
 export const unreadable = (what: string, problem: string): string => `the ${what} cannot be read: ${problem}`;
-
-export const turnHasTooManyHolders = (atMost: number): string =>
-  `other nodes hold it, and this step allows only ${atMost} at a time`;

@@ -1,11 +1,9 @@
 /**
- * Which features a server must know to execute a run. The tables list every field of a stored run, so a new field does not compile
- * until it names its feature.
+ * Finds the features that a server must support to execute a run. For example, a run with a command that has `runAs` requires 'programs'
+ * and 'run_as'.
  *
- * A run that uses any feature is stored in an envelope: a wrapper that a server without that feature cannot open. The run then waits for a
- * newer leader instead of failing.
- *
- * Below, each record type has a rule that mirrors its structure and is named after it. The rules nest, up to `run`.
+ * Each type within a stored run has a rule, which lists all its fields and the feature that each needs. A new field therefore does not
+ * compile until it is listed here. The rules nest as the types do: `runRule` contains `stepRule`, which contains `workRule`.
  */
 import type { Attachment, DownloadWork, FileContent, Placement, UploadWork } from '../orders/file-work.ts';
 import type { SignedText } from '../orders/signed-text.ts';
@@ -15,13 +13,16 @@ import type { PlanRun, Step } from '../plan.ts';
 import type { StoredCondition } from './conditions.ts';
 
 /**
- * The forms of an envelope, oldest first. A server opens its own form and all older ones. The first three are named after the spaces that
- * precede the wrapped JSON; `requires` relies on an explicit list of features.
+ * A run that uses any feature is stored in an envelope: a wrapper that a server without the feature cannot open. The run then waits for a
+ * newer leader instead of failing.
+ *
+ * These are the versions of the envelope, oldest first. The first three are marked by the number of spaces before the wrapped JSON, and a
+ * server opens those that it knows. With `requires`, a server checks the envelope's list of features.
  */
 export const envelopeForms = ['no_space', 'one_space', 'two_spaces', 'requires'] as const;
 export type EnvelopeForm = (typeof envelopeForms)[number];
 
-/** For each feature, the form that only servers with that feature open. The names are stored. Every new feature gets `requires`. */
+/** The envelope version that each feature needs. Every new feature gets `requires`. The features' names are stored, so do not change them. */
 export const featureForms = {
   caught_conditions: 'no_space',
   only_compile: 'no_space',
@@ -51,7 +52,7 @@ export type Feature = keyof typeof featureForms;
 /** Returns the features that a value uses. */
 type Rule<Value> = (value: Value) => readonly Feature[];
 
-/** For a field that is as old as the record that contains it. */
+/** For a field that every server understands, if it understands the object that contains the field. */
 const noFeature: Rule<unknown> = () => [];
 
 /** For a field whose presence requires `feature`. `inner` finds further features in its value. */
@@ -64,75 +65,90 @@ const each =
   (items) =>
     items.flatMap(rule);
 
-/** Requires a rule for every field, and applies those of the fields that are present. */
+/** A rule for every field of `Value`, including the optional ones. */
+type FieldRules<Value> = { readonly [Name in keyof Value]-?: Rule<NonNullable<Value[Name]>> };
+
+/** The rule for an object: it collects the features of all fields that are present. */
 const fields =
-  <Value>(
-    rules: NoInfer<{ readonly [Name in keyof Value]-?: Rule<NonNullable<Value[Name]>> }>,
-  ): Rule<Value> =>
+  <Value>(rules: NoInfer<FieldRules<Value>>): Rule<Value> =>
   (value) =>
     (Object.keys(rules) as (keyof Value)[]).flatMap((name) => {
-      const member = value[name];
-      return member === undefined || member === null ? [] : (rules[name] as Rule<unknown>)(member);
+      const fieldValue = value[name];
+      if (fieldValue === undefined || fieldValue === null) return [];
+      const fieldRule = rules[name] as Rule<unknown>;
+      return fieldRule(fieldValue);
     });
 
-const longNumbers: Rule<unknown> = (value) => {
+/** Searches a JSON value, at any depth, for numbers that a JavaScript number would round. */
+const longNumbersRule: Rule<unknown> = (value) => {
   if (value instanceof LongNumber) return ['long_numbers'];
-  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(longNumbers) : [];
+  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(longNumbersRule) : [];
 };
 
-const runAs = needsFeature('run_as');
-const envVars = needsFeature('env_vars');
-const parallel = needsFeature('parallel');
-const onlyCompile = needsFeature('only_compile');
-const signed = fields<SignedText>({ text: noFeature, key: noFeature, signature: noFeature });
-const sent = fields<StoredPackage>({ digest: noFeature, parts: noFeature });
-const content = fields<FileContent>({
+const signedTextRule = fields<SignedText>({ text: noFeature, key: noFeature, signature: noFeature });
+const storedPackageRule = fields<StoredPackage>({ digest: noFeature, parts: noFeature });
+const fileContentRule = fields<FileContent>({
   sum: noFeature,
   bytes: noFeature,
   mode: noFeature,
   isDirectory: noFeature,
 });
-const attached = fields<Attachment>({
+const attachmentRule = fields<Attachment>({
   caller: needsFeature('streams'),
   input: noFeature,
   raw: noFeature,
   line: noFeature,
-  upload: fields<Placement>({ name: noFeature, destination: noFeature, content }),
+  upload: fields<Placement>({ name: noFeature, destination: noFeature, content: fileContentRule }),
   download: noFeature,
 });
-const program = { kind: needsFeature('programs'), runAs, parallel, signed };
-const transfer = {
+
+/** The fields that commands, scripts and tasks share. `kind` is always present, so all such work needs its feature. */
+const programFields = {
+  kind: needsFeature('programs'),
+  runAs: needsFeature('run_as'),
+  parallel: needsFeature('parallel'),
+  signed: signedTextRule,
+};
+/** The fields that uploads and downloads share. */
+const transferFields = {
   kind: needsFeature('file_transfers'),
   action: noFeature,
   source: noFeature,
   destination: noFeature,
-  parallel,
-  attached,
-  signed,
+  parallel: needsFeature('parallel'),
+  attached: attachmentRule,
+  signed: signedTextRule,
 };
-const upload = fields<UploadWork>({
-  ...transfer,
+const uploadRule = fields<UploadWork>({
+  ...transferFields,
   replace: noFeature,
   mode: needsFeature('upload_access'),
   owner: needsFeature('upload_access'),
-  content,
+  content: fileContentRule,
 });
-const download = fields<DownloadWork>(transfer);
-const classSection = fields<ClassSection>({ kind: noFeature, name: noFeature, parameters: noFeature });
-const catalogSection = fields<CatalogSection>({ kind: noFeature, signed });
+const downloadRule = fields<DownloadWork>(transferFields);
+const classSectionRule = fields<ClassSection>({ kind: noFeature, name: noFeature, parameters: noFeature });
+const catalogSectionRule = fields<CatalogSection>({ kind: noFeature, signed: signedTextRule });
 
 type StepWork = Step['work'];
 
-const workByKind: { readonly [Kind in StepWork['kind']]: Rule<Extract<StepWork, { kind: Kind }>> } = {
+const workRulesByKind: { readonly [Kind in StepWork['kind']]: Rule<Extract<StepWork, { kind: Kind }>> } = {
   apply: fields({
     kind: noFeature,
-    sections: each((section) => (section.kind === 'class' ? classSection(section) : catalogSection(section))),
+    sections: each((section) =>
+      section.kind === 'class' ? classSectionRule(section) : catalogSectionRule(section),
+    ),
     environment: needsFeature('apply_environment'),
-    onlyCompile,
+    onlyCompile: needsFeature('only_compile'),
   }),
-  agent: fields({ kind: noFeature, tags: noFeature, environment: noFeature, onlyCompile }),
+  agent: fields({
+    kind: noFeature,
+    tags: noFeature,
+    environment: noFeature,
+    onlyCompile: needsFeature('only_compile'),
+  }),
   restart: fields({ kind: noFeature, service: noFeature }),
-  update: fields({ kind: noFeature, signed }),
+  update: fields({ kind: noFeature, signed: signedTextRule }),
   approve: fields({
     kind: noFeature,
     text: noFeature,
@@ -147,35 +163,40 @@ const workByKind: { readonly [Kind in StepWork['kind']]: Rule<Extract<StepWork, 
     backWithinMs: noFeature,
     ifRequired: noFeature,
   }),
-  command: fields({ ...program, command: noFeature, envVars, attached }),
+  command: fields({
+    ...programFields,
+    command: noFeature,
+    envVars: needsFeature('env_vars'),
+    attached: attachmentRule,
+  }),
   script: fields({
-    ...program,
+    ...programFields,
     name: noFeature,
     arguments: noFeature,
     sum: noFeature,
-    sent,
+    sent: storedPackageRule,
     label: needsFeature('script_labels'),
-    envVars,
-    attached,
+    envVars: needsFeature('env_vars'),
+    attached: attachmentRule,
   }),
   task: fields({
-    ...program,
+    ...programFields,
     name: noFeature,
-    parameters: longNumbers,
+    parameters: longNumbersRule,
     programs: each(fields({ file: noFeature, needs: noFeature, input: noFeature, files: noFeature })),
     sums: noFeature,
     supportsNoop: noFeature,
-    sent,
+    sent: storedPackageRule,
   }),
-  file: (file) => (file.action === 'upload' ? upload(file) : download(file)),
+  file: (file) => (file.action === 'upload' ? uploadRule(file) : downloadRule(file)),
 };
 
-const work: Rule<StepWork> = (value) => (workByKind[value.kind] as Rule<StepWork>)(value);
+const workRule: Rule<StepWork> = (value) => (workRulesByKind[value.kind] as Rule<StepWork>)(value);
 
-const step = fields<Step>({
+const stepRule = fields<Step>({
   name: noFeature,
   line: noFeature,
-  work,
+  work: workRule,
   targets: noFeature,
   require: noFeature,
   after: noFeature,
@@ -198,8 +219,8 @@ const step = fields<Step>({
   ),
   turn: needsFeature('turns', fields({ name: noFeature, atMost: noFeature })),
   concurrency: noFeature,
-  reboot: work,
-  check: fields({ work, tries: noFeature, trySleepMs: noFeature }),
+  reboot: workRule,
+  check: fields({ work: workRule, tries: noFeature, trySleepMs: noFeature }),
   maxFailures: noFeature,
   tries: noFeature,
   trySleepMs: noFeature,
@@ -217,11 +238,11 @@ const step = fields<Step>({
   ),
 });
 
-const run = fields<PlanRun>({
-  plan: fields({ name: noFeature, description: noFeature, steps: each(step), timeoutMs: noFeature }),
+const runRule = fields<PlanRun>({
+  plan: fields({ name: noFeature, description: noFeature, steps: each(stepRule), timeoutMs: noFeature }),
   noop: noFeature,
   skip: noFeature,
-  // `changed` and `due` are stored inside `done`.
+  // `changed` and `due` need no feature, because they are stored inside `done` and not as fields of their own.
   resumes: fields({ run: noFeature, done: noFeature, changed: noFeature, due: noFeature }),
   requesters: needsFeature('approval_rules'),
   untilMs: needsFeature('windows'),
@@ -232,4 +253,5 @@ const run = fields<PlanRun>({
 });
 
 /** Takes the run in its stored form. Empty if every server that supports plans can execute it. */
-export const requiredFeatures = (stored: PlanRun): readonly Feature[] => [...new Set(run(stored))].toSorted();
+export const requiredFeatures = (stored: PlanRun): readonly Feature[] =>
+  [...new Set(runRule(stored))].toSorted();

@@ -19,29 +19,38 @@ export interface ChosenMove<T> {
 }
 
 /**
- * Each move asks for a number of agents to go to an endpoint. Agents that are already leaving count towards the first moves.
- *
- * `connections` are oldest first, and the newest are chosen first. Clients too old to be given an endpoint are chosen last, since they may
- * connect to another overloaded server.
+ * The connections that may be moved, newest first. Clients whose protocol version is too old to be given an endpoint come last, since they
+ * may connect to another overloaded server.
  */
+const movableByPreference = <T extends Candidate>(oldestFirst: readonly T[]): T[] => {
+  const newestFirst = oldestFirst
+    .filter(({ sentAway, asksToRebalance }) => !sentAway && !asksToRebalance)
+    .reverse();
+  const acceptsEndpoint = ({ level }: Candidate): boolean => level >= firstLevelWithDraining;
+  return [
+    ...newestFirst.filter(acceptsEndpoint),
+    ...newestFirst.filter((connection) => !acceptsEndpoint(connection)),
+  ];
+};
+
+/** Each of `moves` asks for a number of agents to go to an endpoint. `connections` must be oldest first. */
 export const chooseMoves = <T extends Candidate>(
   connections: readonly T[],
   alreadyLeavingCount: number,
   moves: readonly AgentsMove[],
 ): ChosenMove<T>[] => {
-  // One element for each agent that should move.
+  // One element for each agent that should move: two agents to A and one to B gives [A, A, B].
   const endpoints = moves.flatMap(({ endpoint, agents }) =>
     Array<string>(Math.min(agents, connections.length)).fill(endpoint),
   );
-  const movable = connections
-    .filter(({ sentAway, asksToRebalance }) => !sentAway && !asksToRebalance)
-    .reverse();
-  const byPreference = [
-    ...movable.filter(({ level }) => level >= firstLevelWithDraining),
-    ...movable.filter(({ level }) => level < firstLevelWithDraining),
-  ];
-  return endpoints.slice(alreadyLeavingCount).flatMap((endpoint, index) => {
-    const connection = byPreference[index];
-    return connection === undefined ? [] : [{ connection, endpoint }];
-  });
+  // Agents that are already leaving count towards the first moves.
+  const remainingEndpoints = endpoints.slice(alreadyLeavingCount);
+  const candidates = movableByPreference(connections);
+  const chosenMoves: ChosenMove<T>[] = [];
+  for (const [index, endpoint] of remainingEndpoints.entries()) {
+    const connection = candidates[index];
+    if (connection === undefined) break;
+    chosenMoves.push({ connection, endpoint });
+  }
+  return chosenMoves;
 };

@@ -2,15 +2,20 @@ import { Deadlines } from '../../../lib/collections/index.ts';
 import { assert } from '../assert.ts';
 import { NumberColumn } from './columns.ts';
 
+/** The value of a row that was never set. Times are stored plus one, so that the time 0 differs from it. */
+const noTimer = 0;
+const encodeTime = (atMs: number): number => atMs + 1;
+const decodeTime = (stored: number): number => stored - 1;
+
 /** The times at which rows are due. A row is the number that stands for a key or a session, and can have one timer. */
 export class RowTimers {
-  /** An array, indexed by row, of each due time plus one. 0 means that the row has no timer. */
+  /** An array, indexed by row, of the encoded due time or `noTimer`. */
   readonly #dueTimes = NumberColumn.wide();
-  /** The rows that `due` has visited. */
+  /** The rows that `visitDue` has taken from the queue, and whose timers are not cancelled yet. */
   readonly #visited = new Set<number>();
   /** A priority queue by due time. Cancelled timers stay in it, and the callback tells which entries are still valid. */
   readonly #deadlines = new Deadlines<number>(
-    (row, atMs) => this.#dueTimes.get(row) === atMs + 1 && !this.#visited.has(row),
+    (row, atMs) => this.#dueTimes.get(row) === encodeTime(atMs) && !this.#visited.has(row),
   );
   #size = 0;
 
@@ -19,21 +24,21 @@ export class RowTimers {
   }
 
   has(row: number): boolean {
-    return this.#dueTimes.get(row) !== 0;
+    return this.#dueTimes.get(row) !== noTimer;
   }
 
   /** The row must have no timer. */
   add(row: number, atMs: number): void {
     assert(Number.isSafeInteger(atMs) && atMs >= 0, 'an instant is no whole number of milliseconds');
     assert(!this.has(row), 'a row gets a second timer');
-    this.#dueTimes.set(row, atMs + 1);
+    this.#dueTimes.set(row, encodeTime(atMs));
     this.#deadlines.add(row, atMs);
     this.#size += 1;
   }
 
   cancel(row: number): void {
     assert(this.has(row), 'a timer is cancelled twice');
-    this.#dueTimes.set(row, 0);
+    this.#dueTimes.set(row, noTimer);
     this.#visited.delete(row);
     this.#size -= 1;
   }
@@ -44,22 +49,22 @@ export class RowTimers {
   }
 
   /**
-   * Visits the rows of up to `limit` timers that are due at `nowMs`, the earliest first. They keep their timers until these are
-   * cancelled, and are not visited again before `rearm`.
+   * Visits the rows of up to `limit` timers that are due at `nowMs`, the earliest first. A visit does not cancel the timer, but
+   * the row is not visited again until `rearm` is called.
    */
   visitDue(nowMs: number, limit: number, visit: (row: number, atMs: number) => void): void {
     for (let left = limit; left > 0; left -= 1) {
       const row = this.#deadlines.takePassed(nowMs);
       if (row === undefined) return;
       this.#visited.add(row);
-      visit(row, this.#dueTimes.get(row) - 1);
+      visit(row, decodeTime(this.#dueTimes.get(row)));
     }
   }
 
-  /** Makes `due` visit the timers again that it has visited and that are still here. */
+  /** Puts the visited timers back in the queue. A new leader needs this, because the command that expires their rows may be lost. */
   rearm(): void {
     const rows = [...this.#visited];
     this.#visited.clear();
-    for (const row of rows) this.#deadlines.add(row, this.#dueTimes.get(row) - 1);
+    for (const row of rows) this.#deadlines.add(row, decodeTime(this.#dueTimes.get(row)));
   }
 }

@@ -9,7 +9,7 @@ import type { SessionId, Subject } from '../types.ts';
 export interface KeyState {
   /** `undefined` if the key is absent. */
   readonly future: Future | undefined;
-  /** The last generation that was used for this key, or may have been. */
+  /** An upper bound for the generations that this key has had. Its next generation must be higher. */
   readonly lastGeneration: number;
   /** The revision at which the present generation began. */
   readonly createdRevision: number;
@@ -25,6 +25,20 @@ export interface Tombstone {
   readonly atMs: number;
 }
 
+/** Futures that expired in one command. One disk record stores the expiry of all of them, and each key's own record is updated later. */
+export interface ExpiryGroup {
+  readonly revision: number;
+  /** Cluster time of the expiry. */
+  readonly atMs: number;
+  /** The expired futures, as parallel arrays. */
+  readonly keys: string[];
+  readonly generations: number[];
+  /** How many of the keys have no newer record of their own yet. */
+  keysToRewrite: number;
+  /** Whether the group has been written to disk. */
+  isWritten: boolean;
+}
+
 /**
  * The decoded state of a key. To save memory, most keys exist only as encoded bytes, and get this object while they are read or changed.
  * Only the table of futures changes it.
@@ -37,15 +51,16 @@ export class KeyRecord implements KeyState {
   future: Future | undefined = undefined;
   lastGeneration = 0;
   createdRevision = 0;
-  /** Whether it is in the list of keys that have changed since the last `FutureTable.encodeChanged`. */
+  /** Whether the key is queued to be encoded again, because it has changed. */
   hasChanged = false;
-  /** The key has changed more than once since its record was written, so it stays decoded until the next write. */
+  /** Set if the key changes twice between two writes to disk. This object is then kept until the next write, to save decoding it again. */
   staysDecoded = false;
+  /** The revision of the key's last change. */
   revision = 0;
   tied: Session | undefined = undefined;
   payer: string | undefined = undefined;
   tombstone: Tombstone | undefined = undefined;
-  /** The group with which the future expired, until the expiry is written in the key's own record. */
+  /** Set while the future's expiry is stored only in this group, and not yet in the key's own disk record. */
   expiryGroup: ExpiryGroup | undefined = undefined;
 
   constructor(key: string, row: number) {
@@ -79,20 +94,6 @@ export const dueAtMsOf = (future: Future): number | undefined => {
   }
 };
 
-/** Futures that expired in one command, and share one disk record until their own records are rewritten. */
-export interface ExpiryGroup {
-  readonly revision: number;
-  /** Cluster time of the expiry. */
-  readonly atMs: number;
-  /** The expired futures, as parallel arrays. */
-  readonly keys: string[];
-  readonly generations: number[];
-  /** How many of the keys have no newer record of their own yet. */
-  keysToRewrite: number;
-  /** Whether the group has been written to disk. */
-  isWritten: boolean;
-}
-
 /**
  * A client's session. It is attached while it has a connection to a server, and detached otherwise. Only the session table changes a
  * session, except for `tiedKeys`, which only the table of futures changes.
@@ -106,15 +107,16 @@ export class Session {
   graceMs: number;
   /** The server to which it is attached. 0 if it is detached. */
   member = 0;
-  /** The number of that server's process, and the connection's number in it. */
+  /** Identifies that server's process, and changes when it restarts. */
   incarnation = 0;
+  /** The number of the connection in that process. */
   connection = 0;
-  /**
-   * The log position at which its last connection was made, or 0 if this server does not know. This and the next three fields are local to
-   * this server, and not replicated.
-   */
+  /** The log position at which the session last connected, or 0 if this server does not know. Not replicated. */
   connectedAtLogPosition = 0;
-  /** The session's last attachment, 0 if unknown. Shows whether a server attaches the same connection again, or a new one. */
+  /**
+   * Copies of `member`, `incarnation` and `connection` that are kept when the session is detached, or 0 if unknown. They show whether a
+   * server attaches the same connection again, or a new one. Not replicated.
+   */
   lastMember = 0;
   lastIncarnation = 0;
   lastConnection = 0;
