@@ -2,10 +2,11 @@
  * A subscription: an async iterable that outlives connections. It ends when the reader leaves the loop, its signal aborts,
  * the client is closed, or the server ends it for good. In the last case the iterator throws the reason.
  *
- * The reader is the program that iterates. The owner is the client's engine: it sends the request, and calls `subscribed`, `pushed`,
- * `heard` and `failed` with what the server returns.
+ * The reader is the program that iterates. The owner is the client's engine: it sends the subscribe request, and passes on what the
+ * server returns.
  *
- * A position is a point in the cluster's history of changes, from which a subscription can continue.
+ * A position is a point in the cluster's history of changes, from which a subscription can continue. If the position is too old, the
+ * server resets the subscription: it sends the whole present state instead.
  */
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Failure, Position, Push, RequestBody, SubscriptionStart } from '../protocol/index.ts';
@@ -16,14 +17,14 @@ import { listenForAbort, stopListening } from './signals.ts';
 import type { Timed } from './timers.ts';
 
 /**
- * If the buffer exceeds one of these limits, the client cancels the subscription, and subscribes again when the reader has
- * taken most of it. One exception: if the position was too old to continue from, so that the server had to start again with
- * the present state, the client takes this whole state, however large. Otherwise it might start again forever, and a slow
- * reader would never catch up.
+ * If the buffer exceeds one of these limits, the subscription is suspended: the client cancels it at the server, and subscribes again when
+ * the reader has taken most of the buffer.
  */
 const bufferedChangesMax = 16_384;
 const bufferedBytesMax = 16 * 1024 * 1024;
 const resumeBelowShare = 0.25;
+
+const noRequest = 0;
 
 export interface SubscriptionOwner {
   /** Subscribes again, from the subscription's position. */
@@ -64,16 +65,15 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   #hasReportedCaughtUp = false;
   /** The reader has ended the subscription, so it does not want what is still in the buffer. */
   #hasReaderLeft = false;
+  #wasSuspendedWhileCatchingUp = false;
   /**
-   * Prevents an endless cycle of suspensions and resets while the subscription catches up.
-   * - `no`: it has not been suspended while catching up.
-   * - `early`: it was suspended before it had caught up.
-   * - `no_more`: the server then had to start again, so it must not be suspended again until it has caught up.
+   * A slow reader could loop for ever: the buffer fills while catching up, the position becomes too old during the suspension, and the
+   * reset fills the buffer again. So after one such reset, the buffer has no limits until the subscription has caught up.
    */
-  #catchUpSuspension: 'no' | 'early' | 'no_more' = 'no';
+  #ignoresBufferLimits = false;
   /** How often the server has refused it since the last push. */
   retries = 0;
-  /** `Timers` maintains these two fields, for the retry timer. */
+  /** The subscription is its own retry timer (`Timed`). The client's timer heap maintains these two fields, and calls `due`. */
   dueAtMs = 0;
   heapIndex = -1;
 
@@ -112,7 +112,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     const phase = this.#phase;
     return phase.kind === 'requested' || phase.kind === 'catching_up' || phase.kind === 'live'
       ? phase.request
-      : 0;
+      : noRequest;
   }
 
   /** Whether it should be subscribed as soon as there is a connection. */
@@ -130,7 +130,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
 
   /** The connection was lost, or the server refused the subscription for now. */
   detach(): void {
-    if (this.request !== 0) this.#phase = { kind: 'detached' };
+    if (this.request !== noRequest) this.#phase = { kind: 'detached' };
   }
 
   /** The server has accepted the request. `reset`: it cannot continue from the requested position, and sends the present state instead. */
@@ -139,14 +139,13 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#phase = { kind: 'catching_up', request: this.#phase.request };
     if (reset) {
       this.#hasReportedCaughtUp = false;
-      if (this.#catchUpSuspension === 'early') this.#catchUpSuspension = 'no_more';
+      if (this.#wasSuspendedWhileCatchingUp) this.#ignoresBufferLimits = true;
+      this.#buffer.startedAt(position, 'reset');
+    } else {
+      const startsWithPresentState =
+        this.#start.kind === 'present_state' && this.#buffer.receivedPosition === undefined;
+      this.#buffer.startedAt(position, startsWithPresentState ? 'present_state' : 'continued');
     }
-    const startsWithPresentState =
-      this.#start.kind === 'present_state' && this.#buffer.receivedPosition === undefined;
-    this.#buffer.startedAt(
-      position,
-      reset ? 'reset' : startsWithPresentState ? 'present_state' : 'continued',
-    );
     this.#answerNextCalls();
   }
 
@@ -157,20 +156,25 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.retries = 0;
     for (const change of push.changes) this.#buffer.add(change);
     this.#buffer.markReceivedUpTo(push.revision);
-    if (push.caughtUp) {
-      this.#phase = { kind: 'live', request: phase.request };
-      // Reported only once, not after each reconnect.
-      if (!this.#hasReportedCaughtUp) this.#buffer.caughtUp();
-      this.#hasReportedCaughtUp = true;
-      this.#catchUpSuspension = 'no';
-    }
+    if (push.caughtUp) this.#becomeLive(phase.request);
     this.#answerNextCalls();
-    const full = this.#buffer.size > bufferedChangesMax || this.#buffer.bytes > bufferedBytesMax;
-    if (full && this.#catchUpSuspension !== 'no_more') {
-      if (this.#phase.kind !== 'live') this.#catchUpSuspension = 'early';
-      this.#owner.unsubscribe(this, /* isFinal */ false);
-      this.#phase = { kind: 'suspended' };
-    }
+    const isFull = this.#buffer.size > bufferedChangesMax || this.#buffer.bytes > bufferedBytesMax;
+    if (isFull && !this.#ignoresBufferLimits) this.#suspend();
+  }
+
+  #becomeLive(request: number): void {
+    this.#phase = { kind: 'live', request };
+    // The reader gets a "caught up" event after the start and after a reset, but not after each reconnect.
+    if (!this.#hasReportedCaughtUp) this.#buffer.caughtUp();
+    this.#hasReportedCaughtUp = true;
+    this.#wasSuspendedWhileCatchingUp = false;
+    this.#ignoresBufferLimits = false;
+  }
+
+  #suspend(): void {
+    if (this.#phase.kind !== 'live') this.#wasSuspendedWhileCatchingUp = true;
+    this.#owner.unsubscribe(this, /* isFinal */ false);
+    this.#phase = { kind: 'suspended' };
   }
 
   /** A heartbeat: if the subscription has caught up, it has everything up to this revision. */
@@ -234,18 +238,19 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.end(error);
   }
 
+  /** Answers the waiting calls of `next` in order, as far as there are events. Resumes a suspended subscription if that has made room. */
   #answerNextCalls(): void {
-    let taken = 0;
+    let answeredCount = 0;
     for (;;) {
-      const nextCall = this.#nextCalls[taken];
+      const nextCall = this.#nextCalls[answeredCount];
       if (nextCall === undefined) break;
       const event = this.#hasReaderLeft ? undefined : this.#buffer.shift();
       if (event !== undefined) this.#handOut(event, nextCall);
       else if (this.#phase.kind === 'over') this.#reportEnd(nextCall);
       else break;
-      taken += 1;
+      answeredCount += 1;
     }
-    if (taken > 0) this.#nextCalls.splice(0, taken);
+    if (answeredCount > 0) this.#nextCalls.splice(0, answeredCount);
     if (this.#phase.kind === 'suspended' && this.#mayResume()) {
       this.#phase = { kind: 'detached' };
       this.#owner.resubscribe(this);
@@ -253,11 +258,11 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   }
 
   #handOut(event: SubscriptionEvent, nextCall: NextCall): void {
-    const opened = this.#owner.opened(event);
+    const decrypted = this.#owner.opened(event);
     nextCall.resolve(
-      opened instanceof Promise
-        ? opened.then((value) => ({ done: false, value }))
-        : { done: false, value: opened },
+      decrypted instanceof Promise
+        ? decrypted.then((value) => ({ done: false, value }))
+        : { done: false, value: decrypted },
     );
   }
 

@@ -1,8 +1,8 @@
 /**
  * Sends the writes that the relay has queued on disk to the servers, one at a time and in order. `uplink` is its connection to them.
  *
- * Each is applied once. A write is identified by the id of the relay's session and its number in the queue. This identifier is
- * on disk (`mark`) before the write is sent, so a retry uses the same one, even from the next process, and the cluster returns
+ * Each write is applied once. It is identified by the id of the relay's session and its number in the queue. Before the write is sent, it
+ * is marked: this identifier is saved on disk. A retry therefore uses the same identifier, even after a restart, and the cluster returns
  * the same response.
  *
  * In two cases the identifier is useless, and the key is read to find out what happened (`write-evidence.ts`):
@@ -16,7 +16,7 @@ import { FuturestoreError } from '../protocol/index.ts';
 import type { Future, Operation } from '../protocol/index.ts';
 import { until } from './notifier.ts';
 import type { StateDirectory } from './state-directory.ts';
-import type { RelayLogger, Uplink } from './uplink.ts';
+import type { ReadingClient, RelayLogger, Uplink } from './uplink.ts';
 import { evidenceOf } from './write-evidence.ts';
 import type { QueuedWrite, WriteQueue } from './write-queue.ts';
 import type { Timers } from './timers.ts';
@@ -39,6 +39,14 @@ interface Mark {
   readonly session: string;
 }
 
+/** What the store shows about a write whose response is lost. */
+interface KeyReading {
+  /** The current state of the write's key. Undefined if the key does not exist, or the relay may not read it. */
+  readonly future: Future | undefined;
+  /** The cluster time at which the write entered the queue, if known. A key that has not changed since proves that it was not applied. */
+  readonly acceptedAtMs: number | undefined;
+}
+
 export class Sender {
   readonly #queue: WriteQueue;
   readonly #stateDirectory: StateDirectory;
@@ -47,9 +55,9 @@ export class Sender {
   readonly #timers: Timers;
   readonly #stopping = new AbortController();
   #mark: Mark | undefined;
-  /** This process wrote the mark and has not sent the write yet, so it was certainly never sent. */
+  /** True from setting a mark until the first attempt to send. False for a mark loaded from disk, whose write may have been sent. */
   #isCertainlyUnsent = false;
-  /** Another process may have sent the writes below this number. */
+  /** Raised when the state directory turns out to be a copy: the other process may have sent the writes below this number. */
   #possiblySentBelow = 0;
   #running: Promise<void> | undefined;
 
@@ -100,21 +108,26 @@ export class Sender {
     }
   }
 
+  /** Makes one attempt at the first write. Unless `#finish` removes the write from the queue, `#run` calls this again for the same one. */
   async #markAndSend(entry: QueuedWrite, session: string): Promise<void> {
-    // The write was marked in an earlier session. It may get a new mark only if it was never sent there.
-    if (this.#mark?.id === entry.id && this.#mark.session !== session) {
+    const isMarkedInEarlierSession = this.#isMarked(entry) && this.#mark?.session !== session;
+    if (isMarkedInEarlierSession) {
       if (!this.#isCertainlyUnsent) {
         await this.#recoverOutcome(entry, sessionEndedReason);
         return;
       }
+      // The write was never sent in that session, so it can safely get a new identifier.
       this.#clearMark();
     }
-    if (this.#mark?.id !== entry.id) {
-      if (entry.id < this.#possiblySentBelow && !(await this.#isSafeToSend(entry))) return;
+    if (!this.#isMarked(entry)) {
+      if (entry.id < this.#possiblySentBelow) {
+        const outcome = await this.#finishIfPossiblyApplied(entry);
+        if (outcome !== 'safe_to_send') return;
+      }
       this.#setMark({ id: entry.id, session });
       await this.#stateDirectory.synced();
-      // The session may have changed meanwhile. The write was not sent yet, so the next round gives it another mark.
     }
+    // A write is sent only in the session that its mark names.
     if (this.#mark?.session === session) await this.#send(entry, session);
   }
 
@@ -125,13 +138,14 @@ export class Sender {
       this.#mark?.id === entry.id,
       `write ${entry.id} would be sent under the mark of ${this.#mark?.id}`,
     );
-    const wasUnsent = this.#isCertainlyUnsent;
+    const isFirstAttempt = this.#isCertainlyUnsent;
     this.#isCertainlyUnsent = false;
     entry.attempts += 1;
     try {
       const operation = withAgeDeducted(entry.operation, this.#queue.ageMs(entry));
-      // A volatile write, which does not survive a restart, can have further operations (`rest`).
-      const { results } = await this.#uplink.send([operation, ...(entry.volatile?.rest ?? [])], {
+      // Only a volatile write (one that is not kept across restarts) can have more than one operation.
+      const otherOperations = entry.volatile?.rest ?? [];
+      const { results } = await this.#uplink.send([operation, ...otherOperations], {
         session,
         sequence: entry.id,
       });
@@ -142,21 +156,22 @@ export class Sender {
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       entry.lastError = error;
-      // The client closed, but the write stays queued for the next client.
       if (client.state.kind === 'closed') {
-        const replaced = (): true | undefined => (this.#uplink.client === client ? undefined : true);
-        await until([this.#uplink.changed], replaced, this.#stopping.signal);
+        // The write stays queued. Wait until the uplink has replaced the client.
+        const newClient = (): ReadingClient | undefined =>
+          this.#uplink.client === client ? undefined : this.#uplink.client;
+        await until([this.#uplink.changed], newClient, this.#stopping.signal);
         return;
       }
-      await this.#handleError(entry, error, wasUnsent);
+      await this.#handleError(entry, error, isFirstAttempt);
     }
   }
 
-  async #handleError(entry: QueuedWrite, error: FuturestoreError, wasUnsent: boolean): Promise<void> {
+  async #handleError(entry: QueuedWrite, error: FuturestoreError, isFirstAttempt: boolean): Promise<void> {
     switch (error.code) {
       case 'SESSION_EXPIRED':
-        // This client did not send the write, but an earlier one may have.
-        if (wasUnsent) this.#clearMark();
+        // This attempt was not sent. If there was no earlier one, the write can start over in the next session.
+        if (isFirstAttempt) this.#clearMark();
         else await this.#recoverOutcome(entry, sessionEndedReason);
         return;
       case 'STALE_REQUEST':
@@ -176,7 +191,7 @@ export class Sender {
       case 'PERMISSION_DENIED':
       case 'VALUE_TOO_LARGE':
         // The servers check policies before they detect duplicates, so an earlier attempt may have succeeded.
-        if (wasUnsent) this.#finish(entry, { state: 'failed', error });
+        if (isFirstAttempt) this.#finish(entry, { state: 'failed', error });
         else
           await this.#recoverOutcome(
             entry,
@@ -188,7 +203,7 @@ export class Sender {
     }
   }
 
-  /** The client opens a new session. Each queued write is checked against its key before it is sent there. */
+  /** Flags all queued writes as possibly sent, so that each is checked against its key first. The client opens a new session by itself. */
   #handleCopiedDirectory(): void {
     this.#logger.error(
       { queued: this.#queue.size },
@@ -204,59 +219,59 @@ export class Sender {
    * arrive.
    */
   async #recoverOutcome(entry: QueuedWrite, why: string): Promise<void> {
-    const found = await this.#lookUp(entry);
-    // Without the time of acceptance, the evidence is never `did_not_happen`, so the write always finishes.
-    if (found !== undefined) this.#finishFromEvidence(found.future, entry, /* acceptedAtMs */ undefined, why);
+    const reading = await this.#readKey(entry);
+    if (reading === 'retry_later') return;
+    // An unchanged key proves nothing while the write can still arrive, so the time of acceptance is not used.
+    const evidence = this.#evidenceFor(entry, { future: reading.future, acceptedAtMs: undefined });
+    if (evidence === 'happened' && reading.future !== undefined)
+      this.#finishAsCommitted(entry, reading.future);
+    else this.#finishAsUnknown(entry, why);
   }
 
-  /** For a write that another process may have sent. True if the key proves that it was not applied. */
-  async #isSafeToSend(entry: QueuedWrite): Promise<boolean> {
-    const found = await this.#lookUp(entry);
-    return (
-      found !== undefined &&
-      !this.#finishFromEvidence(found.future, entry, found.acceptedAtMs, directoryCopiedReason)
-    );
+  /** For a write that another process may have sent: finishes it without sending, unless its key proves that it was not applied. */
+  async #finishIfPossiblyApplied(entry: QueuedWrite): Promise<'finished' | 'safe_to_send' | 'retry_later'> {
+    const reading = await this.#readKey(entry);
+    if (reading === 'retry_later') return 'retry_later';
+    const evidence = this.#evidenceFor(entry, reading);
+    if (evidence === 'did_not_happen') return 'safe_to_send';
+    if (evidence === 'happened' && reading.future !== undefined)
+      this.#finishAsCommitted(entry, reading.future);
+    else this.#finishAsUnknown(entry, directoryCopiedReason);
+    return 'finished';
   }
 
-  /** Undefined if the key could not be read just now: the write stays first in the queue. */
-  async #lookUp(
-    entry: QueuedWrite,
-  ): Promise<{ readonly future: Future | undefined; readonly acceptedAtMs: number | undefined } | undefined> {
+  async #readKey(entry: QueuedWrite): Promise<KeyReading | 'retry_later'> {
     const { client } = this.#uplink;
     const { signal } = this.#stopping;
     try {
       const acceptedAtMs = this.#queue.acceptedAtMs(entry, await client.clock({ signal }));
       return { future: await client.get(entry.operation.key, { signal, asStored: true }), acceptedAtMs };
     } catch (error) {
-      if (signal.aborted) return undefined;
+      if (signal.aborted) return 'retry_later';
       if (!(error instanceof FuturestoreError)) throw error;
       // A key that cannot be read proves nothing, so this leads to OUTCOME_UNKNOWN.
       if (error.code === 'PERMISSION_DENIED') return { future: undefined, acceptedAtMs: undefined };
       entry.lastError = error;
       await this.#pause();
-      return undefined;
+      return 'retry_later';
     }
   }
 
-  /** Finishes the write with the outcome that its key implies. Returns false, and leaves it queued, if it was not applied. */
-  #finishFromEvidence(
-    future: Future | undefined,
+  #evidenceFor(
     entry: QueuedWrite,
-    acceptedAtMs: number | undefined,
-    why: string,
-  ): boolean {
+    { future, acceptedAtMs }: KeyReading,
+  ): 'happened' | 'did_not_happen' | 'unknown' {
+    return evidenceOf(entry.operation, future, this.#uplink.connected?.principal, acceptedAtMs);
+  }
+
+  #finishAsCommitted(entry: QueuedWrite, { state, generation, revision }: Future): void {
+    this.#finish(entry, { state: 'committed', result: { state, generation, revision, unchanged: true } });
+  }
+
+  #finishAsUnknown(entry: QueuedWrite, why: string): void {
     const { operation } = entry;
-    const principal = this.#uplink.connected?.principal;
-    const evidence = evidenceOf(operation, future, principal, acceptedAtMs);
-    if (evidence === 'did_not_happen') return false;
-    if (evidence === 'happened' && future !== undefined) {
-      const { state, generation, revision } = future;
-      this.#finish(entry, { state: 'committed', result: { state, generation, revision, unchanged: true } });
-      return true;
-    }
     const text = `the outcome of ${operation.kind} ${operation.key} is unknown: ${why}; read the key, then write again`;
     this.#finish(entry, { state: 'failed', error: new FuturestoreError('OUTCOME_UNKNOWN', text) });
-    return true;
   }
 
   #finish(entry: QueuedWrite, result: Parameters<WriteQueue['end']>[1]): void {
@@ -267,6 +282,10 @@ export class Sender {
     }
     this.#clearMark();
     this.#queue.end(entry, result);
+  }
+
+  #isMarked(entry: QueuedWrite): boolean {
+    return this.#mark?.id === entry.id;
   }
 
   #setMark(mark: Mark): void {

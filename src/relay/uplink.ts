@@ -42,17 +42,20 @@ export type ReadingClient = Pick<
   | 'acceptStreams'
   | 'callerKey'
   | 'isResolvedSealed'
-> & {
-  /** Only encrypts the value. The required callback `options.write` does the writing. */
+> &
+  SealingClient;
+
+type ResolveSealedArguments = Parameters<Client['resolveSealed']>;
+type SealOptions = NonNullable<ResolveSealedArguments[2]>;
+
+interface SealingClient {
+  /** Like `Client.resolveSealed`, but `options.write` is required. The client then only encrypts the value, and that callback writes it. */
   resolveSealed(
     operation: ResolveSealedArguments[0],
     sealedFor: ResolveSealedArguments[1],
     options: SealOptions & Required<Pick<SealOptions, 'write'>>,
   ): ReturnType<Client['resolveSealed']>;
-};
-
-type ResolveSealedArguments = Parameters<Client['resolveSealed']>;
-type SealOptions = NonNullable<ResolveSealedArguments[2]>;
+}
 
 export interface RelayLogger {
   debug(details: object, message: string): void;
@@ -72,8 +75,8 @@ interface Identity {
 export type Connected = Extract<ClientState, { kind: 'connected' }>['server'];
 
 /**
- * Cluster time is read on each connection, and then at this interval. In between, the relay allows for a slow local clock, so cached values
- * can expire early by up to 1/500 of the interval.
+ * Cluster time is read on each connection, and then at this interval. In between, the relay estimates it from the local clock, plus 0.2%
+ * in case that clock is slow. A longer interval would therefore make cached values expire earlier.
  */
 const clockSyncMs = 60_000;
 /** The bounds of the exponential backoff before a closed client is replaced. */
@@ -114,11 +117,13 @@ export class Uplink {
   /** When the present client was first connected. */
   #firstConnectedAtMs: number | undefined;
   #client: Client | undefined;
+  /** Kept across connections and restarts. The client must open the session again on each connection. */
   #sessionId: string | undefined;
   #sessionOpen = false;
   #identity: Identity | undefined;
+  /** The server that the client is connected to, even if it has stopped responding. */
   #server: Connected | undefined;
-  /** The servers have refused this relay's identity. Unlike `refusal`, this outlasts later network errors and restarts. */
+  /** The servers have refused this relay's identity. This is saved on disk, and only a successful connection clears it. */
   #refusedSinceLastConnection = false;
   #sinceWallMs: number;
   #lastError: FuturestoreError | undefined;
@@ -180,8 +185,8 @@ export class Uplink {
   }
 
   /**
-   * No server responds, and the last one that did accepted this relay. Only then may reads fall back to the cache. After a
-   * revocation they must not, even if the network fails later.
+   * Whether the relay is disconnected by an outage, rather than refused by the servers. Only then may reads fall back to the cache.
+   * A relay whose certificate was revoked must not serve cached values, even if the network fails later.
    */
   get unreachable(): boolean {
     return this.connected === undefined && !this.#refusedSinceLastConnection;
@@ -213,7 +218,7 @@ export class Uplink {
     return this.connected !== undefined && this.#sessionOpen ? this.#sessionId : undefined;
   }
 
-  /** Brings `connected` up to date. Takes at most 3 s, and normally one round trip. */
+  /** Pings the server if necessary, so that `connected` is up to date. Takes at most 3 s, and normally one round trip. */
   async check(): Promise<void> {
     if (this.#server !== undefined && !this.#stopped) await this.#probe.check();
   }
@@ -243,7 +248,8 @@ export class Uplink {
       });
     } catch (error) {
       // An invalid profile is fatal at startup. Later it may just be half written, so it is retried.
-      if (this.#client === undefined || !(error instanceof FuturestoreError)) throw error;
+      const isStartup = this.#client === undefined;
+      if (isStartup || !(error instanceof FuturestoreError)) throw error;
       this.#onClientClosed(error);
       return;
     }
@@ -252,14 +258,17 @@ export class Uplink {
 
   #onStateChange(state: ClientState): void {
     if (state.kind === 'connected') this.#onConnected(state.server);
-    else {
-      if (this.connected !== undefined) this.#sinceWallMs = this.#clock.moment().wallMs;
-      this.#server = undefined;
-      this.#sessionOpen = false;
-      if (state.kind === 'waiting') this.#lastError = state.lastError;
-      if (state.kind === 'closed' && !this.#stopped) this.#onClientClosed(state.error);
-    }
+    else this.#onDisconnected(state);
     this.changed.notify();
+  }
+
+  #onDisconnected(state: ClientState): void {
+    const wasConnected = this.connected !== undefined;
+    if (wasConnected) this.#sinceWallMs = this.#clock.moment().wallMs;
+    this.#server = undefined;
+    this.#sessionOpen = false;
+    if (state.kind === 'waiting') this.#lastError = state.lastError;
+    if (state.kind === 'closed' && !this.#stopped) this.#onClientClosed(state.error);
   }
 
   #onConnected(server: Connected): void {
@@ -274,6 +283,7 @@ export class Uplink {
     if (isNewServer) void this.#syncClock();
   }
 
+  /** The connected server has stopped responding, or responds again. */
   #onProbeChange(): void {
     if (this.#server === undefined) return;
     this.#sinceWallMs = this.#clock.moment().wallMs;
@@ -317,11 +327,11 @@ export class Uplink {
     this.changed.notify();
   }
 
-  /** The client has closed permanently. */
+  /** Schedules a new client, after the present one has closed permanently or a new one could not be created. */
   #onClientClosed(error: FuturestoreError): void {
     this.#lastError = error;
     if (error instanceof IdentityRefusedError) this.#setRefused(true);
-    // The relay did not close the client itself, so another process has displaced it.
+    // This is the code for a client that another process has displaced.
     if (error.code === 'CONNECTION_CLOSED') {
       this.#onTakeover(error);
       return;
@@ -336,11 +346,9 @@ export class Uplink {
   }
 
   #onTakeover(error: FuturestoreError): void {
-    if (
-      this.#firstConnectedAtMs !== undefined &&
-      this.#timers.monotonicMs() - this.#firstConnectedAtMs >= takeoverResetMs
-    )
-      this.#takeovers = 0;
+    const undisturbedMs =
+      this.#firstConnectedAtMs === undefined ? 0 : this.#timers.monotonicMs() - this.#firstConnectedAtMs;
+    if (undisturbedMs >= takeoverResetMs) this.#takeovers = 0;
     if (this.#takeovers >= takeoversMax) {
       this.#logger.error(
         { problem: error.message },
@@ -363,6 +371,7 @@ export class Uplink {
     const requestedAt = this.#clock.moment();
     try {
       const timeMs = await this.client.clock({ timeoutMs: clockSyncMs });
+      // If the identity has changed meanwhile, the time may be another cluster's.
       if (this.#identity !== identity) return;
       this.#stateDirectory.put(anchorName, this.#clock.synchronize(timeMs, requestedAt));
     } catch (error) {

@@ -35,8 +35,8 @@ const deadlineOf = async (environment: CommandEnvironment, options: ClientOption
   new Deadline(environment, await durationOption('--timeout', options.timeout ?? defaultTimeout));
 
 const graceOf = async ({ grace }: GraceOptions): Promise<{ readonly graceMs?: number }> => {
-  const given = await optionalDuration('graceMs', '--grace', grace);
-  if ((given.graceMs ?? 0) <= limits.departureGraceMsMax) return given;
+  const graceOption = await optionalDuration('graceMs', '--grace', grace);
+  if ((graceOption.graceMs ?? 0) <= limits.departureGraceMsMax) return graceOption;
   throw new UsageError(
     `--grace is ${grace ?? ''}: the maximum is ${formatDuration(limits.departureGraceMsMax)}`,
   );
@@ -62,7 +62,7 @@ const departureText = ({ agents, graceMs }: DrainStanding): string => {
 const stillConnectedText = (count: number): string =>
   `${agentsText(count)} ${count === 1 ? 'is' : 'are'} still connected`;
 
-/** TIMED_OUT if the server still has agents after `waitMs`. */
+/** Throws TIMED_OUT if the server still has agents after `waitMs`. */
 const waitUntilEmpty = async (
   client: CommandClient,
   environment: CommandEnvironment,
@@ -71,23 +71,23 @@ const waitUntilEmpty = async (
   progress: Progress,
 ): Promise<void> => {
   const deadline = new Deadline(environment, waitMs);
-  let agentsLeft: number | undefined;
+  let remainingAgents: number | undefined;
   for (;;) {
     try {
       const status = await client.status(deadline.remainingTimeout);
-      agentsLeft = status.members.find(({ id }) => id === member)?.connections ?? 0;
+      remainingAgents = status.members.find(({ id }) => id === member)?.connections ?? 0;
     } catch (error) {
       if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
     }
-    if (agentsLeft === 0) return;
-    if (agentsLeft !== undefined) {
-      const count = agentsLeft;
+    if (remainingAgents === 0) return;
+    if (remainingAgents !== undefined) {
+      const count = remainingAgents;
       progress.show(() => stillConnectedText(count));
     }
     if (deadline.hasPassed) break;
     await deadline.pauseBeforeNextPoll();
   }
-  const detail = agentsLeft === undefined ? '' : `: ${stillConnectedText(agentsLeft)}`;
+  const detail = remainingAgents === undefined ? '' : `: ${stillConnectedText(remainingAgents)}`;
   throw await failure('TIMED_OUT', `server ${member} did not finish draining within ${waitMs} ms${detail}`);
 };
 
@@ -99,31 +99,34 @@ const drain = async (
   const deadline = await deadlineOf(environment, options);
   const grace = await graceOf(options);
   const end = options.end === true;
-  if (end && (options.grace ?? options.wait) !== undefined)
+  const wait = options.wait === true;
+  if (end && (options.grace !== undefined || wait))
     throw new UsageError('--end takes effect immediately: omit --grace and --wait');
   await withClient(environment, options, async (client) => {
     const list = await client.members(deadline.remainingTimeout);
     const target = memberByIdOrName(list, idOrName);
     const drainStatus = await client.drainServer(target.id, { ...grace, end, ...deadline.remainingTimeout });
-    if (options.wait === true)
+    if (wait) {
+      const waitMs = drainStatus.graceMs + deadline.timeoutMs;
       await withProgress(environment, (progress) =>
-        waitUntilEmpty(client, environment, target.id, drainStatus.graceMs + deadline.timeoutMs, progress),
+        waitUntilEmpty(client, environment, target.id, waitMs, progress),
       );
+    }
     if (options.json === true) {
-      const leader = drainStatus.leader ?? null;
-      await writeJson(environment, {
-        ...drainStatus,
-        name: target.name,
-        leader,
-        ...(options.wait && { empty: true }),
-      });
+      const report = { ...drainStatus, name: target.name, leader: drainStatus.leader ?? null };
+      await writeJson(environment, wait ? { ...report, empty: true } : report);
       return;
     }
     const title = serverLabel(target);
-    const text = end
-      ? `${title} accepts agents again (${drainStatus.agents === 0 ? 'none' : drainStatus.agents} connected): see futurestore rebalance`
-      : `${title} no longer accepts agents: ${departureText(drainStatus)}; ${leaderText(drainStatus, list)}`;
-    environment.stdout.write(options.wait === true ? `${text}\nall agents have left\n` : `${text}\n`);
+    if (end) {
+      const agents = drainStatus.agents === 0 ? 'none' : drainStatus.agents;
+      environment.stdout.write(
+        `${title} accepts agents again (${agents} connected): see futurestore rebalance\n`,
+      );
+      return;
+    }
+    const text = `${title} no longer accepts agents: ${departureText(drainStatus)}; ${leaderText(drainStatus, list)}`;
+    environment.stdout.write(wait ? `${text}\nall agents have left\n` : `${text}\n`);
   });
 };
 

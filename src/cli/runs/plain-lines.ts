@@ -4,37 +4,40 @@ import type { PlanView, StepView, TargetView } from '../../orchestration/plans/i
 import { escapeForTerminal } from '../command/output.ts';
 import { statusText, stepDetail, stepStatus } from './lanes.ts';
 
-/** `isHeldUp`: the node is waiting for other nodes to release the step's turn. */
+/** For example `deploy: web1 failed: exit code 1`. */
 const targetLine = (step: string, { node, status, reason, attempt, isHeldUp }: TargetView): string => {
-  if (isHeldUp === true)
-    return `${escapeForTerminal(step)}: ${escapeForTerminal(node)} ${escapeForTerminal(reason ?? '')}`;
-  const again = attempt > 1 && status === 'working' ? ` (try ${attempt})` : '';
-  const why = reason === undefined ? '' : `: ${escapeForTerminal(reason)}`;
-  // With `noop` the reason is what the node would change.
-  if (status === 'changed' && reason !== undefined)
-    return `${escapeForTerminal(step)}: ${escapeForTerminal(node)}${why}`;
-  return `${escapeForTerminal(step)}: ${escapeForTerminal(node)} ${statusText(status)}${again}${why}`;
+  const subject = `${escapeForTerminal(step)}: ${escapeForTerminal(node)}`;
+  // A node is held up while other nodes have the step's turn. Its reason then replaces the status.
+  if (isHeldUp === true) return `${subject} ${escapeForTerminal(reason ?? '')}`;
+  const reasonText = reason === undefined ? '' : `: ${escapeForTerminal(reason)}`;
+  // In a noop run, the reason says what the node would change, so the status "changed" is omitted.
+  if (status === 'changed' && reason !== undefined) return `${subject}${reasonText}`;
+  const retryText = attempt > 1 && status === 'working' ? ` (try ${attempt})` : '';
+  return `${subject} ${statusText(status)}${retryText}${reasonText}`;
 };
 
-/** Whether a target's status deserves a line. Waiting to start does not, unless other nodes hold the turn, which can take long. */
-const isWorthPrinting = ({ status, isHeldUp }: TargetView): boolean =>
-  isHeldUp === true || (status !== 'waiting' && status !== 'ordered');
+/** A target that waits to start gets no line, unless it is held up, which can take long. */
+const isTargetWorthPrinting = (before: TargetView | undefined, target: TargetView): boolean => {
+  const hasChanged = before?.status !== target.status || before.attempt !== target.attempt;
+  if (target.isHeldUp === true) return hasChanged || before?.reason !== target.reason;
+  const waitsToStart = target.status === 'waiting' || target.status === 'ordered';
+  return hasChanged && !waitsToStart;
+};
 
 const stepLine = (step: StepView, run: string): string => {
   const detail = stepDetail(step, run);
   return `${escapeForTerminal(step.name)}: ${stepStatus(step)}${detail === '' ? '' : ` (${detail})`}`;
 };
 
-/**
- * A step gets its own line when it asks a new approval question (`asks`). Otherwise, a step without targets gets one when it changes, and a
- * step with several targets when it finishes. For a single target, that target's line is enough.
- */
 const isStepWorthPrinting = (before: StepView | undefined, step: StepView): boolean => {
   const hasNewApprovalRequest = step.asks !== before?.asks && step.asks !== undefined;
   if (hasNewApprovalRequest) return true;
-  if (before?.status === step.status && before.reason === step.reason) return false;
-  if (step.targets.length === 0) return step.status !== 'waiting';
-  return isOutcome(step.status) && before?.status !== step.status && step.targets.length > 1;
+  const hasNewStatus = before?.status !== step.status;
+  const hasNewReason = before?.reason !== step.reason;
+  if (step.targets.length === 0) return (hasNewStatus || hasNewReason) && step.status !== 'waiting';
+  // For a single target, that target's line is enough. Several targets get a summary when the step finishes.
+  if (step.targets.length === 1) return false;
+  return hasNewStatus && isOutcome(step.status);
 };
 
 /** `run`: the id of the run, for printed commands. */
@@ -47,15 +50,10 @@ export const plainLines = (
   return steps.flatMap((step) => {
     const stepBefore = stepsBefore.get(step.name);
     const targetsBefore = new Map(stepBefore?.targets.map((target) => [target.node, target]));
-    const changed = step.targets.filter((target) => {
-      const old = targetsBefore.get(target.node);
-      const isSame = old?.status === target.status && old.attempt === target.attempt;
-      const hasNewWaitReason = target.isHeldUp === true && old?.reason !== target.reason;
-      return isWorthPrinting(target) && (!isSame || hasNewWaitReason);
-    });
-    return [
-      ...changed.map((target) => targetLine(step.name, target)),
-      ...(isStepWorthPrinting(stepBefore, step) ? [stepLine(step, run)] : []),
-    ];
+    const lines = step.targets
+      .filter((target) => isTargetWorthPrinting(targetsBefore.get(target.node), target))
+      .map((target) => targetLine(step.name, target));
+    if (isStepWorthPrinting(stepBefore, step)) lines.push(stepLine(step, run));
+    return lines;
   });
 };

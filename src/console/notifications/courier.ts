@@ -19,6 +19,7 @@ import type { Destination } from './settings.ts';
 
 /** The result of a delivery attempt. `problem` is logged and stored, so it never quotes the destination's address or response. */
 export type DeliveryResult =
+  /** With a `problem`, the delivery succeeded only in part. */
   | { readonly isDelivered: true; readonly problem?: string }
   | {
       readonly isDelivered: false;
@@ -34,6 +35,13 @@ interface Delivery {
   readonly outbox: Outbox;
   readonly attempt: Promise<DeliveryResult>;
   readonly stop: AbortController;
+}
+
+/** A copy of the destination's queue. It is valid only for this generation of the claim and this client. */
+interface LoadedOutbox {
+  readonly generation: number;
+  readonly client: NotifyClient;
+  readonly outbox: Outbox;
 }
 
 interface CourierOptions {
@@ -52,10 +60,12 @@ interface CourierOptions {
   readonly signal: AbortSignal;
 }
 
-const idleMs = 1000;
+const roundIntervalMs = 1000;
+// A failure causes two delays, each with exponential backoff. The failed notification waits for its retry:
 const firstRetryMs = 5000;
 const retryMsMax = 3600 * 1000;
-/** After failures in a row, the whole destination pauses for up to this long. */
+// And all deliveries to the destination pause:
+const firstPauseMs = 1000;
 const pauseMsMax = 60_000;
 
 const backoffMs = (firstMs: number, failures: number, limitMs: number): number =>
@@ -65,9 +75,7 @@ export class Courier {
   readonly #options: CourierOptions;
   readonly #claim: Claim;
   readonly #createdAt: number;
-  /** A copy of the destination's queue. It is valid only for this generation of the claim and this client. */
-  #loadedOutbox:
-    { readonly generation: number; readonly client: NotifyClient; readonly outbox: Outbox } | undefined;
+  #loadedOutbox: LoadedOutbox | undefined;
   #delivery: Delivery | undefined;
   #failuresInARow = 0;
   #pausedUntilMs = 0;
@@ -83,20 +91,21 @@ export class Courier {
   /** Runs until the signal is aborted. */
   async run(): Promise<void> {
     const { client, sleep, signal } = this.#options;
-    let problem: string | undefined;
+    let lastProblem: string | undefined;
     while (!signal.aborted) {
       try {
-        const isBusy = await this.#round(client());
-        problem = undefined;
-        if (isBusy) continue;
+        const activity = await this.#round(client());
+        lastProblem = undefined;
+        if (activity === 'busy') continue;
       } catch (error) {
+        // The copy may no longer match the store.
         this.#loadedOutbox = undefined;
-        const message = errorMessage(error);
-        if (message !== problem && !signal.aborted)
-          this.#log('warn', {}, `notifications are delayed: ${message}`);
-        problem = message;
+        const problem = errorMessage(error);
+        if (problem !== lastProblem && !signal.aborted)
+          this.#log('warn', {}, `notifications are delayed: ${problem}`);
+        lastProblem = problem;
       }
-      await sleep(idleMs);
+      await sleep(roundIntervalMs);
     }
     try {
       await this.#interrupt(client());
@@ -110,58 +119,78 @@ export class Courier {
     this.#options.logger[level]({ destination: this.#options.name, ...fields }, message);
   }
 
-  /** Queues new notifications, and tries to deliver one. Returns whether the next round should start at once. */
-  async #round(client: NotifyClient): Promise<boolean> {
-    const { name, destination, observe, now, send, signal } = this.#options;
+  /** Queues new notifications, and tries to deliver one. After a `busy` round, the next one starts at once. */
+  async #round(client: NotifyClient): Promise<'busy' | 'idle'> {
+    const { name, now, signal } = this.#options;
     const nowMs = await client.clock({ timeoutMs });
-    // This courier's start, converted to cluster time.
-    const startedAtMs = Math.floor(nowMs - (now() - this.#createdAt));
-    // Undefined if another console holds the claim. A new generation means that one may have held it meanwhile.
+    const courierAgeMs = now() - this.#createdAt;
+    // The claim's generation changes whenever another console may have held the claim, and so may have changed the outbox.
     const generation = await this.#claim.hold(client, nowMs);
-    if (generation === undefined) {
+    const isHeldByAnotherConsole = generation === undefined;
+    if (isHeldByAnotherConsole) {
       await this.#interrupt(client);
-      return false;
+      return 'idle';
     }
-    if (this.#loadedOutbox?.generation !== generation || this.#loadedOutbox.client !== client) {
-      this.#loadedOutbox = { generation, client, outbox: await Outbox.read(client, name) };
-      for (const key of this.#loadedOutbox.outbox.unreadable)
-        this.#log('warn', { key }, 'ignored an unreadable record');
+
+    let outbox = this.#cachedOutbox(generation, client);
+    if (outbox === undefined) {
+      outbox = await Outbox.read(client, name);
+      this.#loadedOutbox = { generation, client, outbox };
+      for (const key of outbox.unreadable) this.#log('warn', { key }, 'ignored an unreadable record');
     }
-    const { outbox } = this.#loadedOutbox;
-    const warn = (message: string): void => this.#log('warn', {}, message);
     await queueNewNotifications(outbox, {
       client,
-      destination,
-      observed: observe(),
+      destination: this.#options.destination,
+      observed: this.#options.observe(),
       nowMs,
-      startedAtMs,
-      warn,
+      startedAtMs: Math.floor(nowMs - courierAgeMs),
+      warn: (message) => this.#log('warn', {}, message),
     });
+
     if (this.#delivery !== undefined) {
+      // An earlier round started this attempt. Its result goes into the current outbox, which may have been reloaded since.
       await this.#recordIfFinished(client, { ...this.#delivery, outbox });
-      return true;
+      return 'busy';
     }
-    const queued = nowMs < this.#pausedUntilMs ? undefined : outbox.next(nowMs);
-    if (queued === undefined || signal.aborted) return false;
-    // Check the claim again, because collecting can take long, for example during an election.
-    if ((await this.#claim.hold(client, await client.clock({ timeoutMs }))) !== generation) return false;
-    if (queued.notification.id === this.#lastDelivered) await outbox.remove(queued);
-    else {
-      const stop = new AbortController();
-      const attempt = send(queued.notification, AbortSignal.any([signal, stop.signal]));
-      this.#delivery = { queued, outbox, attempt, stop };
+
+    if (nowMs < this.#pausedUntilMs) return 'idle';
+    const queued = outbox.next(nowMs);
+    if (queued === undefined || signal.aborted) return 'idle';
+    // Check the claim again, because queueing the new notifications can take long, for example during an election.
+    const generationNow = await this.#claim.hold(client, await client.clock({ timeoutMs }));
+    if (generationNow !== generation) return 'idle';
+    const isAlreadyDelivered = queued.notification.id === this.#lastDelivered;
+    if (isAlreadyDelivered) {
+      await outbox.remove(queued);
+    } else {
+      this.#delivery = this.#startDelivery(queued, outbox);
       await this.#recordIfFinished(client, this.#delivery);
     }
-    return true;
+    return 'busy';
+  }
+
+  #cachedOutbox(generation: number, client: NotifyClient): Outbox | undefined {
+    const loaded = this.#loadedOutbox;
+    return loaded?.generation === generation && loaded.client === client ? loaded.outbox : undefined;
+  }
+
+  #startDelivery(queued: QueuedNotification, outbox: Outbox): Delivery {
+    const { send, signal } = this.#options;
+    const stop = new AbortController();
+    const attempt = send(queued.notification, AbortSignal.any([signal, stop.signal]));
+    return { queued, outbox, attempt, stop };
   }
 
   /** Records the attempt's result, if it arrives before the next round is due. */
   async #recordIfFinished(client: NotifyClient, delivery: Delivery): Promise<void> {
-    const settled = await Promise.race([Promise.allSettled([delivery.attempt]), this.#options.sleep(idleMs)]);
-    if (settled !== undefined) await this.#recordResult(client, delivery);
+    const attemptFinished = Promise.allSettled([delivery.attempt]);
+    const nextRoundDue = this.#options.sleep(roundIntervalMs);
+    // Of the two promises, only `attemptFinished` resolves to a value.
+    const hasFinished = (await Promise.race([attemptFinished, nextRoundDue])) !== undefined;
+    if (hasFinished) await this.#recordResult(client, delivery);
   }
 
-  /** Stops the attempt in progress. It may have succeeded already. */
+  /** Stops the attempt in progress, and records its result, since it may have succeeded already. */
   async #interrupt(client: NotifyClient): Promise<void> {
     if (this.#delivery === undefined) return;
     this.#delivery.stop.abort();
@@ -173,33 +202,35 @@ export class Courier {
     const { queued, outbox, stop } = delivery;
     const { id, type } = queued.notification;
     this.#delivery = undefined;
-    const attempt = await delivery.attempt;
+    const result = await delivery.attempt;
     const attempts = queued.attempts + 1;
     const fields = { id, type, attempts };
-    if (attempt.isDelivered) {
+    if (result.isDelivered) {
       this.#lastDelivered = id;
       this.#failuresInARow = 0;
-      if (attempt.problem === undefined) this.#log('info', fields, 'delivered a notification');
-      else this.#log('warn', fields, `delivered a notification, but ${attempt.problem}`);
+      if (result.problem === undefined) this.#log('info', fields, 'delivered a notification');
+      else this.#log('warn', fields, `delivered a notification, but ${result.problem}`);
       return outbox.remove(queued);
     }
     // The console has interrupted the attempt, and the destination is not at fault.
     if (signal.aborted || stop.signal.aborted) return undefined;
-    const { problem, retryAfterMs = 0, isFinal = false } = attempt;
+    const { problem, retryAfterMs = 0, isFinal = false } = result;
     const nowMs = await client.clock({ timeoutMs });
     const requestedDelayMs = Math.min(retryAfterMs, retryMsMax);
-    this.#failuresInARow += 1;
-    this.#pausedUntilMs =
-      nowMs + Math.max(requestedDelayMs, backoffMs(idleMs, this.#failuresInARow, pauseMsMax));
+    this.#pauseAfterFailure(nowMs, requestedDelayMs);
     if (isFinal || nowMs - queued.queuedAtMs >= notificationAgeMsMax) {
       this.#log('error', fields, `gave up a notification${isFinal ? '' : ' after three days'}: ${problem}`);
       return outbox.remove(queued);
     }
-    const waitMs = Math.max(
-      requestedDelayMs,
-      backoffMs(firstRetryMs, attempts, retryMsMax) * (1 - random() / 4),
-    );
+    const jitterFactor = 1 - random() / 4;
+    const waitMs = Math.max(requestedDelayMs, backoffMs(firstRetryMs, attempts, retryMsMax) * jitterFactor);
     this.#log('warn', fields, `will retry a notification in ${Math.round(waitMs / 1000)} s: ${problem}`);
     return outbox.postpone({ ...queued, attempts, problem, dueAtMs: Math.round(nowMs + waitMs) });
+  }
+
+  #pauseAfterFailure(nowMs: number, requestedDelayMs: number): void {
+    this.#failuresInARow += 1;
+    const pauseMs = backoffMs(firstPauseMs, this.#failuresInARow, pauseMsMax);
+    this.#pausedUntilMs = nowMs + Math.max(requestedDelayMs, pauseMs);
   }
 }

@@ -11,9 +11,9 @@ const topicsMax = 32;
 interface OpenTopic {
   readonly subscription: TopicSubscription;
   /** The last view that was sent. Later changes are sent as patches to it. */
-  sent?: View;
+  sentView?: View;
   /** The last reason that was sent for not showing the topic. */
-  reason?: string;
+  sentReason?: string;
 }
 
 export interface TabSocket {
@@ -30,6 +30,7 @@ const bufferedBytesMax = 1024 * 1024;
 export class Tab {
   readonly #source: Source;
   readonly #socket: TabSocket;
+  /** Limits how often updates are sent. */
   readonly #pacer: Pacer;
   readonly #topics = new Map<number, OpenTopic>();
   readonly #unwatch: () => void;
@@ -77,22 +78,23 @@ export class Tab {
     this.#topics.clear();
   }
 
+  /** Subscribes to a topic. The page reuses an id to replace its topic, for example with other rows of a list after scrolling. */
   #follow(id: number, topic: Topic): void {
-    const before = this.#topics.get(id);
-    before?.subscription.close();
+    const replaced = this.#topics.get(id);
+    replaced?.subscription.close();
     const problem = problemOfTopic(topic);
     if (problem !== undefined) {
       this.#topics.delete(id);
       this.#socket.send({ kind: 'not-shown', id, reason: problem });
       return;
     }
-    if (before === undefined && this.#topics.size >= topicsMax) {
+    if (replaced === undefined && this.#topics.size >= topicsMax) {
       this.#socket.send({ kind: 'not-shown', id, reason: `a page can show at most ${topicsMax} topics` });
       return;
     }
     const openTopic: OpenTopic = { subscription: this.#source.follow(topic) };
     // After scrolling, most rows are the same, so a patch is enough.
-    if (before?.sent?.kind === topic.kind) openTopic.sent = before.sent;
+    if (replaced?.sentView?.kind === topic.kind) openTopic.sentView = replaced.sentView;
     this.#topics.set(id, openTopic);
     this.#sendTopic(id, openTopic, /* mustReply */ true);
   }
@@ -108,7 +110,8 @@ export class Tab {
     // Repeat the welcome when the names change: they are unknown until a server is reached, and the cluster can be renamed.
     if (names !== this.#sentNames) this.#socket.welcome();
     this.#sentNames = names;
-    if (patchBetween(this.#sentStatus, connectionStatus) !== undefined) {
+    const hasStatusChanged = patchBetween(this.#sentStatus, connectionStatus) !== undefined;
+    if (hasStatusChanged) {
       this.#sentStatus = connectionStatus;
       this.#socket.send({ kind: 'line', nowMs: this.#source.nowMs(), line: connectionStatus });
     }
@@ -120,17 +123,22 @@ export class Tab {
     const view = openTopic.subscription.view();
     if (view === undefined) return;
     if (view.kind === 'not-shown') {
-      if (openTopic.reason !== view.reason) this.#socket.send({ kind: 'not-shown', id, reason: view.reason });
-      openTopic.reason = view.reason;
-      delete openTopic.sent;
+      if (openTopic.sentReason !== view.reason)
+        this.#socket.send({ kind: 'not-shown', id, reason: view.reason });
+      openTopic.sentReason = view.reason;
+      delete openTopic.sentView;
       return;
     }
     const nowMs = this.#source.nowMs();
-    const patch = openTopic.sent === undefined ? undefined : patchBetween(openTopic.sent, view);
-    if (openTopic.sent === undefined) this.#socket.send({ kind: 'view', id, nowMs, view });
-    else if (patch !== undefined) this.#socket.send({ kind: 'changes', id, nowMs, patch });
-    else if (mustReply) this.#socket.send({ kind: 'changes', id, nowMs, patch: { fields: {} } });
-    openTopic.sent = view;
-    delete openTopic.reason;
+    if (openTopic.sentView === undefined) {
+      this.#socket.send({ kind: 'view', id, nowMs, view });
+    } else {
+      const patch = patchBetween(openTopic.sentView, view);
+      const emptyPatch = { fields: {} };
+      if (patch !== undefined || mustReply)
+        this.#socket.send({ kind: 'changes', id, nowMs, patch: patch ?? emptyPatch });
+    }
+    openTopic.sentView = view;
+    delete openTopic.sentReason;
   }
 }

@@ -1,4 +1,7 @@
-/** Lists who has a turn or waits for one, and releases turns. Taking a turn is part of the client library. */
+/**
+ * Lists who has a turn or waits for one, and releases turns by force. A turn is a named permit that only a few nodes can hold at once.
+ * Taking a turn is part of the client library.
+ */
 import { escapeForTerminal } from '../../lib/text/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import { revokeTurn, turnPatterns } from '../../protocol/waiting/index.ts';
@@ -18,10 +21,11 @@ import { listAllOfPatterns } from './reads.ts';
 export interface TurnEntry {
   readonly turn: string;
   readonly node: string;
-  /** A node keeps its turn after a failure. */
+  /** `keeps its turn`: the node still holds the turn although its work has failed or stopped. `released`: an operator took it away. */
   readonly status: 'has its turn' | 'keeps its turn' | 'waits' | 'released';
   /** Cluster time, in milliseconds since 1970. */
   readonly sinceMs: number;
+  /** How many nodes may hold the turn at once. */
   readonly atMost: number;
   readonly detail: string;
   /** What to do about a kept turn. */
@@ -41,9 +45,9 @@ const statusOf = (participant: TurnParticipant): TurnEntry['status'] | undefined
 const detailOf = (queue: readonly TurnParticipant[], participant: TurnParticipant): string => {
   const { request, granted } = participant;
   if (hasTurn(participant)) return holderProblem(participant) ?? request.what ?? '';
-  return granted.state === 'pending'
-    ? turnWaitExplanation(queue, participant, () => true)
-    : (forcedReleaseReason(participant) ?? '');
+  const canSeeEveryKey = (): boolean => true;
+  if (granted.state === 'pending') return turnWaitExplanation(queue, participant, canSeeEveryKey);
+  return forcedReleaseReason(participant) ?? '';
 };
 
 /** The queue of each turn, sorted by the turn's name. */
@@ -87,7 +91,12 @@ export interface ReleaseRequest {
   readonly node: string;
   /** Why the turn is released. Anyone who can list the turn sees this. */
   readonly reason: string;
-  /** `kept`: only a turn that is kept after a failure. `idle` (the default): also a place in the queue. `always`: also a turn that is in use. */
+  /**
+   * What may be released:
+   * - `kept`: only a turn that a node keeps after a failure.
+   * - `idle` (the default): also a waiting node's place in the queue.
+   * - `always`: also a turn that is in use.
+   */
   readonly when?: 'kept' | 'idle' | 'always';
 }
 
@@ -112,7 +121,8 @@ export const releaseTurn = async (
       'turn_in_use',
       `${escapeForTerminal(node)} no longer keeps turn ${turn}, so nothing was released`,
     );
-  if (hasTurn(participant) && !isKept(participant) && when !== 'always')
+  const isInUse = hasTurn(participant) && !isKept(participant);
+  if (isInUse && when !== 'always')
     throw new OrchestrationError(
       'turn_in_use',
       `${escapeForTerminal(node)} is still using its turn, so another node would run at the same time: stop that work first, or use --force`,
@@ -124,7 +134,11 @@ export const releaseTurn = async (
       `${escapeForTerminal(node)} is queued by a run, which would request the turn again: cancel the run first with futurestore plan cancel ${escapeForTerminal(planRequest.run ?? '')}`,
     );
   const operations = revokeTurn(participant.futures, reason);
-  // A relay (the only client with `identify`) accepts one operation at a time. The first operation releases the turn.
-  for (const write of client.identify === undefined ? [operations] : operations.map((one) => [one]))
-    await client.batch(write, { timeoutMs });
+  const isRelayClient = client.identify !== undefined;
+  if (isRelayClient) {
+    // A relay accepts one operation per write. The first operation already releases the turn.
+    for (const operation of operations) await client.batch([operation], { timeoutMs });
+  } else {
+    await client.batch(operations, { timeoutMs });
+  }
 };

@@ -15,7 +15,7 @@ export type Worker =
   /** A Puppet run is in progress on the node. */
   | { readonly kind: 'run' }
   | { readonly kind: 'plan'; readonly plan: string }
-  /** No run is known, but scripts also declare values, and their progress is not visible. */
+  /** The value was declared recently, but not by a known run. A script is assumed to be working on it, since scripts report no progress. */
   | { readonly kind: 'program' };
 
 /** Whether anything is working on a value. */
@@ -28,12 +28,14 @@ export interface Activity {
 
 /** A program that has left a declared value pending for this long is presumed to have failed. */
 const programTimeoutMs = 10 * 60 * 1000;
-/** A relay may serve programs for this long before it has written its node record. */
+/** A relay can serve programs for this long before it records its start time, `relaySinceMs`. */
 const relayStartMs = 10 * 1000;
 
+const busyWith = (worker: Worker): Activity => ({ worker, idleSinceMs: 0 });
+
 /**
- * Finds what is working on a value of this node. `declaredAtMs` is when the value was declared, if it is pending.
- * `sessionLostAtMs` is when the relay lost the session that declared it, or 0; the new session does not track the value.
+ * Finds what is working on a value of this node. For a pending value, pass when it was declared, and when the relay lost the session
+ * that declared it, if it did.
  */
 export const activityOn = (
   node: string,
@@ -42,21 +44,24 @@ export const activityOn = (
   sessionLostAtMs = 0,
 ): Activity => {
   const state = stateOf(node);
-  const busy = (worker: Worker): Activity => ({ worker, idleSinceMs: 0 });
+  const runs = state?.runs ?? [];
   const isOffline = state?.connection.kind === 'away';
   if (!isOffline) {
-    if (state?.runs[0]?.isRunning === true) return busy({ kind: 'run' });
+    const [latestRun] = runs;
+    if (latestRun?.isRunning === true) return busyWith({ kind: 'run' });
     const plan = planFor?.(node);
-    if (plan !== undefined) return busy({ kind: 'plan', plan });
+    if (plan !== undefined) return busyWith({ kind: 'plan', plan });
   }
-  const { runs = [], relaySinceMs = 0 } = state ?? {};
   const runEndTimes = runs.filter(({ isRunning }) => !isRunning).map(({ changedAtMs }) => changedAtMs);
   if (declaredAtMs === undefined) return { idleSinceMs: Math.max(0, ...runEndTimes) };
-  // A declared value counts as abandoned after any of these: a Puppet run finished, the session was lost, or an older relay restarted
-  // (`relaySinceMs`) and so forgot the declaration.
-  const abandonTimes = [...runEndTimes, relaySinceMs - relayStartMs, sessionLostAtMs].filter(
-    (atMs) => atMs > declaredAtMs,
-  );
-  if (abandonTimes.length === 0 && nowMs - declaredAtMs <= programTimeoutMs) return busy({ kind: 'program' });
-  return { idleSinceMs: abandonTimes.length === 0 ? declaredAtMs : Math.min(...abandonTimes) };
+
+  // `relaySinceMs` is set only for older versions of the relay, which forget their declarations when they restart.
+  const relayRestartedAtMs = (state?.relaySinceMs ?? 0) - relayStartMs;
+  // The value is abandoned by the first of these events that follows its declaration.
+  const eventTimes = [...runEndTimes, relayRestartedAtMs, sessionLostAtMs];
+  const timesAfterDeclaration = eventTimes.filter((atMs) => atMs > declaredAtMs);
+  if (timesAfterDeclaration.length > 0) return { idleSinceMs: Math.min(...timesAfterDeclaration) };
+
+  const isRecentlyDeclared = nowMs - declaredAtMs <= programTimeoutMs;
+  return isRecentlyDeclared ? busyWith({ kind: 'program' }) : { idleSinceMs: declaredAtMs };
 };

@@ -1,13 +1,15 @@
 /**
  * Finds the deadlocks among the stuck nodes of the dependency graph.
  *
- * A node is a vertex of that graph, not a machine. `live-labels.ts` labels it as stuck, and reports it as touched if its condition or its
- * inputs have changed. Stuck means that it can never be satisfied.
+ * A node is a vertex of that graph, not a machine. `updateLabels` (`live-labels.ts`) labels it as stuck if it can never be satisfied.
  *
- * Nodes and edges are integers, and 0 means none. A node's input edges form a linked list: `firstInput[node]`, then `nextInput[edge]`.
- * `source[edge]` is the node that it depends on.
+ * Nodes and edges are positive integers that index arrays. A node's inputs are the nodes that it depends on. The edges to them form a
+ * linked list: `firstInput[node]`, then `nextInput[edge]`. `source[edge]` is the input at the other end.
  */
 import { labels, type Dependencies } from './dependencies.ts';
+
+/** No node, or no edge. */
+const none = 0;
 
 /** Stuck nodes that all depend on each other, and on no other stuck node. */
 export type Deadlock = readonly number[];
@@ -17,85 +19,100 @@ export class Deadlocks {
   #deadlocks: readonly Deadlock[] = [];
 
   /**
-   * Call with the result of every `updateLabels`. Each deadlock either contains a touched node or existed before. Earlier ones are
-   * searched again, because they may now depend on another deadlock.
+   * Call after every `updateLabels`, with the nodes whose condition or inputs have changed (`touched`). A new deadlock contains such a
+   * node. The earlier deadlocks are searched again too, because they may now depend on another deadlock.
    */
   update(graph: Dependencies, touched: readonly number[]): readonly Deadlock[] {
-    if (touched.length + this.#deadlocks.length > 0)
-      this.#deadlocks = deadlocksFrom(graph, [...touched, ...this.#deadlocks.map(([node = 0]) => node)]);
+    const oneNodePerDeadlock = this.#deadlocks.map((deadlock) => deadlock[0] ?? none);
+    const roots = [...touched, ...oneNodePerDeadlock];
+    if (roots.length > 0) this.#deadlocks = deadlocksFrom(graph, roots);
     return this.#deadlocks;
   }
 }
 
-/** The value in `visitNumber` for a node whose component is complete. */
-const complete = 2 ** 31 - 1;
+// The special values in `visitNumber`.
+const unvisited = 0;
+const inFinishedComponent = 2 ** 31 - 1;
 
 /**
- * Finds the deadlocks reachable from the roots: the sink components among the stuck nodes, by Tarjan's algorithm for strongly
- * connected components. It is iterative, because a chain can have ten thousand nodes.
+ * Finds the deadlocks reachable from the roots. Tarjan's algorithm splits the stuck nodes into strongly connected components. A component
+ * is a deadlock if it has no exit, which is an edge to another component. For example, in a ⇄ b → c ⇄ d, only [c, d] is a deadlock.
+ *
+ * The depth-first search is iterative, because a chain can have ten thousand nodes.
  */
 const deadlocksFrom = (
   { nodeNumberLimit, label, firstInput, nextInput, source }: Dependencies,
   roots: readonly number[],
 ): readonly Deadlock[] => {
   const deadlocks: Deadlock[] = [];
-  /** Each node's number in visiting order; 0 if unvisited. */
+  /** Each node's number in visiting order, starting at 1. */
   const visitNumber = new Int32Array(nodeNumberLimit);
   /** The lowest visiting number known in the node's component. */
   const lowLink = new Int32Array(nodeNumberLimit);
+  /** Each node's first edge that the search has not followed yet. */
   const nextEdge = new Int32Array(nodeNumberLimit);
-  /** Whether the node or one of its descendants depends on a stuck node in another component. */
+  /** 1 if an exit was found at the node, or below it in the search. */
   const hasExit = new Uint8Array(nodeNumberLimit);
   /** Each node's parent in the depth-first search. */
   const parents = new Int32Array(nodeNumberLimit);
-  /** The nodes whose component isn't complete. */
+  /** The nodes whose component is not finished. */
   const stack: number[] = [];
-  let visited = 0;
+  let visitCount = 0;
 
-  const visit = (node: number, from: number): void => {
-    visited += 1;
-    visitNumber[node] = visited;
-    lowLink[node] = visited;
-    nextEdge[node] = firstInput[node] ?? 0;
-    parents[node] = from;
+  const enter = (node: number, parent: number): void => {
+    visitCount += 1;
+    visitNumber[node] = visitCount;
+    lowLink[node] = visitCount;
+    nextEdge[node] = firstInput[node] ?? none;
+    parents[node] = parent;
     stack.push(node);
   };
 
-  /** Pops the node's component: the node and everything above it on the stack. */
-  const popComponent = (node: number): void => {
-    const component = stack.splice(stack.lastIndexOf(node));
-    for (const member of component) visitNumber[member] = complete;
-    if (hasExit[node] === 0) deadlocks.push(component);
+  /** Returns the node at which the search continues: the edge's input if that is stuck and unvisited, otherwise `node` again. */
+  const followEdge = (node: number, edge: number): number => {
+    nextEdge[node] = nextInput[edge] ?? none;
+    const input = source[edge] ?? none;
+    if (label[input] !== labels.stuck) return node;
+    const inputNumber = visitNumber[input] ?? unvisited;
+    if (inputNumber === unvisited) {
+      enter(input, node);
+      return input;
+    }
+    if (inputNumber === inFinishedComponent) hasExit[node] = 1;
+    else lowLink[node] = Math.min(lowLink[node] ?? 0, inputNumber);
+    return node;
+  };
+
+  /** Pops the component, which is its first node and everything above that on the stack. */
+  const finishComponent = (firstNode: number): void => {
+    const component = stack.splice(stack.lastIndexOf(firstNode));
+    for (const member of component) visitNumber[member] = inFinishedComponent;
+    if (hasExit[firstNode] === 0) deadlocks.push(component);
+  };
+
+  /** Leaves a node whose edges have all been followed, and returns its parent. */
+  const backtrack = (node: number): number => {
+    const parent = parents[node] ?? none;
+    const isFirstOfComponent = lowLink[node] === visitNumber[node];
+    if (isFirstOfComponent) {
+      finishComponent(node);
+      // The parent is in another component, so its edge to this node is an exit.
+      hasExit[parent] = 1;
+    } else {
+      // The parent is in the same component, and inherits what was found here.
+      lowLink[parent] = Math.min(lowLink[parent] ?? 0, lowLink[node] ?? 0);
+      if (hasExit[node] === 1) hasExit[parent] = 1;
+    }
+    return parent;
   };
 
   for (const root of roots) {
-    if (label[root] !== labels.stuck || visitNumber[root] !== 0) continue;
-    visit(root, 0);
-    for (let node = root; node !== 0;) {
-      const edge = nextEdge[node] ?? 0;
-      if (edge === 0) {
-        // All inputs are visited, so return to the parent.
-        const parent = parents[node] ?? 0;
-        const found = lowLink[node] ?? 0;
-        if (found === visitNumber[node]) {
-          popComponent(node);
-          hasExit[parent] = 1;
-        } else {
-          if (found < (lowLink[parent] ?? 0)) lowLink[parent] = found;
-          if (hasExit[node] === 1) hasExit[parent] = 1;
-        }
-        node = parent;
-        continue;
-      }
-      nextEdge[node] = nextInput[edge] ?? 0;
-      const input = source[edge] ?? 0;
-      if (label[input] !== labels.stuck) continue;
-      const found = visitNumber[input] ?? 0;
-      if (found === 0) {
-        visit(input, node);
-        node = input;
-      } else if (found === complete) hasExit[node] = 1;
-      else if (found < (lowLink[node] ?? 0)) lowLink[node] = found;
+    if (label[root] !== labels.stuck || visitNumber[root] !== unvisited) continue;
+    enter(root, none);
+    let current = root;
+    while (current !== none) {
+      const edge = nextEdge[current] ?? none;
+      current = edge === none ? backtrack(current) : followEdge(current, edge);
     }
   }
   return deadlocks;

@@ -9,12 +9,16 @@ import { nodeOfKey } from '../../protocol/keys/index.ts';
 import type { NodeRun } from './node-runs.ts';
 
 /** `connections`: from a listing of `connectionsPattern`. */
-export const offlineNodes = (connections: readonly Future[]): ReadonlySet<string> =>
-  new Set(
-    connections.flatMap(({ key, state, producerGoneSinceMs }) =>
-      state === 'pending' && producerGoneSinceMs === undefined ? [] : (nodeOfKey(key) ?? []),
-    ),
-  );
+export const offlineNodes = (connections: readonly Future[]): ReadonlySet<string> => {
+  const nodes = new Set<string>();
+  for (const { key, state, producerGoneSinceMs } of connections) {
+    const isConnected = state === 'pending' && producerGoneSinceMs === undefined;
+    if (isConnected) continue;
+    const node = nodeOfKey(key);
+    if (node !== undefined) nodes.add(node);
+  }
+  return nodes;
+};
 
 /** What the store has about a node. */
 export interface NodeFacts {
@@ -98,31 +102,42 @@ export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
   const { node, nodeRecord, runs } = facts;
   const connection = connectionOf(facts, nowMs);
   const [latest] = runs;
+  const relaySinceMs = startOfOlderRelay(nodeRecord);
+  const lastSeenMs = connection.kind === 'connected' ? undefined : lastSignOfLifeMs(facts, connection);
   const common = {
     node,
     connection,
     runs,
-    // A relay that reports no grace period is an older one, which writes its node record only at startup.
-    ...(nodeRecord !== undefined &&
-      nodeRecord.ownSchedule === undefined &&
-      nodeRecord.sessionGraceMs === undefined && { relaySinceMs: nodeRecord.writtenAtMs }),
-    ...(connection.kind !== 'connected' && seenAt(facts, connection)),
+    ...(relaySinceMs !== undefined && { relaySinceMs }),
+    ...(lastSeenMs !== undefined && { lastSeenMs }),
   };
-  if (connection.kind === 'away') {
-    const detail =
-      latest === undefined
-        ? ''
-        : latest.isRunning
-          ? `Puppet run ${latest.id} had not finished`
-          : `last Puppet run: ${latest.status}`;
-    return { ...common, tone: 'bad', status: 'away', detail, sinceMs: connection.sinceMs };
-  }
+  if (connection.kind === 'away')
+    return {
+      ...common,
+      tone: 'bad',
+      status: 'away',
+      detail: offlineDetail(latest),
+      sinceMs: connection.sinceMs,
+    };
   if (latest === undefined) return { ...common, tone: 'off', status: 'no run', detail: '' };
   const { status, detail, changedAtMs: sinceMs } = latest;
   return { ...common, tone: toneOf(status), status, detail, sinceMs };
 };
 
+/** An older relay is recognised by reporting no grace period. It writes its node record only at startup, which gives its start time. */
+const startOfOlderRelay = (nodeRecord: NodeRecordFacts | undefined): number | undefined => {
+  if (nodeRecord === undefined) return undefined;
+  const hasRelay = nodeRecord.ownSchedule === undefined;
+  return hasRelay && nodeRecord.sessionGraceMs === undefined ? nodeRecord.writtenAtMs : undefined;
+};
+
+const offlineDetail = (latest: NodeRun | undefined): string => {
+  if (latest === undefined) return '';
+  return latest.isRunning ? `Puppet run ${latest.id} had not finished` : `last Puppet run: ${latest.status}`;
+};
+
 const connectionOf = ({ nodeRecord, connection, heard: hint }: NodeFacts, nowMs: number): Connection => {
+  // A node without a relay has no connection. It is shown as offline when its Puppet report is overdue.
   if (nodeRecord?.ownSchedule !== undefined) {
     const { lastReportMs } = nodeRecord.ownSchedule;
     return lastReportMs !== undefined && nowMs - lastReportMs > overdueAfterMs
@@ -131,7 +146,7 @@ const connectionOf = ({ nodeRecord, connection, heard: hint }: NodeFacts, nowMs:
   }
   if (connection === undefined) return hint ?? { kind: 'unknown' };
   const { state, changedAtMs, producerGoneSinceMs } = connection;
-  // The session expired one grace period after the connection was lost.
+  // The future was rejected when the session expired, so the connection was lost one grace period earlier.
   if (state !== 'pending')
     return { kind: 'away', sinceMs: changedAtMs - (nodeRecord?.sessionGraceMs ?? defaultGraceMs) };
   return producerGoneSinceMs === undefined
@@ -139,18 +154,16 @@ const connectionOf = ({ nodeRecord, connection, heard: hint }: NodeFacts, nowMs:
     : { kind: 'away', sinceMs: producerGoneSinceMs };
 };
 
-const seenAt = (
-  { nodeRecord, runs }: NodeFacts,
-  connection: Connection,
-): { readonly lastSeenMs: number } | undefined => {
-  const times = [
-    connection.kind === 'away' ? connection.sinceMs : 0,
-    nodeRecord?.ownSchedule === undefined
-      ? (nodeRecord?.writtenAtMs ?? 0)
-      : (nodeRecord.ownSchedule.lastReportMs ?? 0),
-    // The servers end a lost run, so that is no sign of life from the node.
-    ...runs.map(({ status, changedAtMs }) => (status === 'lost' ? 0 : changedAtMs)),
-  ];
-  const lastSeenMs = Math.max(...times);
-  return lastSeenMs === 0 ? undefined : { lastSeenMs };
+const lastSignOfLifeMs = ({ nodeRecord, runs }: NodeFacts, connection: Connection): number | undefined => {
+  // The servers end a lost run, so that is no sign of life from the node.
+  const times = runs.filter(({ status }) => status !== 'lost').map(({ changedAtMs }) => changedAtMs);
+  if (connection.kind === 'away') times.push(connection.sinceMs);
+  if (nodeRecord !== undefined) {
+    // A node without a relay does not write its own record, so its last Puppet report is used instead.
+    const { ownSchedule, writtenAtMs } = nodeRecord;
+    const reportedAtMs = ownSchedule === undefined ? writtenAtMs : ownSchedule.lastReportMs;
+    if (reportedAtMs !== undefined) times.push(reportedAtMs);
+  }
+  const latestMs = Math.max(0, ...times);
+  return latestMs === 0 ? undefined : latestMs;
 };

@@ -17,6 +17,9 @@ import type { RunnerInput } from './task.ts';
 
 export const ordersDirectoryIn = (stateDirectory: string): string => join(stateDirectory, 'orders');
 
+/** The temporary directory of an upload, such as `/srv/app/.futurestore-0123456789abcdef`. */
+const stagingPathPattern = /^\/.*\.futurestore-[0-9a-f]{16}$/s;
+
 export class OrderDirectories {
   readonly #parent: string;
   readonly #host: Host;
@@ -33,13 +36,12 @@ export class OrderDirectories {
     const directory = join(this.#parent, this.#host.randomId());
     const { task, files } = prepare(directory);
     this.#files.makeDirectory(directory);
-    for (const [name, content] of Object.entries({
-      ...files,
-      [runnerFiles.task]: JSON.stringify({ ...task, label: { orders, directory } } satisfies RunnerInput),
-    })) {
+    const runnerInput: RunnerInput = { ...task, label: { orders, directory } };
+    const contentByName = { ...files, [runnerFiles.task]: JSON.stringify(runnerInput) };
+    for (const [name, content] of Object.entries(contentByName)) {
       const file = join(directory, name);
       this.#files.makeDirectory(dirname(file));
-      // Some of them are programs.
+      // Executable, because some of the files are programs.
       this.#files.write(file, content, { mode: 0o700 });
     }
     return directory;
@@ -49,7 +51,7 @@ export class OrderDirectories {
     return this.#files.read(join(directory, runnerFiles.begun)) !== undefined;
   }
 
-  /** Creates the `begun` file, so that no process starts the order, not even one that is being launched. False if one already has. */
+  /** Creates the `begun` file, so that no process starts the order, not even one that is being launched. False if it is too late. */
   preventStart(directory: string): boolean {
     try {
       this.#files.write(join(directory, runnerFiles.begun), JSON.stringify(processId(process.pid)), {
@@ -57,7 +59,7 @@ export class OrderDirectories {
       });
       return true;
     } catch {
-      // The write can also fail for other reasons, such as a missing directory.
+      // If the write failed for another reason than an existing file, such as a missing directory, the order has not started either.
       return !this.isBegun(directory);
     }
   }
@@ -78,10 +80,10 @@ export class OrderDirectories {
 
   /** Also removes the temporary files of an upload whose process has died. */
   remove(directory: string): void {
-    const staging = this.#files.read(join(directory, runnerFiles.staging)) ?? '';
+    const stagingPath = this.#files.read(join(directory, runnerFiles.staging)) ?? '';
     try {
       // The path comes from a file, so it is removed only if it has the name of an upload's temporary directory.
-      if (/^\/.*\.futurestore-[0-9a-f]{16}$/s.test(staging)) this.#files.remove(staging);
+      if (stagingPathPattern.test(stagingPath)) this.#files.remove(stagingPath);
     } catch {
       // Its file system may be read-only or gone, which must not hold up later orders.
     }
@@ -89,11 +91,11 @@ export class OrderDirectories {
   }
 
   /** Removes directories that are in no order's record, because the relay was killed before it recorded them. */
-  removeUnrecorded(known: ReadonlySet<string>): void {
+  removeUnrecorded(recordedDirectories: ReadonlySet<string>): void {
     this.#files.makeDirectory(this.#parent);
     for (const name of this.#files.list(this.#parent)) {
       const directory = join(this.#parent, name);
-      if (!known.has(directory)) this.remove(directory);
+      if (!recordedDirectories.has(directory)) this.remove(directory);
     }
   }
 }

@@ -4,8 +4,11 @@ import { puppetPath } from '../../orchestration/work/index.ts';
 import { notNeededExitCode } from './task.ts';
 import type { Command } from './task.ts';
 
-/** Defines `new_kernels`, which lists the versions that were installed since the boot. `root`: where the machine's files are. */
-const newKernels = (root: string): string => `
+/**
+ * Shell code that defines two things for the fragments below: `$started`, the boot time, and `new_kernels`, which lists the kernel versions
+ * that were installed since then. In all fragments, `root` is a prefix for the machine's paths, and is empty except in tests.
+ */
+const sharedDefinitions = (root: string): string => `
 started=$(sed -n 's/^btime //p' /proc/stat)
 new_kernels() {
   for kernel in '${root}'/boot/vmlinuz-*; do
@@ -14,14 +17,17 @@ new_kernels() {
 }
 `;
 
-/** What `needs-restarting -r` looks at. */
+/** The packages whose update requires a reboot, according to Red Hat's `needs-restarting -r`. */
 const corePackages =
   'kernel kernel-core kernel-rt glibc linux-firmware microcode_ctl systemd dbus dbus-broker dbus-daemon';
 
 /**
- * Shell code that exits with `notNeededExitCode` unless updates require a reboot. On Debian and Ubuntu, packages create a marker file. Red
- * Hat's `needs-restarting` also exits with 1 when it fails, so its output decides, with rpm as the fallback. Not all packages report the
- * need, so a new kernel always counts.
+ * Shell code that exits with `notNeededExitCode` unless updates require a reboot. It checks, in this order:
+ *
+ * 1. The marker file that packages create on Debian and Ubuntu.
+ * 2. Whether there is a new kernel, because not all kernel packages report the need.
+ * 3. The output of `needs-restarting`. Its exit code is of no use, because 1 means both "required" and "failed".
+ * 4. Whether rpm has installed one of `corePackages` since the boot.
  */
 const exitUnlessNeeded = (root: string): string => `
 needed() {
@@ -48,8 +54,11 @@ needed || { echo 'no update requires a reboot'; exit ${notNeededExitCode}; }
 `;
 
 /**
- * Shell code that waits for shutdown inhibitors, such as a running package manager, because `systemctl` ignores them for root. systemd
- * lists inhibitors as a table, but on RHEL 8 as paragraphs.
+ * Shell code that waits up to five minutes for shutdown inhibitors, such as a running package manager, because `systemctl` ignores them
+ * for root. `inhibitors` prints those that block a shutdown, and fails if there are none (`grep .`). It reads two formats:
+ *
+ * - The first three awk rules read RHEL 8's paragraphs, which have the lines `Who: dnf`, `What: shutdown`, `Why: …` and `Mode: block`.
+ * - The last rule prints the matching rows of a table, such as `dnf 0 root 812 dnf shutdown Updating block`.
  */
 const waitForInhibitors = `
 inhibitors() {
@@ -91,7 +100,7 @@ export const rebootCommand = (
   arguments: [
     '-c',
     [
-      newKernels(root),
+      sharedDefinitions(root),
       ifRequired === true ? exitUnlessNeeded(root) : '',
       noop ? '' : waitForInhibitors,
       refuseUnbootable(root),

@@ -25,14 +25,14 @@ export interface RunnerInput {
    * clock.
    */
   readonly window?: { readonly endMs: number; readonly agentLock?: string };
-  /** Permission bits that files and directories get first, by their paths in the order's directory. */
+  /** The permission bits that the runner sets before the first command, by path in the order's directory. */
   readonly modes?: Readonly<Record<string, number>>;
   /** Set if the order exchanges data with its caller, the client that sent it. Such an order has at most one command. */
   readonly attached?: RunnerAttachment;
 }
 
 export interface RunnerAttachment extends Omit<Attachment, 'line'> {
-  /** The checksum of the command's last argument, which the caller sends. */
+  /** Set if the caller streams a shell line. The runner verifies it against this checksum, and appends it to the command's arguments. */
   readonly lineSum?: string;
   readonly upload?: Placement & { readonly replace?: true; readonly owner?: string };
   /** Files are transferred only within these. Absent: anywhere. */
@@ -41,9 +41,9 @@ export interface RunnerAttachment extends Omit<Attachment, 'line'> {
 
 /** Connects a program to the caller. */
 export interface ProgramStreams {
-  /** A descriptor, which is closed when the program has exited. */
+  /** The file descriptor for the program's standard input. It is closed when the program has exited. */
   readonly input?: number | undefined;
-  /** Receive the output instead of the node's disk. Reading from the program pauses until each call has resolved. */
+  /** If set, the output goes to these callbacks instead of the node's disk. Reading from the program pauses until each call resolves. */
   readonly raw?: Readonly<Record<'stdout' | 'stderr', (bytes: Uint8Array) => Promise<void>>> | undefined;
 }
 
@@ -53,7 +53,7 @@ export interface Command {
   readonly program: string;
   readonly arguments: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
-  /** Another user than the relay's, and where this user finds a copy of the script's or task's files. */
+  /** Set to run the command as another user. `directory` is where that user gets a copy of the script's or task's files. */
   readonly runAs?: { readonly user: string; readonly directory: string };
   /** Set for a noop command: the message to report on success, such as 'would restart nginx'. */
   readonly would?: string;
@@ -65,7 +65,7 @@ export interface Command {
   readonly tells?: 'output' | 'task';
   /** The file in the order's directory that is the command's standard input. Absent: no input. */
   readonly input?: string;
-  /** Nothing is applied. The directory in which Puppet leaves the catalog, so that the result can say what it waits for. */
+  /** Set if Puppet only compiles the catalog, into this directory. The result then reports which values the catalog would wait for. */
   readonly compilesInto?: string;
 }
 
@@ -77,7 +77,7 @@ export interface PuppetRun {
   readonly noop: boolean;
   readonly tags?: readonly string[];
   readonly environment?: string;
-  /** The Puppet server compiles an ordered class. If that server does not support orders, Puppet skips all resources. */
+  /** Set if the order names a class that the Puppet server compiles. If that server does not support orders, Puppet skips all resources. */
   readonly isFromServer?: true;
   /** Whether the exit code shows the outcome. False for `puppet apply --catalog`, which always exits with 0. */
   readonly exitCodeTells: boolean;
@@ -88,20 +88,21 @@ export interface PuppetRun {
 /** The exit code of a command that has found nothing to do. */
 export const notNeededExitCode = 99;
 
-/**
- * The files in an order's directory. `begun` identifies the order's process, and `ended` has its result. `waited` exists if a package
- * transaction has delayed the order's end. `staging` has the path of an upload's temporary directory.
- */
+/** The files in an order's directory. */
 export const runnerFiles = {
   task: 'task.json',
+  /** Identifies the runner's process. */
   begun: 'begun',
+  /** The order's result. */
   ended: 'ended',
   log: 'log',
+  /** Exists if the order could not end until a package manager had finished its transaction. */
   waited: 'waited',
+  /** The path of an upload's temporary directory. */
   staging: 'staging',
 } as const;
 
-/** The variable with the order's directory, which distinguishes the programs of an order from all others. */
+/** The environment variable by which an order's processes are recognised. Its value is the order's directory. */
 export const orderMarkerVariable = 'FUTURESTORE_ORDER';
 
 /** The directory with a script, or with the files of a task. */
@@ -125,8 +126,8 @@ export const failedResultOf = (error: unknown): OrderResult => ({
 const causeLengthMax = 16 * 1024;
 
 /**
- * Truncates the cause, which can quote the order. A result that is longer than a value could never be written, and would hold up all
- * later orders.
+ * Truncates the cause, which can be long because it may quote the order. A result above the store's size limit for values could never be
+ * written, and would hold up all later orders.
  */
 export const withShortCause = <Result extends { readonly cause?: string }>(result: Result): Result => {
   const { cause = '' } = result;

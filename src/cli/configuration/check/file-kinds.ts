@@ -1,6 +1,6 @@
 /** Detects a file's kind from its content, even if the file has errors. */
 import { closeSync, openSync, readSync } from 'node:fs';
-import { decodeTextFile } from '../../../lib/text/index.ts';
+import { decodeTextFile, isDer } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import { UsageError } from '../../command/exit-codes.ts';
 import type { FileKind } from './findings.ts';
@@ -14,27 +14,49 @@ const topLevelKeys: readonly (readonly [FileKind, RegExp])[] = [
   ['policy', /^["']?(realms|policies|bindings)["']?\s*:/gm],
 ];
 
-const kindOfText = (text: string): FileKind | undefined => {
-  const trimmed = text.trim();
-  // Test for a console's settings and a profile before PEM files, because both can contain PEM blocks.
-  if (['url', 'roles'].every((name) => new RegExp(`^["']?${name}["']?\\s*:`, 'm').test(text)))
-    return 'console';
-  // A profile can contain its certificates and its key.
-  if (/^["']?endpoints["']?\s*:/m.test(text) && text.includes('-----BEGIN')) return 'profile';
-  // A PEM file can have several kinds of blocks. One with a private key is treated as a key.
+/** The kind of YAML file that has the most matching top-level keys. */
+const likeliestYamlKind = (text: string): FileKind | undefined => {
+  const [best] = topLevelKeys
+    .map(([kind, names]) => ({ kind, matchCount: new Set(text.match(names)).size }))
+    .sort((a, b) => b.matchCount - a.matchCount);
+  return best !== undefined && best.matchCount > 0 ? best.kind : undefined;
+};
+
+const hasTopLevelKey = (text: string, name: string): boolean =>
+  new RegExp(`^["']?${name}["']?\\s*:`, 'm').test(text);
+
+/** A PEM file can have several kinds of blocks. One with a private key is treated as a key. */
+const kindOfPem = (text: string): FileKind | undefined => {
   if (/-----BEGIN [A-Z ]*PRIVATE KEY/.test(text)) return 'private-key';
   if (/^\s*-----BEGIN X509 CRL/m.test(text)) return 'revocation-list';
-  if (/^\s*-----BEGIN /.test(text) || /^-----BEGIN CERT/m.test(text)) return 'certificate';
-  if (trimmed.startsWith('<')) return 'net';
-  if (/^(["']|Bearer\s+)?ey[\w-]+\.[\w-]+\./i.test(trimmed)) return 'token';
-  if (/^\{\s*"keys"/.test(trimmed)) return 'key-set';
-  if (/^-\s+\{?\s*(as|verb|on|expect|variables)\s*:/m.test(text)) return 'expectations';
-  // Otherwise choose the kind of YAML file that has the most matching top-level keys.
-  const [best] = topLevelKeys
-    .map(([kind, names]) => ({ kind, found: new Set(text.match(names)).size }))
-    .sort((a, b) => b.found - a.found);
-  return best !== undefined && best.found > 0 ? best.kind : undefined;
+  const startsWithAnyBlock = /^\s*-----BEGIN /.test(text);
+  const hasCertificateBlock = /^-----BEGIN CERT/m.test(text);
+  return startsWithAnyBlock || hasCertificateBlock ? 'certificate' : undefined;
 };
+
+/** A JSON Web Token such as `eyJhbGc.eyJzdWI.…`, also in quotes or after `Bearer`. */
+const tokenStart = /^(["']|Bearer\s+)?ey[\w-]+\.[\w-]+\./i;
+/** A JSON Web Key Set: `{ "keys": …`. */
+const keySetStart = /^\{\s*"keys"/;
+/** An item in a YAML list of test cases for policies, such as `- as: …` or `- { verb: …`. */
+const expectationItem = /^-\s+\{?\s*(as|verb|on|expect|variables)\s*:/m;
+
+const kindOfText = (text: string): FileKind | undefined => {
+  // Test for a console's settings and a profile before PEM files, because both can contain PEM blocks.
+  if (hasTopLevelKey(text, 'url') && hasTopLevelKey(text, 'roles')) return 'console';
+  if (hasTopLevelKey(text, 'endpoints') && text.includes('-----BEGIN')) return 'profile';
+  const pemKind = kindOfPem(text);
+  if (pemKind !== undefined) return pemKind;
+  const trimmed = text.trim();
+  // Petri nets are the only XML files.
+  if (trimmed.startsWith('<')) return 'net';
+  if (tokenStart.test(trimmed)) return 'token';
+  if (keySetStart.test(trimmed)) return 'key-set';
+  if (expectationItem.test(text)) return 'expectations';
+  return likeliestYamlKind(text);
+};
+
+const isGzip = (bytes: Uint8Array): boolean => bytes[0] === 0x1f && bytes[1] === 0x8b;
 
 /** A plain snapshot, and an encrypted one. */
 const snapshotBeginnings = ['futurestore snapshot', 'age-encryption.org/v1'];
@@ -61,16 +83,16 @@ const beginningOf = (file: string): Uint8Array => {
 /** Throws CONFIGURATION_INVALID if the file cannot be read, and a UsageError if its kind is not recognised. */
 export const recognise = (file: string): FileKind => {
   const bytes = beginningOf(file);
-  // The gzip signature.
-  if (bytes[0] === 0x1f && bytes[1] === 0x8b)
+  if (isGzip(bytes))
     throw new FuturestoreError('CONFIGURATION_INVALID', `${file} is compressed: unpack it with gunzip`);
   if (bytes.length === 0) throw new FuturestoreError('CONFIGURATION_INVALID', `${file} is empty`);
   const firstCharacters = Buffer.from(bytes.subarray(0, 64)).toString('latin1');
   if (snapshotBeginnings.some((beginning) => firstCharacters.startsWith(beginning))) return 'snapshot';
-  // The last character may be cut, and an encoding that is wrong is reported by the reader of the kind.
+  if (isDer(bytes)) return 'certificate';
+  // Decoding fails if the encoding is wrong, or the last character was cut off. Latin-1 is good enough to detect the kind, and the check of
+  // the whole file reports a wrong encoding later.
   const text = decodeTextFile(bytes) ?? Buffer.from(bytes).toString('latin1');
-  // These bytes start an ASN.1 sequence, as in a DER certificate.
-  const kind = bytes[0] === 0x30 && (bytes[1] ?? 0) > 0x80 ? 'certificate' : kindOfText(text);
+  const kind = kindOfText(text);
   if (kind !== undefined) return kind;
   if (/^steps\s*:/m.test(text))
     throw new UsageError(`${file} is a plan: check it with futurestore plan check`);

@@ -15,8 +15,13 @@ export function useApiResult<Value>(path: string): ApiResult<Value> | undefined 
   const [loaded, setLoaded] = useState<{ readonly path: string; readonly answer: ApiResult<Value> }>();
   useEffect(() => {
     let isCurrent = true;
-    if (isOpen) void callApi<Value>(path).then((answer) => isCurrent && setLoaded({ path, answer }));
-    return () => void (isCurrent = false);
+    if (isOpen)
+      void callApi<Value>(path).then((answer) => {
+        if (isCurrent) setLoaded({ path, answer });
+      });
+    return () => {
+      isCurrent = false;
+    };
   }, [path, isOpen]);
   return loaded?.path === path ? loaded.answer : undefined;
 }
@@ -34,13 +39,13 @@ export const Problems = ({ problems }: { readonly problems: readonly string[] })
   </div>
 );
 
-interface AnsweredProps<Value> {
+interface WhenFetchedProps<Value> {
   readonly answer: ApiResult<Value> | undefined;
   readonly children: (value: Value) => ComponentChildren;
 }
 
 /** Shows a loading notice, the request's errors, or `children` rendered with the response. */
-export function WhenFetched<Value>({ answer, children }: AnsweredProps<Value>): JSX.Element {
+export function WhenFetched<Value>({ answer, children }: WhenFetchedProps<Value>): JSX.Element {
   if (answer === undefined)
     return (
       <p class="asked" role="status">
@@ -55,7 +60,7 @@ export interface ResultPage<Item> {
   readonly next?: string;
 }
 
-interface PagesProps<Item> {
+interface PagedTableProps<Item> {
   /** Must already contain a query string. */
   readonly path: string;
   readonly page: ResultPage<Item>;
@@ -69,7 +74,7 @@ export function PagedTable<Item extends object>({
   page,
   label,
   columns,
-}: PagesProps<Item>): JSX.Element {
+}: PagedTableProps<Item>): JSX.Element {
   const [loaded, setLoaded] = useState(page);
   const [problems, setProblems] = useState<readonly string[]>([]);
   const { items, next } = loaded;

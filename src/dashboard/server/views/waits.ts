@@ -27,28 +27,27 @@ export const waitsView = (
   snapshot: Snapshot,
   { filter, window }: { readonly filter: string; readonly window: RowRange },
 ): ViewOf<'waits'> => {
-  const { waits, facts } = snapshot;
-  const searchText = filter.toLowerCase();
-  // A set of nodes if the filter is a valid selector. Otherwise the filter is searched for as text.
-  const selection = selectNodesByFilter(snapshot, filter);
-  const shown =
-    searchText === ''
-      ? waits.missing
-      : waits.missing.filter(
-          ({ key, waiters }) =>
-            key.toLowerCase().includes(searchText) ||
-            waiters.some(({ principal }) =>
-              typeof selection === 'object'
-                ? selection.has(principalDisplayName(principal))
-                : principal.toLowerCase().includes(searchText),
-            ),
-        );
+  const shown = missingKeysMatching(snapshot, filter);
   return {
     kind: 'waits',
     missing: rowsInRange(shown, window, missingRow),
     stalled: shown.filter(({ isStalled }) => isStalled).length,
-    unseen: facts.missingDataWarnings,
+    unseen: snapshot.facts.missingDataWarnings,
   };
+};
+
+/** The missing keys that contain the filter, or have a waiter that matches it. */
+const missingKeysMatching = (snapshot: Snapshot, filter: string): readonly MissingKey[] => {
+  const { missing } = snapshot.waits;
+  const selectedNodes = selectNodesByFilter(snapshot, filter);
+  if (filter === '') return missing;
+  const searchText = filter.toLowerCase();
+  const containsFilter = (text: string): boolean => text.toLowerCase().includes(searchText);
+  const waiterMatches = ({ principal }: JudgedWaiter): boolean => {
+    const isValidSelector = typeof selectedNodes === 'object';
+    return isValidSelector ? selectedNodes.has(principalDisplayName(principal)) : containsFilter(principal);
+  };
+  return missing.filter(({ key, waiters }) => containsFilter(key) || waiters.some(waiterMatches));
 };
 
 /** Replaces the key with "it", because the heading above the sentence already shows the key. */
@@ -75,19 +74,23 @@ export const waitView = (
   { waits, facts }: Snapshot,
   { key, window }: { readonly key: string; readonly window: RowRange },
 ): ViewOf<'wait'> => {
-  const { story: diagnosis, text } = waits.explainKey(key);
+  const { story: diagnosis, text: diagnosisText } = waits.explainKey(key);
+  // Undefined if no client waits for the key.
   const missing = waits.byKey.get(key);
+  // With `delays`, the root cause is about another key, at the end of the chain.
   const isResolved = diagnosis.rootCause.kind === 'resolved' && diagnosis.delays.length === 0;
+  const explanation =
+    missing === undefined
+      ? { story: withKeyAsPronoun(diagnosisText, key) }
+      : { story: withKeyAsPronoun(missing.story, key), advice: missing.advice };
+  // `states` has only the keys that the viewer could read.
+  const maySee = (chainKey: string): boolean => facts.waits.states.has(chainKey);
   return {
     kind: 'wait',
     key,
-    ...(!isResolved && {
-      story: withKeyAsPronoun(missing?.story ?? text, key),
-      ...(missing !== undefined && { advice: missing.advice }),
-    }),
+    ...(!isResolved && explanation),
     isStalled: missing?.isStalled === true,
-    // `states` has only the keys that the viewer could read.
-    ...chainOf(diagnosis, (chainKey) => facts.waits.states.has(chainKey)),
+    ...chainOf(diagnosis, maySee),
     waiters: waitersOf(missing, window),
     actions: [],
   };
@@ -114,32 +117,42 @@ const waiterRow = (
   };
 };
 
+interface Chain {
+  readonly chain: readonly ChainLink[];
+  /** Set for a deadlock: the key of an earlier link, which the last link awaits. */
+  readonly closes?: string;
+}
+
 /**
- * The chain of waits from a key to its root cause. Each of the `delays` is a producer that must wait before it can publish. The chain stops
- * at the first key that the viewer may not see. In a deadlock (`circle`), `closes` is the earlier key that the last link awaits.
+ * The chain of waits from a key to its root cause. Each of the `delays` is a producer that must wait before it can publish its key.
+ * For example, if web1 publishes `url` but first awaits `port` from db1, the links are `url` (web1) and `port` (db1).
+ *
+ * The chain stops early at a key that the viewer may not see, or at a wait that is not for a single key.
  */
 const chainOf = (
-  { key, delays, rootCause }: Diagnosis,
+  { key: firstKey, delays, rootCause }: Diagnosis,
   maySee: (key: string) => boolean,
-): { readonly chain: readonly ChainLink[]; readonly closes?: string } => {
+): Chain => {
   const chain: ChainLink[] = [];
-  let missing: string | undefined = key;
-  for (const { principal, by: publishingResource, at: location, awaits } of delays) {
-    if (missing === undefined || !maySee(missing)) return { chain };
+  if (!maySee(firstKey)) return { chain };
+  let key = firstKey;
+  for (const { principal, by: publishingResource, at: waitLocation, awaits } of delays) {
+    const nextKey = awaits.kind === 'key' && maySee(awaits.key) ? awaits.key : undefined;
     const publishedBy = placeText(publishingResource);
-    // The location of a wait often contains the key, so it is hidden too.
-    const waitsAt = awaits.kind === 'key' && maySee(awaits.key) ? placeText(location) : undefined;
+    // The location of a wait often contains the awaited key, so it is shown only if that key is.
+    const waitsAt = nextKey === undefined ? undefined : placeText(waitLocation);
     chain.push({
-      id: missing,
-      key: missing,
+      id: key,
+      key,
       who: principalDisplayName(principal),
       ...(publishedBy !== undefined && { publishedBy }),
       ...(waitsAt !== undefined && { waitsAt }),
     });
-    missing = awaits.kind === 'key' ? awaits.key : undefined;
+    if (nextKey === undefined) return { chain };
+    key = nextKey;
   }
-  if (missing === undefined || !maySee(missing)) return { chain };
-  if (rootCause.kind === 'circle') return { chain, closes: missing };
-  const who = 'producer' in rootCause ? { who: principalDisplayName(rootCause.producer) } : {};
-  return { chain: [...chain, { id: missing, key: missing, ...who }] };
+  if (rootCause.kind === 'circle') return { chain, closes: key };
+  if ('producer' in rootCause) chain.push({ id: key, key, who: principalDisplayName(rootCause.producer) });
+  else chain.push({ id: key, key });
+  return { chain };
 };

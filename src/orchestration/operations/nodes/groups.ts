@@ -1,8 +1,8 @@
 /**
- * Groups: lists of node selectors that are stored under a name. In results, the fields `word` and `words` hold selectors.
+ * Groups: lists of node selectors that are stored under a name.
  *
- * A selector can need data beyond the node records, such as other groups or a file. Without it, `selectNodes` fails with a list of what is
- * `wanted`. `selectFetchingData` and `selectAmong` fetch that data and try again.
+ * A selector can need data beyond the node records, such as other groups or a file. `selectNodes` and `selectGroup` are pure, and fail with
+ * a list of the data that is `wanted`. `selectFetchingData` and `selectAmong` fetch that data and try again.
  */
 import { deleteOperation, resolveOperation } from '../../../client/index.ts';
 import { escapeForTerminal } from '../../../lib/text/index.ts';
@@ -56,69 +56,80 @@ export const setGroup = async (
   const { client, timeoutMs, source } = context;
   checkGroupName(name);
   // Replace each @FILE with the file's current lines.
-  const expanded = selectors.flatMap((word) =>
-    word.startsWith('@') ? source.nodeList(word.slice(1)) : [word],
+  const expanded = selectors.flatMap((selector) =>
+    selector.startsWith('@') ? source.nodeList(selector.slice(1)) : [selector],
   );
   if (expanded.length === 0 && !allowEmpty)
     throw invalid('no nodes were given: name at least one, or empty the group with --allow-empty');
-  const words = expanded.length === 0 ? [noNodes] : expanded;
-  const known = await knownNodes(client, timeoutMs);
+  const storedSelectors = expanded.length === 0 ? [noNodes] : expanded;
+  const allNodes = await knownNodes(client, timeoutMs);
   // Evaluate the group with its new selectors in place, so that a cycle is detected.
-  const groups = new Map(await readGroups(client, timeoutMs)).set(name, words);
-  const trial = selectNodes(words, known, { groups });
-  if (!trial.ok && trial.wanted.some(({ kind }) => kind === 'file'))
+  const groups = new Map(await readGroups(client, timeoutMs));
+  groups.set(name, storedSelectors);
+  refuseFileReferences(storedSelectors, allNodes, { groups });
+  // Both calls throw for invalid selectors. `selectAmong` also throws if they select no node.
+  const nodes = allowEmpty
+    ? await nodesOfGroup(context, name, allNodes, { groups })
+    : await selectAmong(context, storedSelectors, allNodes, { groups });
+  const value = writeGroup({ nodes: storedSelectors });
+  const options = { contentType: recordContentType, supersede: true };
+  await client.batch([resolveOperation(groupKey(name), value, options)], { timeoutMs });
+  return { words: storedSelectors, nodes };
+};
+
+/** Throws if a file is named inside a longer selector, such as `web* and @FILE`, where it was not replaced with its lines. */
+const refuseFileReferences = (
+  selectors: readonly string[],
+  allNodes: readonly KnownNode[],
+  selectorData: SelectorData,
+): void => {
+  const selected = selectNodes(selectors, allNodes, selectorData);
+  if (!selected.ok && selected.wanted.some(({ kind }) => kind === 'file'))
     throw invalid(
       'a group cannot refer to a file: pass @FILE as a separate argument to copy its lines into the group',
     );
-  const nodes = allowEmpty
-    ? await nodesOfGroup(context, name, known, { groups })
-    : await selectAmong(context, words, known, { groups });
-  const options = { contentType: recordContentType, supersede: true };
-  await client.batch([resolveOperation(groupKey(name), writeGroup({ nodes: words }), options)], {
-    timeoutMs,
-  });
-  return { words, nodes };
 };
 
 /** The result can be empty. Throws if the group is invalid. */
 const nodesOfGroup = async (
   context: OperationContext,
   name: string,
-  known: readonly KnownNode[],
+  allNodes: readonly KnownNode[],
   selectorData: SelectorData,
 ): Promise<readonly string[]> => {
   const { selected } = await selectFetchingData(context, selectorData, (data) =>
-    selectGroup(name, known, data),
+    selectGroup(name, allNodes, data),
   );
   if (!selected.ok) throw invalid(selected.problems.join('; '));
   return selected.nodes;
 };
 
 export interface GroupDetails extends Group {
-  /** The nodes that each selector contributes, or why there are none. */
+  /** For each selector (`word`): the nodes that it contributes, or a message that says why there are none. */
   readonly members: readonly { readonly word: string; readonly nodes: readonly string[] | string }[];
 }
 
 export const showGroup = async (context: OperationContext, name: string): Promise<GroupDetails> => {
   const { client, timeoutMs } = context;
   const groups = await readGroups(client, timeoutMs);
-  const words = groups.get(name);
-  if (words === undefined) throw unknownGroupError(name, groups);
-  const known = await knownNodes(client, timeoutMs);
+  const selectors = groups.get(name);
+  if (selectors === undefined) throw unknownGroupError(name, groups);
+  const allNodes = await knownNodes(client, timeoutMs);
   const { selected: wholeGroup, further: selectorData } = await selectFetchingData(
     context,
     { groups },
-    (data) => selectGroup(name, known, data),
+    (data) => selectGroup(name, allNodes, data),
   );
-  const all = new Set(wholeGroup.ok ? wholeGroup.nodes : []);
-  const members = words.map((word) => {
-    const selected = selectNodes(word, known, selectorData);
-    if (!selected.ok) return { word, nodes: selected.problems.join('; ') };
-    // Omit the nodes that another selector of the group excludes.
-    const included = selected.nodes.filter((node) => !wholeGroup.ok || all.has(node));
-    return { word, nodes: included.length === 0 ? 'all are excluded' : included };
-  });
-  return { words, nodes: [...all], members };
+  const groupNodes = new Set(wholeGroup.ok ? wholeGroup.nodes : []);
+  const contributionOf = (selector: string): readonly string[] | string => {
+    const selected = selectNodes(selector, allNodes, selectorData);
+    if (!selected.ok) return selected.problems.join('; ');
+    // Omit the nodes that another selector excludes. These are known only if the whole group could be evaluated.
+    const included = wholeGroup.ok ? selected.nodes.filter((node) => groupNodes.has(node)) : selected.nodes;
+    return included.length === 0 ? 'all are excluded' : included;
+  };
+  const members = selectors.map((selector) => ({ word: selector, nodes: contributionOf(selector) }));
+  return { words: selectors, nodes: [...groupNodes], members };
 };
 
 export const deleteGroup = async ({ client, timeoutMs }: OperationContext, name: string): Promise<void> => {

@@ -24,7 +24,7 @@ export const stateOfRun = ({ address, facts, view }: FollowedRun): RunState => {
   );
 };
 
-/** Reads the run once. It does not ask for the time, so the view assumes that the run's maintenance window is still open. */
+/** Reads the run once, without reading cluster time. The view therefore assumes that the run's maintenance window is still open. */
 export const loadRun = async (
   { client, timeoutMs }: OperationContext,
   address: RunAddress,
@@ -66,44 +66,55 @@ export const runStatus = async (context: OperationContext, address: RunAddress):
   return statusOf(followed);
 };
 
+interface WatchLoop {
+  hasUnseenChange: boolean;
+  hasFollowingEnded: boolean;
+  /** Resumes the loop, if it is waiting for a change. */
+  wake?: () => void;
+}
+
 /** Yields the present status and each later one, until one has an outcome. A slow reader skips to the latest status. */
 export async function* watchRun(
   context: OperationContext,
   address: RunAddress,
   signal?: AbortSignal,
 ): AsyncGenerator<RunStatus, void, undefined> {
-  const followed = new FollowedRun(
-    context.client,
-    address,
-    await unlessAborted(clusterClock(context), signal),
-  );
-  const stop = new AbortController();
-  const state: { isChanged: boolean; hasEnded: boolean; wake?: () => void } = {
-    isChanged: false,
-    hasEnded: false,
+  const clock = await unlessAborted(clusterClock(context), signal);
+  const followed = new FollowedRun(context.client, address, clock);
+
+  // `follow` reports changes through a callback, which wakes the loop below.
+  const loop: WatchLoop = { hasUnseenChange: false, hasFollowingEnded: false };
+  const onChange = (): void => {
+    loop.hasUnseenChange = true;
+    loop.wake?.();
   };
-  const changed = (): void => {
-    state.isChanged = true;
-    state.wake?.();
-  };
-  const following = followed.follow(signal ? AbortSignal.any([signal, stop.signal]) : stop.signal, changed);
-  const followingEnded = following
-    .catch(() => undefined)
-    .then(() => {
-      state.hasEnded = true;
-      changed();
+  const nextChange = (): Promise<void> =>
+    new Promise((resolve) => {
+      loop.wake = resolve;
     });
-  let last: RunStatus | undefined;
+  const onFollowingEnded = (): void => {
+    loop.hasFollowingEnded = true;
+    onChange();
+  };
+
+  const stop = new AbortController();
+  // Resolves when the run has finished or is deleted.
+  const following = followed.follow(signal ? AbortSignal.any([signal, stop.signal]) : stop.signal, onChange);
+  const followingEnded = following.catch(() => undefined).then(onFollowingEnded);
+  let lastYielded: RunStatus | undefined;
   try {
     for (;;) {
-      if (!state.isChanged) await new Promise<void>((resolve) => (state.wake = resolve));
-      // Changes arrive in batches, and the status of thousands of nodes is computed once for each batch.
+      if (!loop.hasUnseenChange) await nextChange();
+      // Let the rest of a batch of changes arrive, so that the status of thousands of nodes is computed only once for it.
       await setImmediate();
-      state.isChanged = false;
-      if (state.hasEnded) break;
+      loop.hasUnseenChange = false;
+      if (loop.hasFollowingEnded) break;
+      // Either the run is still loading, or it has just finished and its final status is yielded after the loop.
       if (!followed.isRunning) continue;
       const status = statusOf(followed);
-      if (!isDeepStrictEqual(status, last)) yield (last = status);
+      if (isDeepStrictEqual(status, lastYielded)) continue;
+      lastYielded = status;
+      yield status;
     }
     // Throws if the subscription has failed.
     await following;

@@ -1,8 +1,4 @@
-/**
- * Every wait in the cluster, grouped by the missing key, with the most urgent cause first.
- *
- * A wait is stalled if nothing is working on its value. `isStuck` is narrower here: a deadlock blocks the wait.
- */
+/** Every wait in the cluster, grouped by the missing key, with the most urgent cause first. */
 import type { Future, OpenAwait, SilentServer } from '../../../protocol/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
 import { missingKeys, principalDisplayName, waitersFor } from '../../waits/index.ts';
@@ -32,10 +28,11 @@ export const diagnoseWaits = async (
   const { awaits, records, nodes, timeoutMs } = input;
   const parsed = parsePattern(input.pattern);
   if (!parsed.ok) return [];
-  const times = new Map(records.map(({ key, changedAtMs }) => [key, changedAtMs]));
-  const writtenAtMs = (record: string): number | undefined => times.get(record);
+  const timeByRecordKey = new Map(records.map(({ key, changedAtMs }) => [key, changedAtMs]));
+  const writtenAtMs = (recordKey: string): number | undefined => timeByRecordKey.get(recordKey);
   // An await that has no waiting record gets a synthetic one, so that it is part of the wait graph.
   const { waiters, own: awaitRecords } = waitersFor(parsed.pattern, { awaits, records, writtenAtMs });
+  // A wait names either alternative sets of keys, which are read here, or a pattern, which is listed below.
   const keys = waiters.flatMap(({ wait }) => (wait.kind === 'sets' ? wait.sets.flat() : []));
   // `context` has the wait graph and the keys' states. `reader` says which keys this client may see.
   const { context, reader } = await readDiagnosisContext(client, keys, records, {
@@ -43,12 +40,12 @@ export const diagnoseWaits = async (
     nodes,
     syntheticRecords: awaitRecords,
   });
-  const matching = new Map<string, readonly Future[]>();
+  const futuresByPattern = new Map<string, readonly Future[]>();
   for (const { wait } of waiters) {
-    if (wait.kind === 'pattern' && !matching.has(wait.pattern))
-      matching.set(wait.pattern, await listAll(client, wait.pattern, { timeoutMs }));
+    if (wait.kind === 'pattern' && !futuresByPattern.has(wait.pattern))
+      futuresByPattern.set(wait.pattern, await listAll(client, wait.pattern, { timeoutMs }));
   }
-  const futuresOf = (pattern: string): readonly Future[] => matching.get(pattern) ?? [];
+  const futuresOf = (pattern: string): readonly Future[] => futuresByPattern.get(pattern) ?? [];
   return missingKeys({ waiters, context, reader, futuresOf });
 };
 
@@ -63,28 +60,32 @@ const missingFor = (nodes: readonly string[], report: readonly MissingKey[]): re
     .filter(({ waiters }) => waiters.length > 0);
 };
 
-/** The cause for each stalled run, by the key of their waiting record. */
+/** A wait is stalled if nothing is working on its value. Returns the cause for each stalled waiting record, by the record's key. */
 export const stalledRecords = async (
   client: StoreReader,
   records: readonly DatedRecord[],
   nodes: KnownNodes,
   timeoutMs: number,
 ): Promise<ReadonlyMap<string, MissingKey>> => {
-  const found = new Map<string, MissingKey>();
-  if (records.length === 0) return found;
+  const causeByRecord = new Map<string, MissingKey>();
+  if (records.length === 0) return causeByRecord;
   const report = await diagnoseWaits(client, { pattern: '**', awaits: [], records, nodes, timeoutMs });
-  // The report is sorted by urgency, so each record keeps its first cause.
-  for (const missing of report)
-    if (missing.isStalled)
-      for (const { record, isStalled } of missing.waiters)
-        if (isStalled && !found.has(record)) found.set(record, missing);
-  return found;
+  for (const missing of report) {
+    if (!missing.isStalled) continue;
+    // A waiter for a stalled key is not stalled itself if it has an alternative.
+    const stalledWaiters = missing.waiters.filter(({ isStalled }) => isStalled);
+    // The report is sorted by urgency, so each record keeps its first cause.
+    for (const { record } of stalledWaiters)
+      if (!causeByRecord.has(record)) causeByRecord.set(record, missing);
+  }
+  return causeByRecord;
 };
 
 export interface WaitsRequest {
   readonly pattern: string;
   /** Selectors. Absent: the waits of everyone. */
   readonly nodes?: readonly string[] | undefined;
+  /** Lists only the waits that a deadlock blocks. */
   readonly onlyStuck?: boolean;
 }
 
@@ -104,9 +105,10 @@ export const listWaits = async (
   const { awaits, silent } = await allWaits(client, pattern, timeoutMs);
   const nowMs = await clusterTime(context);
   const records = await waitingRecords(client, timeoutMs);
-  const names = possibleProducers(awaits.flatMap(keysOfAwait), records);
-  const nodes = await readProducerActivity(client, names, { timeoutMs, nowMs, records });
-  const found = await diagnoseWaits(client, { pattern, awaits, records, nodes, timeoutMs });
-  const all = onlyStuck ? found.filter(({ isStuck }) => isStuck) : found;
-  return { missing: selectedNodes === undefined ? all : missingFor(selectedNodes, all), silent, nowMs };
+  const producerNames = possibleProducers(awaits.flatMap(keysOfAwait), records);
+  const producers = await readProducerActivity(client, producerNames, { timeoutMs, nowMs, records });
+  let missing = await diagnoseWaits(client, { pattern, awaits, records, nodes: producers, timeoutMs });
+  if (onlyStuck) missing = missing.filter(({ isStuck }) => isStuck);
+  if (selectedNodes !== undefined) missing = missingFor(selectedNodes, missing);
+  return { missing, silent, nowMs };
 };

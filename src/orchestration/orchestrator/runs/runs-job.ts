@@ -4,9 +4,7 @@
  * `changed` passes each change to the `RunLoader`, and marks the affected runs as due. `#decideWhileDue` then lets all due runs decide,
  * and pauses. The `RunCleaner` deletes finished runs in the background.
  *
- * The loader has an index of all runs, and keeps those that need decisions in memory. It fills both by listing the store while changes
- * keep arriving. Two rules keep that consistent: a change that is older than the listed state is dropped (`recordIfNewer`), and a listing
- * is complete only when the subscription has caught up with it (`subscriptionReached`).
+ * The loader has an index of all runs, and keeps those that need decisions in memory.
  *
  * The job also follows turns: permits that only a few nodes can hold at once. A step's targets wait in the turn's queue.
  */
@@ -38,7 +36,7 @@ const anyOrder = orderKey('*', '*', '*');
 
 /** Changes that arrive during the pause after a decision are decided together. So a run has at most 50 decisions a second. */
 const pauseMsMin = 20;
-/** With 30,000 targets, a decision takes up to 0.1 s. The pause is this many times as long, to leave the CPU to others. */
+/** With 30,000 targets, a decision takes up to 0.1 s. The pause is this multiple of the decision's time, to leave the CPU to others. */
 const pauseFactor = 4;
 const cleanUpTurnsEachMs = 60_000;
 
@@ -88,7 +86,7 @@ export class RunsJob implements Job {
       mustDelayNewRuns: () => this.#cleaner.isBehind,
       onLoaded: (run) => {
         this.#clock.markStale();
-        this.#wakeAfter(run, 0);
+        this.#wakeNow(run);
         onRunsChanged();
       },
     });
@@ -112,30 +110,41 @@ export class RunsJob implements Job {
   changed(changes: readonly Change[], caughtUp: boolean, revision: number): void {
     const turnUpdates = new Map<string, TurnUpdate>();
     for (const change of changes) {
-      const future = futureAfter(change);
-      // The clock takes cluster time from the changes. A deletion carries none, so the time must then be requested. Otherwise a stream of
-      // deletions would keep restarting the runs' timers from an old time.
-      if (future === undefined) this.#clock.markStale();
-      else this.#clock.advanceTo(future.changedAtMs);
+      this.#updateClock(change);
       const parsedKey = parsePlanOrOrderKey(change.key);
+      // All other keys in `patterns` belong to turns.
       if (parsedKey === undefined) {
         this.#applyTurnChange(change, turnUpdates);
         continue;
       }
-      const run = this.#loader.changed(parsedKey, change);
-      if (run !== undefined) this.#dueRuns.add(run);
-      // A run can finish without ever being loaded, for example if a schedule writes it together with its failure.
-      else if (parsedKey.kind === 'result' && future !== undefined) this.#cleaner.runFinished();
+      const loadedRun = this.#loader.changed(parsedKey, change);
+      if (loadedRun !== undefined) {
+        this.#dueRuns.add(loadedRun);
+      } else if (parsedKey.kind === 'result' && futureAfter(change) !== undefined) {
+        // A run can finish without ever being loaded, for example if a schedule writes it together with its failure.
+        this.#cleaner.runFinished();
+      }
     }
     for (const [turn, update] of turnUpdates) this.#wakeRunsOfTurn(turn, update);
+    // The loader lists the store while changes keep arriving. It uses a listing only once the subscription has caught up with it.
     this.#loader.subscriptionReached(revision);
-    // True only once, when the subscription has started.
+    // `caughtUp` is true only once, when the subscription has started.
     if (caughtUp) this.#context.driver.spawn(this.#takeOver());
     this.#decideSoon();
     this.#onRunsChanged();
   }
 
-  /** Continues the previous leader's work: runs in progress first, then what finished runs have left. */
+  /**
+   * The clock learns cluster time from the changes. A deletion has no timestamp, so the clock is marked stale, which makes it request the
+   * time before the next decision. Otherwise a stream of deletions would hold the clock still, and postpone the runs' timeouts.
+   */
+  #updateClock(change: Change): void {
+    const future = futureAfter(change);
+    if (future === undefined) this.#clock.markStale();
+    else this.#clock.advanceTo(future.changedAtMs);
+  }
+
+  /** Continues the previous leader's work: runs in progress first, then the cleanup of finished runs. */
   *#takeOver(): Coroutine {
     const { driver } = this.#context;
     yield* this.#loader.buildIndex(this.#turns);
@@ -162,7 +171,8 @@ export class RunsJob implements Job {
       const needsOfflineNodes = [...this.#dueRuns].some((run) => run.isRolling);
       const offline = needsOfflineNodes ? offlineNodes(yield* store.list(connectionsPattern)) : undefined;
       const startMs = monotonicMs();
-      if (!this.#decideDueRuns(offline)) continue;
+      const hasAnyDecided = this.#decideDueRuns(offline);
+      if (!hasAnyDecided) continue;
       this.#isPausing = true;
       yield* sleep(Math.max(pauseMsMin, pauseFactor * (monotonicMs() - startMs)));
       this.#isPausing = false;
@@ -174,7 +184,7 @@ export class RunsJob implements Job {
     const due = [...this.#dueRuns];
     this.#dueRuns.clear();
     const { nowMs } = this.#clock;
-    // Since when nodes could report to this leader. They get time to reconnect before their orders time out.
+    // The time since which nodes have been able to reach this leader. They get time to reconnect before their orders time out.
     const reachableSinceMs = this.#clock.updateReachableSince(nowMs);
     const decided = due.map((run) => run.decide({ nowMs, reachableSinceMs, offline }));
     for (const [id, run] of this.#loader.runs) if (run.canUnload) this.#unload(id, run);
@@ -183,32 +193,42 @@ export class RunsJob implements Job {
 
   #unload(id: string, run: ActiveRun): void {
     this.#loader.unload(id);
-    this.#wakeAfter(run, Infinity);
+    this.#cancelWakeTimer(run);
     this.#dueRuns.delete(run);
     this.#cleaner.runFinished();
   }
 
-  /** Schedules the run's next decision, and replaces its timer. `Infinity` only cancels the timer. */
+  /** Schedules the run's next decision, and replaces its timer. With a delay of `Infinity`, only a change wakes the run. */
   #wakeAfter(run: ActiveRun, delayMs: number): void {
+    if (delayMs === 0) {
+      this.#wakeNow(run);
+      return;
+    }
+    this.#cancelWakeTimer(run);
+    if (delayMs === Infinity) return;
+    const timer = this.#context.driver.setTimer(delayMs, () => {
+      this.#clock.markStale();
+      this.#wakeNow(run);
+    });
+    this.#wakeTimers.set(run, timer);
+  }
+
+  #wakeNow(run: ActiveRun): void {
+    this.#cancelWakeTimer(run);
+    this.#dueRuns.add(run);
+    this.#decideSoon();
+  }
+
+  #cancelWakeTimer(run: ActiveRun): void {
     this.#wakeTimers.get(run)?.cancel();
     this.#wakeTimers.delete(run);
-    if (delayMs === 0) {
-      this.#dueRuns.add(run);
-      this.#decideSoon();
-    } else if (delayMs !== Infinity) {
-      const timer = this.#context.driver.setTimer(delayMs, () => {
-        this.#clock.markStale();
-        this.#wakeAfter(run, 0);
-      });
-      this.#wakeTimers.set(run, timer);
-    }
   }
 
   /** Why `producer` may not start a run with this many targets now, or undefined if the limits allow it. */
   #limitRefusal(producer: string, targets: number): string | undefined {
-    const targetCountsOfOtherRuns = [...this.#loader.runs.values()].flatMap(
-      (run) => run.countedTargets ?? [],
-    );
+    const targetCountsOfOtherRuns = [...this.#loader.runs.values()]
+      .map((run) => run.countedTargets)
+      .filter((count) => count !== undefined);
     return (
       limitRefusal(this.#context.limits, targetCountsOfOtherRuns, targets) ??
       this.#cleaner.refusalFor(producer)
@@ -221,7 +241,10 @@ export class RunsJob implements Job {
    */
   #applyTurnChange(change: Change, updates: Map<string, TurnUpdate>): void {
     const turn = parseTurnKey(change.key)?.turn;
-    if (turn === undefined || !this.#loader.recordIfNewer(change)) return;
+    if (turn === undefined) return;
+    // The loader's listing of the store may already contain a later state of this key.
+    const isNewer = this.#loader.recordIfNewer(change);
+    if (!isNewer) return;
     const update = updates.get(turn) ?? { runsBefore: runsInQueue(this.#turns, turn), lastRevision: 0 };
     update.lastRevision = Math.max(update.lastRevision, change.revision);
     updates.set(turn, update);
@@ -235,8 +258,10 @@ export class RunsJob implements Job {
     // Load the runs in the turn's queue. If the index is not built yet, `#takeOver` does that afterwards.
     if (this.#loader.hasIndex) for (const id of runsNow) this.#loader.enqueue(id);
     for (const [id, run] of this.#loader.runs) {
-      if (!queued.has(id) && (run.hasFinished || !run.usesTurn(turn))) continue;
-      // A run decides again only once it has seen its own last write, which may have changed only this turn.
+      const isAffected = queued.has(id) || (!run.hasFinished && run.usesTurn(turn));
+      if (!isAffected) continue;
+      // After a write, a run does not decide until it has seen that write's revision. If the write changed only this turn's keys, the run
+      // learns of the revision here.
       run.observeRevision(lastRevision);
       this.#dueRuns.add(run);
     }

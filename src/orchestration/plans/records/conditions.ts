@@ -1,45 +1,50 @@
 /**
  * Converts the `when` conditions of a plan's steps to their stored form, and back.
  *
- * A condition tests whether `steps` (one step, or all of a sub-plan) have the outcome `is`. Its `caught` lists the steps whose failures do
- * not count as a failure of that sub-plan. Older servers and commands refuse a run with an unknown field, so `caught` cannot be stored. It
- * is expressed in one of three forms:
+ * A condition such as `{ steps: [a, b], is: 'failed', caught: [b] }` tests the outcome of a sub-plan with the steps a and b. The sub-plan
+ * catches the errors of b, so only a failure of a makes the condition true.
  *
- * 1. Nothing is added. In an `ok` or `failed` condition about several steps, those with `catchErrors` are then caught.
- * 2. `withCaught: true`, read as "including caught failures": `caught` is empty, whatever `catchErrors` says.
- * 3. Two conditions: one on the uncaught steps (if there are none, on all), then a marker that repeats the caught steps.
- *
- * For example, form 3 stores `{ steps: [a, b], is, caught: [b] }` as `{ steps: [a], is }` and `{ steps: [a, b, b], is: 'ok' }`.
+ * Older servers and commands refuse a run with an unknown field, so `caught` cannot be stored. `encode` expresses it with the fields that
+ * they know, and `decode` restores it.
  */
 import type { Condition, Plan } from '../plan.ts';
 
 export interface StoredCondition extends Pick<Condition, 'steps' | 'is'> {
+  /** The condition also sees the failures of steps with `catchErrors`. In other words, its `caught` is empty. */
   readonly withCaught?: boolean;
 }
 
-/** Step names. */
+/** The names of the plan's steps that have `catchErrors` set. */
 type StepsWithCatchErrors = ReadonlySet<string>;
 
-/** The caught steps according to forms 1 and 2. */
-const impliedCaughtSteps = (
-  { steps, is, withCaught }: StoredCondition,
+/** The default for `caught`: a condition on the success or failure of a sub-plan catches the steps that have `catchErrors`. */
+const defaultCaughtSteps = (
+  { steps, is }: StoredCondition,
   withCatchErrors: StepsWithCatchErrors,
-): readonly string[] =>
-  (is === 'ok' || is === 'failed') && steps.length > 1 && withCaught !== true
-    ? steps.filter((name) => withCatchErrors.has(name))
-    : [];
+): readonly string[] => {
+  const isAboutSubPlan = steps.length > 1;
+  const testsSuccessOrFailure = is === 'ok' || is === 'failed';
+  return isAboutSubPlan && testsSuccessOrFailure ? steps.filter((name) => withCatchErrors.has(name)) : [];
+};
 
-/** Uses the first form that fits. For an older server, the marker of form 3 holds whenever the condition before it does. */
 const encode = (
   { steps, is, caught = [] }: Condition,
   withCatchErrors: StepsWithCatchErrors,
 ): readonly StoredCondition[] => {
-  const plain = { steps, is };
-  if (impliedCaughtSteps(plain, withCatchErrors).join() === caught.join()) return [plain];
-  if (caught.length === 0) return [{ ...plain, withCaught: true }];
+  const isDefault = defaultCaughtSteps({ steps, is }, withCatchErrors).join() === caught.join();
+  if (isDefault) return [{ steps, is }];
+  if (caught.length === 0) return [{ steps, is, withCaught: true }];
+
+  // Any other list needs two conditions. `{ steps: [a, b], is: 'ok', caught: [b] }` becomes:
+  //
+  //   { steps: [a], is: 'ok' }          the test, on the uncaught steps
+  //   { steps: [a, b, b], is: 'ok' }    a marker, which lists all steps and then repeats the caught ones
+  //
+  // An older server evaluates the marker as an ordinary condition, which holds whenever the test does.
+  const marker: StoredCondition = { steps: [...steps, ...caught], is: 'ok' };
   const uncaughtSteps = steps.filter((name) => !caught.includes(name));
-  const first = uncaughtSteps.length === 0 ? [plain] : encode({ steps: uncaughtSteps, is }, withCatchErrors);
-  return [...first, { steps: [...steps, ...caught], is: 'ok' }];
+  if (uncaughtSteps.length === 0) return [{ steps, is }, marker];
+  return [...encode({ steps: uncaughtSteps, is, caught: [] }, withCatchErrors), marker];
 };
 
 const decode = (
@@ -48,12 +53,18 @@ const decode = (
 ): readonly Condition[] => {
   const conditions: Condition[] = [];
   for (const condition of stored) {
+    const { is, withCaught } = condition;
     const steps = [...new Set(condition.steps)];
-    // Repeated steps identify the marker of form 3, which is merged with the condition before it.
     const repeatedSteps = condition.steps.slice(steps.length);
-    const first = repeatedSteps.length > 0 && condition.is === 'ok' ? conditions.pop() : undefined;
-    const caught = first === undefined ? impliedCaughtSteps(condition, withCatchErrors) : repeatedSteps;
-    conditions.push({ steps, is: (first ?? condition).is, ...(caught.length > 0 && { caught }) });
+    const isMarker = repeatedSteps.length > 0 && is === 'ok';
+    const previous = conditions.at(-1);
+    if (isMarker && previous !== undefined) {
+      // The previous condition is the test that belongs to this marker. Merge the two.
+      conditions[conditions.length - 1] = { steps, is: previous.is, caught: repeatedSteps };
+      continue;
+    }
+    const caught = withCaught === true ? [] : defaultCaughtSteps(condition, withCatchErrors);
+    conditions.push(caught.length === 0 ? { steps, is } : { steps, is, caught });
   }
   return conditions;
 };

@@ -2,12 +2,13 @@
  * Accepts agents: TLS 1.3, usually with a client certificate, then a WebSocket upgrade on '/'. All time limits and
  * size limits that apply before the upgrade are here.
  *
- * 1. `#addServerListeners` counts a new socket, and queues it for its TLS handshake.
- * 2. `#upgrade` verifies the certificate's signature (`prove`), and checks its dates and revocation (`judge`).
+ * 1. `#onConnection` counts a new socket, and queues it for its TLS handshake.
+ * 2. `#upgrade` checks the HTTP request and the certificate. `Realms` holds the trusted issuers of certificates and tokens: its `prove`
+ *    verifies the signature, and its `judge` checks dates and revocation.
  * 3. The WebSocket is passed to the gateway. A client without a certificate must send a token in its first message, the hello.
  *
- * A realm is a trusted issuer of certificates or tokens. Each gateway thread has a listener, but the limits on sockets apply to the whole
- * server: `setup.sockets` publishes this thread's counts, and has those of the others ("elsewhere").
+ * Each gateway thread has a listener, but the limits on sockets apply to the whole server. The threads share their counts through
+ * `setup.sockets`.
  */
 import { createHash } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
@@ -22,12 +23,10 @@ import { WebSocketServer } from 'ws';
 import { errorMessage } from '../../../lib/values/index.ts';
 import {
   codecFor,
-  codecs,
   FuturestoreError,
   offeredProtocolLevel,
   retryAfterSeconds,
 } from '../../../protocol/index.ts';
-import type { FrameCodec } from '../../../protocol/index.ts';
 import { closeReason } from '../connection/close-reason.ts';
 import type { RealmDocument } from '../../../protocol/scopes/index.ts';
 import type {
@@ -40,23 +39,25 @@ import type {
   SharedSocket,
 } from './listener.ts';
 import { Realms } from '../identity/identity.ts';
-import type { IdentityVerdict, Proof, ProvenCertificate } from '../identity/identity.ts';
+import type { IdentityVerdict, Proof, Proved, ProvenCertificate } from '../identity/identity.ts';
 import { AgentWebSocket } from './agent-web-socket.ts';
+import {
+  certificateProblem,
+  codecAmong,
+  endWithStatus,
+  offeredSubprotocols,
+  respondUpgradeRequired,
+  upgradeProblem,
+} from './http-upgrade.ts';
 import { PendingHandshakes } from './pending-handshakes.ts';
 import type { GatewayOptions, RefusalStage } from '../settings.ts';
 import { fileReader, filePollMs } from '../watched-files.ts';
 import type { GatewaySetup } from '../setup.ts';
 
-const codecNames = codecs.map((codec) => codec.subprotocol).join(' and ');
-
-const upgradeText = `This is Futurestore's port for agents: it accepts only WebSocket connections (${codecNames}, GET / with Upgrade).
-Use the futurestore command or the client library. /livez, /readyz and /metrics are on the admin port.
-`;
-
-/** For the headers of an upgrade. Certificates are not part of it. */
+/** The limit on the HTTP headers of an upgrade request. */
 const headerBytesMax = 8 * 1024;
 
-/** A message of the greatest size, in TLS records of 1 KiB, has 1,400 chunks. */
+/** Limits on the number of pieces in which a message may arrive. The largest message needs 1,400 TLS records of 1 KiB. */
 const bufferedChunksMax = 8 * 1024;
 const fragmentsMax = 4 * 1024;
 
@@ -66,9 +67,11 @@ const fragmentsMax = 4 * 1024;
  */
 const ticketLifetimeSeconds = 24 * 3600;
 
+const tooManyConnections = 'too many connections are open';
+
 export class TlsListener implements AgentListener {
   readonly #setup: GatewaySetup;
-  /** If any free port was asked for, this has the port that was chosen. */
+  /** `listen` replaces port 0 with the port that the system chose, so that listening again uses the same one. */
   #listenAt: { readonly host: string; readonly port: number };
   readonly #realms: Realms;
   #certificate: CertificateAndKey;
@@ -87,10 +90,7 @@ export class TlsListener implements AgentListener {
    * once, sometimes before the last socket's own close event.
    */
   #closed: Promise<void> = Promise.resolve();
-  /**
-   * Set if this thread must not close its server. Threads share the listening socket's descriptor: another thread has closed it, and the
-   * system has reused its number.
-   */
+  /** `stopAccepting` has left the server open, so `close` must not wait for it. */
   #keptDescriptor = false;
 
   constructor(
@@ -110,12 +110,31 @@ export class TlsListener implements AgentListener {
     this.#certificate = { cert: options.cert, key: options.key };
     this.#origins = new Set(options.origins);
     this.#onAccepted = accepted;
-    const { limits } = setup;
-    this.#server = createServer({
+    this.#server = this.#createHttpsServer();
+    this.#webSockets = this.#createWebSocketServer();
+    // Take over Node's own connection listeners, which start the TLS handshake, so that handshakes can be queued.
+    const tlsStarters = this.#server.listeners('connection');
+    this.#server.removeAllListeners('connection');
+    this.#pendingHandshakes = new PendingHandshakes({
+      limits: setup.limits,
+      proxies: options.proxies ?? [],
+      nowMs: () => setup.clock.nowMs(),
+      unidentifiedElsewhere: () => setup.sockets.unidentifiedElsewhere,
+      beginTls: (socket) => {
+        for (const listener of tlsStarters) listener.call(this.#server, socket);
+      },
+      connectionRefused: (stage, problem, remote) => this.#logRefusal(stage, problem, remote),
+    });
+    this.#addServerListeners();
+  }
+
+  #createHttpsServer(): Server {
+    const { limits } = this.#setup;
+    const server = createServer({
       ...this.#secureOptions(),
       requestCert: true,
-      // Node.js would only accept complete chains up to a root, and any resumed session, even one without a
-      // certificate. So `Realms` judges the certificate, and `#upgrade` refuses it with a reason.
+      // The built-in check is too strict, since it requires a complete chain up to a root. It is also too lax, since it accepts a resumed
+      // session that has no certificate. So `#upgrade` checks the certificate instead.
       rejectUnauthorized: false,
       ALPNProtocols: ['http/1.1'],
       handshakeTimeout: limits.tlsHandshakeMs,
@@ -128,6 +147,13 @@ export class TlsListener implements AgentListener {
       keepAlive: true,
       keepAliveInitialDelay: limits.heartbeatMs,
     });
+    // `refusalsMax` extra connections are let through, only to be told when to retry. Node.js drops any beyond that.
+    server.maxConnections = limits.connectionsMax + limits.refusalsMax;
+    return server;
+  }
+
+  #createWebSocketServer(): WebSocketServer {
+    const { limits } = this.#setup;
     const webSocketOptions = {
       noServer: true,
       WebSocket: AgentWebSocket,
@@ -139,23 +165,7 @@ export class TlsListener implements AgentListener {
       closeTimeout: limits.closeMs,
       handleProtocols: (offered: Set<string>) => codecAmong(offered)?.subprotocol ?? false,
     };
-    this.#webSockets = new WebSocketServer(webSocketOptions);
-    // `refusalsMax` extra connections are let through, only to be told when to retry. Node.js drops any beyond that.
-    this.#server.maxConnections = limits.connectionsMax + limits.refusalsMax;
-    // Take over Node's own connection listeners, which start the TLS handshake, so that handshakes can be queued.
-    const beginTls = this.#server.listeners('connection');
-    this.#server.removeAllListeners('connection');
-    this.#pendingHandshakes = new PendingHandshakes({
-      limits,
-      proxies: options.proxies ?? [],
-      nowMs: () => setup.clock.nowMs(),
-      unidentifiedElsewhere: () => setup.sockets.unidentifiedElsewhere,
-      beginTls: (socket) => {
-        for (const listener of beginTls) listener.call(this.#server, socket);
-      },
-      connectionRefused: (stage, problem, remote) => this.#logRefusal(stage, problem, remote),
-    });
-    this.#addServerListeners();
+    return new WebSocketServer(webSocketOptions);
   }
 
   get judge(): IdentityJudge {
@@ -207,6 +217,7 @@ export class TlsListener implements AgentListener {
     this.#server.setSecureContext(this.#secureOptions());
   }
 
+  /** Opens the listening socket, or accepts on the `shared` one that another thread has opened. */
   async listen(shared?: SharedSocket): Promise<Listening> {
     // First, because a realm whose revocation list has not been read lets nobody in.
     await this.reloadRevocationLists();
@@ -226,6 +237,10 @@ export class TlsListener implements AgentListener {
     return { port, ...(descriptor !== undefined && { descriptor }) };
   }
 
+  /**
+   * All threads share the listening socket's file descriptor. Pass `keepDescriptor` if another thread has already closed it and the system
+   * has reused its number: closing the server would then close an unrelated file.
+   */
   stopAccepting(keepDescriptor = false): void {
     if (!this.#accepting) return;
     this.#accepting = false;
@@ -247,24 +262,7 @@ export class TlsListener implements AgentListener {
   }
 
   #addServerListeners(): void {
-    this.#server.on('connection', (socket: Socket) => {
-      this.#sockets.add(socket);
-      const { sockets, limits } = this.#setup;
-      if (this.#sockets.size + sockets.openElsewhere > limits.connectionsMax + limits.refusalsMax) {
-        socket.once('close', () => this.#sockets.delete(socket));
-        socket.on('error', ignoreBrokenSocket);
-        socket.destroy();
-        this.#logRefusal('capacity', tooManyConnections, socket.remoteAddress);
-        return;
-      }
-      this.#pendingHandshakes.enter(socket);
-      // After the listener of `#pendingHandshakes`, so that its count is up to date.
-      socket.once('close', () => {
-        this.#sockets.delete(socket);
-        this.#publishSocketCounts();
-      });
-      this.#publishSocketCounts();
-    });
+    this.#server.on('connection', (socket: Socket) => this.#onConnection(socket));
     this.#server.on('error', (error) => {
       // Errors of `listen` itself are reported to its caller.
       if (this.#accepting) this.#setup.logger.error({ err: error }, 'failed to accept agent connections');
@@ -289,6 +287,29 @@ export class TlsListener implements AgentListener {
     });
   }
 
+  #onConnection(socket: Socket): void {
+    this.#sockets.add(socket);
+    const { connectionsMax, refusalsMax } = this.#setup.limits;
+    if (this.#socketsInAllThreads() > connectionsMax + refusalsMax) {
+      socket.once('close', () => this.#sockets.delete(socket));
+      socket.on('error', ignoreBrokenSocket);
+      socket.destroy();
+      this.#logRefusal('capacity', tooManyConnections, socket.remoteAddress);
+      return;
+    }
+    this.#pendingHandshakes.enter(socket);
+    // `enter` adds its own close listener, which must update the count of unidentified sockets before this one publishes it.
+    socket.once('close', () => {
+      this.#sockets.delete(socket);
+      this.#publishSocketCounts();
+    });
+    this.#publishSocketCounts();
+  }
+
+  #socketsInAllThreads(): number {
+    return this.#sockets.size + this.#setup.sockets.openElsewhere;
+  }
+
   /** Stops counting the socket towards the limit on unauthenticated connections. */
   #markIdentified(socket: Socket): void {
     this.#pendingHandshakes.markIdentified(socket);
@@ -299,53 +320,41 @@ export class TlsListener implements AgentListener {
     this.#setup.sockets.publish(this.#sockets.size, this.#pendingHandshakes.unidentified);
   }
 
-  #refusePlainHttp(request: IncomingMessage, response: ServerResponse): void {
-    this.#logRefusal(
-      'http',
-      `${request.method ?? ''} without upgrade`,
-      this.#pendingHandshakes.remoteOf(request.socket),
-    );
-    response.writeHead(426, {
-      'content-type': 'text/plain; charset=utf-8',
-      'content-length': Buffer.byteLength(upgradeText),
-      connection: 'close, upgrade',
-      upgrade: 'websocket',
-    });
-    response.end(request.method === 'HEAD' ? '' : upgradeText);
-  }
-
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     socket.on('error', ignoreBrokenSocket);
     if (!(socket instanceof TLSSocket)) throw new Error('an upgrade came without TLS');
     const leaf = socket.getPeerX509Certificate();
-    const proof = leaf && this.#realms.prove(leaf);
+    // Undefined without a certificate, or if no realm's CA has signed it.
+    const signatureCheck = leaf && this.#realms.prove(leaf);
     const mayUseTokenInstead = leaf === undefined && this.#realms.takesTokens;
-    // There is no proof without a certificate, or if no realm's CA has signed it.
-    if (proof === undefined && !mayUseTokenInstead) {
-      const problem = `UNAUTHENTICATED: ${certificateProblem(leaf)}`;
-      const remote = this.#remoteOf(socket);
-      this.#setup.refusalLog.identityRefused({
-        stage: 'http',
-        principal: undefined,
-        problem,
-        remote,
-        code: 401,
-      });
-      endWithStatus(socket, '401 Unauthorized', problem, '');
+    if (signatureCheck === undefined && !mayUseTokenInstead) {
+      this.#refuseUnauthenticated(socket, leaf);
       return;
     }
-    const problem = this.#upgradeProblem(request);
+    const problem = upgradeProblem(request, this.#origins);
     if (problem !== undefined) {
       this.#refuseUpgrade(socket, problem.status, problem.text);
       return;
     }
-    const { sockets, limits } = this.#setup;
-    if (this.#sockets.size + sockets.openElsewhere > limits.connectionsMax) {
+    if (this.#socketsInAllThreads() > this.#setup.limits.connectionsMax) {
       this.#refuseAtCapacity(socket);
       return;
     }
-    // The verdict is undefined without a certificate. A refusal is sent after the upgrade, as a close code that says whether to retry.
-    const verdict = proof === undefined || !proof.ok ? proof : this.#judge({ certificate: proof.proved });
+    this.#openWebSocket(request, socket, head, signatureCheck);
+  }
+
+  /**
+   * Completes the upgrade, even for an expired or revoked certificate: that is refused with a WebSocket close code, which says whether to
+   * retry. `signatureCheck` is undefined for a client that will send a token instead of a certificate.
+   */
+  #openWebSocket(
+    request: IncomingMessage,
+    socket: TLSSocket,
+    head: Buffer,
+    signatureCheck: Proved<ProvenCertificate> | undefined,
+  ): void {
+    const verdict = signatureCheck && this.#judgeCertificate(signatureCheck);
+    const certificate = signatureCheck?.ok === true ? signatureCheck.proved : undefined;
     this.#webSockets.handleUpgrade(request, socket, head, (ws) => {
       socket.off('error', ignoreBrokenSocket);
       const codec = codecFor(ws.protocol);
@@ -356,13 +365,19 @@ export class TlsListener implements AgentListener {
         this.#setup.refusalLog.identityRefused({ stage: 'identity', principal, problem, remote, code });
         ws.on('error', ignoreBrokenSocket);
         ws.close(code, closeReason(problem));
-      } else {
-        if (verdict !== undefined) this.#markIdentified(socket);
-        const identify = this.#tokenVerifierFor(socket, proof?.ok === true ? proof.proved : undefined);
-        const level = offeredProtocolLevel(offeredBy(request));
-        this.#onAccepted({ ws, socket, codec, remote, level, identity: verdict?.identity, identify });
+        return;
       }
+      const identity = verdict?.identity;
+      if (identity !== undefined) this.#markIdentified(socket);
+      const identify = this.#tokenVerifierFor(socket, certificate);
+      const level = offeredProtocolLevel(offeredSubprotocols(request));
+      this.#onAccepted({ ws, socket, codec, remote, level, identity, identify });
     });
+  }
+
+  #judgeCertificate(signatureCheck: Proved<ProvenCertificate>): IdentityVerdict {
+    if (!signatureCheck.ok) return signatureCheck;
+    return this.#judge({ certificate: signatureCheck.proved });
   }
 
   /** Checks a new credential. 'fresh' refuses a certificate whose CA's revocation list has expired. */
@@ -370,43 +385,48 @@ export class TlsListener implements AgentListener {
     return this.#realms.judge(proof, this.#setup.clock.wallMs(), 'fresh');
   }
 
+  /** Returns the function with which the connection checks a token, in the hello or at a renewal. The connection logs any refusal. */
   #tokenVerifierFor(socket: TLSSocket, certificate: ProvenCertificate | undefined): Identify {
     return async (jwt) => {
       const token = await this.#realms.proveToken(jwt, this.#setup.clock.wallMs());
-      const verdict = token.ok
-        ? this.#judge({ ...(certificate && { certificate }), token: token.proved })
-        : token;
-      // A refusal is reported by the connection: it knows whether the token was for its hello or a renewal.
+      if (!token.ok) return token;
+      const verdict = this.#judge({ ...(certificate && { certificate }), token: token.proved });
       if (verdict.ok) this.#markIdentified(socket);
       return verdict;
     };
   }
 
-  #upgradeProblem(request: IncomingMessage): { readonly status: string; readonly text: string } | undefined {
-    if (request.method !== 'GET')
-      return { status: '405 Method Not Allowed', text: 'only GET may be upgraded' };
-    if (request.url !== '/') return { status: '404 Not Found', text: "agents connect to '/': omit the path" };
-    const { origin } = request.headers;
-    if (origin !== undefined && !this.#origins.has(origin)) {
-      const text = `the origin ${printable(origin)} is not allowed to connect: add it to agents.origins to allow it`;
-      return { status: '403 Forbidden', text };
-    }
-    const offered = request.headers['sec-websocket-protocol'];
-    if (codecAmong(offeredBy(request)) !== undefined) return undefined;
-    const offeredText = offered === undefined ? 'no subprotocol' : `only ${printable(offered)}`;
-    const text = `VERSION_NOT_SUPPORTED: the client offers ${offeredText}, but this server supports ${codecNames}: use a client of this version`;
-    return { status: '400 Bad Request', text };
+  #refusePlainHttp(request: IncomingMessage, response: ServerResponse): void {
+    this.#logRefusal(
+      'http',
+      `${request.method ?? ''} without upgrade`,
+      this.#pendingHandshakes.remoteOf(request.socket),
+    );
+    respondUpgradeRequired(request, response);
+  }
+
+  #refuseUnauthenticated(socket: TLSSocket, leaf: X509Certificate | undefined): void {
+    const problem = `UNAUTHENTICATED: ${certificateProblem(leaf)}`;
+    const remote = this.#remoteOf(socket);
+    this.#setup.refusalLog.identityRefused({
+      stage: 'http',
+      principal: undefined,
+      problem,
+      remote,
+      code: 401,
+    });
+    endWithStatus(socket, '401 Unauthorized', problem);
   }
 
   #refuseUpgrade(socket: Duplex, status: string, text: string): void {
     this.#logRefusal('http', text, this.#remoteOf(socket));
-    endWithStatus(socket, status, text, '');
+    endWithStatus(socket, status, text);
   }
 
   /** Answers 503, with the time after which the client may retry. */
   #refuseAtCapacity(socket: TLSSocket): void {
     const { connectionsMax, retryAfterMs } = this.#setup.limits;
-    this.#logRefusal('capacity', 'too many connections are open', this.#pendingHandshakes.remoteOf(socket));
+    this.#logRefusal('capacity', tooManyConnections, this.#pendingHandshakes.remoteOf(socket));
     const seconds = retryAfterSeconds(retryAfterMs);
     const text = `UNAVAILABLE: ${connectionsMax} connections are open, which is the maximum: try another server, or retry in ${seconds} s`;
     endWithStatus(socket, '503 Service Unavailable', text, `Retry-After: ${seconds}\r\n`);
@@ -421,8 +441,6 @@ export class TlsListener implements AgentListener {
   }
 }
 
-const tooManyConnections = 'too many connections are open';
-
 /** The listening socket's file descriptor, which threads need to share the socket. Node.js has no documented way to get it. */
 const descriptorOf = (server: Server): number | undefined => {
   const handle: unknown = Reflect.get(server, '_handle');
@@ -431,43 +449,10 @@ const descriptorOf = (server: Server): number | undefined => {
   return typeof descriptor === 'number' && descriptor >= 0 ? descriptor : undefined;
 };
 
-/** `headers`: further header lines, each with its line end. */
-const endWithStatus = (socket: Duplex, status: string, text: string, headers: string): void => {
-  const body = `${text}\n`;
-  socket.once('finish', () => socket.destroy());
-  socket.end(
-    `HTTP/1.1 ${status}\r\nConnection: close\r\n${headers}Content-Type: text/plain; charset=utf-8\r\n` +
-      `Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
-  );
-};
-
 const ignoreBrokenSocket = (): void => {
   // Its 'close' event follows.
 };
 
-/** The subprotocols that a client offers. Among them may be the level of the protocol that it understands. */
-const offeredBy = ({ headers }: IncomingMessage): string[] =>
-  headers['sec-websocket-protocol']?.split(',').map((name) => name.trim()) ?? [];
-
-/** The client's first choice among the subprotocols that are known here. */
-const codecAmong = (offered: Iterable<string>): FrameCodec | undefined => {
-  for (const name of offered) {
-    const codec = codecFor(name);
-    if (codec !== undefined) return codec;
-  }
-  return undefined;
-};
-
-/** Why a connection without an identity is refused, for the person who configured its certificate. */
-const certificateProblem = (leaf: X509Certificate | undefined): string =>
-  leaf === undefined
-    ? 'a client certificate from one of the realms is required'
-    : `the client certificate (${printable(leaf.subject)}) was not signed by the CA of any realm: request one from a realm's CA`;
-
 /** OpenSSL takes at most 32 bytes. */
 const sessionContextOf = (clusterId: string): string =>
   createHash('sha256').update(`futurestore agents ${clusterId}`).digest('hex').slice(0, 32);
-
-/** Short, and without characters that a terminal would obey. */
-const printable = (text: string): string =>
-  JSON.stringify(text.slice(0, 80)).replaceAll(/[^\x20-\x7e]/g, '?');
