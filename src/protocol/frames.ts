@@ -53,14 +53,14 @@ export type RequestBody =
     }
   | {
       readonly kind: 'await';
-      /** Empty if there is a pattern. */
+      /** Sets of keys. An alternative is complete when all its keys are resolved. Empty if there is a pattern. */
       readonly alternatives: readonly (readonly string[])[];
       readonly leastGeneration?: number;
       /** How many alternatives must be complete, or how many keys of the pattern. Default: 1. */
       readonly atLeast?: number;
       readonly pattern?: string;
     }
-  /** Who waits for keys that match, at all servers. `after`: `next` of the page before; '' for the first page. */
+  /** Lists the open awaits for matching keys, on all servers. `after` is the previous page's `next`, or '' for the first page. */
   | { readonly kind: 'waits'; readonly pattern: string; readonly after: string; readonly limit: number }
   | { readonly kind: 'subscribe'; readonly patterns: readonly string[]; readonly start: SubscriptionStart }
   | { readonly kind: 'cancel'; readonly request: number }
@@ -85,7 +85,7 @@ export type RequestBody =
   | { readonly kind: 'member_remove'; readonly member: number }
   /** `member` absent: the most up-to-date server becomes the leader. */
   | { readonly kind: 'transfer_leader'; readonly member?: number }
-  /** `end`: the server takes agents again. `graceMs` absent: the server chooses. */
+  /** Moves a server's agents to other servers within `graceMs`, which the server chooses by default. `end` stops the drain instead. */
   | {
       readonly kind: 'drain_server';
       readonly member: number;
@@ -182,7 +182,7 @@ export interface Member {
   readonly name: string;
   readonly peersAddress: string;
   readonly agentsUrl: string;
-  /** Its current role. `joining`: not part of a majority yet. `leaving`: part of it until the present change is done. */
+  /** Its current role. A `joining` server does not vote yet. A `leaving` one votes until the membership change is complete. */
   readonly standing: 'voter' | 'learner' | 'joining' | 'leaving';
   /** The role that was requested for it. */
   readonly wanted: 'voter' | 'learner' | 'removed';
@@ -327,13 +327,14 @@ export type AnswerBody =
       readonly next: string | undefined;
     }
   /**
-   * Either all futures of the alternative, resolved, or exactly one that was rejected. With `atLeast`, the futures of all
-   * complete alternatives.
+   * `futures` are the resolved futures of the alternative with the index `alternative` or, with `atLeast`, of all complete
+   * alternatives. If a rejection ended the await, `futures` has only the rejected future.
    */
   | { readonly kind: 'awaited'; readonly alternative: number; readonly futures: readonly Future[] }
   | { readonly kind: 'waits'; readonly page: WaitsPage }
   /** The cluster time at some moment between the request and its answer. */
   | { readonly kind: 'clock'; readonly clusterTimeMs: number }
+  /** `reset`: the server cannot continue from the requested position, and sends the present state first. */
   | { readonly kind: 'subscribed'; readonly position: Position; readonly reset: boolean }
   | { readonly kind: 'status'; readonly status: ClusterStatus }
   | { readonly kind: 'members'; readonly list: MemberList }
@@ -372,7 +373,7 @@ export interface Push {
 /** A push as a server sends it. */
 export interface SharedPush extends Omit<Push, 'changes'> {
   readonly changes: readonly SharedChange[];
-  /** Other subscriptions that get the same push. Only for clients of level 4; they make one push of it for each. */
+  /** The ids of other subscriptions that get the same changes. The client copies the push for each. Since level 4. */
   readonly also?: readonly number[];
 }
 
@@ -394,9 +395,9 @@ export interface Welcome {
   readonly limits: ProtocolLimits;
   /** The addresses of all servers for agents. */
   readonly endpoints: readonly string[];
-  /** The server's own level. Only for clients of level 5. Absent: the server is older. */
+  /** The server's own level. Since level 5. Absent: the server is older. */
   readonly level?: number;
-  /** The policy variables of the client's identity. Only for clients of level 6. */
+  /** The policy variables of the client's identity. Since level 6. */
   readonly variables?: Readonly<Record<string, string>>;
 }
 
@@ -404,9 +405,9 @@ export interface Welcome {
 export interface Goaway {
   readonly graceMs: number;
   readonly reason: string;
-  /** Where to go, the best server first. Only for clients of level 2. Absent or empty: to any other server. */
+  /** Where to go, the best server first. Since level 2. Absent or empty: to any other server. */
   readonly endpoints?: readonly string[];
-  /** The client may come back to this server if no other one takes it. Only for clients of level 3. */
+  /** The client may come back to this server if no other one takes it. Since level 3. */
   readonly here?: true;
 }
 

@@ -4,11 +4,7 @@
  * time. They handle only the usual forms, and leave the rest to the generated code.
  * test/protocol/plain-messages.test.ts checks that the bytes are the same.
  *
- * The numbers are the field numbers in agent.proto. In the writer, `fork` starts a nested message and `ldelim` ends it. The reader returns
- * Infinity for a number that is too large.
- *
- * `partsLeft` is the reader's remaining budget of fields, which limits memory. It is restored before the generated code reads the same
- * bytes.
+ * In the writer, `fork` starts a nested message and `ldelim` ends it.
  */
 import { noBytes } from '../lib/values/index.ts';
 import { copyBytes } from './bytes.ts';
@@ -31,15 +27,43 @@ import type { StrictReader } from './strict-reader.ts';
 const varintTag = (field: number): number => field << 3;
 const delimitedTag = (field: number): number => (field << 3) | 2;
 
-const operationResolveField = 6;
-const requestWriteField = 5;
-const answerWriteField = 5;
+// The field numbers of the messages in agent.proto.
+const requestFields = { id: 1, timeoutMs: 2, write: 5 } as const;
+const writeFields = { sequence: 1, answeredBelow: 2, operations: 3 } as const;
+const operationFields = { key: 1, resolve: 6 } as const;
+const resolveFields = { value: 1, contentType: 2, sensitive: 3, ttlMs: 4, supersede: 5 } as const;
+const futureFields = {
+  key: 1,
+  generation: 2,
+  state: 3,
+  revision: 4,
+  value: 5,
+  contentType: 6,
+  sensitive: 7,
+  rejection: 8,
+  producer: 9,
+  changedAtMs: 10,
+  expiresAtMs: 11,
+  deadlineAtMs: 12,
+  producerGoneSinceMs: 13,
+  producerLostAtMs: 14,
+} as const;
+const rejectionFields = { code: 1, message: 2 } as const;
+const changeFields = { revision: 1, future: 2 } as const;
+const answerFields = { id: 1, write: 5 } as const;
+const writeResultFields = { revision: 1, results: 2 } as const;
+const operationResultFields = { generation: 1, state: 2, revision: 3, unchanged: 4 } as const;
 
 // ---- to bytes ----
 
-/** For fields without presence: 0 is not written. */
+/** Omits 0, which is protobuf's default. */
 function writeNumber(writer: PlainWriter, field: number, value: number): void {
   if (value !== 0) writer.uint32(varintTag(field)).uint64(numberToSend(value));
+}
+
+/** For `optional` fields: 0 is written too. */
+function writeOptionalNumber(writer: PlainWriter, field: number, value: number | undefined): void {
+  if (value !== undefined) writer.uint32(varintTag(field)).uint64(numberToSend(value));
 }
 
 function writeText(writer: PlainWriter, field: number, value: string): void {
@@ -50,7 +74,7 @@ function writeFlag(writer: PlainWriter, field: number, value: boolean): void {
   if (value) writer.uint32(varintTag(field)).bool(true);
 }
 
-/** Looks at the fields, because an operation from another thread has a copy of `noPreconditions`. */
+/** Comparing with `noPreconditions` by identity would not work: an operation from another thread has a copy of it. */
 const isConditional = ({ ifRevision, ifGeneration, ifAbsent }: Preconditions): boolean =>
   ifRevision !== undefined || ifGeneration !== undefined || ifAbsent === true;
 
@@ -61,13 +85,13 @@ export function writeOperation(writer: PlainWriter, operation: Operation): void 
     return;
   }
   const { key, value, contentType, sensitive, ttlMs, supersede } = operation;
-  writeText(writer, 1, key);
-  writer.uint32(delimitedTag(operationResolveField)).fork();
-  if (value.length > 0) writer.uint32(delimitedTag(1)).bytes(value);
-  writeText(writer, 2, contentType);
-  writeFlag(writer, 3, sensitive);
-  if (ttlMs !== undefined) writer.uint32(varintTag(4)).uint64(numberToSend(ttlMs));
-  writeFlag(writer, 5, supersede);
+  writeText(writer, operationFields.key, key);
+  writer.uint32(delimitedTag(operationFields.resolve)).fork();
+  if (value.length > 0) writer.uint32(delimitedTag(resolveFields.value)).bytes(value);
+  writeText(writer, resolveFields.contentType, contentType);
+  writeFlag(writer, resolveFields.sensitive, sensitive);
+  writeOptionalNumber(writer, resolveFields.ttlMs, ttlMs);
+  writeFlag(writer, resolveFields.supersede, supersede);
   writer.ldelim();
 }
 
@@ -75,26 +99,25 @@ export function writeOperation(writer: PlainWriter, operation: Operation): void 
 export function writeFuture(writer: PlainWriter, future: Future): void {
   const { key, generation, state, revision, value, contentType, sensitive, rejection, producer } = future;
   const { changedAtMs, expiresAtMs, deadlineAtMs, producerGoneSinceMs, producerLostAtMs } = future;
-  writeText(writer, 1, key);
-  writeNumber(writer, 2, generation);
-  writer.uint32(varintTag(3)).int32(stateToMessage(state));
-  writeNumber(writer, 4, revision);
-  if (value !== undefined) writer.uint32(delimitedTag(5)).bytes(value);
-  writeText(writer, 6, contentType);
-  writeFlag(writer, 7, sensitive);
+  writeText(writer, futureFields.key, key);
+  writeNumber(writer, futureFields.generation, generation);
+  writer.uint32(varintTag(futureFields.state)).int32(stateToMessage(state));
+  writeNumber(writer, futureFields.revision, revision);
+  if (value !== undefined) writer.uint32(delimitedTag(futureFields.value)).bytes(value);
+  writeText(writer, futureFields.contentType, contentType);
+  writeFlag(writer, futureFields.sensitive, sensitive);
   if (rejection !== undefined) {
-    writer.uint32(delimitedTag(8)).fork();
-    writeText(writer, 1, rejection.code);
-    writeText(writer, 2, rejection.message);
+    writer.uint32(delimitedTag(futureFields.rejection)).fork();
+    writeText(writer, rejectionFields.code, rejection.code);
+    writeText(writer, rejectionFields.message, rejection.message);
     writer.ldelim();
   }
-  writeText(writer, 9, producer);
-  writeNumber(writer, 10, changedAtMs);
-  if (expiresAtMs !== undefined) writer.uint32(varintTag(11)).uint64(numberToSend(expiresAtMs));
-  if (deadlineAtMs !== undefined) writer.uint32(varintTag(12)).uint64(numberToSend(deadlineAtMs));
-  if (producerGoneSinceMs !== undefined)
-    writer.uint32(varintTag(13)).uint64(numberToSend(producerGoneSinceMs));
-  if (producerLostAtMs !== undefined) writer.uint32(varintTag(14)).uint64(numberToSend(producerLostAtMs));
+  writeText(writer, futureFields.producer, producer);
+  writeNumber(writer, futureFields.changedAtMs, changedAtMs);
+  writeOptionalNumber(writer, futureFields.expiresAtMs, expiresAtMs);
+  writeOptionalNumber(writer, futureFields.deadlineAtMs, deadlineAtMs);
+  writeOptionalNumber(writer, futureFields.producerGoneSinceMs, producerGoneSinceMs);
+  writeOptionalNumber(writer, futureFields.producerLostAtMs, producerLostAtMs);
 }
 
 /** agent.Change */
@@ -102,21 +125,21 @@ export function writeFutureChange(
   writer: PlainWriter,
   { revision, future }: Extract<Change, { kind: 'future' }>,
 ): void {
-  writeNumber(writer, 1, revision);
-  writer.uint32(delimitedTag(2)).fork();
+  writeNumber(writer, changeFields.revision, revision);
+  writer.uint32(delimitedTag(changeFields.future)).fork();
   writeFuture(writer, future);
   writer.ldelim();
 }
 
 /** agent.WriteResult */
 export function writeWriteResult(writer: PlainWriter, { revision, results }: WriteResult): void {
-  writeNumber(writer, 1, revision);
+  writeNumber(writer, writeResultFields.revision, revision);
   for (const result of results) {
-    writer.uint32(delimitedTag(2)).fork();
-    writeNumber(writer, 1, result.generation);
-    writer.uint32(varintTag(2)).int32(stateToMessage(result.state));
-    writeNumber(writer, 3, result.revision);
-    writeFlag(writer, 4, result.unchanged);
+    writer.uint32(delimitedTag(writeResultFields.results)).fork();
+    writeNumber(writer, operationResultFields.generation, result.generation);
+    writer.uint32(varintTag(operationResultFields.state)).int32(stateToMessage(result.state));
+    writeNumber(writer, operationResultFields.revision, result.revision);
+    writeFlag(writer, operationResultFields.unchanged, result.unchanged);
     writer.ldelim();
   }
 }
@@ -124,38 +147,49 @@ export function writeWriteResult(writer: PlainWriter, { revision, results }: Wri
 /** Writes an agent.Answer to a write. For other answers it writes nothing, and returns false. */
 export function writeAnswer(writer: PlainWriter, { id, body }: Answer): boolean {
   if (body.kind !== 'written') return false;
-  writer.uint32(varintTag(1)).uint64(requestIdToSend(id));
-  writer.uint32(delimitedTag(answerWriteField)).fork();
+  writer.uint32(varintTag(answerFields.id)).uint64(requestIdToSend(id));
+  writer.uint32(delimitedTag(answerFields.write)).fork();
   writeWriteResult(writer, body.result);
   writer.ldelim();
   return true;
 }
 
 // ---- from bytes ----
+// Each `tryRead…` function reads a message that ends at the offset `end`. It returns undefined if the message is broken or not in the
+// usual form. The reader's position and its size budget (`partsLeft`) are then rewound, so that the generated code can read the message.
 
 type Resolve = Extract<Operation, { kind: 'resolve' }>;
 
-/** agent.Resolve of a key, up to `end`. Undefined: the bytes are broken, or not as our own encoders write them. */
-function readResolve(reader: StrictReader, end: number, key: string): Resolve | undefined {
+/** What the reader returns for a number above 2^53-1. */
+const tooLarge = Number.POSITIVE_INFINITY;
+/** Not a valid tag, because field numbers start at 1. */
+const noTag = 0;
+
+const readTagBefore = (reader: StrictReader, end: number): number =>
+  reader.pos < end ? reader.tag() : noTag;
+
+/** agent.Resolve */
+function tryReadResolve(reader: StrictReader, end: number, key: string): Resolve | undefined {
   let value: Uint8Array | undefined;
   let contentType = '';
   let sensitive = false;
   let supersede = false;
   let ttlMs: number | undefined;
-  let previousTag = 0;
+  let previousTag = noTag;
   while (reader.pos < end) {
     const tag = reader.tag();
-    // Each field once, and in order. Repeated fields have to be merged, which the generated code does.
+    // The usual form has each field at most once, in ascending order.
     if (tag <= previousTag) return undefined;
     previousTag = tag;
-    if (tag === delimitedTag(1)) value = reader.bytes();
-    else if (tag === delimitedTag(2)) contentType = reader.stringLikelyEqualTo(defaultContentType);
-    else if (tag === varintTag(3)) sensitive = reader.bool();
-    else if (tag === varintTag(4)) ttlMs = reader.uint64();
-    else if (tag === varintTag(5)) supersede = reader.bool();
+    if (tag === delimitedTag(resolveFields.value)) value = reader.bytes();
+    else if (tag === delimitedTag(resolveFields.contentType))
+      contentType = reader.stringLikelyEqualTo(defaultContentType);
+    else if (tag === varintTag(resolveFields.sensitive)) sensitive = reader.bool();
+    else if (tag === varintTag(resolveFields.ttlMs)) ttlMs = reader.uint64();
+    else if (tag === varintTag(resolveFields.supersede)) supersede = reader.bool();
     else return undefined;
   }
-  if (reader.pos !== end || ttlMs === Number.POSITIVE_INFINITY) return undefined;
+  if (reader.pos !== end || ttlMs === tooLarge) return undefined;
   return {
     kind: 'resolve',
     key,
@@ -168,19 +202,20 @@ function readResolve(reader: StrictReader, end: number, key: string): Resolve | 
   };
 }
 
-/** The next operation, if it is a resolve without preconditions. Otherwise undefined. */
-function readResolveOperation(reader: StrictReader, end: number): Resolve | undefined {
-  if (end > reader.len || reader.pos === end || reader.tag() !== delimitedTag(1)) return undefined;
+/** agent.Operation, if it is a resolve without preconditions. */
+function tryReadResolveOperation(reader: StrictReader, end: number): Resolve | undefined {
+  if (end > reader.len || reader.pos === end || reader.tag() !== delimitedTag(operationFields.key))
+    return undefined;
   const key = reader.stringVerify();
-  if (reader.pos >= end || reader.tag() !== delimitedTag(operationResolveField)) return undefined;
+  if (readTagBefore(reader, end) !== delimitedTag(operationFields.resolve)) return undefined;
   const length = reader.size();
-  return reader.pos + length === end ? readResolve(reader, end, key) : undefined;
+  return reader.pos + length === end ? tryReadResolve(reader, end, key) : undefined;
 }
 
 /** agent.Operation of `length` bytes. Throws as `operationFromMessage` does, and a RangeError for broken bytes. */
 export function readOperation(reader: StrictReader, length: number): Operation {
   const { pos, partsLeft } = reader;
-  const plain = readResolveOperation(reader, reader.pos + length);
+  const plain = tryReadResolveOperation(reader, reader.pos + length);
   if (plain !== undefined) return plain;
   reader.rewind(pos, partsLeft);
   return operationFromMessage(messages.agent.Operation.decode(reader.reader, length));
@@ -192,48 +227,53 @@ export function readOperation(reader: StrictReader, length: number): Operation {
  */
 export function readWriteRequest(reader: StrictReader, length: number): Request | undefined {
   const { pos, partsLeft } = reader;
-  const request = readWrite(reader, reader.pos + length);
+  const request = tryReadRequest(reader, reader.pos + length);
   if (request === undefined) reader.rewind(pos, partsLeft);
   return request;
 }
 
-function readWrite(reader: StrictReader, end: number): Request | undefined {
-  if (end > reader.len || reader.pos >= end || reader.tag() !== varintTag(1)) return undefined;
+/** agent.Request, if it consists of an id, an optional timeout and a write, in this order. */
+function tryReadRequest(reader: StrictReader, end: number): Request | undefined {
+  if (end > reader.len || readTagBefore(reader, end) !== varintTag(requestFields.id)) return undefined;
   const id = reader.uint64();
   let timeoutMs: number | undefined;
-  let tag = reader.pos < end ? reader.tag() : 0;
-  if (tag === varintTag(2)) {
+  let tag = readTagBefore(reader, end);
+  if (tag === varintTag(requestFields.timeoutMs)) {
     timeoutMs = reader.uint64();
-    tag = reader.pos < end ? reader.tag() : 0;
+    tag = readTagBefore(reader, end);
   }
-  if (tag !== delimitedTag(requestWriteField) || timeoutMs === Number.POSITIVE_INFINITY) return undefined;
-  if (reader.size() !== end - reader.pos) return undefined;
+  if (tag !== delimitedTag(requestFields.write) || timeoutMs === tooLarge) return undefined;
+  const writeLength = reader.size();
+  if (reader.pos + writeLength !== end) return undefined;
+  const body = tryReadWrite(reader, end);
+  if (body === undefined) return undefined;
+  return timeoutMs === undefined ? { id, body } : { id, timeoutMs, body };
+}
+
+/** agent.Write, if all its operations are resolves without preconditions. */
+function tryReadWrite(reader: StrictReader, end: number): Request['body'] | undefined {
   let sequence = 0;
   let answeredBelow = 0;
   const operations: Operation[] = [];
-  let previousTag = 0;
+  let previousTag = noTag;
   while (reader.pos < end) {
-    tag = reader.tag();
+    const tag = reader.tag();
+    const isOperation = tag === delimitedTag(writeFields.operations);
     // Fields must be in order, and only the operations may repeat.
-    if (tag < previousTag || (tag === previousTag && tag !== delimitedTag(3))) return undefined;
+    if (tag < previousTag || (tag === previousTag && !isOperation)) return undefined;
     previousTag = tag;
-    if (tag === varintTag(1)) sequence = reader.uint64();
-    else if (tag === varintTag(2)) answeredBelow = reader.uint64();
-    else if (tag === delimitedTag(3)) {
+    if (tag === varintTag(writeFields.sequence)) sequence = reader.uint64();
+    else if (tag === varintTag(writeFields.answeredBelow)) answeredBelow = reader.uint64();
+    else if (isOperation) {
       if (operations.length === limits.operationsPerWriteMax) return undefined;
-      const size = reader.size();
-      // An operation that claims to extend beyond the write is limited to `end + 1`, so it fails here or at the check after the loop.
-      const operation = readResolveOperation(reader, Math.min(reader.pos + size, end + 1));
+      const operationLength = reader.size();
+      // A length that overruns the write is capped one byte past `end`. If it were capped at `end`, the overrun could go unnoticed.
+      const operationEnd = Math.min(reader.pos + operationLength, end + 1);
+      const operation = tryReadResolveOperation(reader, operationEnd);
       if (operation === undefined) return undefined;
       operations.push(operation);
     } else return undefined;
   }
-  if (
-    reader.pos !== end ||
-    sequence === Number.POSITIVE_INFINITY ||
-    answeredBelow === Number.POSITIVE_INFINITY
-  )
-    return undefined;
-  const body = { kind: 'write', sequence, answeredBelow, operations } as const;
-  return timeoutMs === undefined ? { id, body } : { id, timeoutMs, body };
+  if (reader.pos !== end || sequence === tooLarge || answeredBelow === tooLarge) return undefined;
+  return { kind: 'write', sequence, answeredBelow, operations };
 }

@@ -6,7 +6,7 @@ import type { DerElement } from './der.ts';
 
 export interface SignatureAlgorithm {
   readonly oid: string;
-  /** The hash's name in Node.js. Null if it is built into the algorithm, and undefined if either is unknown. */
+  /** The hash's name in Node.js. Null if the algorithm has a built-in hash. Undefined if the algorithm or its hash is unknown. */
   readonly hash: string | null | undefined;
 }
 
@@ -38,11 +38,14 @@ const pssHashes: ReadonlyMap<string, string> = new Map([
 /** RFC 4055, 3.1: the hash is the optional first parameter, and SHA-1 by default. */
 const pssHashIn = (bytes: Buffer, parameters: DerElement | undefined): string | undefined => {
   if (parameters?.tag !== derTags.sequence) return undefined;
-  const [hash] = derElementsIn(bytes, parameters);
-  if (hash?.tag !== derTags.explicit0) return 'sha1';
-  return pssHashes.get(objectIdentifierIn(bytes, firstChildOf(bytes, firstChildOf(bytes, hash))));
+  const [firstParameter] = derElementsIn(bytes, parameters);
+  if (firstParameter?.tag !== derTags.explicit0) return 'sha1';
+  const hashAlgorithm = firstChildOf(bytes, firstParameter);
+  const hashOid = objectIdentifierIn(bytes, firstChildOf(bytes, hashAlgorithm));
+  return pssHashes.get(hashOid);
 };
 
+/** Reads an AlgorithmIdentifier: a sequence of the algorithm's OID and its optional parameters. */
 export const signatureAlgorithmIn = (bytes: Buffer, identifier: DerElement): SignatureAlgorithm => {
   const [, parameters] = derElementsIn(bytes, identifier);
   const oid = objectIdentifierIn(bytes, firstChildOf(bytes, identifier));
@@ -59,8 +62,10 @@ export const isValidSignature = (
   if (hash === undefined) return undefined;
   try {
     if (oid !== rsaPss) return verify(hash, signed, key, signature);
-    // Node.js cannot verify a signature whose mask function uses a different hash, so a failure proves nothing.
-    return verify(hash, signed, { key, padding: constants.RSA_PKCS1_PSS_PADDING }, signature) || undefined;
+    const isVerified = verify(hash, signed, { key, padding: constants.RSA_PKCS1_PSS_PADDING }, signature);
+    if (isVerified) return true;
+    // The signature may still be valid: RSA-PSS allows a second, different hash for its padding, which Node.js does not support.
+    return undefined;
   } catch {
     // The key is of another type than the signature.
     return false;

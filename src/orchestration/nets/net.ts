@@ -41,10 +41,7 @@ export interface Net {
   readonly isUntimed?: true;
 }
 
-/**
- * More tokens in one place, or a heavier arc, are refused: sums of them must stay exact in 32-bit integers, which the
- * state space is made of.
- */
+/** The limit for a place's initial tokens and for an arc's weight. The analysis uses 32-bit integers, which must hold their sum. */
 export const tokensMax = 2 ** 30 - 1;
 
 /** A net that cannot be analysed or written: the message says which node or arc is wrong. */
@@ -52,7 +49,7 @@ export class NetError extends Error {
   override readonly name = 'NetError';
 }
 
-/** The most that a marking can count in one place. */
+/** The limit for the tokens that accumulate in a place as transitions fire: the largest signed 32-bit integer. */
 export const countedTokensMax = 2 ** 31 - 1;
 
 /** Thrown before a 32-bit token count overflows, which would make all later results wrong. */

@@ -26,42 +26,35 @@ export interface NodeRecordInputs {
   readonly version: string;
 }
 
-/** Whether the node has reported since its relay's record expired. A machine that is switched off must not reappear. */
-const hasOutlivedRelay = ({ expiredAtMs = Infinity }: SeenNodeRecord, reportedAtClusterMs = 0): boolean =>
-  reportedAtClusterMs > expiredAtMs;
+/** The writes that bring the node records in line with PuppetDB. */
+export const nodeRecordOperations = (inputs: NodeRecordInputs): readonly Operation[] => [
+  ...updates(inputs),
+  ...deletions(inputs),
+];
 
-/** The writes that bring the node records in line with PuppetDB. A relay's record is never touched before it has expired. */
-export const nodeRecordOperations = ({
+/** Writes the records that are missing or outdated. */
+const updates = ({
   agents,
-  isManaged,
   nodeRecords,
   principal,
   aheadMs,
   version,
 }: NodeRecordInputs): readonly Operation[] => {
   const operations: Operation[] = [];
-  const puppetDbNodes = new Set<string>();
   for (const { name, lastReportMs, facts = {} } of agents) {
-    puppetDbNodes.add(name);
+    // Skip a name that cannot be part of a key.
+    if (!isSegment(name)) continue;
     const nodeRecord = nodeRecords.get(name);
     const reportedAtClusterMs =
       lastReportMs === undefined ? undefined : Math.max(0, Math.round(lastReportMs - aheadMs));
-    // Skip a name that cannot be part of a key.
-    if (!isSegment(name)) continue;
-    if (nodeRecord !== undefined) {
-      const keepsRecord =
-        nodeRecord.producer === principal
-          ? isUpToDate(nodeRecord, reportedAtClusterMs, facts)
-          : !hasOutlivedRelay(nodeRecord, reportedAtClusterMs);
-      if (keepsRecord) continue;
-    }
+    if (!needsWrite(nodeRecord, principal, reportedAtClusterMs, facts)) continue;
     const value = writeNodeRecord({
       version,
       // Such a node accepts only orders to run the Puppet agent.
       takes: ['agent'],
       variables: {},
       facts,
-      // The id of the relay's process, which is a constant here.
+      // A relay puts the id of its process here. Without a relay, a constant takes its place.
       start: 'puppetdb',
       // Marks a node whose Puppet agent decides by itself when it runs.
       ownSchedule: reportedAtClusterMs === undefined ? {} : { lastReportMs: reportedAtClusterMs },
@@ -72,15 +65,37 @@ export const nodeRecordOperations = ({
       resolveOperation(nodeRecordKey(name), value, { contentType: recordContentType, ...condition }),
     );
   }
+  return operations;
+};
+
+/** Deletes the bridge's own records of nodes that PuppetDB no longer knows. */
+const deletions = ({ agents, nodeRecords, principal, isManaged }: NodeRecordInputs): readonly Operation[] => {
+  const puppetDbNodes = new Set(agents.map(({ name }) => name));
+  const operations: Operation[] = [];
   for (const [node, { producer, revision }] of nodeRecords)
     if (producer === principal && isManaged(node) && !puppetDbNodes.has(node))
       operations.push(deleteOperation(nodeRecordKey(node), { ifRevision: revision }));
   return operations;
 };
 
-/** A report time that is later by at most this counts as unchanged, because the clock offset varies between measurements. */
+const needsWrite = (
+  nodeRecord: SeenNodeRecord | undefined,
+  bridgePrincipal: string,
+  reportedAtClusterMs: number | undefined,
+  facts: AgentFacts['facts'],
+): boolean => {
+  if (nodeRecord === undefined) return true;
+  if (nodeRecord.producer === bridgePrincipal) return !isUpToDate(nodeRecord, reportedAtClusterMs, facts);
+  // A relay's record is replaced only if it has expired and the node has reported to PuppetDB since then. Otherwise a machine that is
+  // switched off would reappear.
+  const { expiredAtMs } = nodeRecord;
+  if (expiredAtMs === undefined || reportedAtClusterMs === undefined) return false;
+  return reportedAtClusterMs > expiredAtMs;
+};
+
+/** The measured clock offset varies, so a report time must advance by more than this to count as a new report. */
 const jitterMs = 1_000;
-/** A report time that is earlier by more than this is written too: the node's clock was set back. */
+/** If the report time goes back by more than this, the node's clock was set back, and the record is updated too. */
 const setBackMs = 60_000;
 
 const isUpToDate = (
@@ -88,7 +103,8 @@ const isUpToDate = (
   reportedAtClusterMs: number | undefined,
   facts: AgentFacts['facts'],
 ): boolean => {
-  const laterMs = (reportedAtClusterMs ?? 0) - (nodeRecord.ownSchedule?.lastReportMs ?? 0);
+  const advanceMs = (reportedAtClusterMs ?? 0) - (nodeRecord.ownSchedule?.lastReportMs ?? 0);
   const hasSameFacts = defaultFacts.every((name) => nodeRecord.facts?.[name] === facts[name]);
-  return laterMs <= jitterMs && laterMs >= -setBackMs && hasSameFacts;
+  const hasSameReportTime = -setBackMs <= advanceMs && advanceMs <= jitterMs;
+  return hasSameReportTime && hasSameFacts;
 };

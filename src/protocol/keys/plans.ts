@@ -55,18 +55,22 @@ export type ParsedPlanKey =
       readonly by: string;
     };
 
-/** Parses the keys below a run. Undefined for all other keys. */
+/** Parses `plans/PLAN/runs/RUN` and the keys below it. Undefined for all other keys. */
 export const parsePlanKey = (key: string): ParsedPlanKey | undefined => {
-  const [root, plan = '', folder, run = '', subkey, step, realm, name, extraSegment] = key.split('/', 9);
+  const [root, plan = '', folder, run = '', subkey, step, afterStep, name, extraSegment] = key.split('/', 9);
   if (root !== 'plans' || folder !== 'runs' || run === '' || extraSegment !== undefined) return undefined;
   if (subkey === undefined) return { kind: 'run', plan, run };
   if (subkey === 'result' && step === undefined) return { kind: 'result', plan, run };
   if (subkey !== 'approvals' || step === undefined) return undefined;
-  // After the step comes nothing, 'question', or the realm and name of the person who answers.
-  if (realm === undefined) return { kind: 'approval', plan, run, step };
-  if (name === undefined) return realm === 'question' ? { kind: 'question', plan, run, step } : undefined;
-  // Refuse a colon in the realm. Otherwise a:b/c and a/b:c would be two answers of one principal.
-  return realm.includes(':') ? undefined : { kind: 'answer', plan, run, step, by: `${realm}:${name}` };
+  // …/approvals/STEP
+  if (afterStep === undefined) return { kind: 'approval', plan, run, step };
+  // …/approvals/STEP/question
+  if (name === undefined) return afterStep === 'question' ? { kind: 'question', plan, run, step } : undefined;
+  // …/approvals/STEP/REALM/NAME
+  const realm = afterStep;
+  // With a colon in the realm, the principal a:b:c could answer twice: at a:b/c and at a/b:c.
+  if (realm.includes(':')) return undefined;
+  return { kind: 'answer', plan, run, step, by: `${realm}:${name}` };
 };
 
 /** Any parsed key that belongs to a plan run. */

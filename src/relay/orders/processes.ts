@@ -6,13 +6,13 @@ import { everyProcess, isAlive } from '../../orchestration/processes/index.ts';
 import type { ProcessId, ProcessStat } from '../../orchestration/processes/index.ts';
 import { isInTransaction } from './package-transactions.ts';
 
-/** The roots and their descendants. Daemons that they have started are not among them. */
+/** The roots and their descendants. A daemon that has detached has a new parent, so it is not a descendant. */
 const treeOf = (
   all: readonly ProcessStat[],
   isRoot: (entry: ProcessStat) => boolean,
 ): ReadonlySet<ProcessStat> => {
   const found = new Set(all.filter(isRoot));
-  // The set grows while it is walked.
+  // Iterating over a Set also visits the entries added meanwhile, so this finds the children's children too.
   for (const { pid } of found) for (const entry of all) if (entry.parent === pid) found.add(entry);
   return found;
 };
@@ -21,8 +21,8 @@ const treeOf = (
 export const pidsOfTree = (root: number): readonly number[] =>
   [...treeOf(everyProcess(), ({ pid }) => pid === root)].map(({ pid }) => pid);
 
-/** A membership test. It also compares start times, because process ids are reused. */
-const isAmong = (processes: Iterable<ProcessId>): ((entry: ProcessId) => boolean) => {
+/** Returns a test for whether a process is one of these. It also compares start times, because process ids are reused. */
+const membershipTest = (processes: Iterable<ProcessId>): ((entry: ProcessId) => boolean) => {
   const starts = new Map([...processes].map(({ pid, startedAt }) => [pid, startedAt]));
   return ({ pid, startedAt }) => starts.get(pid) === startedAt;
 };
@@ -42,35 +42,44 @@ const pollMs = 50;
 /**
  * Stops a process and its descendants: with SIGTERM, and after `graceMs` with SIGKILL. Puppet starts each command in a session of its
  * own, so a signal to its process group would not reach them.
- *
- * A process can start a child and exit between two scans. The orphan is found by its session, if this process or a member of the tree
- * leads it. Daemons that were there before are left running.
  */
 export const stopProcessTree = async (root: number, graceMs: number): Promise<void> => {
-  const before = everyProcess();
-  let tree = treeOf(before, ({ pid }) => pid === root);
-  const existedBefore = isAmong(before);
-  const sessionLeaders = new Set([process.pid]);
+  const processesAtStart = everyProcess();
+  const existedAtStart = membershipTest(processesAtStart);
+  let tree = treeOf(processesAtStart, ({ pid }) => pid === root);
+  // The Unix sessions that this process or a member of the tree leads. A session's id is the pid of its leader.
+  const ownSessions = new Set([process.pid]);
   sendSignal(tree, 'SIGTERM');
-  const endMs = performance.now() + graceMs;
+  const killAtMs = performance.now() + graceMs;
   while (tree.size > 0) {
-    for (const { pid, session } of tree) if (pid === session) sessionLeaders.add(pid);
+    for (const { pid, session } of tree) if (pid === session) ownSessions.add(session);
     await sleep(pollMs);
-    const isMember = isAmong(tree);
-    // Checked before the scan: a member that exits during the scan may leave a child that the scan misses.
-    const living = [...tree].filter(isAlive);
-    const all = everyProcess();
-    const inSessions = all.filter(({ session }) => sessionLeaders.has(session));
-    // Older daemons that share one of these sessions, and their children.
-    const spared = treeOf(inSessions, (entry) => existedBefore(entry) && !isMember(entry));
-    const found = treeOf(
-      all,
-      (entry) => isMember(entry) || (sessionLeaders.has(entry.session) && !spared.has(entry)),
-    );
-    // An empty scan ends the loop only if no member was alive just before it.
-    tree = found.size > 0 ? found : new Set(living);
-    if (performance.now() >= endMs) sendSignal(tree, 'SIGKILL');
+    const aliveBeforeScan = new Set([...tree].filter(isAlive));
+    const currentTree = rescanTree(tree, ownSessions, existedAtStart);
+    // A member that exits during a scan may leave a child that the scan misses. So if a scan finds nothing although members were alive
+    // just before it, they stay in the tree, which causes one more scan.
+    tree = currentTree.size > 0 ? currentTree : aliveBeforeScan;
+    if (performance.now() >= killAtMs) sendSignal(tree, 'SIGKILL');
   }
+};
+
+/**
+ * Finds the members of `previousTree` that are still running, their orphans, and the descendants of both.
+ *
+ * An orphan is left if a member starts a child and exits between two scans. It is recognised by its session. The same session can also
+ * contain daemons that had detached before the tree was told to stop; those and their children are left running.
+ */
+const rescanTree = (
+  previousTree: ReadonlySet<ProcessStat>,
+  ownSessions: ReadonlySet<number>,
+  existedAtStart: (entry: ProcessId) => boolean,
+): ReadonlySet<ProcessStat> => {
+  const all = everyProcess();
+  const wasMember = membershipTest(previousTree);
+  const inOwnSessions = all.filter(({ session }) => ownSessions.has(session));
+  const olderDaemons = treeOf(inOwnSessions, (entry) => existedAtStart(entry) && !wasMember(entry));
+  const possibleOrphans = new Set(inOwnSessions.filter((entry) => !olderDaemons.has(entry)));
+  return treeOf(all, (entry) => wasMember(entry) || possibleOrphans.has(entry));
 };
 
 /**

@@ -20,7 +20,7 @@ interface Answer {
 
 export interface Discovery {
   readonly srvRecords: (name: string) => Promise<readonly SrvRecord[]>;
-  /** How long a server may stay silent while there are others to try. The command waits only 30 s for the node. */
+  /** The timeout for probing a server if there are others to try. It is short, because the user's command waits only 30 s in all. */
   readonly probeMs: number;
 }
 
@@ -29,14 +29,30 @@ const answerBytesMax = 16 * 1024 * 1024;
 
 const unavailable = (message: string): Error => new FuturestoreError('UNAVAILABLE', message);
 
-/** Sorts SRV records by priority, and at random by weight within each. As in Puppet, a weight of 0 is a tenth of a weight of 1. */
+/**
+ * A random sort key for a weighted shuffle. It is exponentially distributed, so a record's chance to draw the lowest key is proportional
+ * to its weight. As in Puppet, a weight of 0 counts as 0.1.
+ */
+const weightedDraw = (weight: number): number => -Math.log(Math.random()) / Math.max(weight, 0.1);
+
+/** Sorts SRV records by priority, and at random by weight within each priority. */
 const inSrvOrder = (records: readonly SrvRecord[]): readonly Address[] =>
   records
-    .map((record) => ({ ...record, draw: -Math.log(Math.random()) / Math.max(record.weight, 0.1) }))
+    .map((record) => ({ ...record, draw: weightedDraw(record.weight) }))
     .toSorted((a, b) => a.priority - b.priority || a.draw - b.draw)
     .map(({ name, port }) => ({ host: name, port: String(port) }));
 
-/** For one order or question: the server and the environment are chosen once. */
+/** The servers in `server_list`, such as `a:8140, b`. If that is empty, the one in `server`. */
+const configuredServers = ({ server, serverport, server_list: list }: PuppetSettings): readonly Address[] => {
+  const entries = list.split(',').filter((entry) => entry.trim() !== '');
+  if (entries.length === 0) return [{ host: server, port: serverport }];
+  return entries.map((entry) => {
+    const [host = '', port = serverport] = entry.trim().split(':');
+    return { host, port };
+  });
+};
+
+/** An instance chooses its server and environment once, so it is meant for one job, such as an order. */
 export class PuppetConnection {
   readonly #settings: PuppetSettings;
   readonly #discovery: Discovery;
@@ -66,33 +82,21 @@ export class PuppetConnection {
     return (this.#environment ??= this.#findEnvironment(signal));
   }
 
-  /** SRV records come first, then `server_list`. `server` applies only without a list. */
+  /** The first usable server, trying those from SRV records before the configured ones. A single candidate is not probed. */
   async #findServer(signal: AbortSignal): Promise<Address> {
-    const {
-      server,
-      serverport,
-      server_list: list,
-      use_srv_records: usesSrv,
-      srv_domain: domain,
-    } = this.#settings;
+    const { use_srv_records: usesSrv, srv_domain: domain } = this.#settings;
     const records =
       usesSrv === 'true' && domain !== undefined && domain !== ''
         ? await this.#discovery.srvRecords(`_x-puppet._tcp.${domain}`).catch(() => [])
         : [];
-    const entries = list.split(',').filter((entry) => entry.trim() !== '');
-    const configured = entries.map((entry): Address => {
-      const [host = '', port = serverport] = entry.trim().split(':');
-      return { host, port };
-    });
-    const candidates = [
-      ...inSrvOrder(records),
-      ...(entries.length > 0 ? configured : [{ host: server, port: serverport }]),
-    ];
+    const candidates = [...inSrvOrder(records), ...configuredServers(this.#settings)];
     const [only] = candidates;
     if (only !== undefined && candidates.length === 1) return only;
     const problems: string[] = [];
     for (const address of candidates) {
-      const problem = await this.#problemOf(address, address === candidates.at(-1), signal);
+      const isLast = address === candidates.at(-1);
+      const withinMs = isLast ? answerWithinMs : this.#discovery.probeMs;
+      const problem = await this.#probe(address, withinMs, signal);
       if (problem === undefined) return address;
       problems.push(`${address.host}:${address.port} (${problem})`);
     }
@@ -103,8 +107,7 @@ export class PuppetConnection {
    * Why a server is unusable, or undefined. A server that is starting or stopping answers with 503. Puppet Server 6 has the status under
    * another name.
    */
-  async #problemOf(address: Address, isLast: boolean, signal: AbortSignal): Promise<string | undefined> {
-    const withinMs = isLast ? answerWithinMs : this.#discovery.probeMs;
+  async #probe(address: Address, withinMs: number, signal: AbortSignal): Promise<string | undefined> {
     try {
       let { status } = await this.#request(address, '/status/v1/simple/server', withinMs, signal);
       if (status === 404)
@@ -145,12 +148,14 @@ export class PuppetConnection {
     }
   }
 
+  /** The environment that the last Puppet run ended up in, if that was an agent run which started in the configured environment. */
   #lastRunEnvironment(configured: string): string | undefined {
     const summary = readFileIfThere(this.#settings.lastrunfile) ?? '';
+    // The summary is YAML, with indented lines such as `run_mode: agent`.
     const value = (name: string): string | undefined =>
       new RegExp(`^ +${name}: ['"]?(\\w+)`, 'm').exec(summary)?.[1];
-    const isOfAgent = value('run_mode') === 'agent' && value('initial_environment') === configured;
-    return isOfAgent ? value('converged_environment') : undefined;
+    const isComparableRun = value('run_mode') === 'agent' && value('initial_environment') === configured;
+    return isComparableRun ? value('converged_environment') : undefined;
   }
 
   #request({ host, port }: Address, path: string, withinMs: number, signal: AbortSignal): Promise<Answer> {
@@ -178,7 +183,7 @@ export class PuppetConnection {
             chunks.push(chunk);
             if (bytes > answerBytesMax) outgoing.destroy(new Error('its response is too large'));
           });
-          // The only sign of a connection that ends within the answer.
+          // If the connection is lost in the middle of the body, only the response reports an error.
           response.once('error', (error) => reject(new Error(`its response was cut off (${error.message})`)));
           response.once('end', () =>
             resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks) }),

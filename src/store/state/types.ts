@@ -72,9 +72,9 @@ export type CommandBody =
       readonly resume: boolean;
       readonly connection: number;
       /**
-       * When the agent asked for the session, in cluster time as its server estimated it. This can be long before the
-       * entry's time, because a command waits while there is no leader. Absent if no agent asked, because
-       * a server attaches one of its sessions again by itself. The replicated state does not depend on this field.
+       * When the agent asked for the session, in its server's estimate of cluster time. This can be long before the entry's
+       * time, because a command waits while there is no leader. Absent if a server reattaches the session on its own
+       * initiative. The replicated state does not depend on this field.
        */
       readonly askedAtMs?: number;
       /** Absent as long as the cluster has no policies or revocations of its own. */
@@ -92,11 +92,12 @@ export type CommandBody =
   /** The leader no longer hears from this incarnation. */
   | { readonly kind: 'server_lost'; readonly member: number; readonly incarnation: number }
   /**
-   * Adds a server as a learner, or as a voter if it replaces another member. The result has its id, which is at least
-   * `least`. The same command again, before the server has become a member, gives the same id.
+   * Adds a server as a learner, or as a voter if it replaces another member. The result has the new member's id. If the
+   * command is repeated before the server has become a member, the result has the same id.
    */
   | ({
       readonly kind: 'member_add';
+      /** The lowest id that the new member may get. */
       readonly least: number;
       readonly name: string;
       readonly peersAddress: string;
@@ -107,7 +108,7 @@ export type CommandBody =
   | ({ readonly kind: 'member_promote'; readonly member: number } & AskedBy)
   | ({ readonly kind: 'member_remove'; readonly member: number } & AskedBy)
   | AccessCommand
-  /** New keys for agents' TLS session tickets. Ignored unless `number` follows that of the present keys. */
+  /** New keys for agents' TLS session tickets. Sets of keys are numbered, and the command is ignored unless `number` is the next one. */
   | { readonly kind: 'ticket_keys'; readonly number: number; readonly keys: Uint8Array }
   /** Each item is ignored if it comes too early, or if the future or session has changed since. */
   | {
@@ -116,7 +117,7 @@ export type CommandBody =
       readonly sessions: readonly DueSession[];
     };
 
-/** The identity that is stored with the values that a write gives to these keys. It is opaque to the state. */
+/** The writer's identity, to be stored with the values of `keys` so that the servers can later act for it. The state does not parse it. */
 export interface Authorship {
   readonly author: string;
   readonly keys: readonly string[];
@@ -124,7 +125,7 @@ export interface Authorship {
 
 /** The audit events that a write records. A note is one event's content, which the state does not interpret. */
 export interface WriteEvents {
-  /** The number of the proposing server's last event. A server that has skipped events catches up with it. */
+  /** Events are numbered, and this is the proposing server's latest number. A server that has skipped events continues from it. */
   readonly lastNumber: number;
   readonly notes: readonly EventNote[];
 }
@@ -146,9 +147,9 @@ export type AccessCommand =
       readonly document: Uint8Array;
       readonly ifRevision?: number;
       /**
-       * Makes quotas strict from now on: a value counts for the principal that wrote it, also if another one declared the
-       * key; and a principal beyond its quota may not replace a value by a declaration. Absent if a server of the cluster
-       * may not know strict quotas.
+       * Turns on two stricter quota rules from now on. Absent if a server of the cluster may be too old to know them.
+       * - A value is charged to the principal that wrote it, even if another principal declared the key.
+       * - A principal that is over its quota may not replace a value with a pending future.
        */
       readonly strictQuotas?: true;
       /** Asked for in a server's own shell, so no policy has to allow it. `by` only names the server, for the audit. */
@@ -255,16 +256,16 @@ export interface ChangesPage {
   readonly upTo: number;
   /** How many comparisons of a key with a pattern were made. */
   readonly looked: number;
-  /** Whether the patterns match too many keys to sort them for each page. Pass this to the query of the next page. */
+  /** A hint for the next page's query: too many keys match to collect and sort them, so the search walks all revisions instead. */
   readonly manyKeys: boolean;
 }
 
 export interface ListQuery {
   readonly pattern: Pattern;
   /**
-   * A pattern with `*` that contains `pattern`, and whose keys the reader may all see. The search then visits only these
-   * keys, so its duration says nothing about hidden ones. This needs an index for each shape of pattern (`a/*` and `b/*`
-   * have the same shape), and only a few shapes have one.
+   * Restricts the search to keys that the reader may see, so that its duration reveals nothing about hidden keys. This
+   * pattern has a `*`, and matches every key that `pattern` matches. The restriction needs an index for the pattern's
+   * shape (`a/*` and `b/*` have the same shape), and only a few shapes have one.
    */
   readonly within?: Pattern | undefined;
   /** Only keys after this one. '' begins with the first key. */

@@ -25,30 +25,31 @@ interface PeerCertificates {
 
 const dataOf = (file: string): unknown => parseYaml(readText(file, 'the file')).data;
 
-/** As in TLS: the chain may go through the certificates of both files, and must end at a root that is among the trusted ones. */
-const isIssuedBy = (cert: string, ca: string): boolean => {
-  const [own, trusted] = [certificatesIn(cert), certificatesIn(ca)];
+/** Whether the first certificate in `certPem` leads to a root in `caPem`. As in TLS, intermediates may come from either file. */
+const chainsToTrustedRoot = (certPem: string, caPem: string): boolean => {
+  const own = certificatesIn(certPem);
+  const trusted = certificatesIn(caPem);
   const chain = new Set(own.slice(0, 1));
-  // Iterating over a Set also visits the entries added meanwhile.
-  for (const link of chain) for (const issuer of issuersOf(link, [...own, ...trusted])) chain.add(issuer);
-  const reached = new Set([...chain].map(({ fingerprint256 }) => fingerprint256));
-  return trusted.some((one) => one.subject === one.issuer && reached.has(one.fingerprint256));
+  // Iterating over a Set also visits the entries added meanwhile, so this follows the issuers all the way up.
+  for (const certificate of chain) {
+    for (const issuer of issuersOf(certificate, [...own, ...trusted])) chain.add(issuer);
+  }
+  const chainFingerprints = new Set([...chain].map(({ fingerprint256 }) => fingerprint256));
+  const roots = trusted.filter(({ subject, issuer }) => subject === issuer);
+  return roots.some((root) => chainFingerprints.has(root.fingerprint256));
 };
 
-/**
- * Rejects a certificate that the other servers would refuse, although this server would start with it. `files` are the paths of
- * `texts`.
- */
-const checkPeerCertificate = (files: PeerCertificates, texts: PeerCertificates): void => {
+/** Rejects a certificate that the other servers would refuse, although this server would start with it. */
+const checkPeerCertificate = (paths: PeerCertificates, texts: PeerCertificates): void => {
   const refused = (problem: string): FuturestoreError =>
     new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `the other servers would refuse this one: ${files.cert} ${problem}`,
+      `the other servers would refuse this one: ${paths.cert} ${problem}`,
     );
   const { role, issuer } = certificateFacts(texts.cert);
-  if (!isIssuedBy(texts.cert, texts.ca))
+  if (!chainsToTrustedRoot(texts.cert, texts.ca))
     throw refused(
-      `was not issued by a CA in ${files.ca}, but by ${JSON.stringify(issuer)}: use a certificate from this cluster. ` +
+      `was not issued by a CA in ${paths.ca}, but by ${JSON.stringify(issuer)}: use a certificate from this cluster. ` +
         'With your own CA, the two files must contain the whole chain up to the root',
     );
   if (role === 'server' || role === 'client')
@@ -62,7 +63,7 @@ export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Finding
   const keyProblem = backup && (await publicKeysProblem(backup.publicKeys, 'backup.to_keys'));
   if (keyProblem !== undefined) throw new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${keyProblem}`);
   const settings = effectiveSettings(dataOf(file));
-  const found = await credentialsIn([agents.cert, peers.ca, peers.cert]);
+  const certificates = await credentialsIn([agents.cert, peers.ca, peers.cert]);
   checkPeerCertificate(peers, texts.peers);
   return {
     what: `the settings of server ${self.id} (${self.name})`,
@@ -71,13 +72,13 @@ export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Finding
         headings: ['SETTING', 'VALUE', ''],
         rows: settings.map(({ setting, value, isDefault }) => [setting, value, isDefault ? 'default' : '']),
       },
-      credentialTable(found),
+      credentialTable(certificates),
     ],
     warnings: [
-      ...expiryWarnings(found, nowMs),
+      ...expiryWarnings(certificates, nowMs),
       ...revocationListWarnings(readPolicyDocument(configuration.policyFile).realms, nowMs),
     ],
-    data: { settings, certificates: found },
+    data: { settings, certificates },
   };
 };
 
@@ -85,13 +86,10 @@ export const checkProfile = async ({ file, nowMs }: FileToCheck): Promise<Findin
   const relay = relayOfProfile(file);
   const relayRows = relay === undefined ? [] : [['relay', relay]];
   const profileData = dataOf(file);
+  const lacksEndpoints =
+    typeof profileData === 'object' && profileData !== null && !('endpoints' in profileData);
   // A profile that names only a relay's socket has no credentials to check.
-  if (
-    relay !== undefined &&
-    typeof profileData === 'object' &&
-    profileData !== null &&
-    !('endpoints' in profileData)
-  ) {
+  if (relay !== undefined && lacksEndpoints) {
     return {
       what: "a client's profile",
       tables: [{ headings: ['SETTING', 'VALUE'], rows: relayRows }],
@@ -107,31 +105,29 @@ export const checkProfile = async ({ file, nowMs }: FileToCheck): Promise<Findin
     new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${problem}`);
   if (cert !== undefined && key !== undefined && !isKeyOf(cert, key))
     throw invalid('key is not the private key of cert: use a matching pair');
-  const certificateFiles = ['ca', 'cert'].flatMap((name) => {
-    const value = (profileData as Readonly<Record<string, unknown>>)[name];
-    if (typeof value !== 'string') return [];
-    return [value.includes('-----BEGIN') ? file : resolve(dirname(file), value)];
-  });
-  const found = await credentialsIn(certificateFiles);
+  const certificates = await credentialsIn(certificateFilesOf(file, profileData));
   const claims = tokenFile === undefined ? {} : tokenClaims(tokenFile, nowMs);
+  const rows = endpoints.map((endpoint) => ['endpoint', endpoint]);
+  if (proxy !== undefined) rows.push(['proxy', shownProxy(proxy)]);
+  if (tokenFile !== undefined) rows.push(['token', tokenFile]);
+  const claimRows = Object.entries(claims).map(([name, value]) => [`token: ${name}`, value]);
   return {
     what: "a client's profile",
     tables: [
-      {
-        headings: ['SETTING', 'VALUE'],
-        rows: [
-          ...endpoints.map((endpoint) => ['endpoint', endpoint]),
-          ...(proxy === undefined ? [] : [['proxy', shownProxy(proxy)]]),
-          ...(tokenFile === undefined ? [] : [['token', tokenFile]]),
-          ...Object.entries(claims).map(([name, value]) => [`token: ${name}`, value]),
-          ...relayRows,
-        ],
-      },
-      credentialTable(found),
+      { headings: ['SETTING', 'VALUE'], rows: [...rows, ...claimRows, ...relayRows] },
+      credentialTable(certificates),
     ],
-    warnings: expiryWarnings(found, nowMs),
-    data: { endpoints, tokenFile, claims, relay, certificates: found },
+    warnings: expiryWarnings(certificates, nowMs),
+    data: { endpoints, tokenFile, claims, relay, certificates },
   };
+};
+
+/** The files that contain the profile's certificates. `ca` and `cert` are each a path, or PEM text in the profile itself. */
+const certificateFilesOf = (profileFile: string, profileData: unknown): string[] => {
+  const { ca, cert } = profileData as Readonly<Record<string, unknown>>;
+  return [ca, cert]
+    .filter((value) => typeof value === 'string')
+    .map((value) => (value.includes('-----BEGIN') ? profileFile : resolve(dirname(profileFile), value)));
 };
 
 const isKeyOf = (cert: string, key: string): boolean => {

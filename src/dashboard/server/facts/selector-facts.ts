@@ -3,51 +3,57 @@ import { classesIn, groupsIn, type SelectorData } from '../../../orchestration/p
 import { groupKey, groupOfKey, nodeClassesKey, nodeOfKey } from '../../../protocol/keys/index.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';
 
-type Names = readonly string[];
+/** A group's selectors, or a node's classes. */
+type List = readonly string[];
 
-interface Followed {
-  readonly keys: FollowedKeys<Names>;
-  /** The selectors of each group, or the classes of each node. */
-  readonly names: Map<string, Names>;
+/** Parses futures into their lists, by the name of the group or node. */
+type ParseLists = typeof groupsIn;
+
+interface Subscription {
+  readonly keys: FollowedKeys<List>;
+  /** By the name of the group or node. */
+  readonly lists: Map<string, List>;
 }
 
 export class FollowedSelectorFacts implements SelectorData {
-  readonly #options: Pick<FollowedKeysOptions<Names>, 'client' | 'changed' | 'signal'>;
-  readonly #followed = new Map<string, Followed>();
+  readonly #options: Pick<FollowedKeysOptions<List>, 'client' | 'changed' | 'signal'>;
+  readonly #subscriptionsByPattern = new Map<string, Subscription>();
 
-  constructor(options: Pick<FollowedKeysOptions<Names>, 'client' | 'changed' | 'signal'>) {
+  constructor(options: Pick<FollowedKeysOptions<List>, 'client' | 'changed' | 'signal'>) {
     this.#options = options;
   }
 
-  get groups(): ReadonlyMap<string, Names> | undefined {
+  get groups(): ReadonlyMap<string, List> | undefined {
     return this.#follow(groupKey('*'), groupsIn);
   }
 
-  get classes(): ReadonlyMap<string, Names> | undefined {
+  get classes(): ReadonlyMap<string, List> | undefined {
     return this.#follow(nodeClassesKey('*'), classesIn);
   }
 
-  /** Undefined until the subscription has caught up. */
-  #follow(pattern: string, read: typeof groupsIn): ReadonlyMap<string, Names> | undefined {
-    const { keys, names } = this.#followed.get(pattern) ?? this.#subscribe(pattern, read);
-    return keys.isComplete ? names : undefined;
+  /** Subscribes at the first call. Returns undefined until the subscription has caught up. */
+  #follow(pattern: string, parse: ParseLists): ReadonlyMap<string, List> | undefined {
+    const { keys, lists } = this.#subscriptionsByPattern.get(pattern) ?? this.#subscribe(pattern, parse);
+    return keys.isComplete ? lists : undefined;
   }
 
-  #subscribe(pattern: string, read: typeof groupsIn): Followed {
-    const names = new Map<string, Names>();
-    const keys = new FollowedKeys<Names>({
+  #subscribe(pattern: string, parse: ParseLists): Subscription {
+    const lists = new Map<string, List>();
+    const keys = new FollowedKeys<List>({
       ...this.#options,
       patterns: [pattern],
-      // `read` parses a list of futures into a map. For one future, take its only value.
-      read: (future) => [...read([future]).values()][0],
-      put: (key, found) => {
+      read: (future) => {
+        const [onlyList] = parse([future]).values();
+        return onlyList;
+      },
+      put: (key, list) => {
         const name = groupOfKey(key) ?? nodeOfKey(key) ?? '';
-        if (found === undefined) names.delete(name);
-        else names.set(name, found);
+        if (list === undefined) lists.delete(name);
+        else lists.set(name, list);
       },
     });
-    const followed = { keys, names };
-    this.#followed.set(pattern, followed);
-    return followed;
+    const subscription = { keys, lists };
+    this.#subscriptionsByPattern.set(pattern, subscription);
+    return subscription;
   }
 }

@@ -17,6 +17,7 @@ import { listAll } from '../reads.ts';
 import type { RunAddress } from './followed-run.ts';
 
 export interface KnownRun extends RunAddress {
+  /** The future at the run's key, whose value is the compiled plan. */
   readonly future: Future;
   /** Absent while the run is in progress. */
   readonly result?: Future;
@@ -42,13 +43,13 @@ export const listRuns = async (
     listAll(client, pattern, options),
     listAll(client, resultKeyOfRun(pattern), options),
   ]);
-  const ended = new Map(
+  const settledResults = new Map(
     results.filter(({ state }) => state !== 'pending').map((future) => [future.key, future]),
   );
   return runs
     .map((future) => {
       const address = addressOf(future.key);
-      const result = ended.get(planResultKey(address.plan, address.run));
+      const result = settledResults.get(planResultKey(address.plan, address.run));
       return { ...address, future, ...(result !== undefined && { result }) };
     })
     .sort(newestFirst);
@@ -56,20 +57,19 @@ export const listRuns = async (
 
 /**
  * Like `listRuns`, but if `*` finds nothing, tries each plan that the caller's policies name: a user may be allowed to list only those.
- * `values`: whether to read the futures' values too.
  */
 export const visibleRuns = async (
   context: OperationContext,
   plan: string,
-  values: boolean,
+  withValues: boolean,
 ): Promise<readonly KnownRun[]> => {
-  // Slashes are allowed, so that the path of a plan file is reported as not found instead of as invalid.
+  // The name is validated as a whole key, which may have slashes. A user who passes a plan file's path then gets "not found".
   if (plan !== '*' && keyProblem(plan) !== undefined)
     throw new OrchestrationError(
       'invalid_request',
       `${escapeForTerminal(plan)} is not a valid plan name or run id: see futurestore plan list`,
     );
-  const options = { timeoutMs: context.timeoutMs, values };
+  const options = { timeoutMs: context.timeoutMs, values: withValues };
   const runs = await listRuns(context.client, plan, options);
   if (plan !== '*' || runs.length > 0) return runs;
   const plans = (await planNamesToList(context)).filter((name) => name !== '*');
@@ -83,9 +83,9 @@ export const runWithId = async (
   id: string,
   timeoutMs: number,
 ): Promise<KnownRun | undefined> => {
-  const runs = (await listRuns(client, planOfRunId(id) ?? '*', { timeoutMs })).filter(
-    ({ run }) => run === id,
-  );
+  // Only the id of a published plan's run names its plan. For other ids, all plans are searched.
+  const candidates = await listRuns(client, planOfRunId(id) ?? '*', { timeoutMs });
+  const runs = candidates.filter(({ run }) => run === id);
   if (runs.length <= 1) return runs[0];
   const plans = runs
     .map(({ plan }) => plan)
@@ -103,25 +103,36 @@ export const runWithId = async (
  */
 export type RunChoice = 'newest' | 'running';
 
+const chooseRun = (runsNewestFirst: readonly KnownRun[], choice: RunChoice): KnownRun | undefined => {
+  const [newest] = runsNewestFirst;
+  if (choice === 'newest') return newest;
+  return runsNewestFirst.find(({ result }) => result === undefined) ?? newest;
+};
+
+const notFound = (problem: string): OrchestrationError =>
+  new OrchestrationError('not_found', `${problem}: see futurestore plan list`);
+
 /** Finds a run by its plan's name or, failing that, by its id. Without `nameOrId`, the runs of all plans are considered. */
 export const findRun = async (
   context: OperationContext,
   nameOrId: string | undefined,
   choice: RunChoice = 'newest',
 ): Promise<KnownRun> => {
-  const { client, timeoutMs } = context;
-  const withValues = false;
-  const all =
-    nameOrId !== undefined && isRunId(nameOrId)
-      ? []
-      : await visibleRuns(context, nameOrId ?? '*', withValues);
-  // An automatic rerun is never the run that a person means without naming it.
-  const runs = all.filter(({ plan }) => nameOrId !== undefined || plan !== autoRerunPlanName);
-  const newest =
-    (choice === 'running' ? runs.find(({ result }) => result === undefined) : undefined) ?? runs[0];
-  const found = newest ?? (nameOrId === undefined ? undefined : await runWithId(client, nameOrId, timeoutMs));
-  if (found !== undefined) return found;
-  const problem =
-    nameOrId === undefined ? 'no runs are visible to you' : `no run has the id or plan name ${nameOrId}`;
-  throw new OrchestrationError('not_found', `${problem}: see futurestore plan list`);
+  if (nameOrId === undefined) {
+    const allRuns = await visibleRuns(context, '*', /* withValues */ false);
+    // A user who names no run does not mean an automatic rerun.
+    const candidates = allRuns.filter(({ plan }) => plan !== autoRerunPlanName);
+    const latest = chooseRun(candidates, choice);
+    if (latest === undefined) throw notFound('no runs are visible to you');
+    return latest;
+  }
+  if (!isRunId(nameOrId)) {
+    const runsOfPlan = await visibleRuns(context, nameOrId, /* withValues */ false);
+    const latest = chooseRun(runsOfPlan, choice);
+    if (latest !== undefined) return latest;
+  }
+  // `isRunId` recognises only generated ids, so any other string can still be an id that a client chose.
+  const run = await runWithId(context.client, nameOrId, context.timeoutMs);
+  if (run === undefined) throw notFound(`no run has the id or plan name ${nameOrId}`);
+  return run;
 };

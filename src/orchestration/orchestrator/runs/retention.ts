@@ -10,21 +10,21 @@ import type { RunLimits } from '../run-limits.ts';
 
 /** How long a finished run's orders are kept. After that, only the run's result shows what each node did. */
 const ordersKeptMs = 3600 * 1000;
-/** How many runs of each plan are kept beyond the first hour. Bolt makes a run per node, so only the overall limits apply to its runs. */
+/** How many runs of each plan are kept beyond the first hour. The plan's older runs are called surplus. */
 const runsKeptPerPlan = 50;
 /** The minimum time that a finished run is kept, even over the limits: a command may still be reading its last results. */
 const graceMs = 5000;
 
 export interface Expired {
   readonly run: IndexedRun;
-  /** `run`: its orders, and then the run itself. */
+  /** What to delete: only the run's orders, or the whole run including its orders. */
   readonly what: 'orders' | 'run';
 }
 
 export interface Retention {
   /** The oldest first. */
   readonly expired: readonly Expired[];
-  /** A limit is exceeded by runs that have only just finished. */
+  /** A limit stays exceeded, because some of the runs to delete finished less than `graceMs` ago. */
   readonly isOverLimit: boolean;
 }
 
@@ -50,12 +50,46 @@ export const newestFirst = (finished: readonly IndexedRun[]): readonly IndexedRu
 const resultOf = ({ records }: IndexedRun): Pick<Future, 'revision' | 'changedAtMs'> =>
   records.result ?? { revision: 0, changedAtMs: 0 };
 
-/**
- * A run's orders expire after an hour, or earlier if all orders together are too large. The run itself expires if the runs are too many or
- * too large, or after an hour if it is surplus: not among the newest runs of its plan.
- */
+/** Decides what to delete now. */
 export const retentionOf = (finished: readonly IndexedRun[], limits: RunLimits, nowMs: number): Retention => {
   const runs = newestFirst(finished);
+  const excess = excessOf(runs, limits);
+  const expired: Expired[] = [];
+  let isOverLimit = false;
+  for (const run of runs.toReversed()) {
+    const what = whatToDelete(run, excess, nowMs);
+    if (what === 'nothing') continue;
+    const isInGracePeriod = resultOf(run).changedAtMs + graceMs > nowMs;
+    if (isInGracePeriod) isOverLimit = true;
+    else expired.push({ run, what });
+  }
+  return { expired, isOverLimit };
+};
+
+/** The runs that do not fit within each limit. */
+interface Excess {
+  /** Beyond the number of runs per plan. */
+  readonly surplus: ReadonlySet<IndexedRun>;
+  /** Beyond the total size of all orders. */
+  readonly overOrderLimit: ReadonlySet<IndexedRun>;
+  /** Beyond the total number of runs, or the total size of their own records. */
+  readonly overRunLimits: ReadonlySet<IndexedRun>;
+}
+
+const whatToDelete = (run: IndexedRun, excess: Excess, nowMs: number): Expired['what'] | 'nothing' => {
+  const isPastFirstHour = isPastRetention(resultOf(run).changedAtMs, nowMs);
+  // An earlier cleanup left only the order results that nodes may not have seen, and those must stay for the full hour.
+  if (run.hasOnlyRetainedResults && !isPastFirstHour) return 'nothing';
+  if (excess.overRunLimits.has(run)) return 'run';
+  // Bolt makes a run per node, so its runs are not deleted merely for being surplus.
+  if (isPastFirstHour && excess.surplus.has(run) && !isBoltRun(run)) return 'run';
+  const hasOrders = run.oldestOrderAtMs !== undefined;
+  if (hasOrders && (isPastFirstHour || excess.overOrderLimit.has(run))) return 'orders';
+  return 'nothing';
+};
+
+/** `runs` are sorted newest first. */
+const excessOf = (runs: readonly IndexedRun[], limits: RunLimits): Excess => {
   const surplus = surplusOfPlans(runs);
   const overOrderLimit = runsBeyondBytes(withRerunsLast(runs), limits.orderBytesMax, (run) => run.orderBytes);
   // The runs most worth keeping come first. Surplus runs go to the back, so that one busy plan does not push out the few runs of another,
@@ -69,32 +103,21 @@ export const retentionOf = (finished: readonly IndexedRun[], limits: RunLimits, 
     ...byPriority.slice(limits.finishedRunsMax),
     ...runsBeyondBytes(byPriority, limits.recordBytesMax, (run) => run.recordBytes),
   ]);
-  const expired: Expired[] = [];
-  let isOverLimit = false;
-  for (const run of runs.toReversed()) {
-    const { changedAtMs } = resultOf(run);
-    const isPastFirstHour = isPastRetention(changedAtMs, nowMs);
-    // Of this run's orders, only the results remain that must stay for the full hour: see `mayBeUnknownToNode`.
-    if (run.hasOnlyRetainedResults && !isPastFirstHour) continue;
-    const deletesRun = overRunLimits.has(run) || (isPastFirstHour && surplus.has(run) && !isBoltRun(run));
-    const hasOrders = run.oldestOrderAtMs !== undefined;
-    const deletesOrders = hasOrders && (isPastFirstHour || overOrderLimit.has(run));
-    if (!deletesRun && !deletesOrders) continue;
-    if (changedAtMs + graceMs > nowMs) isOverLimit = true;
-    else expired.push({ run, what: deletesRun ? 'run' : 'orders' });
-  }
-  return { expired, isOverLimit };
+  return { surplus, overOrderLimit, overRunLimits };
 };
 
-/** The runs from the one at which the total exceeds the limit. The first run is kept whatever its size. */
+/** Fills `bytesMax` with runs from the start of the list, and returns the rest. The first run always fits, whatever its size. */
 const runsBeyondBytes = (
   runs: readonly IndexedRun[],
   bytesMax: number,
   bytesOf: (run: IndexedRun) => number,
 ): ReadonlySet<IndexedRun> => {
   let bytes = 0;
-  const first = runs.findIndex((run, index) => (bytes += bytesOf(run)) > bytesMax && index > 0);
-  return new Set(first < 0 ? [] : runs.slice(first));
+  for (const [index, run] of runs.entries()) {
+    bytes += bytesOf(run);
+    if (bytes > bytesMax && index > 0) return new Set(runs.slice(index));
+  }
+  return new Set();
 };
 
 const startRevisionOf = ({ records }: IndexedRun): number => records.run?.revision ?? 0;
@@ -106,7 +129,7 @@ const planOf = ({ records }: IndexedRun): string => {
 
 const isBoltRun = (run: IndexedRun): boolean => planOf(run) === boltPlanName;
 
-/** Automatic reruns never take the place of runs that people have started. */
+/** Moves automatic reruns to the end, so that they are deleted before any run that a person has started. */
 const withRerunsLast = (runs: readonly IndexedRun[]): readonly IndexedRun[] => {
   const reruns = new Set(runs.filter((run) => planOf(run) === autoRerunPlanName));
   return [...runs.filter((run) => !reruns.has(run)), ...reruns];
@@ -115,14 +138,13 @@ const withRerunsLast = (runs: readonly IndexedRun[]): readonly IndexedRun[] => {
 /** All but the newest `runsKeptPerPlan` runs of each plan. */
 const surplusOfPlans = (runs: readonly IndexedRun[]): ReadonlySet<IndexedRun> => {
   const counts = new Map<string, number>();
-  return new Set(
-    runs
-      .toSorted((one, other) => startRevisionOf(other) - startRevisionOf(one))
-      .filter((run) => {
-        const plan = planOf(run);
-        const count = (counts.get(plan) ?? 0) + 1;
-        counts.set(plan, count);
-        return count > runsKeptPerPlan;
-      }),
-  );
+  const surplus = new Set<IndexedRun>();
+  const lastStartedFirst = runs.toSorted((one, other) => startRevisionOf(other) - startRevisionOf(one));
+  for (const run of lastStartedFirst) {
+    const plan = planOf(run);
+    const count = (counts.get(plan) ?? 0) + 1;
+    counts.set(plan, count);
+    if (count > runsKeptPerPlan) surplus.add(run);
+  }
+  return surplus;
 };

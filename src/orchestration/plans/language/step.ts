@@ -7,18 +7,18 @@ import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../runs/default-limits.ts';
 import { takesMembersDown } from '../engine/rolling.ts';
-import { knowsKind } from '../nodes/node-record.ts';
 import type { Check, Comparison, Condition, ValueBinding, Step, StepTurn } from '../plan.ts';
-import { settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../orders/work.ts';
+import { settingNames, type ProgramSettings, type Work } from '../orders/work.ts';
 import { approvalWork } from './approval.ts';
 import { fileWork, type LocalFiles } from './file-steps.ts';
 import { stepKeywords } from './keywords.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { resultPath } from './parameters.ts';
-import { Interpolated, isMap } from './parts.ts';
+import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
-import { listForMessage, forMessage } from './problems.ts';
+import { forMessage } from './problems.ts';
 import { settingsOf } from './program-settings.ts';
+import { reportUnfitTargets, targetsOf } from './step-targets.ts';
 import { agentWork, applyWork, commandWork, rebootWork, restartWork, scriptWork, taskWork } from './work.ts';
 import type { Programs } from './work.ts';
 
@@ -36,6 +36,7 @@ const kinds = [
   'approve',
 ] as const;
 export type StepKind = (typeof kinds)[number];
+type NodeStepKind = Exclude<StepKind, 'plan' | 'approve'>;
 
 export const noExpressionsAdvice =
   "plans do not evaluate expressions: use a step's result as $step.name, or publish a future";
@@ -54,16 +55,23 @@ const keywordAdvice: Readonly<Record<string, string>> = {
 const transferRunAsAdvice =
   "a transfer always runs as the relay's user; to change the owner of an upload, add a command step with chown";
 
-const isWithoutNodes = (kind: StepKind): boolean => kind === 'plan' || kind === 'approve';
+const adviceFor = (keyword: string): string | undefined =>
+  Object.hasOwn(keywordAdvice, keyword) ? keywordAdvice[keyword] : undefined;
+
+const runsOnNodes = (kind: StepKind): boolean => kind !== 'plan' && kind !== 'approve';
+
+/** The actions that the step names. A valid step has exactly one. */
+const actionsIn = (step: YamlPart): readonly StepKind[] => {
+  const actions = kinds.filter((kind) => isMap(step.value) && Object.hasOwn(step.value, kind));
+  const withoutReboot = actions.filter((kind) => kind !== 'reboot');
+  // Beside an action that runs on nodes, `reboot` is not a second action but an option: reboot afterwards.
+  const isRebootAnOption = withoutReboot.length > 0 && withoutReboot.every(runsOnNodes);
+  return isRebootAnOption ? withoutReboot : actions;
+};
 
 /** Determines the step's action, and checks that its other keywords are valid for that. */
 export const kindOfStep = (step: YamlPart): StepKind | undefined => {
-  const adviceFor = (name: string): string | undefined =>
-    Object.hasOwn(keywordAdvice, name) ? keywordAdvice[name] : undefined;
-  const presentKinds = kinds.filter((kind) => isMap(step.value) && Object.hasOwn(step.value, kind));
-  // `reboot` can be the action itself, or follow another action.
-  const others = presentKinds.filter((kind) => kind !== 'reboot');
-  const actions = others.length > 0 && !others.some(isWithoutNodes) ? others : presentKinds;
+  const actions = actionsIn(step);
   const [kind] = actions;
   if (kind !== undefined && actions.length === 1) {
     const isTransfer = kind === 'upload' || kind === 'download';
@@ -106,90 +114,129 @@ export interface StepContext extends Omit<Programs, 'keepValue'> {
   readonly timeoutMs: number;
 }
 
+/** What each target does, in this order: the work, an optional reboot, and an optional health check. */
+type Phases = Pick<Step, 'work' | 'reboot' | 'check'>;
+
 /** Reads the step's work, targets and limits. Undefined if the work or the targets are invalid. */
 export const draftOf = (
   step: YamlPart,
   kind: Exclude<StepKind, 'plan'>,
-  { nodes, select, timeoutMs: planTimeoutMs, files, ...programs }: StepContext,
+  context: StepContext,
 ): StepDraft | undefined => {
-  const explicitTimeoutMs = step.field('timeout')?.duration(1);
-  const timeoutOf = (phases: Pick<Step, 'work' | 'reboot' | 'check'>): Pick<Step, 'timeoutMs'> => ({
-    timeoutMs: Math.min(planTimeoutMs, explicitTimeoutMs ?? defaultTimeoutMs(phases)),
-  });
-  const commonFields = {
-    line: step.line ?? 0,
-    tries: step.field('tries')?.integerAtLeast(1) ?? 1,
-    trySleepMs: step.field('try_sleep')?.duration(0) ?? 0,
-    beginWithinMs: step.field('begin_within')?.duration(1) ?? defaultBeginWithinMs,
-    noop: step.field('noop')?.flag() ?? false,
-    catchErrors: step.field('catch_errors')?.flag() ?? false,
-  };
-  if (kind === 'approve') {
-    const approve = step.field('approve');
-    const work = approve && approvalWork(approve);
-    return work && { work, targets: [], ...timeoutOf({ work }), ...commonFields };
-  }
-  // While the work is read, `keepValue` collects here the parameters that refer to earlier steps' results.
-  const values: ValueBinding[] = [];
+  const explicitTimeoutMs = step.field('timeout')?.duration(/* minMs */ 1);
+  const timeoutMsFor = (phases: Phases): number =>
+    Math.min(context.timeoutMs, explicitTimeoutMs ?? defaultTimeoutMs(phases));
+  const commonFields = commonFieldsOf(step);
+  const ownFields =
+    kind === 'approve'
+      ? approvalFieldsOf(step, timeoutMsFor)
+      : nodeStepFieldsOf(step, kind, context, timeoutMsFor);
+  return ownFields && { ...ownFields, ...commonFields };
+};
+
+/** The fields that are read in the same way for every kind of step. */
+type CommonFields = Pick<Step, 'line' | 'tries' | 'trySleepMs' | 'beginWithinMs' | 'noop' | 'catchErrors'>;
+type OwnFields = Omit<StepDraft, keyof CommonFields>;
+
+const commonFieldsOf = (step: YamlPart): CommonFields => ({
+  line: step.line ?? 0,
+  tries: step.field('tries')?.integerAtLeast(1) ?? 1,
+  trySleepMs: step.field('try_sleep')?.duration(/* minMs */ 0) ?? 0,
+  beginWithinMs: step.field('begin_within')?.duration(/* minMs */ 1) ?? defaultBeginWithinMs,
+  noop: step.field('noop')?.flag() ?? false,
+  catchErrors: step.field('catch_errors')?.flag() ?? false,
+});
+
+const approvalFieldsOf = (
+  step: YamlPart,
+  timeoutMsFor: (phases: Phases) => number,
+): OwnFields | undefined => {
+  const part = step.field('approve');
+  const work = part && approvalWork(part);
+  if (work === undefined) return undefined;
+  return { work, targets: [], timeoutMs: timeoutMsFor({ work }) };
+};
+
+/** Reads a step that runs on nodes. */
+const nodeStepFieldsOf = (
+  step: YamlPart,
+  kind: NodeStepKind,
+  context: StepContext,
+  timeoutMsFor: (phases: Phases) => number,
+): OwnFields | undefined => {
   const settings = settingsOf(step);
-  const workSettings = {
-    ...settings,
-    ...(step.field('parallel')?.flag() === true && { parallel: true as const }),
-  };
-  const work =
-    kind === 'upload' || kind === 'download'
-      ? fileWork(kind, step, files, workSettings)
-      : workOf(step, kind, { ...programs, keepValue: (value) => values.push(value) }, workSettings);
-  const rebootPart = kind === 'reboot' ? undefined : step.field('reboot');
-  // `reboot: false` is allowed, so that a parameter can turn the reboot off.
-  const reboot = rebootPart?.value === false ? undefined : rebootPart && rebootWork(rebootPart);
-  const check = checkOf(step.field('check'), settings);
-  const targets = targetsOf(step, select);
+  const { work, resultBindings } = readAction(step, kind, context, settings);
+  const reboot = kind === 'reboot' ? undefined : rebootAfterWork(step.field('reboot'));
+  const check = healthCheckOf(step.field('check'), settings);
+  const targets = targetsOf(step, context.select);
   const turn = turnOf(step.field('turn'));
   const concurrency = step.field('concurrency')?.integerAtLeast(1);
   const explicitMaxFailures = maxFailuresOf(step.field('max_failures'), targets?.length ?? 0);
   if (work === undefined || targets === undefined) return undefined;
-  // A step that takes nodes down a few at a time stops at the first failure by default, because that node may still be down. With a turn
-  // this is unnecessary: the failed node keeps it, and so blocks the others.
-  const stopsAtFailure =
-    turn === undefined && concurrency !== undefined && takesMembersDown({ work, ...(reboot && { reboot }) });
-  const maxFailures = explicitMaxFailures ?? (stopsAtFailure ? 0 : undefined);
-  // Each target goes through up to three phases, and must accept the work of all of them.
-  const works = [work, reboot, check?.work].filter((phaseWork) => phaseWork !== undefined);
-  checkTargetsAccept(step, works, targets, nodes);
-  const stepTimeout = timeoutOf({
-    work,
-    ...(reboot !== undefined && { reboot }),
-    ...(check !== undefined && { check }),
-  });
-  if (
-    works.some((phaseWork) => phaseWork.kind === 'reboot' && phaseWork.backWithinMs > stepTimeout.timeoutMs)
-  )
-    step
-      .field('reboot')
-      ?.field('back_within')
-      ?.reportWarning(
-        `is longer than the step's timeout of ${formatDuration(stepTimeout.timeoutMs)}: increase the timeout`,
-      );
+
+  const laterPhases = { ...(reboot !== undefined && { reboot }), ...(check !== undefined && { check }) };
+  const phases: Phases = { work, ...laterPhases };
+  const timeoutMs = timeoutMsFor(phases);
+  const workOfAllPhases = [work, reboot, check?.work].filter((phaseWork) => phaseWork !== undefined);
+  reportUnfitTargets(step, workOfAllPhases, targets, context.nodes);
+  warnIfRebootOutlastsTimeout(step, workOfAllPhases, timeoutMs);
+
+  // A step that takes nodes down a few at a time stops at the first failure by default, because the failed node may still be down. A step
+  // with a turn (a cluster-wide semaphore) needs no such default: the failed node keeps the turn, which blocks the others.
+  const stopsAtFirstFailure = turn === undefined && concurrency !== undefined && takesMembersDown(phases);
+  const defaultMaxFailures = stopsAtFirstFailure ? 0 : undefined;
+  const maxFailures = explicitMaxFailures ?? defaultMaxFailures;
   return {
     work,
     targets,
-    ...(values.length > 0 && { values }),
+    ...(resultBindings.length > 0 && { values: resultBindings }),
     ...(step.field('wait_for_all')?.flag() === true && { waitForAll: true }),
     ...(step.field('repeat_on_resume')?.flag() === true && { repeatOnResume: true }),
     ...(turn !== undefined && { turn }),
     ...(concurrency !== undefined && { concurrency }),
-    ...(reboot !== undefined && { reboot }),
-    ...(check !== undefined && { check }),
+    ...laterPhases,
     ...(maxFailures !== undefined && { maxFailures }),
-    ...stepTimeout,
-    ...commonFields,
+    timeoutMs,
   };
+};
+
+/** `reboot: false` is allowed, so that a parameter can turn the reboot off. */
+const rebootAfterWork = (part: YamlPart | undefined): Step['reboot'] =>
+  part === undefined || part.value === false ? undefined : rebootWork(part);
+
+const warnIfRebootOutlastsTimeout = (step: YamlPart, works: readonly Work[], timeoutMs: number): void => {
+  if (!works.some((work) => work.kind === 'reboot' && work.backWithinMs > timeoutMs)) return;
+  const backWithin = step.field('reboot')?.field('back_within');
+  backWithin?.reportWarning(
+    `is longer than the step's timeout of ${formatDuration(timeoutMs)}: increase the timeout`,
+  );
+};
+
+interface StepAction {
+  /** Undefined if the action is invalid. */
+  readonly work: Work | undefined;
+  /** The work's parameters that refer to the results of earlier steps. */
+  readonly resultBindings: readonly ValueBinding[];
+}
+
+const readAction = (
+  step: YamlPart,
+  kind: NodeStepKind,
+  context: StepContext,
+  stepSettings: ProgramSettings,
+): StepAction => {
+  const isParallel = step.field('parallel')?.flag() === true;
+  const settings: ProgramSettings = isParallel ? { ...stepSettings, parallel: true } : stepSettings;
+  if (kind === 'upload' || kind === 'download')
+    return { work: fileWork(kind, step, context.files, settings), resultBindings: [] };
+  const resultBindings: ValueBinding[] = [];
+  const programs: Programs = { ...context, keepValue: (binding) => resultBindings.push(binding) };
+  return { work: workOf(step, kind, programs, settings), resultBindings };
 };
 
 const workOf = (
   step: YamlPart,
-  kind: Exclude<StepKind, 'plan' | 'approve' | 'upload' | 'download'>,
+  kind: Exclude<NodeStepKind, 'upload' | 'download'>,
   programs: Programs,
   settings: ProgramSettings,
 ): Work | undefined => {
@@ -216,33 +263,35 @@ const workOf = (
 };
 
 /** Reads `check`: a class name, or a map with a class or a command and its retries. */
-const checkOf = (check: YamlPart | undefined, inherited: ProgramSettings): Check | undefined => {
+const healthCheckOf = (check: YamlPart | undefined, stepSettings: ProgramSettings): Check | undefined => {
   if (check === undefined) return undefined;
-  const isMapForm = isMap(check.value);
-  const settings = isMapForm && Object.hasOwn(check.value, 'command') ? settingNames : [];
-  if (isMapForm)
-    check.reportUnknownKeys(['apply', 'parameters', 'command', 'tries', 'try_sleep', ...settings]);
-  // The command is an optional parameter without a value, so there is no check.
-  if (isMapForm && check.value['command'] === null && !Object.hasOwn(check.value, 'apply')) return undefined;
-  const apply = isMapForm ? check.field('apply') : check;
-  const command = isMapForm ? check.field('command') : undefined;
-  if ((apply === undefined) === (command === undefined))
-    return check.reportProblem('must have either a class, as apply: NAME, or a command');
-  const work =
-    command === undefined
-      ? apply && applyWork(apply, isMapForm ? check.field('parameters') : undefined)
-      : commandWork(command, settingsOf(check, inherited));
+  if (!isMap(check.value)) return withRetries(applyWork(check, /* parameters */ undefined), check);
+
+  const commandKeywords = Object.hasOwn(check.value, 'command') ? settingNames : [];
+  check.reportUnknownKeys(['apply', 'parameters', 'command', 'tries', 'try_sleep', ...commandKeywords]);
+  // `command: $probe` is null if that optional parameter has no value. This turns the check off.
+  if (check.value['command'] === null && !Object.hasOwn(check.value, 'apply')) return undefined;
+  const apply = check.field('apply');
+  const command = check.field('command');
+  if (apply !== undefined && command === undefined)
+    return withRetries(applyWork(apply, check.field('parameters')), check);
+  if (command !== undefined && apply === undefined)
+    return withRetries(commandWork(command, settingsOf(check, stepSettings)), check);
+  return check.reportProblem('must have either a class, as apply: NAME, or a command');
+};
+
+const withRetries = (work: Check['work'] | undefined, check: YamlPart): Check | undefined => {
   const tries = check.field('tries')?.integerAtLeast(1) ?? 1;
-  const trySleepMs = check.field('try_sleep')?.duration(0) ?? 0;
+  const trySleepMs = check.field('try_sleep')?.duration(/* minMs */ 0) ?? 0;
   return work && { work, tries, trySleepMs };
 };
 
-/** Reads `turn`, a cluster-wide semaphore that each target must hold: its name, or a map that also says how many nodes may hold it. */
+/** Reads `turn`, which each target must hold: its name, or a map that also says how many nodes may hold it. */
 const turnOf = (turn: YamlPart | undefined): StepTurn | undefined => {
   if (turn === undefined) return undefined;
   const isMapForm = isMap(turn.value);
   if (isMapForm) turn.reportUnknownKeys(['name', 'at_most']);
-  // The name is an optional parameter without a value, so there is no turn.
+  // `name: $cluster` is null if that optional parameter has no value. The step then has no turn.
   if (isMapForm && turn.value['name'] === null) return undefined;
   const part = isMapForm ? turn.field('name') : turn;
   if (part === undefined)
@@ -254,69 +303,14 @@ const turnOf = (turn: YamlPart | undefined): StepTurn | undefined => {
   return { name, atMost: turn.field('at_most')?.integerAtLeast(1) ?? 1 };
 };
 
-/** Reads a selector, and puts compound parameter values in parentheses: `$nodes and not db1` becomes `(web*, db*) and not db1`. */
-const selectorOf = (item: YamlPart): string | undefined => {
-  const text = item.text();
-  if (text === undefined || !(item.raw instanceof Interpolated)) return text;
-  return item.raw.values.reduce((before, { value, after }) => {
-    // Parentheses are needed if the value is a whole term, stands beside `and` or `not`, and has operators of its own.
-    const isWholeTerm =
-      /(?:^|[,(]|\b(?:and|or|not)\s)\s*$/i.test(before) && /^(?:\s*(?:[,)]|$)|\s+(?:and|or)\b)/i.test(after);
-    const isOperand = /\b(?:and|not)\s+$/i.test(before) || /^\s+and\b/i.test(after);
-    const isCompound = /,|\s(?:and|or)[\s(]/i.test(value);
-    return before + (isWholeTerm && isOperand && isCompound ? `(${value})` : value) + after;
-  }, item.raw.start);
-};
-
-const targetsOf = (step: YamlPart, select: StepContext['select']): readonly string[] | undefined => {
-  const part = step.field('targets');
-  if (part === undefined) return step.reportProblem('has no targets: list the nodes, such as targets: web*');
-  const texts = part.items().flatMap((item) => selectorOf(item) ?? []);
-  // A wrong item has been reported.
-  if (texts.length < part.items().length) return undefined;
-  const selected = select(texts);
-  if (selected.ok && selected.warning !== undefined) part.reportWarning(selected.warning);
-  if (selected.ok) return selected.nodes;
-  for (const problem of selected.problems) part.reportProblem(problem);
-  return undefined;
-};
-
 /** A number, or a share of the targets, rounded down: 10% of 5 nodes are none. */
-const maxFailuresOf = (part: YamlPart | undefined, targets: number): number | undefined => {
+const maxFailuresOf = (part: YamlPart | undefined, targetCount: number): number | undefined => {
   if (part === undefined) return undefined;
   if (typeof part.value !== 'string') return part.integerAtLeast(0);
-  const percent = Number(/^(\d{1,3}) ?%$/.exec(part.value.trim())?.[1] ?? NaN);
-  return percent <= 100
-    ? Math.floor((percent * targets) / 100)
-    : part.reportProblem('must be a number such as 2, or a percentage of the targets such as 10%');
-};
-
-/** Reports targets whose relays are too old for the work (it is not in `knows`), or do not accept it (it is not in `takes`). */
-const checkTargetsAccept = (
-  step: YamlPart,
-  works: readonly Work[],
-  targets: readonly string[],
-  nodes: readonly KnownNode[],
-): void => {
-  const nodeRecords = new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
-  const namesMax = 5;
-  for (const setting of new Set(works.flatMap(settingsUsedBy))) {
-    const older = targets.filter((name) => nodeRecords.get(name)?.knows?.includes(setting) === false);
-    const others = older.length > namesMax ? ` and ${older.length - namesMax} more` : '';
-    if (older.length > 0)
-      step.reportUnfitNode(
-        `the relay on ${listForMessage(older.slice(0, namesMax))}${others} is too old for ${setting}: update it`,
-      );
-  }
-  for (const kind of new Set(works.map((work) => work.kind))) {
-    const refusing = targets.filter((name) => nodeRecords.get(name)?.takes.includes(kind) === false);
-    if (refusing.length === 0) continue;
-    const others = refusing.length > namesMax ? ` and ${refusing.length - namesMax} more` : '';
-    const isOld = refusing.some((name) => !knowsKind(nodeRecords.get(name), kind));
-    step.reportUnfitNode(
-      `${listForMessage(refusing.slice(0, namesMax))}${others} would refuse this step: ${isOld ? 'update the relay, which is too old for it, and ' : ''}add ${kind} to orders.take in the relay's profile`,
-    );
-  }
+  const digits = /^(\d{1,3}) ?%$/.exec(part.value.trim())?.[1];
+  if (digits === undefined || Number(digits) > 100)
+    return part.reportProblem('must be a number such as 2, or a percentage of the targets such as 10%');
+  return Math.floor((Number(digits) * targetCount) / 100);
 };
 
 const conditionWords: readonly Condition['is'][] = ['ok', 'changed', 'unchanged', 'failed', 'skipped'];
@@ -327,13 +321,6 @@ export interface OutcomeTest {
   readonly is: Condition['is'];
 }
 
-/** Matches `STEP.output == TEXT` or `STEP.data.PATH != TEXT`. */
-const comparison = /^([\w-]+)\.(output|data(?:\.[\w-]+)+) *([=!])= *(\S[^]*)$/;
-const quoted = /^(['"])([^]*)\1$/;
-const wholeQuoted = /^(?:'[^']*'|"[^"]*")$/;
-/** Matches a right-hand side that is probably a mistake: the third `=` of `===`, or a second condition after the string. */
-const suspiciousOperand = /^=|(?:\s(?:and|or)\s|&&|\|\|)\s*(?:['"]|(?:not |[!(])*[\w-]+\.[a-z])/i;
-
 /** Reads `when`: conditions on other steps' outcomes, and comparisons of their results. */
 export const readWhen = (
   when: YamlPart | undefined,
@@ -343,23 +330,55 @@ export const readWhen = (
   for (const item of when?.items() ?? []) {
     const written = item.text()?.trim();
     if (written === undefined) continue;
-    const [, source, path = '', sign, value = ''] = comparison.exec(written) ?? [];
-    const [step = '', word = '', ...others] = written.split('.');
-    const is = conditionWords.find((each) => each === word);
-    if (source !== undefined) {
-      if (suspiciousOperand.test(value) && !wholeQuoted.test(value))
-        item.reportProblem(
-          `${forMessage(value)} would be compared as one string: write several conditions as a list, each with == or !=, or put the string in quotes`,
-        );
-      const text = quoted.exec(value)?.[2] ?? value;
-      comparisons.push({ step: source, path: resultPath(path), isEqual: sign === '=', text });
-    } else if (is !== undefined && others.length === 0) outcomeTests.push({ step, is });
-    else
-      item.reportProblem(
-        /[<=>]/.test(written)
-          ? `${forMessage(written)} must compare a step's result with a string, such as status.data.version != 2.4, or role.output == primary`
-          : `${forMessage(written)} must be a step name followed by one of ${conditionWords.join(', ')}, such as smoke.failed`,
-      );
+    const comparison = readComparison(item, written);
+    const outcomeTest = parseOutcomeTest(written);
+    if (comparison !== undefined) comparisons.push(comparison);
+    else if (outcomeTest !== undefined) outcomeTests.push(outcomeTest);
+    else item.reportProblem(invalidConditionText(written));
   }
   return { outcomeTests, comparisons };
 };
+
+/** Parses a condition such as `smoke.failed`. Undefined if it has another form. */
+const parseOutcomeTest = (written: string): OutcomeTest | undefined => {
+  const [step = '', word, ...extraWords] = written.split('.');
+  const outcome = conditionWords.find((each) => each === word);
+  if (outcome === undefined || extraWords.length > 0) return undefined;
+  return { step, is: outcome };
+};
+
+/** Such as `role.output == primary` or `status.data.version != '2.4'`. */
+const comparisonPattern =
+  /^(?<step>[\w-]+)\.(?<path>output|data(?:\.[\w-]+)+) *(?<operator>==|!=) *(?<operand>\S.*)$/s;
+
+/** Undefined if the condition is not a comparison. */
+const readComparison = (item: YamlPart, written: string): Comparison | undefined => {
+  const groups = comparisonPattern.exec(written)?.groups;
+  if (groups === undefined) return undefined;
+  const { step = '', path = '', operator, operand = '' } = groups;
+  if (isLikelyMistake(operand))
+    item.reportProblem(
+      `${forMessage(operand)} would be compared as one string: write several conditions as a list, each with == or !=, or put the string in quotes`,
+    );
+  const withoutQuotes = operand.replace(/^(['"])(.*)\1$/s, '$2');
+  return { step, path: resultPath(path), isEqual: operator === '==', text: withoutQuotes };
+};
+
+const logicalOperator = String.raw`(?:\s(?:and|or)\s|&&|\|\|)`;
+/** The start of `smoke.ok`, `not smoke.ok` or `!(smoke.ok)`. */
+const conditionStart = String.raw`(?:not |[!(])*[\w-]+\.[a-z]`;
+/** A logical operator before a quote or another condition, as in `'a' or 'b'` and `primary and smoke.ok`. */
+const secondCondition = new RegExp(String.raw`${logicalOperator}\s*(?:['"]|${conditionStart})`, 'i');
+
+/** Whether the right-hand side of a comparison was probably not meant as one string. */
+const isLikelyMistake = (operand: string): boolean => {
+  const isOneQuotedString = /^(?:'[^']*'|"[^"]*")$/.test(operand);
+  if (isOneQuotedString) return false;
+  // If the user wrote `===`, the operand starts with the third `=`.
+  return operand.startsWith('=') || secondCondition.test(operand);
+};
+
+const invalidConditionText = (written: string): string =>
+  /[<=>]/.test(written)
+    ? `${forMessage(written)} must compare a step's result with a string, such as status.data.version != 2.4, or role.output == primary`
+    : `${forMessage(written)} must be a step name followed by one of ${conditionWords.join(', ')}, such as smoke.failed`;

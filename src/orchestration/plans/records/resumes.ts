@@ -1,30 +1,31 @@
 /**
- * The stored form of what a resumed run inherits. Older servers and commands refuse a run with an unknown field, but ignore entries of `done`
- * that name no step. So `changed` and `due` are stored there, under names with a slash, which no step can have.
+ * Converts what a resumed run inherits from the earlier run to its stored form, and back. `done` lists, by step, the targets that have
+ * succeeded, and `due` the targets that still need the work. `changed` lists the steps that have made a change.
  *
- * `done` lists, by step, the targets that have succeeded, and `due` those that are known to still need the work. `changed` lists steps that
- * have made a change.
+ * Older versions know only `run` and `done`. They refuse an unknown field, but ignore entries of `done` that name no step. So `changed`
+ * and `due` are stored inside `done`, under names that start with a slash, which no step's name does:
+ *
+ *     in memory:  { run, done: { web: ['web1'] }, changed: ['web'], due: { web: ['web2'] } }
+ *     stored:     { run, done: { web: ['web1'], '/changed': ['web'], '/due/web': ['web2'] } }
  */
 import type { Resumes } from '../plan.ts';
 
 const changedName = '/changed';
 const duePrefix = '/due/';
 
-export const toStoredResumes = ({ run, done, changed, due = {} }: Resumes): Resumes => ({
-  run,
-  done: {
-    ...done,
-    ...(changed !== undefined && { [changedName]: changed }),
-    ...Object.fromEntries(Object.entries(due).map(([step, nodes]) => [duePrefix + step, nodes])),
-  },
-});
+export const toStoredResumes = ({ run, done, changed, due = {} }: Resumes): Resumes => {
+  const storedDone: Record<string, readonly string[]> = { ...done };
+  if (changed !== undefined) storedDone[changedName] = changed;
+  for (const [step, nodes] of Object.entries(due)) storedDone[duePrefix + step] = nodes;
+  return { run, done: storedDone };
+};
 
 export const fromStoredResumes = ({ run, done }: Resumes): Resumes => {
   const entries = Object.entries(done);
   const changed = done[changedName];
-  const due = entries.flatMap(([name, nodes]) =>
-    name.startsWith(duePrefix) ? [[name.slice(duePrefix.length), nodes] as const] : [],
-  );
+  const due = entries
+    .filter(([name]) => name.startsWith(duePrefix))
+    .map(([name, nodes]) => [name.slice(duePrefix.length), nodes] as const);
   return {
     run,
     done: Object.fromEntries(entries.filter(([name]) => !name.startsWith('/'))),

@@ -5,9 +5,11 @@
  * A server that is cut off from the majority asks them at once, because the others soon have a leader. One that is in
  * touch with a majority gives the election time.
  *
- * The whole cluster may be without a leader. Then no other server helps, and all of them do this. So the requests
- * come in ever rarer rounds, each for agents that have not been asked yet, and no connection is closed. An agent that
- * finds no other server stays, and can still read stale values.
+ * If the whole cluster has no leader, every server redirects its agents, and moving does not help them. So the redirects
+ * come in rounds that get rarer, and no connection is closed. Each round asks only the agents that have not been asked
+ * yet. An agent that finds no other server stays, and can still read stale values.
+ *
+ * For example, with a `leaderlessMsMin` of 10 s, rounds are due after 10, 20, 40, 80, 140 and 200 s without a leader.
  */
 
 /** The longest time between two rounds. */
@@ -20,11 +22,12 @@ const handshakeMs = 5;
 const cutOffGraceMs = 500;
 
 export class LeaderlessRedirect {
+  /** How long the server must be without a leader for the first round, unless it is cut off. */
   readonly #leaderlessMsMin: number;
   /** How long the server must be without a leader for the next round. */
   #nextRoundMs: number;
   #lastLeaderlessMs = 0;
-  /** There was a round because the server is cut off. */
+  /** The first round was brought forward, because the server is cut off. */
   #hadEarlyRound = false;
 
   constructor(leaderlessMsMin: number) {
@@ -32,7 +35,7 @@ export class LeaderlessRedirect {
     this.#nextRoundMs = leaderlessMsMin;
   }
 
-  /** Call it every second, and on each status change. Returns whether a round is due. */
+  /** Call it every second, and on each status change. Returns true once for each round, and schedules the next one. */
   isDue(leaderlessMs: number, cutOff: boolean): boolean {
     // The duration has dropped, so there was a leader in between: start over.
     if (leaderlessMs < this.#lastLeaderlessMs) {
@@ -43,23 +46,25 @@ export class LeaderlessRedirect {
     const isEarlyRound = cutOff && !this.#hadEarlyRound && leaderlessMs < this.#leaderlessMsMin;
     if (isEarlyRound) {
       this.#hadEarlyRound = true;
-      // Skip the first regular round. Otherwise an agent that has just come from another leaderless server would be sent on at once.
+      // This replaces the first regular round, which would redirect agents that have just arrived from another leaderless server.
       this.#nextRoundMs = 2 * this.#leaderlessMsMin;
       return true;
     }
     if (leaderlessMs < this.#nextRoundMs) return false;
     // Double the threshold, in steps of at most a minute. The loop skips rounds that were missed while the process was suspended.
     while (this.#nextRoundMs <= leaderlessMs) {
-      this.#nextRoundMs += Math.max(1, Math.min(this.#nextRoundMs, betweenRoundsMsMax));
+      const pauseMs = Math.min(this.#nextRoundMs, betweenRoundsMsMax);
+      // At least 1 ms, or a threshold of 0 would never grow.
+      this.#nextRoundMs += Math.max(1, pauseMs);
     }
     return true;
   }
 
-  /** How long agents get to leave. They all leave in the first half of that time, so the time for their handshakes is doubled. */
+  /** How long agents get to leave. */
   graceMs(agents: number, cutOff: boolean): number {
-    return (
-      (cutOff ? Math.min(cutOffGraceMs, this.#leaderlessMsMin) : this.#leaderlessMsMin) +
-      2 * handshakeMs * agents
-    );
+    const baseMs = cutOff ? Math.min(cutOffGraceMs, this.#leaderlessMsMin) : this.#leaderlessMsMin;
+    const allHandshakesMs = handshakeMs * agents;
+    // Clients leave within the first half of a grace period, so all handshakes must fit into that half.
+    return baseMs + 2 * allHandshakesMs;
   }
 }

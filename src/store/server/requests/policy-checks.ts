@@ -1,6 +1,7 @@
 /**
  * Asks the servers whether they can use new policies, before these go into the log. Each server reads its own revocation lists, so only
- * that server can tell. Servers that are down or too old to answer are skipped, as long as the others are a majority.
+ * that server can tell. A server that is too old for such checks is assumed to agree. All reachable servers must agree, and they must
+ * be a majority.
  *
  * A `PolicyTrial` holds the policies to check.
  */
@@ -27,7 +28,7 @@ export interface PolicyChecksOptions {
   readonly nowMs: () => number;
   /** Calls `done` with the reason why this server cannot use the policies, if there is one. */
   readonly tryHere: (trial: PolicyTrial, done: (problem: string | undefined) => void) => void;
-  /** A number that differs between incarnations of this server, so that a late answer cannot confirm other policies. */
+  /** Where the ids of checks start. It differs after each restart, so that a late answer cannot confirm a different check. */
   readonly firstId: number;
 }
 
@@ -38,7 +39,9 @@ interface Check {
   readonly trial: PolicyTrial;
   readonly done: (failure: Failure | undefined) => void;
   readonly deadlineMs: number;
+  /** The members that can use the policies. */
   readonly confirmed: Set<number>;
+  /** When each member was last asked. */
   readonly askedAtMs: Map<number, number>;
 }
 
@@ -61,7 +64,8 @@ export class PolicyChecks {
   /** Calls `done` once, unless the request is over before that. */
   start(inFlight: InFlight, trial: PolicyTrial, done: Check['done']): void {
     const { self, nowMs, tryHere } = this.#options;
-    const id = (this.#lastId += 1);
+    this.#lastId += 1;
+    const id = this.#lastId;
     const deadlineMs = nowMs() + answerMsMax;
     const check = {
       inFlight,
@@ -105,29 +109,47 @@ export class PolicyChecks {
 
   /** Finishes the check if it has succeeded, timed out or been abandoned. Otherwise asks the servers that have not confirmed yet. */
   #advance(id: number, check: Check): void {
-    const { self, membership, outgoing, nowMs } = this.#options;
-    const { inFlight, trial, confirmed, askedAtMs, deadlineMs } = check;
-    if (inFlight.isFinished) return this.#finish(id, check, undefined);
-    // `policyChecksSince` is the first protocol version with these checks. A member of unknown version is not considered too old.
-    const isTooOld = (member: number): boolean =>
-      (membership.versionOf(member) ?? policyChecksSince) < policyChecksSince;
-    const isConfirmedOrSkipped = (member: number): boolean => confirmed.has(member) || isTooOld(member);
-    const unconfirmed = membership.directory.current
-      .map((member) => member.id)
-      .filter((member) => membership.isReachable(member) && !isConfirmedOrSkipped(member));
-    if (unconfirmed.length === 0 && confirmed.has(self) && membership.isMajority(isConfirmedOrSkipped))
-      return this.#finish(id, check, undefined);
-    if (nowMs() >= deadlineMs) {
-      const silentServers =
-        unconfirmed.length === 0
-          ? 'a majority of the servers'
-          : unconfirmed.map((member) => this.#nameOf(member)).join(' and ');
-      const message = `the policies were not applied, because ${silentServers} did not confirm them within ${answerMsMax / 1000} s: see futurestore status`;
-      return this.#finish(id, check, { code: 'UNAVAILABLE', message });
+    const { self, membership, nowMs } = this.#options;
+    const isAbandoned = check.inFlight.isFinished;
+    if (isAbandoned) {
+      this.#checks.delete(id);
+      return;
     }
-    for (const member of unconfirmed) {
-      const isDue = member !== self && nowMs() - (askedAtMs.get(member) ?? -Infinity) >= askAgainMs;
-      if (isDue && outgoing.askAboutPolicies(member, { id, ...trial })) askedAtMs.set(member, nowMs());
+    const agrees = (member: number): boolean => check.confirmed.has(member) || this.#isTooOldToAsk(member);
+    const awaitedMembers = membership.directory.current
+      .map((member) => member.id)
+      .filter((member) => membership.isReachable(member) && !agrees(member));
+    const hasSucceeded =
+      awaitedMembers.length === 0 && check.confirmed.has(self) && membership.isMajority(agrees);
+    if (hasSucceeded) this.#finish(id, check, /* failure */ undefined);
+    else if (nowMs() >= check.deadlineMs) this.#finish(id, check, this.#timeoutFailure(awaitedMembers));
+    else this.#askIfDue(id, check, awaitedMembers);
+  }
+
+  /** `policyChecksSince` is the first protocol version with these checks. */
+  #isTooOldToAsk(member: number): boolean {
+    const version = this.#options.membership.versionOf(member);
+    return version !== undefined && version < policyChecksSince;
+  }
+
+  #timeoutFailure(awaitedMembers: readonly number[]): Failure {
+    // If no answer is awaited, all reachable servers agree, but they are too few.
+    const silentServers =
+      awaitedMembers.length === 0
+        ? 'a majority of the servers'
+        : awaitedMembers.map((member) => this.#nameOf(member)).join(' and ');
+    const message = `the policies were not applied, because ${silentServers} did not confirm them within ${answerMsMax / 1000} s: see futurestore status`;
+    return { code: 'UNAVAILABLE', message };
+  }
+
+  #askIfDue(id: number, { trial, askedAtMs }: Check, members: readonly number[]): void {
+    const { self, outgoing, nowMs } = this.#options;
+    for (const member of members) {
+      if (member === self) continue;
+      const lastAskedAtMs = askedAtMs.get(member) ?? -Infinity;
+      if (nowMs() - lastAskedAtMs < askAgainMs) continue;
+      const wasSent = outgoing.askAboutPolicies(member, { id, ...trial });
+      if (wasSent) askedAtMs.set(member, nowMs());
     }
   }
 

@@ -55,6 +55,7 @@ export const encodeKeyRecord = (record: KeyRecord): Uint8Array => {
   const { future, tombstone } = record;
   if (future !== undefined) return encodeShortLived(writeFutureRecord, record);
   assert(tombstone !== undefined, 'a key has neither a future nor a deletion');
+  // A tombstone is stored in the `future` field too, and marked by `deleted`.
   return encodeMessage(messages.log.FutureRecord, {
     future: {
       key: record.key,
@@ -80,7 +81,7 @@ const writeFutureRecord = (
   if (future.author !== undefined) writer.uint32(authorTag).string(future.author);
 };
 
-/** Throws DATA_DAMAGED for bytes that are no record of this key. */
+/** `recordKey` is the key on disk: `f/` and the future's key. Throws DATA_DAMAGED unless `value` is a valid record of that key. */
 export const decodeKeyRecord = (recordKey: string, value: Uint8Array): LoadedKey =>
   readPlainRecord(recordKey, value) ?? decodeAnyRecord(recordKey, value);
 
@@ -115,20 +116,24 @@ export const scanPlainRecord = (
 ): Readonly<PlainRecordFields> | undefined => {
   const fields = scanPlainFields(place);
   if (fields === undefined) return undefined;
-  const { state, generation, revision, createdRevision, producer } = fields;
-  // The rules of `checkKey` and `checkFuture`. In `fields`, -1 stands for an absent value, TTL or deadline.
-  const hasValue = fields.valueFrom >= 0;
-  const isValid =
-    generation > 0 &&
-    createdRevision > 0 &&
-    createdRevision <= revision &&
-    state !== 'rejected' &&
-    (state === 'resolved') === hasValue &&
-    (state === 'pending' ? fields.expiresAtMs < 0 : fields.deadlineAtMs < 0) &&
-    producer !== '' &&
-    keyProblem(key) === undefined &&
-    hasStoredKey(place, key);
+  const isValid = isValidPlainFuture(fields) && keyProblem(key) === undefined && hasStoredKey(place, key);
   return isValid ? fields : undefined;
+};
+
+/** Applies the same rules as decoding does, but to scanned fields, in which -1 stands for an absent value, TTL or deadline. */
+const isValidPlainFuture = (fields: Readonly<PlainRecordFields>): boolean => {
+  const { state, generation, revision, createdRevision, producer } = fields;
+  const hasValidCounters = generation > 0 && createdRevision > 0 && createdRevision <= revision;
+  if (!hasValidCounters || producer === '') return false;
+  const hasValue = fields.valueFrom >= 0;
+  const hasTtl = fields.expiresAtMs >= 0;
+  const hasDeadline = fields.deadlineAtMs >= 0;
+  // A rejected future needs a rejection, which a plain record never has.
+  if (state === 'rejected') return false;
+  if (state === 'pending') return !hasValue && !hasTtl;
+  if (state === 'resolved') return hasValue && !hasDeadline;
+  // The future has expired.
+  return !hasValue && !hasDeadline;
 };
 
 /** The general path, through the generated decoder. */
@@ -143,19 +148,24 @@ const decodeAnyRecord = (recordKey: string, value: Uint8Array): LoadedKey =>
     const createdRevision = receivedNumber(message.createdRevision, 'created_revision');
     checkKey(recordKey, key, generation, revision);
     if (future !== undefined) checkFuture(recordKey, future, createdRevision);
+
+    // The decoder returns empty bytes or '' for an absent field.
     const { tiedSession: tied } = message;
     const tiedSession = tied.length === 0 ? undefined : sessionFromBytes(tied, 'tied_session');
     const isPending = future?.state === 'pending';
     checkRecord(recordKey, tiedSession === undefined || isPending, 'is tied to a session but not pending');
+
     const payer = message.payer === undefined || message.payer === '' ? undefined : message.payer;
     const isSettled = future?.state === 'resolved' || future?.state === 'rejected';
     checkRecord(recordKey, payer === undefined || isSettled, 'has a payer but is not settled');
+
     const changedAtMs = receivedNumber(futureMessage.changedAtMs, 'changed_at_ms');
     const { author } = message;
-    checkRecord(recordKey, author === '' || future?.state === 'resolved', 'has an author but no value');
+    const hasAuthor = author !== '';
+    checkRecord(recordKey, !hasAuthor || future?.state === 'resolved', 'has an author but no value');
     return {
       key,
-      future: future === undefined || author === '' ? future : { ...future, author },
+      future: future !== undefined && hasAuthor ? { ...future, author } : future,
       generation,
       revision,
       createdRevision,
@@ -167,7 +177,7 @@ const decodeAnyRecord = (recordKey: string, value: Uint8Array): LoadedKey =>
   });
 
 const checkKey = (recordKey: string, key: string, generation: number, revision: number): void => {
-  // Compares `recordKey` with prefix + key without building that text, a million times at a start.
+  // The same as `recordKey === keyRecordPrefix + key`, but builds no string: this can run a million times at startup.
   const isOfKey =
     recordKey.length === keyRecordPrefix.length + key.length &&
     recordKey.startsWith(keyRecordPrefix) &&

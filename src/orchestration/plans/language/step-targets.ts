@@ -1,0 +1,89 @@
+/** Reads the `targets` of a step in a plan file, and checks that those nodes would accept the step's work. */
+import { knowsKind } from '../nodes/node-record.ts';
+import { settingsUsedBy, type Work } from '../orders/work.ts';
+import type { KnownNode, SelectedNodes } from './nodes.ts';
+import { Interpolated } from './parts.ts';
+import type { YamlPart } from './parts.ts';
+import { listForMessage } from './problems.ts';
+
+/** The names of the nodes that the step selects. Undefined if there is a problem, which is reported at its place in the file. */
+export const targetsOf = (
+  step: YamlPart,
+  select: (selectors: readonly string[]) => SelectedNodes,
+): readonly string[] | undefined => {
+  const part = step.field('targets');
+  if (part === undefined) return step.reportProblem('has no targets: list the nodes, such as targets: web*');
+  const items = part.items();
+  const validSelectors = items.map(selectorOf).filter((selector) => selector !== undefined);
+  if (validSelectors.length < items.length) return undefined;
+  const selection = select(validSelectors);
+  if (!selection.ok) {
+    for (const problem of selection.problems) part.reportProblem(problem);
+    return undefined;
+  }
+  if (selection.warning !== undefined) part.reportWarning(selection.warning);
+  return selection.nodes;
+};
+
+/**
+ * Reads a selector, and puts the values of parameters in parentheses where precedence requires it. If `$nodes` is `web*, db*`, then
+ * `$nodes and not db1` becomes `(web*, db*) and not db1`.
+ */
+const selectorOf = (item: YamlPart): string | undefined => {
+  const text = item.text();
+  if (text === undefined || !(item.raw instanceof Interpolated)) return text;
+  // An `Interpolated` string consists of a literal `start`, and parameter values that each have literal text `after` them.
+  let selector = item.raw.start;
+  for (const { value, after } of item.raw.values) {
+    const term = needsParentheses(selector, value, after) ? `(${value})` : value;
+    selector += term + after;
+  }
+  return selector;
+};
+
+/** What precedes a term: nothing, a comma, `(`, `and`, `or` or `not`. */
+const boundaryBeforeTerm = /(?:^|[,(]|\b(?:and|or|not)\s)\s*$/i;
+/** What follows a term: a comma, `)`, nothing, `and` or `or`. */
+const boundaryAfterTerm = /^(?:\s*(?:[,)]|$)|\s+(?:and|or)\b)/i;
+
+const needsParentheses = (before: string, value: string, after: string): boolean => {
+  // In `role=$role`, for example, the value is only a part of a term.
+  const isWholeTerm = boundaryBeforeTerm.test(before) && boundaryAfterTerm.test(after);
+  const isBesideTightOperator = /\b(?:and|not)\s+$/i.test(before) || /^\s+and\b/i.test(after);
+  const hasOwnOperators = /,|\s(?:and|or)[\s(]/i.test(value);
+  return isWholeTerm && isBesideTightOperator && hasOwnOperators;
+};
+
+const namesShownMax = 5;
+
+const namesText = (names: readonly string[]): string => {
+  const firstNames = listForMessage(names.slice(0, namesShownMax));
+  return names.length > namesShownMax ? `${firstNames} and ${names.length - namesShownMax} more` : firstNames;
+};
+
+/**
+ * Reports the targets that would refuse the work. In a node record, `knows` lists what the relay's version supports, and `takes` lists
+ * the kinds of work that its profile accepts. A list that is not available is not checked.
+ */
+export const reportUnfitTargets = (
+  step: YamlPart,
+  works: readonly Work[],
+  targets: readonly string[],
+  nodes: readonly KnownNode[],
+): void => {
+  const nodeRecords = new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
+  for (const setting of new Set(works.flatMap(settingsUsedBy))) {
+    const outdatedNodes = targets.filter((name) => nodeRecords.get(name)?.knows?.includes(setting) === false);
+    if (outdatedNodes.length > 0)
+      step.reportUnfitNode(`the relay on ${namesText(outdatedNodes)} is too old for ${setting}: update it`);
+  }
+  for (const kind of new Set(works.map((work) => work.kind))) {
+    const refusingNodes = targets.filter((name) => nodeRecords.get(name)?.takes.includes(kind) === false);
+    if (refusingNodes.length === 0) continue;
+    const needsUpdate = refusingNodes.some((name) => !knowsKind(nodeRecords.get(name), kind));
+    const updateAdvice = needsUpdate ? 'update the relay, which is too old for it, and ' : '';
+    step.reportUnfitNode(
+      `${namesText(refusingNodes)} would refuse this step: ${updateAdvice}add ${kind} to orders.take in the relay's profile`,
+    );
+  }
+};
