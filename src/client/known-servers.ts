@@ -41,19 +41,28 @@ export class KnownServers {
    * Learns the servers that are listed in the welcome, the first message from `endpoint`. Returns false if `endpoint` is a learned address
    * that now belongs to another cluster, which must not get this client's requests.
    */
-  accept(endpoint: string, { clusterId, endpoints }: Welcome): boolean {
-    if (this.isLearned(endpoint) && clusterId !== this.#learned.clusterId) return false;
-    if (this.#memory === undefined || !this.endpoints.includes(endpoint)) return true;
-    // An address that the cluster does not advertise may be a load balancer, which the client must not bypass. If it is a configured
-    // address, forget all learned ones. If it is a learned address, change nothing.
-    const isAdvertised = endpoints.some((candidate) => isSameEndpoint(candidate, endpoint));
-    if (!isAdvertised && this.isLearned(endpoint)) return true;
-    const before = this.#learned;
-    this.#learned = { clusterId, endpoints: isAdvertised ? this.#learnableEndpoints(endpoints) : [] };
-    const staysEmpty = before.endpoints.length + this.#learned.endpoints.length === 0;
-    if (!staysEmpty && JSON.stringify(before) !== JSON.stringify(this.#learned))
-      this.#memory.save(this.#learned);
+  accept(endpoint: string, welcome: Welcome): boolean {
+    if (this.isLearned(endpoint) && welcome.clusterId !== this.#learned.clusterId) return false;
+    if (this.#memory !== undefined && this.endpoints.includes(endpoint)) this.#learnFrom(endpoint, welcome);
     return true;
+  }
+
+  /** The client learns servers only if it has connected to an address that the cluster advertises. */
+  #learnFrom(endpoint: string, { clusterId, endpoints: advertisedEndpoints }: Welcome): void {
+    if (advertisedEndpoints.some((candidate) => isSameEndpoint(candidate, endpoint))) {
+      this.#replaceLearned({ clusterId, endpoints: this.#learnableEndpoints(advertisedEndpoints) });
+    } else if (!this.isLearned(endpoint)) {
+      // A configured address that is not advertised may be a load balancer. Forget the learned servers, so as not to bypass it.
+      this.#replaceLearned({ clusterId, endpoints: [] });
+    }
+  }
+
+  #replaceLearned(learned: LearnedServers): void {
+    const previous = this.#learned;
+    this.#learned = learned;
+    // A cluster id without any servers is not worth saving.
+    if (previous.endpoints.length === 0 && learned.endpoints.length === 0) return;
+    if (JSON.stringify(previous) !== JSON.stringify(learned)) this.#memory?.save(learned);
   }
 
   #learnableEndpoints(endpoints: readonly string[]): readonly string[] {

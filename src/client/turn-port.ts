@@ -82,7 +82,7 @@ export const advanceTurn = async (
   }
 };
 
-/** Explains the outcome `busy`. `order` is set if an order blocks the turn, and not another program. */
+/** Explains the outcome `busy`. `order` is the order that blocks the turn, or undefined if another program blocks it. */
 export const whyBusy = (node: string, order: string | undefined): string =>
   order === undefined
     ? `another program on ${node} is using the turn`
@@ -101,20 +101,28 @@ export const whyQueued = async (
     : 'no server has answered the request: if the leader runs an older release, upgrade it (see futurestore status)';
 };
 
+/**
+ * Whether a retried write has failed as it would if its earlier attempt had succeeded. Another program may have changed the key instead.
+ * It is still safe to continue with the batch, because its conditional write of the turn's request then fails, too.
+ */
+const looksAlreadyApplied = (error: unknown): boolean =>
+  ['PRECONDITION_FAILED', 'NOT_FOUND'].includes(codeOf(error));
+
 /** Emulates `batch` for ports that lack it. `pauseOrThrow` waits after a transient error, and rethrows any other. */
 export const sequentialBatch =
   (port: Pick<TurnPort, 'write'>, pauseOrThrow: (error: unknown) => Promise<void>): TurnStore['batch'] =>
   async (operations) => {
-    for (const operation of operations)
-      for (let mayHaveHappened = false; ; mayHaveHappened = true) {
+    for (const operation of operations) {
+      let isRetry = false;
+      for (;;) {
         try {
           await port.write(operation);
           break;
         } catch (error) {
-          // These errors on a retry suggest that the earlier attempt succeeded, so continue with the next operation. If another program
-          // changed the key instead, the conditional write of the turn's request fails, too.
-          if (mayHaveHappened && ['PRECONDITION_FAILED', 'NOT_FOUND'].includes(codeOf(error))) break;
+          if (isRetry && looksAlreadyApplied(error)) break;
           await pauseOrThrow(error);
+          isRetry = true;
         }
       }
+    }
   };

@@ -20,7 +20,7 @@ type Tree = Map<string, Tree | string>;
 /** Removed from all facts and variables. Otherwise a node could use this key to make Bolt run a plugin on the operator's machine. */
 const pluginKey = '_plugin';
 
-/** Other nodes are omitted: Bolt runs work for `localhost` on its own machine, and parses names with other characters as URIs. */
+/** Whether Bolt would treat the name as a remote host. It runs `localhost` locally, and parses names with other characters as URIs. */
 const isHostName = (name: string): boolean => /^\w[\w.-]*$/.test(name) && name !== 'localhost';
 
 /** Converts a tree to JSON data. A map whose keys are 0, 1, 2, … becomes an array. */
@@ -31,8 +31,10 @@ const toJson = (tree: Tree | string): unknown => {
   return toJsonObject(tree);
 };
 
-const toJsonObject = (tree: Tree): unknown =>
-  Object.fromEntries([...tree].flatMap(([key, inner]) => (key === pluginKey ? [] : [[key, toJson(inner)]])));
+const toJsonObject = (tree: Tree): unknown => {
+  const safeEntries = [...tree].filter(([key]) => key !== pluginKey);
+  return Object.fromEntries(safeEntries.map(([key, inner]) => [key, toJson(inner)]));
+};
 
 const depthMax = 32;
 
@@ -73,7 +75,10 @@ export const boltGroups = ({ nodes, groups }: Inventory, prefix: string): readon
   const groupNames = new Set([...groups.keys()].map((group) => prefix + group));
   return [...groups].map(([group, members]) => {
     let name = prefix + group;
-    while (taken.has(name) || (name !== prefix + group && groupNames.has(name))) name += '_group';
+    if (taken.has(name)) {
+      // The new name must also differ from the names of the groups that come later.
+      while (taken.has(name) || groupNames.has(name)) name += '_group';
+    }
     taken.add(name);
     return { name, targets: members.filter(isHostName) };
   });

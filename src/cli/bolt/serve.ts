@@ -18,10 +18,10 @@ import { BoltSession } from './session.ts';
 /** Bolt runs our `futurestore-ssh` in place of ssh. That program starts this process, and passes it the listening socket. */
 const listenerFd = 3;
 const watchIntervalMs = 200;
-/** Captures Bolt's process ID. */
+/** Matches `futurestore-bolt-UID-PID`, and captures PID, which is Bolt's process ID. */
 const stateDirectoryPattern = /^futurestore-bolt-\d+-(\d+)$/;
 
-/** Also false for another user's process, which can only have reused the process ID. */
+/** Whether this user has a process with this ID. If another user has one, Bolt has exited and its ID was reused. */
 const isRunning = (pid: number): boolean => {
   try {
     return process.kill(pid, 0);
@@ -33,8 +33,9 @@ const isRunning = (pid: number): boolean => {
 /** Removes this user's state directories whose Bolt process has exited. They remain if `bolt serve` is killed. */
 const removeAbandoned = (base: string): void => {
   for (const name of readdirSync(base)) {
-    const [pid, path] = [stateDirectoryPattern.exec(name)?.[1], join(base, name)];
+    const pid = stateDirectoryPattern.exec(name)?.[1];
     if (pid === undefined || isRunning(Number(pid))) continue;
+    const path = join(base, name);
     if (lstatSync(path, { throwIfNoEntry: false })?.uid === process.getuid?.())
       rmSync(path, { recursive: true, force: true });
   }
@@ -59,11 +60,11 @@ export const serveBolt = async (
   };
   const handle: CallHandler = async (args, streams) => {
     const { options, login, request } = parseCall(args);
-    const { key } = options;
-    const signer =
-      key === undefined
-        ? undefined
-        : await (await import('../runs/order-commands.ts')).signerOf(environment, { key });
+    let signer;
+    if (options.key !== undefined) {
+      const { signerOf } = await import('../runs/order-commands.ts');
+      signer = await signerOf(environment, { key: options.key });
+    }
     const context = {
       client: await clientFor(options),
       timeoutMs,
@@ -78,7 +79,9 @@ export const serveBolt = async (
 
   const stop = new AbortController();
   environment.interruption().addEventListener('abort', () => stop.abort());
-  const boltExitTimer = setInterval(() => isRunning(Number(boltPid)) || stop.abort(), watchIntervalMs);
+  const boltExitTimer = setInterval(() => {
+    if (!isRunning(Number(boltPid))) stop.abort();
+  }, watchIntervalMs);
   try {
     removeAbandoned(dirname(stateDirectory));
     await serveCalls(createServer().listen({ fd: listenerFd }), handle, stop.signal);

@@ -50,14 +50,17 @@ export const writeHasDataMarkers = (server: MarkedServer): void => {
   for (const place of markerDirectories(server)) writeHasDataMarker(place, server.clusterId, server.self.id);
 };
 
+const markerPaths = (server: MarkedServer): readonly string[] =>
+  markerDirectories(server).map((directory) => join(directory, markerName(server.clusterId, server.self.id)));
+
 /**
- * Since when the server has had its data. Markers and LevelDB's lock file are written only once. A copy can only make them newer, so the
- * oldest applies. Infinity if there is no data yet.
+ * Since when the server has had its data, judged by files that are written only once: the markers and LevelDB's lock file. Copying a file
+ * can make it look newer, so the oldest one is used. Infinity if there is no data yet.
  */
 export const dataSinceMs = (server: MarkedServer): number => {
-  const name = markerName(server.clusterId, server.self.id);
-  const markers = markerDirectories(server).map((place) => join(place, name));
-  const files = [...markers, join(server.dataDirectory, 'LOCK')].filter((path) => existsSync(path));
+  const files = [...markerPaths(server), join(server.dataDirectory, 'LOCK')].filter((path) =>
+    existsSync(path),
+  );
   return Math.min(...files.map((path) => statSync(path).mtimeMs));
 };
 
@@ -71,20 +74,36 @@ export const isEmptyDataDirectory = (directory: string): boolean => {
   }
 };
 
+/** Captures the path in a YAML line such as `data: "../data" # comment`. The quotes and the comment are optional. */
+const dataSettingLine = /^data:\s*["']?([^"'#\r\n]+?)["']?\s*(?:#.*)?$/m;
+
 /** Whether another configuration beside this one names the directory: several servers may be configured in one place. */
 const belongsToAnotherServer = (directory: string, ownFile: string): boolean => {
   const place = dirname(directory);
   const others = readdirSync(place).filter((name) => /\.ya?ml$/.test(name) && join(place, name) !== ownFile);
   return others.some((name) => {
-    const [, data] =
-      /^data:\s*["']?([^"'#\r\n]+?)["']?\s*(?:#.*)?$/m.exec(readFileSync(join(place, name), 'utf8')) ?? [];
+    const data = dataSettingLine.exec(readFileSync(join(place, name), 'utf8'))?.[1];
     return data !== undefined && resolve(place, data) === directory;
   });
 };
 
+/**
+ * `init` and `snapshot restore` make the data directory beside server.yaml. Returns that directory if it still has this server's data,
+ * although the `data` setting now names another.
+ */
+const findMisplacedData = ({ file, dataDirectory, join: isJoining }: MarkedServer): string | undefined => {
+  const defaultDirectory = join(dirname(resolve(file)), 'data');
+  // Every LevelDB directory has a file named CURRENT.
+  const hasData = existsSync(join(defaultDirectory, 'CURRENT'));
+  if (!hasData || defaultDirectory === dataDirectory) return undefined;
+  // A joining server may find the data of the server that it replaces.
+  if (isJoining || belongsToAnotherServer(defaultDirectory, resolve(file))) return undefined;
+  return defaultDirectory;
+};
+
 /** Throws DATA_OUTDATED if the data directory is empty although the server has had data. */
 export const refuseIfDataIsMissing = (server: MarkedServer): void => {
-  const { file, clusterId, self, dataDirectory, join: joins } = server;
+  const { file, self, dataDirectory } = server;
   if (!isEmptyDataDirectory(dataDirectory)) return;
   const fail = (found: string, advice: string): never => {
     throw new FuturestoreError(
@@ -92,24 +111,13 @@ export const refuseIfDataIsMissing = (server: MarkedServer): void => {
       `The data directory ${dataDirectory} is empty, but ${self.name} previously had data: ${found}. ${advice}`,
     );
   };
-  // `init` and `snapshot restore` make the data directory beside server.yaml, and `data` may have been changed since.
-  // Every LevelDB directory has a file named CURRENT.
-  const defaultDataDirectory = join(dirname(resolve(file)), 'data');
-  const hasData = existsSync(join(defaultDataDirectory, 'CURRENT'));
-  // A joining server is exempt, because the data there may be that of the server that it replaces.
-  if (
-    defaultDataDirectory !== dataDirectory &&
-    hasData &&
-    !joins &&
-    !belongsToAnotherServer(defaultDataDirectory, resolve(file))
-  )
+  const misplacedData = findMisplacedData(server);
+  if (misplacedData !== undefined)
     fail(
-      `it is in ${defaultDataDirectory}`,
+      `it is in ${misplacedData}`,
       `Move that directory to ${dataDirectory}, or correct the data setting in ${file}.`,
     );
-  const marker = markerDirectories(server)
-    .map((place) => join(place, markerName(clusterId, self.id)))
-    .find((path) => existsSync(path));
+  const marker = markerPaths(server).find((path) => existsSync(path));
   if (marker !== undefined) {
     fail(
       `see the marker file ${marker}`,

@@ -16,21 +16,28 @@ const frameOf = (text: string): Buffer => {
 
 const finalTextFrame = 0x81;
 const pingFrame = 0x89;
+const headerBytesMax = 10;
+
+/** Locates the payload of the frame at offset `at`. The frame's second byte is the length, or announces a longer length field. */
+const payloadOf = (received: Buffer, at: number): { readonly start: number; readonly length: number } => {
+  const lengthByte = received.readUInt8(at + 1);
+  if (lengthByte < 126) return { start: at + 2, length: lengthByte };
+  if (lengthByte === 126) return { start: at + 4, length: received.readUInt16BE(at + 2) };
+  if (lengthByte === 127) return { start: at + 10, length: Number(received.readBigUInt64BE(at + 2)) };
+  // The top bit marks a masked frame, which a server must not send.
+  throw new Error('another frame');
+};
 
 /** The payloads of the complete text frames. Throws for any frame other than an unfragmented text or a ping. */
 const textsIn = (received: Buffer): readonly string[] => {
   const texts: string[] = [];
-  // The longest header has 10 bytes, and every text frame is longer than that.
-  for (let at = 0; at + 10 <= received.length;) {
-    const [kind, length = 0] = received.subarray(at);
-    if ((kind !== finalTextFrame && kind !== pingFrame) || length > 127) throw new Error('another frame');
-    // The second byte is the payload's length, except that 126 announces a 16-bit length, and 127 a 64-bit one.
-    const [start, end] =
-      length < 126
-        ? [at + 2, at + 2 + length]
-        : length === 126
-          ? [at + 4, at + 4 + received.readUInt16BE(at + 2)]
-          : [at + 10, at + 10 + Number(received.readBigUInt64BE(at + 2))];
+  let at = 0;
+  // Every text frame of the server is longer than the longest header, so a shorter rest contains no complete one.
+  while (at + headerBytesMax <= received.length) {
+    const kind = received[at];
+    if (kind !== finalTextFrame && kind !== pingFrame) throw new Error('another frame');
+    const { start, length } = payloadOf(received, at);
+    const end = start + length;
     if (end > received.length) break;
     if (kind === finalTextFrame) texts.push(received.toString('utf8', start, end));
     at = end;
@@ -58,6 +65,17 @@ const requestOf = ({ verb, key }: ReadRequest): object =>
     ? { id: 1, get: { key } }
     : { id: 1, timeoutMs: quickAwaitTimeoutMs, await: { alternatives: [{ keys: [key] }] } };
 
+/** Undefined until the answer has arrived. Throws if it has no value, or a sealed (encrypted) one, which needs the full program. */
+const valueIn = (frames: Buffer): Buffer | undefined => {
+  const [answer] = textsIn(frames).flatMap((text) => (JSON.parse(text) as ServerFrame).answers ?? []);
+  if (answer === undefined) return undefined;
+  const { state, value = '', contentType } = answer.get?.future ?? answer.await?.futures[0] ?? {};
+  if (state !== 'RESOLVED' || contentType === sealedType) throw new Error('no value');
+  return Buffer.from(value, 'base64');
+};
+
+const switchingProtocolsStatus = 101;
+
 /** Speaks WebSocket by hand, with the protocol's JSON encoding. Undefined on any failure, so that the full program takes over. */
 export const readFromServer = (
   endpoint: string,
@@ -65,6 +83,7 @@ export const readFromServer = (
   request: ReadRequest,
 ): Promise<Buffer | undefined> => {
   const { host, hostname, port } = new URL(endpoint);
+  // A URL has brackets around an IPv6 address.
   const name = hostname.replace(/^\[|\]$/g, '');
   const socket = connect({
     ...credentials,
@@ -86,19 +105,16 @@ export const readFromServer = (
     'Sec-WebSocket-Protocol: futurestore.v1.json',
     '\r\n',
   ].join('\r\n');
-  let isSent = false;
+  let isRequestSent = false;
+  // The callback gets all bytes received so far. It returns undefined to wait for more, and throws to give up.
   return sendAndReadAnswer(socket, upgrade, (received) => {
-    const frames = httpBodyOf(received, 101);
+    const frames = httpBodyOf(received, switchingProtocolsStatus);
     if (frames === undefined) return undefined;
-    if (!isSent) {
+    if (!isRequestSent) {
       const hello = { clientName: 'futurestore', clientVersion: packageVersion() };
       socket.write(frameOf(JSON.stringify({ hello, requests: [requestOf(request)] })));
-      isSent = true;
+      isRequestSent = true;
     }
-    const [answer] = textsIn(frames).flatMap((text) => (JSON.parse(text) as ServerFrame).answers ?? []);
-    if (answer === undefined) return undefined;
-    const { state, value = '', contentType } = answer.get?.future ?? answer.await?.futures[0] ?? {};
-    if (state !== 'RESOLVED' || contentType === sealedType) throw new Error('no value');
-    return Buffer.from(value, 'base64');
+    return valueIn(frames);
   });
 };

@@ -30,13 +30,27 @@ const producersText = (producers: readonly string[], count: number): string =>
   producers.slice(0, producersShown).join(', ') +
   (count > producersShown ? ` and ${count - producersShown} more` : '');
 
-const writeReport = ({ stdout }: CommandEnvironment, { mode, pausedBy, nodes }: RerunReport): void => {
-  const table = (columns: readonly string[], rows: readonly (readonly string[])[]): void => {
+/** For example: 'Reruns are on. Nodes that are up to date: 38 of 40. Paused: web1.' */
+const summaryLine = ({ mode, pausedBy, nodes }: RerunReport): string => {
+  const sitePause = pausedBy === undefined ? '' : `, but paused by ${escapeForTerminal(pausedBy)}`;
+  const sentences = [`${headings[mode]}${sitePause}.`];
+  if (mode !== 'off') {
+    const upToDate = nodes.filter(({ status }) => status === 'current');
+    sentences.push(`Nodes that are up to date: ${upToDate.length} of ${nodes.length}.`);
+  }
+  const pausedNodes = nodes.filter((entry) => entry.pausedBy !== undefined).map(({ node }) => node);
+  if (pausedNodes.length > 0) sentences.push(`Paused: ${nodeNamesText(new Set(pausedNodes))}.`);
+  return sentences.join(' ');
+};
+
+const writeReport = ({ stdout }: CommandEnvironment, report: RerunReport): void => {
+  const { nodes } = report;
+  const writeTable = (columns: readonly string[], rows: readonly (readonly string[])[]): void => {
     if (rows.length === 0) return;
     new Table(stdout, columns).write(rows.map((row) => row.map((cell) => escapeForTerminal(cell))));
     stdout.write('\n');
   };
-  table(
+  writeTable(
     ['NODE', 'USES', 'STATE', 'FROM'],
     nodes.flatMap(({ node, inputs }) =>
       inputs.map(({ name, state, producers, producerCount }) => [
@@ -48,7 +62,7 @@ const writeReport = ({ stdout }: CommandEnvironment, { mode, pausedBy, nodes }: 
     ),
   );
   const notUpToDate = nodes.filter(({ status }) => status !== 'current');
-  table(
+  writeTable(
     ['NODE', 'STATUS', 'DETAIL'],
     notUpToDate.map(({ node, status, reason, detail }) => [
       node,
@@ -56,15 +70,7 @@ const writeReport = ({ stdout }: CommandEnvironment, { mode, pausedBy, nodes }: 
       reason === undefined ? detail : `${reason}; ${detail}`,
     ]),
   );
-  const pause = pausedBy === undefined ? '' : `, but paused by ${escapeForTerminal(pausedBy)}`;
-  const count =
-    mode === 'off'
-      ? ''
-      : ` Nodes that are up to date: ${nodes.length - notUpToDate.length} of ${nodes.length}.`;
-  const paused = new Set(nodes.flatMap((one) => (one.pausedBy === undefined ? [] : [one.node])));
-  stdout.write(
-    `${headings[mode]}${pause}.${count}${paused.size > 0 ? ` Paused: ${nodeNamesText(paused)}.` : ''}\n`,
-  );
+  stdout.write(`${summaryLine(report)}\n`);
 };
 
 const show = async (
@@ -78,19 +84,20 @@ const show = async (
     else writeReport(environment, report);
   });
 
-const setPaused = async (
+const setRerunState = async (
   environment: CommandEnvironment,
-  paused: boolean,
+  state: 'paused' | 'resumed',
   selectors: readonly string[],
   options: ClientOptions,
 ): Promise<void> =>
   withOperations(environment, options, await timeoutOf(options), async (context) => {
-    const nodes = await (paused ? pauseReruns : resumeReruns)(context, selectors);
-    const site = selectors.length === 0;
-    if (options.json === true) await writeJson(environment, { paused, site, nodes });
+    const paused = state === 'paused';
+    const nodes = paused ? await pauseReruns(context, selectors) : await resumeReruns(context, selectors);
+    const isWholeSite = selectors.length === 0;
+    if (options.json === true) await writeJson(environment, { paused, site: isWholeSite, nodes });
     else
       environment.stdout.write(
-        `reruns are ${paused ? 'paused' : 'resumed'} for ${site ? 'the site' : nodeNamesText(new Set(nodes))}\n`,
+        `reruns are ${state} for ${isWholeSite ? 'the site' : nodeNamesText(new Set(nodes))}\n`,
       );
   });
 
@@ -106,12 +113,12 @@ export const addRerunCommands = (program: Command, environment: CommandEnvironme
     .description('start no more reruns on these nodes, or on the whole site')
     .argument('[node...]', nodesHelp)
     .action((selectors: string[], options: ClientOptions) =>
-      setPaused(environment, true, selectors, options),
+      setRerunState(environment, 'paused', selectors, options),
     );
   clientCommand(reruns, 'resume')
     .description('end a pause, and retry nodes that a loop or a failure has stopped')
     .argument('[node...]', nodesHelp)
     .action((selectors: string[], options: ClientOptions) =>
-      setPaused(environment, false, selectors, options),
+      setRerunState(environment, 'resumed', selectors, options),
     );
 };

@@ -8,7 +8,7 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { roughDuration, Table, escapeForTerminal } from '../command/output.ts';
 import { withOperations } from '../runs/with-operations.ts';
 
-const runs = async (
+const showRuns = async (
   environment: CommandEnvironment,
   selectors: readonly string[],
   options: ClientOptions,
@@ -38,6 +38,11 @@ const asJson = (
   replaced: [...replaced].map(([node, values]) => ({ node, values })),
 });
 
+const detailText = (detail: string, rerunReason: string | undefined): string => {
+  if (rerunReason === undefined) return detail;
+  return detail === '' ? `rerun: ${rerunReason}` : `rerun: ${rerunReason}; ${detail}`;
+};
+
 const writeRuns = (
   environment: CommandEnvironment,
   puppetRuns: NodeRunList['runs'],
@@ -51,9 +56,7 @@ const writeRuns = (
       escapeForTerminal(id),
       escapeForTerminal(status),
       roughDuration(nowMs - changedAtMs),
-      escapeForTerminal(
-        reason === undefined ? detail : `rerun: ${reason}${detail === '' ? '' : `; ${detail}`}`,
-      ),
+      escapeForTerminal(detailText(detail, reason)),
     ]),
   );
   if (replaced.size === 0) return;
@@ -69,5 +72,5 @@ export const addRunCommands = (program: Command, environment: CommandEnvironment
   clientCommand(program, 'runs')
     .description('list Puppet runs, and the nodes that use outdated values')
     .argument('[node...]', `only the Puppet runs of these nodes: ${nodesHelp}`)
-    .action((selectors: string[], options: ClientOptions) => runs(environment, selectors, options));
+    .action((selectors: string[], options: ClientOptions) => showRuns(environment, selectors, options));
 };

@@ -1,6 +1,6 @@
 /**
  * Lets a search match names regardless of case and encoding. The history's index keys are `KIND/NAME/ID`, with each name as it was written.
- * This maps a normalised `KIND/NAME` to all of its spellings in the database.
+ * This maps a normalised `KIND/NAME` to all of its spellings in the database: `u/alice` to `u/Alice` and `u/ALICE`, for example.
  */
 import type { Level } from 'level';
 import { decodedName } from '../../protocol/scopes/index.ts';
@@ -12,32 +12,32 @@ const nameKinds = ['n', 'p', 'u'] as const;
 export type NameKind = (typeof nameKinds)[number];
 
 export class Spellings {
-  /** As `KIND/NAME`. */
-  readonly #known = new Set<string>();
-  readonly #byComparable = new Map<string, readonly string[]>();
+  /** Every spelling, as `KIND/NAME`. */
+  readonly #all = new Set<string>();
+  readonly #byNormalised = new Map<string, readonly string[]>();
 
-  add(index: string): void {
-    if (this.#known.has(index)) return;
-    this.#known.add(index);
-    const key = normalisedName(index);
-    this.#byComparable.set(key, [...(this.#byComparable.get(key) ?? []), index]);
+  add(spelling: string): void {
+    if (this.#all.has(spelling)) return;
+    this.#all.add(spelling);
+    const key = normalisedName(spelling);
+    this.#byNormalised.set(key, [...(this.#byNormalised.get(key) ?? []), spelling]);
   }
 
-  /** Reads one key for each name. */
+  /** Adds all spellings in the database, reading only the first key of each. */
   async load(level: Level): Promise<void> {
     for (const kind of nameKinds) {
       // `0` is the character after `/`, so this is the range of all keys of the kind.
       const keys = level.keys({ gt: `${kind}/`, lt: `${kind}0` });
       for await (const key of keys) {
-        const index = key.slice(0, key.lastIndexOf('/'));
-        this.add(index);
+        const spelling = key.slice(0, key.lastIndexOf('/'));
+        this.add(spelling);
         // Skip the name's other keys: `~` sorts after every id.
-        keys.seek(`${index}/~`);
+        keys.seek(`${spelling}/~`);
       }
     }
   }
 
   of(kind: NameKind, name: string): readonly string[] {
-    return this.#byComparable.get(normalisedName(`${kind}/${name}`)) ?? [];
+    return this.#byNormalised.get(normalisedName(`${kind}/${name}`)) ?? [];
   }
 }

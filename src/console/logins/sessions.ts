@@ -26,6 +26,8 @@ const claimMs = 45_000;
 const retryMs = 10_000;
 /** How long a lookup waits for a recheck. */
 const waitingMsMax = 15_000;
+/** How often a waiting lookup reads the session again. */
+const pollMs = 100;
 
 /** What a provider needs to confirm a person again. */
 export type Credentials = Readonly<Record<string, string>>;
@@ -40,7 +42,7 @@ export interface Account {
 }
 
 export interface IdentityProvider {
-  /** The person's present groups. Rejects with a refusal if the provider no longer confirms the person, and otherwise if it cannot tell. */
+  /** The person's present groups. Rejects with a refusal if the person is no longer valid, and with another error if that is unknown. */
   recheck(
     credentials: Credentials,
     saveCredentials: (renewed: Credentials) => void,
@@ -55,8 +57,8 @@ interface ProviderLogin extends Pick<Account, 'name' | 'groups' | 'credentials'>
   /** No other check starts before this time. */
   readonly claimedUntilMs?: number;
   /**
-   * Only in the parent of 'shared' logins, which must have the same random value. A parent that was ended and created again gets a new one,
-   * so that it revives none of its old sessions.
+   * Set only if this is the parent of 'shared' logins: a random value, of which each of them has a copy. A parent that was ended and
+   * created again gets a new value, so that its old sessions stay invalid.
    */
   readonly epoch?: string;
 }
@@ -91,6 +93,12 @@ export interface SessionsOptions {
   readonly now: () => number;
 }
 
+const sessionIfAnyRole = (
+  name: string,
+  roles: Identity['roles'],
+  validUntilMs: number,
+): Session | undefined => (roles.length === 0 ? undefined : { name, roles, validUntilMs });
+
 export class Sessions {
   readonly #options: SessionsOptions;
 
@@ -101,18 +109,22 @@ export class Sessions {
   /** Stores a new session. Returns false if the id is in use. */
   async add(id: string, login: Login): Promise<boolean> {
     const { settings, now } = this.#options;
-    return (
-      (await this.#write(id, login, now() + settings.session.lifetime, { ifAbsent: true })) !== undefined
-    );
+    const revision = await this.#write(id, login, now() + settings.session.lifetime, { ifAbsent: true });
+    return revision !== undefined;
   }
 
-  /** For a provider that keeps one refresh token per account: replaces the account's login, and returns one that refers to it. */
+  /**
+   * Some providers keep only one refresh token per account, so all browsers of the account must share its newest login. This stores `login`
+   * as their parent session, and returns a 'shared' login that refers to it.
+   */
   async share(subject: string, login: ProviderLogin): Promise<Login> {
     const { settings, now } = this.#options;
     // A browser's session id is the hash of its secret, and has no dot. So no browser can use this parent directly.
     const parent = `account.${hashedId(`${login.name} ${subject}`)}`;
     const earlier = (await this.#read(parent))?.login;
-    const epoch = (earlier?.kind === 'oidc' ? earlier.epoch : undefined) ?? newSecret();
+    // Keep an existing epoch, so that the account's other browsers stay logged in.
+    const earlierEpoch = earlier?.kind === 'oidc' ? earlier.epoch : undefined;
+    const epoch = earlierEpoch ?? newSecret();
     await this.#write(parent, { ...login, epoch }, now() + settings.session.lifetime, {});
     return { kind: 'shared', parent, epoch };
   }
@@ -127,76 +139,99 @@ export class Sessions {
   }
 
   /**
-   * Undefined if the session does not exist, has ended, or has no role. Rejects if that cannot be determined. `isParent` refuses a
-   * command's session, so that sessions form no chains. `epoch` must equal the stored one, which only a shared parent has.
+   * Undefined if the session does not exist, has ended, or has no role. Rejects if that cannot be determined.
+   *
+   * @param isParent The session is looked up as the parent of another one.
+   * @param epoch When looking up the parent of a 'shared' login: the epoch that the parent must have.
    */
   async find(id: string, isParent = false, epoch?: string): Promise<Session | undefined> {
-    const { settings, now } = this.#options;
-    const { recheck: recheckMs } = settings.session;
-    // If a recheck is due, do it or wait for the console that has claimed it, and then read the session again.
-    for (const startMs = performance.now(); performance.now() - startMs < waitingMsMax;) {
+    const { settings } = this.#options;
+    const startMs = performance.now();
+    // The loop repeats only if a recheck is needed, to read the session again afterwards.
+    while (performance.now() - startMs < waitingMsMax) {
       const stored = await this.#read(id);
       if (stored === undefined) return undefined;
       const { login, expiresAtMs } = stored;
-      if (login.kind === 'command')
-        return isParent ? undefined : this.find(login.parent, /* isParent */ true);
-      if (login.kind === 'shared') {
-        const shared = await this.find(login.parent, /* isParent */ true, login.epoch);
-        return shared && { ...shared, validUntilMs: Math.min(shared.validUntilMs, expiresAtMs) };
+      if (login.kind === 'command') {
+        // A command's session cannot be a parent, so that such sessions form no chains.
+        if (isParent) return undefined;
+        return this.find(login.parent, /* isParent */ true);
       }
-      if (login.kind !== 'link' && login.epoch !== epoch) return undefined;
-      const roles =
-        login.kind === 'link'
-          ? login.roles.filter((role) => Object.hasOwn(settings.roles, role))
-          : rolesOf(settings, login.name, login.groups);
-      const sessionUntil = (untilMs: number): Session | undefined =>
-        roles.length === 0
-          ? undefined
-          : { name: login.name, roles, validUntilMs: Math.min(untilMs, expiresAtMs) };
-      if (login.kind === 'link') return sessionUntil(expiresAtMs);
-      const ageMs = now() - login.checkedAtMs;
-      const isClaimed = now() < (login.claimedUntilMs ?? 0);
-      // While a recheck is in progress or waits for its retry, the session stays valid for one more interval.
-      if (ageMs < recheckMs || (isClaimed && ageMs < 2 * recheckMs))
-        return sessionUntil(login.checkedAtMs + 2 * recheckMs);
-      if (isClaimed) await sleep(100);
+      if (login.kind === 'shared') {
+        const parent = await this.find(login.parent, /* isParent */ true, login.epoch);
+        return parent && { ...parent, validUntilMs: Math.min(parent.validUntilMs, expiresAtMs) };
+      }
+      if (login.kind === 'link') {
+        const existingRoles = login.roles.filter((role) => Object.hasOwn(settings.roles, role));
+        return sessionIfAnyRole(login.name, existingRoles, expiresAtMs);
+      }
+
+      // The login is a provider's. If it is not shared, both epochs are undefined.
+      if (login.epoch !== epoch) return undefined;
+      const roles = rolesOf(settings, login.name, login.groups);
+      const status = this.#confirmationStatus(login);
+      if (status === 'valid')
+        return sessionIfAnyRole(login.name, roles, Math.min(this.#graceEndMs(login), expiresAtMs));
+      if (status === 'recheck claimed') await sleep(pollMs);
       else await this.#recheck(id, { ...stored, login });
     }
     throw unconfirmed();
   }
 
+  /** A confirmation is valid for one recheck interval. While the recheck is claimed, a second interval is granted as a grace period. */
+  #confirmationStatus(login: ProviderLogin): 'valid' | 'recheck due' | 'recheck claimed' {
+    const { settings, now } = this.#options;
+    const intervalMs = settings.session.recheck;
+    const ageMs = now() - login.checkedAtMs;
+    const isClaimed = now() < (login.claimedUntilMs ?? 0);
+    if (isClaimed) return ageMs < 2 * intervalMs ? 'valid' : 'recheck claimed';
+    return ageMs < intervalMs ? 'valid' : 'recheck due';
+  }
+
+  #graceEndMs(login: ProviderLogin): number {
+    return login.checkedAtMs + 2 * this.#options.settings.session.recheck;
+  }
+
+  /** Claims the recheck, asks the provider, and then updates or ends the session. */
   async #recheck(id: string, { login, expiresAtMs, revision }: StoredSession<ProviderLogin>): Promise<void> {
-    const { providers, settings, logger, now } = this.#options;
+    const { providers, logger, now } = this.#options;
     const { kind, name } = login;
     const startMs = now();
     const claim = { ...login, claimedUntilMs: startMs + claimMs };
-    const ifRevision = await this.#write(id, claim, expiresAtMs, { ifRevision: revision });
+    const claimRevision = await this.#write(id, claim, expiresAtMs, { ifRevision: revision });
     // The session has changed, usually because another console has claimed the recheck.
-    if (ifRevision === undefined) return;
+    if (claimRevision === undefined) return;
+    const ifUnchanged = { ifRevision: claimRevision };
+
     let { credentials } = login;
     let groups: readonly string[];
     try {
       const provider = providers[kind];
+      // The provider is no longer configured.
       if (provider === undefined) return await this.end(id);
-      groups = await provider.recheck(credentials, (renewed) => (credentials = renewed));
+      groups = await provider.recheck(credentials, (renewed) => {
+        credentials = renewed;
+      });
     } catch (error) {
       if (isRefusal(error)) {
         logger.info(
           { name, ...logFieldsOf(error) },
           'ended a session that the identity provider no longer confirms',
         );
-        // A newer login may have replaced a shared one meanwhile.
-        return this.end(id, login.epoch === undefined ? {} : { ifRevision });
+        // A newer login may have replaced a shared parent meanwhile, and must not be ended.
+        const isSharedParent = login.epoch !== undefined;
+        return this.end(id, isSharedParent ? ifUnchanged : {});
       }
       logger.warn({ name, ...logFieldsOf(error) }, 'cannot confirm a session with the identity provider');
-      const validUntilMs = login.checkedAtMs + 2 * settings.session.recheck;
-      const claimedUntilMs = Math.min(now() + retryMs, validUntilMs);
-      await this.#write(id, { ...login, credentials, claimedUntilMs }, expiresAtMs, { ifRevision });
-      if (now() >= validUntilMs) throw unconfirmed();
+      // Keep the claim until the retry is due, and save the credentials, which may have been renewed before the failure.
+      const graceEndMs = this.#graceEndMs(login);
+      const claimedUntilMs = Math.min(now() + retryMs, graceEndMs);
+      await this.#write(id, { ...login, credentials, claimedUntilMs }, expiresAtMs, ifUnchanged);
+      if (now() >= graceEndMs) throw unconfirmed();
       return;
     }
     const confirmed = { ...login, groups, credentials, checkedAtMs: startMs, claimedUntilMs: 0 };
-    await this.#write(id, confirmed, expiresAtMs, { ifRevision });
+    await this.#write(id, confirmed, expiresAtMs, ifUnchanged);
   }
 
   async #read(id: string): Promise<StoredSession | undefined> {

@@ -14,10 +14,11 @@ const dayMs = 24 * 3600 * 1000;
 const nextNumber = (value: Buffer): Buffer => {
   const digits = value.subarray(2).toString('hex');
   const next = (BigInt(`0x0${digits}`) + 1n).toString(16);
-  // The first bit is the sign, so pad with zeros. DER allows a leading zero byte only if the next byte has its first bit set.
-  const bytes = Buffer.from(next.length % 2 === 0 ? `00${next}` : `0${next}`, 'hex');
-  const minimal = bytes[0] === 0 && (bytes[1] ?? 0x80) < 0x80 ? bytes.subarray(1) : bytes;
-  return Buffer.from([0x02, minimal.length, ...minimal]);
+  const bytes = Buffer.from(next.length % 2 === 0 ? next : `0${next}`, 'hex');
+  // The first bit is the sign, so 0x80 is written as 00 80. DER forbids a leading zero byte in any other case.
+  const looksNegative = bytes.readUInt8(0) >= 0x80;
+  const content = looksNegative ? [0, ...bytes] : [...bytes];
+  return Buffer.from([0x02, content.length, ...content]);
 };
 
 /** Reissues a list with the same entries and the same length of validity. `nowMs`: milliseconds since 1970. Throws like `validSignerOf`. */
@@ -33,7 +34,7 @@ export const renewRevocationList = async (
     ({ oid, critical, value }) =>
       new x509.Extension(oid, critical, oid === crlNumberOid ? nextNumber(value) : value),
   );
-  const list = await x509.X509CrlGenerator.create({
+  const emptyList = await x509.X509CrlGenerator.create({
     issuer: signer.name,
     thisUpdate: new Date(nowMs),
     nextUpdate: new Date(nowMs + validityMs),
@@ -41,9 +42,8 @@ export const renewRevocationList = async (
     signingKey: signer.key,
     extensions,
   });
-  // The new list is empty so far. The entries are copied without the X.509 library, which is slow for a long list, and would lose the
-  // entries of a list without a next update.
-  return new RevocationList(list.toString('base64')).withEntriesOf(
+  // Copy the entries without the X.509 library. It is slow for a long list, and loses the entries if a list has no `nextUpdate`.
+  return new RevocationList(emptyList.toString('base64')).withEntriesOf(
     oldList,
     createPrivateKey(authority.privateKey),
   );

@@ -20,7 +20,7 @@ export interface Condition {
   readonly caught?: readonly string[];
 }
 
-/** The steps that a message about the condition names: those that decide it. */
+/** The steps to name in a message about the condition. Caught steps are omitted, unless all of the steps are caught. */
 export const stepsNamedBy = ({ steps, caught = [] }: Condition): readonly string[] =>
   caught.length < steps.length ? steps.filter((name) => !caught.includes(name)) : steps;
 
@@ -81,17 +81,17 @@ export interface Step {
    */
   readonly require: readonly string[];
   /**
-   * Steps that must finish first, with any outcome: the required steps that have `catch_errors`. As with `require`, a shared
-   * target waits only for itself.
+   * Like `require`, but these steps only have to finish, with any outcome. A required step that has `catch_errors` is listed here
+   * instead of in `require`.
    */
   readonly after: readonly string[];
   /** No target starts until the required steps have finished on all their targets. */
   readonly waitForAll?: boolean;
   /** A resumed run repeats the step even where it succeeded, because it checks something that may have changed. */
   readonly repeatOnResume?: boolean;
-  /** Unless all hold, the step is skipped, which blocks no other step. A sub-plan's steps inherit its conditions. */
+  /** If any of these is false, the step is skipped, and later steps still run. A sub-plan's steps inherit its conditions. */
   readonly when: readonly Condition[];
-  /** A target skips the work, and continues, unless all of these hold. They refer to steps that this one requires. */
+  /** Tests on the results of required steps. If any is false for a target, that target skips the work and continues with later steps. */
   readonly only?: readonly Comparison[];
   readonly values?: readonly ValueBinding[];
   /** Each target acquires this turn before it starts, and releases it afterwards. See `protocol/waiting/turns.ts`. */

@@ -28,15 +28,15 @@ export class TreeLimits {
 export class TreeChecksum {
   readonly #treeHash = createHash('sha256');
   #currentFileHash: Hash | undefined;
+  /** The first entry: the file or directory that is transferred. */
   #root: Entry | undefined;
   bytes = 0;
 
   entry(entry: Entry): void {
     this.#root ??= entry;
-    // Add the previous entry's checksum, if it was a file, and then this entry's path and mode.
-    this.#treeHash.update(
-      `${this.#currentFileHash?.digest('hex') ?? ''}\n${JSON.stringify([entry.path, entry.mode])}`,
-    );
+    // A file's checksum is complete only when the next entry starts. After a directory, there is none to add.
+    const previousFileChecksum = this.#currentFileHash?.digest('hex') ?? '';
+    this.#treeHash.update(`${previousFileChecksum}\n${JSON.stringify([entry.path, entry.mode])}`);
     this.#currentFileHash = entry.isDirectory === true ? undefined : createHash('sha256');
   }
 
@@ -50,11 +50,12 @@ export class TreeChecksum {
   }
 
   end(): FileContent {
-    const last = this.#currentFileHash?.digest('hex') ?? '';
+    const fileChecksum = this.#currentFileHash?.digest('hex') ?? '';
     const { mode = 0, isDirectory } = this.#root ?? {};
     const { bytes } = this;
-    if (isDirectory === undefined) return { sum: last, bytes, mode };
-    return { sum: this.#treeHash.update(last).digest('hex'), bytes, mode, isDirectory };
+    // `isDirectory` is either true or absent.
+    if (isDirectory === undefined) return { sum: fileChecksum, bytes, mode };
+    return { sum: this.#treeHash.update(fileChecksum).digest('hex'), bytes, mode, isDirectory };
   }
 }
 

@@ -1,10 +1,9 @@
 /**
  * Groups all waiters by the key that they lack, and explains each key. The most urgent comes first.
  *
- * A wait is stalled if nothing is working on its values. In this file, stuck means that a deadlock (the cause `circle`) blocks it.
+ * A key's producer may itself be waiting for another key. A diagnosis follows this chain (`delays`) to the root cause at its end.
  *
- * A key's diagnosis is a chain of `delays`, each a producer that is itself waiting, and the root cause at its end. Among the causes, `gone`
- * is an offline producer, `announced` and `unannounced` a declared and an undeclared key, and `earlier` a value of too old a generation.
+ * A wait is stalled if nothing is working on its values. It is also stuck if the reason is a deadlock.
  */
 import { turnGrantedKey, parseTurnKey } from '../../protocol/keys/index.ts';
 import type { Wait } from '../../protocol/waiting/index.ts';
@@ -15,25 +14,19 @@ import { diagnosisText, type DiagnosisReader } from './diagnosis-text.ts';
 import { principalDisplayName } from './phrases.ts';
 import type { Waiter } from './waiters.ts';
 
-/**
- * The root causes, most urgent first. Besides those in the header:
- * - `turn`: the waiter is queued for a turn, a cluster-wide semaphore.
- * - `abandoned`: the key is declared, but its producer has stopped working on it.
- * - `hidden`: the reader may not see the key.
- * - `pattern`: too few keys match an awaited pattern.
- */
+/** The root causes, most urgent first. */
 const causes = [
-  'circle',
-  'gone',
-  'turn',
-  'abandoned',
-  'unannounced',
+  'circle', // A deadlock.
+  'gone', // The producer is offline.
+  'turn', // The waiter is queued for a turn, a cluster-wide semaphore.
+  'abandoned', // The key is declared, but its producer has stopped working on it.
+  'unannounced', // The key is not declared.
   'rejected',
   'expired',
-  'earlier',
-  'hidden',
-  'announced',
-  'pattern',
+  'earlier', // The value's generation is too old.
+  'hidden', // The reader may not see the key.
+  'announced', // The key is declared, and its producer is working on it.
+  'pattern', // Too few keys match an awaited pattern.
   'resolved',
 ] as const satisfies readonly (RootCause['kind'] | 'hidden')[];
 
@@ -72,6 +65,7 @@ const rankOf = (tier: keyof typeof tiers, cause: Cause): number =>
   tiers[tier] * causes.length + causes.indexOf(cause);
 
 export const urgencyOf = ({ delays, rootCause }: Diagnosis): number => {
+  // A deadlock has no end of the chain, so each of its keys counts as the root.
   const isRoot = rootCause.kind === 'circle' || delays.length === 0;
   if (isStalledCause(rootCause)) return rankOf(isRoot ? 'stalled' : 'behindStalled', rootCause.kind);
   return rankOf(isRoot ? 'progressing' : 'behindProgressing', rootCause.kind);
@@ -84,11 +78,13 @@ export interface JudgedWaiter extends Waiter {
   readonly isStalled: boolean;
 }
 
-/** A key is its own group id. The exception is a turn: each node awaits a key of its own, but they all belong in one group. */
+/** Waiters are grouped by this id, normally the key itself. The waiters of a turn each await their own key, but form one group. */
 const groupIdOfKey = (key: string): string => {
   const turnKey = parseTurnKey(key);
   return turnKey?.kind === 'granted' ? turnGrantedKey('*', turnKey.turn) : key;
 };
+
+const groupIdOfPattern = (pattern: string, atLeast = 1): string => `${pattern} (at least ${atLeast})`;
 
 /** A missing key or pattern, with its explanation and its waiters. */
 export interface MissingKey {
@@ -132,79 +128,6 @@ export interface MissingKeysInput {
   readonly futuresOf: (pattern: string) => readonly ListedFuture[];
 }
 
-export const missingKeys = (input: MissingKeysInput): readonly MissingKey[] => {
-  const explainer = new Explainer(input);
-  const groups = new Map<string, Group>();
-  for (const waiter of input.waiters) {
-    const explanations = explainer.explain(waiter.wait);
-    const isStuck = input.context.graph.isStuck(waiter.record, waiter.index);
-    const judged = { ...waiter, isStuck, isStalled: isStuck || isStalledWait(waiter.wait, explanations) };
-    for (const [key, explanation] of explanations) {
-      if (explanation === undefined) continue;
-      const group = groups.get(key);
-      if (group === undefined) groups.set(key, { key, explanation, waiters: [judged] });
-      else group.waiters.push(judged);
-    }
-  }
-  for (const { waiters } of groups.values()) waiters.sort((a, b) => a.sinceMs - b.sinceMs);
-  const deadlockTimes = new Map(
-    [...explainer.deadlocks].map(([root, waits]) => [root, formedAtMs(waits, groups)]),
-  );
-  return [...groups.values()].map((group) => toMissingKey(group, deadlockTimes)).sort(byUrgency);
-};
-
-type DeadlockWaits = ReturnType<typeof deadlockWaits>;
-
-/** By group id. The entry of a key that is already resolved is undefined. */
-type Explanations = Map<string, Explanation | undefined>;
-
-/** Explains each key or pattern only once, because thousands of clients may wait for the same one. */
-class Explainer {
-  /** The deadlocks found so far, by root key. */
-  readonly deadlocks = new Map<string, DeadlockWaits>();
-  readonly #input: MissingKeysInput;
-  readonly #cache = new Map<string, Explanation | undefined>();
-
-  constructor(input: MissingKeysInput) {
-    this.#input = input;
-  }
-
-  explain(wait: Wait): Explanations {
-    const { context, reader, futuresOf } = this.#input;
-    const explanations: Explanations = new Map();
-    const add = (groupId: string, compute: () => Explanation | undefined): void => {
-      const cacheKey = `${groupId} ${wait.leastGeneration ?? 0}`;
-      if (!this.#cache.has(cacheKey)) this.#cache.set(cacheKey, compute());
-      explanations.set(groupId, this.#cache.get(cacheKey));
-    };
-    if (wait.kind === 'pattern')
-      add(groupIdOfPattern(wait.pattern, wait.atLeast), () =>
-        explainPattern(wait, futuresOf(wait.pattern), context),
-      );
-    else
-      for (const key of new Set(wait.sets.flat()))
-        add(groupIdOfKey(key), () =>
-          explainKey(diagnoseKey(key, context, wait.leastGeneration), reader, this.deadlocks),
-        );
-    return explanations;
-  }
-}
-
-/** A deadlock forms when the last of its waits starts. */
-const formedAtMs = (waits: DeadlockWaits, groups: ReadonlyMap<string, Group>): number =>
-  waits.reduce((last, { key, principal }) => {
-    const wait = groups.get(key)?.waiters.find((waiter) => waiter.principal === principal);
-    return Math.max(last, wait?.sinceMs ?? 0);
-  }, 0);
-
-/** Whether too few of the wait's sets can still be completed without intervention. */
-const isStalledWait = (wait: Wait, explanations: Explanations): boolean => {
-  const isProgressing = (key: string): boolean => explanations.get(groupIdOfKey(key))?.isStalled !== true;
-  if (wait.kind === 'pattern') return ![...explanations.keys()].every(isProgressing);
-  const progressing = wait.sets.filter((set) => set.every(isProgressing)).length;
-  return progressing < (wait.atLeast ?? 1);
-};
-
 /** The part of a `MissingKey` that does not depend on its waiters. */
 interface Explanation extends Pick<
   MissingKey,
@@ -220,13 +143,108 @@ interface Group {
   readonly waiters: JudgedWaiter[];
 }
 
+/** The explanations of what one wait lacks, by group id. */
+type Explanations = ReadonlyMap<string, Explanation>;
+
+/** The waits that form a deadlock, each with its key and its principal. */
+type DeadlockWaits = ReturnType<typeof deadlockWaits>;
+
+export const missingKeys = (input: MissingKeysInput): readonly MissingKey[] => {
+  const explainer = new Explainer(input);
+  const groups = groupWaiters(input, explainer);
+  const deadlockTimes = new Map<string, number>();
+  for (const [root, waits] of explainer.deadlocks) deadlockTimes.set(root, formedAtMs(waits, groups));
+  return [...groups.values()].map((group) => toMissingKey(group, deadlockTimes)).sort(byUrgency);
+};
+
+/** Puts each waiter into the group of every key or pattern that it lacks. */
+const groupWaiters = (
+  { waiters, context }: MissingKeysInput,
+  explainer: Explainer,
+): ReadonlyMap<string, Group> => {
+  const groups = new Map<string, Group>();
+  for (const waiter of waiters) {
+    const explanations = explainer.explain(waiter.wait);
+    const isStuck = context.graph.isStuck(waiter.record, waiter.index);
+    const judged = { ...waiter, isStuck, isStalled: isStuck || isStalledWait(waiter.wait, explanations) };
+    for (const [groupId, explanation] of explanations) {
+      const group = groups.get(groupId);
+      if (group === undefined) groups.set(groupId, { key: groupId, explanation, waiters: [judged] });
+      else group.waiters.push(judged);
+    }
+  }
+  for (const group of groups.values()) group.waiters.sort((a, b) => a.sinceMs - b.sinceMs);
+  return groups;
+};
+
+/** Explains each key or pattern only once, because thousands of clients may wait for the same one. */
+class Explainer {
+  /** The deadlocks found so far, by root key. */
+  readonly deadlocks = new Map<string, DeadlockWaits>();
+  readonly #input: MissingKeysInput;
+  readonly #cache = new Map<string, Explanation | undefined>();
+
+  constructor(input: MissingKeysInput) {
+    this.#input = input;
+  }
+
+  explain(wait: Wait): Explanations {
+    const { context, futuresOf } = this.#input;
+    const explanations = new Map<string, Explanation>();
+    const addCached = (groupId: string, compute: () => Explanation | undefined): void => {
+      const cacheKey = `${groupId} ${wait.leastGeneration ?? 0}`;
+      if (!this.#cache.has(cacheKey)) this.#cache.set(cacheKey, compute());
+      const explanation = this.#cache.get(cacheKey);
+      if (explanation !== undefined) explanations.set(groupId, explanation);
+    };
+    if (wait.kind === 'pattern') {
+      const groupId = groupIdOfPattern(wait.pattern, wait.atLeast);
+      addCached(groupId, () => explainPattern(wait, futuresOf(wait.pattern), context));
+    } else {
+      for (const key of new Set(wait.sets.flat()))
+        addCached(groupIdOfKey(key), () => this.#explainKey(key, wait.leastGeneration));
+    }
+    return explanations;
+  }
+
+  /** Undefined if the key is resolved. A deadlock that it finds is added to `deadlocks`. */
+  #explainKey(key: string, leastGeneration: number | undefined): Explanation | undefined {
+    const diagnosis = diagnoseKey(key, this.#input.context, leastGeneration);
+    const { rootCause, delays } = diagnosis;
+    if (rootCause.kind === 'resolved' && delays.length === 0) return undefined;
+    const root =
+      rootCause.kind === 'pattern'
+        ? groupIdOfPattern(rootCause.pattern, rootCause.atLeast)
+        : groupIdOfKey(rootKeyOf(diagnosis));
+    if (rootCause.kind === 'circle' && !this.deadlocks.has(root))
+      this.deadlocks.set(root, deadlockWaits(diagnosis));
+    return explainDiagnosis(diagnosis, root, this.#input.reader);
+  }
+}
+
+/** A deadlock forms when the last of its waits starts. */
+const formedAtMs = (waits: DeadlockWaits, groups: ReadonlyMap<string, Group>): number =>
+  waits.reduce((last, { key, principal }) => {
+    const wait = groups.get(key)?.waiters.find((waiter) => waiter.principal === principal);
+    return Math.max(last, wait?.sinceMs ?? 0);
+  }, 0);
+
+/** A wait for keys needs `atLeast` of its alternative sets. It is stalled if too few of them can be completed without intervention. */
+const isStalledWait = (wait: Wait, explanations: Explanations): boolean => {
+  if (wait.kind === 'pattern') return [...explanations.values()].some(({ isStalled }) => isStalled);
+  const isProgressing = (key: string): boolean => explanations.get(groupIdOfKey(key))?.isStalled !== true;
+  const progressing = wait.sets.filter((set) => set.every(isProgressing)).length;
+  return progressing < (wait.atLeast ?? 1);
+};
+
 const toMissingKey = (
   { key, explanation, waiters }: Group,
   deadlockTimes: ReadonlyMap<string, number>,
 ): MissingKey => {
   const { idleSinceMs, ...rest } = explanation;
-  const sinceMs =
-    explanation.cause === 'gone' ? idleSinceMs : Math.max(idleSinceMs, waiters[0]?.sinceMs ?? 0);
+  const firstWaitMs = waiters[0]?.sinceMs ?? 0;
+  // An offline producer is a problem from the moment it disconnects. An idle one is a problem only once it has a waiter.
+  const sinceMs = explanation.cause === 'gone' ? idleSinceMs : Math.max(idleSinceMs, firstWaitMs);
   return {
     ...rest,
     key,
@@ -237,30 +255,13 @@ const toMissingKey = (
   };
 };
 
-const groupIdOfPattern = (pattern: string, atLeast = 1): string => `${pattern} (at least ${atLeast})`;
-
-/** Undefined if the key is resolved. A deadlock that it finds is added to `deadlocks`. */
-const explainKey = (
-  diagnosis: Diagnosis,
-  reader: DiagnosisReader,
-  deadlocks: Map<string, DeadlockWaits>,
-): Explanation | undefined => {
+/** The advice, the producer and the node reveal the root cause, so the reader gets them only if every key of the chain is visible. */
+const explainDiagnosis = (diagnosis: Diagnosis, root: string, reader: DiagnosisReader): Explanation => {
   const { key, rootCause, delays } = diagnosis;
-  if (rootCause.kind === 'resolved' && delays.length === 0) return undefined;
-  const root =
-    rootCause.kind === 'pattern'
-      ? groupIdOfPattern(rootCause.pattern, rootCause.atLeast)
-      : groupIdOfKey(rootKeyOf(diagnosis));
-  if (rootCause.kind === 'circle' && !deadlocks.has(root)) deadlocks.set(root, deadlockWaits(diagnosis));
   const isHidden = !reader.canSeeKey(key);
   const isChainVisible =
     !isHidden && delays.every(({ awaits }) => awaits.kind !== 'key' || reader.canSeeKey(awaits.key));
-  const node =
-    'node' in rootCause
-      ? rootCause.node
-      : 'producer' in rootCause
-        ? principalDisplayName(rootCause.producer)
-        : undefined;
+  const node = responsibleNodeOf(rootCause);
   return {
     cause: isHidden ? 'hidden' : rootCause.kind,
     story: diagnosisText(diagnosis, reader),
@@ -275,11 +276,18 @@ const explainKey = (
   };
 };
 
+const responsibleNodeOf = (rootCause: RootCause): string | undefined => {
+  if ('node' in rootCause) return rootCause.node;
+  return 'producer' in rootCause ? principalDisplayName(rootCause.producer) : undefined;
+};
+
 /** Since when nothing has worked on the root key. 0 if that is unknown. */
 const idleSinceOf = (rootCause: RootCause): number => {
   if (rootCause.kind === 'gone') return rootCause.sinceMs;
-  const atMs = 'atMs' in rootCause ? rootCause.atMs : 0;
-  return 'idleSinceMs' in rootCause ? Math.max(atMs, rootCause.idleSinceMs ?? 0) : atMs;
+  // `atMs` is when the future expired or was settled, and `idleSinceMs` is when its node stopped working.
+  const changedAtMs = 'atMs' in rootCause ? rootCause.atMs : 0;
+  if (!('idleSinceMs' in rootCause)) return changedAtMs;
+  return Math.max(changedAtMs, rootCause.idleSinceMs ?? 0);
 };
 
 const explainPattern = (
@@ -296,7 +304,8 @@ const explainPattern = (
   );
   const stalledCount = declared.length - progressing.length;
   const isStalled = resolved.length + progressing.length < atLeast;
-  const story = `${resolved.length} of at least ${atLeast} futures matching ${pattern} are resolved, and ${declared.length} more are declared${stalledCount === 0 ? '' : `, ${stalledCount} of them by nodes that are not working on them`}`;
+  let story = `${resolved.length} of at least ${atLeast} futures matching ${pattern} are resolved, and ${declared.length} more are declared`;
+  if (stalledCount > 0) story += `, ${stalledCount} of them by nodes that are not working on them`;
   const cause = resolved.length + declared.length < atLeast ? 'unannounced' : 'pattern';
   return {
     cause,

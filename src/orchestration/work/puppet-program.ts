@@ -16,8 +16,12 @@ export const isPuppetInstalled = (program: string): boolean =>
     .split(':')
     .some((directory) => existsSync(resolve(directory, program)));
 
-/** Extracts the errors, one line each. Puppet can continue an error on indented lines after a colon. */
+/** Captures the text after 'Error: ': either a line that ends in a colon together with its indented lines, or a single line. */
+const errorPattern = /^Error: (.+:(?:\n {2}.+)+|.+)/gm;
+
+/** 'Failed:\n  one\n  two' becomes 'Failed: one; two'. */
+const asOneLine = (error: string): string => error.trim().replace(/\n +/, ' ').replaceAll(/\n +/g, '; ');
+
+/** Extracts the errors, one line each. */
 export const puppetErrorsIn = (output: string): readonly string[] =>
-  Array.from(output.matchAll(/^Error: (.+:(?:\n {2}.+)+|.+)/gm), ([, error = '']) =>
-    error.trim().replace(/\n +/, ' ').replaceAll(/\n +/g, '; '),
-  );
+  Array.from(output.matchAll(errorPattern), ([, error = '']) => asOneLine(error));

@@ -19,8 +19,8 @@ export type PolicyChange =
  * Lists the changes of realms, then of policies, then of bindings. A changed realm is one change. Policies are compared rule
  * by rule. In each list, removed parts come before added ones.
  *
- * What has no effect on a decision is not a change: the order of rules, bindings, verbs, patterns and policy names, and
- * whether a single pattern is written as a text or as a list. No changes: both documents decide everything alike.
+ * Differences without any effect are ignored: the order of rules, bindings, verbs, patterns and policy names, and whether a single
+ * pattern is written as a string or as a list. An empty result means that both documents grant the same permissions.
  */
 export function policyChanges(before: PolicyDocument, after: PolicyDocument): readonly PolicyChange[] {
   return [
@@ -55,37 +55,40 @@ function namedPartChanges<T extends PolicyPart>(
   return changes;
 }
 
-/** Compares lists whose parts have no names. Two parts with the same meaning are the same part, wherever they stand. */
+/** Compares lists whose parts have no names. Two parts with the same meaning are the same part, at any position. */
 function listChanges<T extends PolicyPart>(
   place: string,
   before: readonly T[],
   after: readonly T[],
   meaning: (part: T) => string,
 ): PolicyChange[] {
-  const unmatchedAfter = new Map<string, number>();
-  for (const part of after) {
-    const signature = meaning(part);
-    unmatchedAfter.set(signature, (unmatchedAfter.get(signature) ?? 0) + 1);
-  }
-  const matched = new Map<string, number>();
   const changes: PolicyChange[] = [];
-  for (const [index, part] of before.entries()) {
-    const signature = meaning(part);
-    const count = unmatchedAfter.get(signature) ?? 0;
-    if (count === 0) {
-      changes.push({ kind: 'removed', place: `${place}[${index}]`, before: part });
-      continue;
-    }
-    unmatchedAfter.set(signature, count - 1);
-    matched.set(signature, (matched.get(signature) ?? 0) + 1);
-  }
-  for (const [index, part] of after.entries()) {
-    const signature = meaning(part);
-    const count = matched.get(signature) ?? 0;
-    if (count === 0) changes.push({ kind: 'added', place: `${place}[${index}]`, after: part });
-    else matched.set(signature, count - 1);
-  }
+  for (const { index, part } of unmatchedParts(before, after, meaning))
+    changes.push({ kind: 'removed', place: `${place}[${index}]`, before: part });
+  for (const { index, part } of unmatchedParts(after, before, meaning))
+    changes.push({ kind: 'added', place: `${place}[${index}]`, after: part });
   return changes;
+}
+
+/** The parts without a match in `others`. Each of `others` matches only once, so [a, a, b] against [a] leaves the second a, and b. */
+function unmatchedParts<T>(
+  parts: readonly T[],
+  others: readonly T[],
+  meaning: (part: T) => string,
+): { index: number; part: T }[] {
+  const matchesLeft = new Map<string, number>();
+  for (const other of others) {
+    const key = meaning(other);
+    matchesLeft.set(key, (matchesLeft.get(key) ?? 0) + 1);
+  }
+  const unmatched: { index: number; part: T }[] = [];
+  for (const [index, part] of parts.entries()) {
+    const key = meaning(part);
+    const count = matchesLeft.get(key) ?? 0;
+    if (count === 0) unmatched.push({ index, part });
+    else matchesLeft.set(key, count - 1);
+  }
+  return unmatched;
 }
 
 const asSet = (texts: readonly string[]): readonly string[] => [...new Set(texts)].toSorted();

@@ -1,6 +1,5 @@
 /**
- * Explores all reachable markings, breadth first. A state is a marking's number, in the order of discovery. Shortest traces need no parent
- * pointers, because a state's lowest-numbered predecessor is the one that discovered it.
+ * Explores all reachable markings of a Petri net, breadth first. A state is a marking's number, in the order of discovery.
  *
  * Markings are stored packed: each takes `words` 32-bit words, with a bit field for each place. A move is an enabled transition together
  * with the marking that it leads to.
@@ -90,10 +89,10 @@ export class StateSpace {
     const { states } = this.#table;
     let most = 0;
     for (let place = 0; place < wordByPlace.length; place += 1) {
-      const at = wordByPlace[place] as number;
+      const wordIndex = wordByPlace[place] as number;
       for (let state = 0; state < this.count; state += 1) {
-        const field = states[state * words + at] as number;
-        const tokens = (field >>> (shift[place] as number)) & (mask[place] as number);
+        const word = states[state * words + wordIndex] as number;
+        const tokens = (word >>> (shift[place] as number)) & (mask[place] as number);
         if (tokens > most) most = tokens;
       }
     }
@@ -104,12 +103,11 @@ export class StateSpace {
     const { transitions, markings } = this.#moves;
     const { words } = this.#layout;
     const slots = new Int32Array(this.#net.transitionCount);
-    const statesPerTimeCheck = Math.min(
-      statesPerTimeCheckMax,
-      Math.ceil(wordsPerTimeCheck / markings.length),
-    );
+    const wordsPerState = this.#net.transitionCount * words;
+    const statesPerTimeCheck = Math.min(statesPerTimeCheckMax, Math.ceil(wordsPerTimeCheck / wordsPerState));
     const { fired } = this;
     const table = this.#table;
+    // The table is also the queue of the search: the states from `#nextState` on have been found, but not visited.
     for (; this.#nextState < table.count; this.#nextState += 1) {
       const state = this.#nextState;
       if (state % statesPerTimeCheck === 0 && this.#isTimeOver()) return { kind: 'time' };
@@ -130,29 +128,35 @@ export class StateSpace {
     return { kind: 'complete' };
   }
 
+  /** Records a state in which nothing is enabled. */
   #recordDeadState(state: number): void {
-    const marking = this.#finalMarking && this.marking(state);
-    if (
-      marking !== undefined &&
-      this.#finalMarking?.every((tokens, place) => marking[place] === tokens) === true
-    )
-      this.finalState = state;
+    if (this.#isFinal(state)) this.finalState = state;
     else if (this.deadlockState < 0) this.deadlockState = state;
   }
 
-  /** A shortest trace from the initial marking. */
+  #isFinal(state: number): boolean {
+    if (this.#finalMarking === undefined) return false;
+    const marking = this.marking(state);
+    return this.#finalMarking.every((tokens, place) => marking[place] === tokens);
+  }
+
+  /**
+   * A shortest trace from the initial marking, which is state 0. It walks backwards, and needs no stored parent pointers: a state was
+   * discovered from its lowest-numbered predecessor.
+   */
   traceTo(state: number): number[] {
     const trace: number[] = [];
-    for (let at = state; at !== 0;) {
-      let transition = -1;
-      let before = at;
-      this.#forEachPredecessor(at, (predecessor, by) => {
-        if (predecessor >= before) return;
-        before = predecessor;
-        transition = by;
+    let current = state;
+    while (current !== 0) {
+      let parent = current;
+      let transitionFromParent = -1;
+      this.#forEachPredecessor(current, (predecessor, transition) => {
+        if (predecessor >= parent) return;
+        parent = predecessor;
+        transitionFromParent = transition;
       });
-      trace.push(transition);
-      at = before;
+      trace.push(transitionFromParent);
+      current = parent;
     }
     return trace.reverse();
   }
@@ -188,12 +192,12 @@ export class StateSpace {
     for (let index = 0; index < count; index += 1) {
       const before = this.#table.find(moves.markings, index * words);
       const transition = moves.transitions[index] as number;
-      if (before >= 0 && this.#isAllowed(before, transition)) visit(before, transition);
+      if (before >= 0 && this.#prioritiesAllow(before, transition)) visit(before, transition);
     }
   }
 
-  /** Whether no transition with a higher priority goes first. */
-  #isAllowed(state: number, transition: number): boolean {
+  /** False if a transition with a higher priority is enabled in the state. The forward moves already take that into account. */
+  #prioritiesAllow(state: number, transition: number): boolean {
     if (this.#net.priorities === undefined) return true;
     const count = this.#moves.computeFrom(this.#table.states, state * this.#layout.words);
     return this.#moves.transitions.subarray(0, count).includes(transition);

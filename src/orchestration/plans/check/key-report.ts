@@ -26,7 +26,7 @@ const withPlace = (target: string, key: string, place: WaitLocation): string => 
   return text === undefined ? target : `${target} by ${text}`;
 };
 
-/** More names than these are only counted. */
+/** A long list shows this many names, and counts the rest. A single further name is shown instead of 'and 1 more'. */
 const namesMax = 3;
 
 export const abbreviatedList = (names: readonly string[]): string =>
@@ -43,6 +43,12 @@ const append = (lists: Map<string, string[]>, key: string, text: string): void =
   else list.push(text);
 };
 
+const addNode = (nodesByKey: Map<string, Set<string>>, key: string, node: string): void => {
+  const nodes = nodesByKey.get(key);
+  if (nodes === undefined) nodesByKey.set(key, new Set([node]));
+  else nodes.add(node);
+};
+
 /** What is known from earlier runs. */
 export interface EarlierValues {
   /** Keys that have a value already, and who published it. */
@@ -53,36 +59,59 @@ export interface EarlierValues {
 
 const noEarlierValues: EarlierValues = { there: new Map(), used: new Map() };
 
-/** `known` has the catalogs, by step and node: each one's `waits`, and the keys that it publishes (`owes`). */
+/** Who publishes and who awaits each key. A target appears as a description for messages. */
+interface KeyUsage {
+  /** By key. */
+  readonly publishingTargets: ReadonlyMap<string, readonly string[]>;
+  /** By key. A node that publishes it in several steps is listed once. */
+  readonly publishingNodes: ReadonlyMap<string, ReadonlySet<string>>;
+  /** By key or pattern. */
+  readonly waitingTargets: ReadonlyMap<string, readonly string[]>;
+  /** By key: the nodes with unknown catalogs that read it in their last Puppet run. */
+  readonly previousReaders: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly unknown: readonly string[];
+}
+
+/** `catalogs` has, by step and node, what each target waits for and publishes. */
 export const keysOfPlan = (
   plan: Plan,
-  known: KnownValues,
-  { there: existing, used: lastReadKeys }: EarlierValues = noEarlierValues,
+  catalogs: KnownValues,
+  earlier: EarlierValues = noEarlierValues,
 ): KeyReport => {
-  /** By key: descriptions of the targets that publish it. */
+  const usage = collectKeyUsage(plan, catalogs, earlier.used);
+  const keys = new Set([...usage.waitingTargets.keys(), ...usage.previousReaders.keys()]);
+  const awaited = [...keys].map((key): AwaitedKey => ({
+    key,
+    publishedBy: publishersOf(key, usage, earlier.there.get(key)),
+    awaitedBy: waitersOf(key, usage),
+  }));
+  const problems = [...missingPublisherProblems(awaited, usage), ...severalPublishersProblems(usage)];
+  return { awaited, problems, unknown: usage.unknown };
+};
+
+const collectKeyUsage = (
+  plan: Plan,
+  catalogs: KnownValues,
+  lastReadKeys: ReadonlyMap<string, readonly string[]>,
+): KeyUsage => {
   const publishingTargets = new Map<string, string[]>();
-  /** By key: the nodes that publish it. One of them may do it in several steps. */
   const publishingNodes = new Map<string, Set<string>>();
-  /** By key or pattern: descriptions of the targets that wait for it. */
   const waitingTargets = new Map<string, string[]>();
-  const unknown: string[] = [];
-  /** By key: the nodes with unknown catalogs that read it in their last Puppet run. */
   const previousReaders = new Map<string, Set<string>>();
-  // Collect what each target's catalog publishes and waits for.
+  const unknown: string[] = [];
   for (const { name: step, targets } of plan.steps) {
     const withoutCatalog: string[] = [];
     for (const node of targets) {
-      const catalog = known.get(step)?.get(node);
+      const catalog = catalogs.get(step)?.get(node);
       if (catalog === undefined) {
         withoutCatalog.push(node);
-        for (const key of lastReadKeys.get(node) ?? [])
-          previousReaders.set(key, (previousReaders.get(key) ?? new Set()).add(node));
+        for (const key of lastReadKeys.get(node) ?? []) addNode(previousReaders, key, node);
         continue;
       }
       const target = targetText(step, node);
-      for (const entry of catalog.owes) {
-        append(publishingTargets, entry.key, withPlace(target, entry.key, entry));
-        publishingNodes.set(entry.key, new Set(publishingNodes.get(entry.key)).add(node));
+      for (const publication of catalog.owes) {
+        append(publishingTargets, publication.key, withPlace(target, publication.key, publication));
+        addNode(publishingNodes, publication.key, node);
       }
       for (const wait of catalog.waits)
         for (const key of awaitedIn(wait)) append(waitingTargets, key, target);
@@ -94,45 +123,52 @@ export const keysOfPlan = (
     if (withoutCatalog.length > 0)
       unknown.push(`what step ${step} waits for and publishes on ${abbreviatedList(withoutCatalog)}`);
   }
-  // Match each awaited key or pattern with its publishers.
-  const names = new Set([...waitingTargets.keys(), ...previousReaders.keys()]);
-  const keys = [...names].map((key): AwaitedKey => {
-    const parsed = parsePattern(key);
-    const matchingKeys = key.includes('*')
-      ? [...publishingTargets.keys()].filter(
-          (publishedKey) => parsed.ok && matches(parsed.pattern, publishedKey),
-        )
-      : [key];
-    const planPublishers = matchingKeys.flatMap((publishedKey) => publishingTargets.get(publishedKey) ?? []);
-    const publisher = existing.get(key);
-    return {
-      key,
-      publishedBy:
-        planPublishers.length === 0 && publisher !== undefined
-          ? [`${publisher} (already published)`]
-          : planPublishers,
-      awaitedBy: [
-        ...(waitingTargets.get(key) ?? []),
-        ...[...(previousReaders.get(key) ?? [])].map((node) => `${node} in its last Puppet run`),
-      ],
-    };
-  });
-  const missing = keys.filter(({ key, publishedBy }) => publishedBy.length === 0 && waitingTargets.has(key));
-  return {
-    awaited: keys,
-    problems: [
-      ...missing.map(({ key, awaitedBy }) => {
-        const near = nearestKey(key, publishingTargets.keys());
-        const hint = near === undefined ? '' : `: did you mean ${near}?`;
-        return `${abbreviatedList(awaitedBy)} waits for ${key}, which nothing in the plan publishes${hint}`;
-      }),
-      ...[...publishingNodes]
-        .filter(([, nodes]) => nodes.size > 1)
-        .map(
-          ([key]) =>
-            `${key} is published by several nodes: ${abbreviatedList(publishingTargets.get(key) ?? [])}`,
-        ),
-    ],
-    unknown,
-  };
+  return { publishingTargets, publishingNodes, waitingTargets, previousReaders, unknown };
+};
+
+/** The targets that publish a matching key. If there are none: the publisher of the existing value, if any. */
+const publishersOf = (
+  keyOrPattern: string,
+  { publishingTargets }: KeyUsage,
+  earlierPublisher: string | undefined,
+): readonly string[] => {
+  const keys = keyOrPattern.includes('*')
+    ? keysMatching(keyOrPattern, publishingTargets.keys())
+    : [keyOrPattern];
+  const targets = keys.flatMap((key) => publishingTargets.get(key) ?? []);
+  if (targets.length > 0) return targets;
+  return earlierPublisher === undefined ? [] : [`${earlierPublisher} (already published)`];
+};
+
+const keysMatching = (pattern: string, keys: Iterable<string>): readonly string[] => {
+  const parsed = parsePattern(pattern);
+  return parsed.ok ? [...keys].filter((key) => matches(parsed.pattern, key)) : [];
+};
+
+const waitersOf = (key: string, { waitingTargets, previousReaders }: KeyUsage): readonly string[] => {
+  const waiters = [...(waitingTargets.get(key) ?? [])];
+  for (const node of previousReaders.get(key) ?? []) waiters.push(`${node} in its last Puppet run`);
+  return waiters;
+};
+
+/** Reports only the keys that a known catalog waits for, not those that a node merely read in its last Puppet run. */
+const missingPublisherProblems = (
+  awaited: readonly AwaitedKey[],
+  { waitingTargets, publishingTargets }: KeyUsage,
+): readonly string[] =>
+  awaited
+    .filter(({ key, publishedBy }) => publishedBy.length === 0 && waitingTargets.has(key))
+    .map(({ key, awaitedBy }) => {
+      const similarKey = nearestKey(key, publishingTargets.keys());
+      const hint = similarKey === undefined ? '' : `: did you mean ${similarKey}?`;
+      return `${abbreviatedList(awaitedBy)} waits for ${key}, which nothing in the plan publishes${hint}`;
+    });
+
+const severalPublishersProblems = ({ publishingNodes, publishingTargets }: KeyUsage): readonly string[] => {
+  const problems: string[] = [];
+  for (const [key, nodes] of publishingNodes) {
+    const targets = publishingTargets.get(key) ?? [];
+    if (nodes.size > 1) problems.push(`${key} is published by several nodes: ${abbreviatedList(targets)}`);
+  }
+  return problems;
 };

@@ -2,40 +2,28 @@
  * The state of a run: which targets are working, waiting, finished or ready to start, and why. It is derived only from the facts
  * and the rules. Both decisions and views come from it, so they cannot contradict each other.
  *
- * The facts are the run's records in the store. A need is a dependency on an earlier step. A target starts when its gate is open (its needs
- * and conditions are met) and it is admitted (the step's limits allow it). A rolling step takes its targets (members) down a
- * few at a time. It also holds a target back until extra orders (probes) have shown that the other members are healthy.
- *
- * An order is withdrawn if it is taken back before its node has started it. In a target's state, `next` is the order to issue, and `runs`
- * has the ids of its Puppet runs. `words` builds the reasons that users read.
+ * The facts are the run's records in the store. A target starts when its gate is open, which means that the step's conditions and needs
+ * (its dependencies on earlier steps) are met, and when the step's limits admit it (`target-admission.ts`).
  */
-import assert from 'node:assert/strict';
 import { approvalRuleOf } from '../approvals/rule.ts';
 import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import type { Condition, Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
-import { isRolling, RollingMembers, type Probe, type UnclaimedOrder } from './rolling.ts';
+import type { Probe, UnclaimedOrder } from './rolling.ts';
 import {
-  concurrencyOf,
   advancesPerTarget,
   conditionHolds,
   isMetBy,
   isBlockedByWindow,
   outcomeOfStep,
-  admissionOf,
   voteOf,
-  type Admission,
   type StepEnd,
 } from './rules.ts';
-import {
-  failedComparison,
-  omittedValueProblem,
-  withFreshComparisons,
-  withValues,
-  type EarlierTargets,
-} from './step-values.ts';
+import { summarizeStep } from './step-summary.ts';
+import type { EarlierTargets } from './step-values.ts';
+import { TargetAdmission, type NewTarget, type TargetsBeforeAdmission } from './target-admission.ts';
 import {
   isActive,
   noTargets,
@@ -43,7 +31,15 @@ import {
   TargetStates,
   type TargetState,
 } from './target-state.ts';
-import { holdersFirst, stateWithTurn, othersWaitForTurn } from './turns.ts';
+import { othersWaitForTurn } from './turns.ts';
+import {
+  aboutToStart,
+  finalStateWithoutOrder,
+  skippedState,
+  stepWithValues,
+  unchangedState,
+  waitingState,
+} from './unstarted-targets.ts';
 import * as words from './words.ts';
 
 export interface RunState {
@@ -59,7 +55,7 @@ export interface StepState {
   readonly hasStarted: boolean;
   /** Some targets are waiting only for a free concurrency slot or turn. */
   readonly hasQueue: boolean;
-  /** The health probes that a rolling step must send before the next target starts. */
+  /** In a rolling step, which takes its targets down a few at a time: the health probes to send before the next target starts. */
   readonly probes?: readonly Probe[];
   /** In a rolling step: the orders that their nodes have not started yet. */
   readonly unclaimed?: readonly UnclaimedOrder[] | undefined;
@@ -73,12 +69,13 @@ export interface StepState {
   /** Its condition cannot be evaluated yet. Meanwhile, later steps ignore the outcomes that it has inherited from a resumed run. */
   readonly mayBeExcluded?: boolean;
   /** Steps that depend on an excluded step inherit its needs, which preserves the ordering. */
-  readonly needs: readonly EarlierStep[];
+  readonly needs: readonly ResolvedNeed[];
 }
 
-/** A need, with the step that it names. `ok`: that step must have succeeded, not merely finished. */
-interface EarlierStep {
+/** A dependency on an earlier step, with that step's state. */
+interface ResolvedNeed {
   readonly state: StepState;
+  /** True if the earlier step must have succeeded; false if it merely must have finished. */
   readonly ok: boolean;
 }
 
@@ -100,7 +97,7 @@ const stepStateOf = (
   earlier: ReadonlyMap<string, StepState>,
 ): StepState => {
   const { step, isSkipped } = prepared;
-  const needs = earlierSteps(prepared, earlier);
+  const needs = resolveNeeds(prepared, earlier);
   const excluded = (reason: string): StepState => ({
     step,
     needs,
@@ -114,10 +111,8 @@ const stepStateOf = (
   if (isSkipped) return excluded(words.skippedByOperator);
   const inclusion = inclusionOf(step, earlier);
   if (inclusion.kind === 'out') return excluded(words.skippedByCondition(inclusion.condition));
-  const gates = new Gates(
-    inclusion.kind === 'in' ? open : waitsFor(words.waitsForStep(inclusion.step)),
-    needs,
-  );
+  const conditionGate = inclusion.kind === 'in' ? open : waitsFor(words.waitsForStep(inclusion.step));
+  const gates = new Gates(conditionGate, needs);
   const progress =
     step.work.kind === 'approve'
       ? { targets: noTargets, hasQueue: false, ...approvalProgress(facts, step, step.work.text, gates.of()) }
@@ -126,20 +121,26 @@ const stepStateOf = (
 };
 
 /** Looks up the needed steps, and replaces each excluded one with its own needs. */
-const earlierSteps = (
+const resolveNeeds = (
   { needs }: PreparedStep,
   earlier: ReadonlyMap<string, StepState>,
-): readonly EarlierStep[] => {
-  const found = new Map<StepState, EarlierStep>();
-  const add = (need: EarlierStep): void => {
-    found.set(need.state, { ...need, ok: need.ok || found.get(need.state)?.ok === true });
+): readonly ResolvedNeed[] => {
+  const needByStep = new Map<StepState, ResolvedNeed>();
+  const add = (state: StepState, mustSucceed: boolean): void => {
+    // If a step is needed twice, the stricter need applies.
+    needByStep.set(state, { state, ok: mustSucceed || needByStep.get(state)?.ok === true });
   };
-  for (const { step: name, ok } of needs) {
-    const state = earlier.get(name);
-    if (state?.isExcluded === true) for (const need of state.needs) add({ ...need, ok: need.ok && ok });
-    else if (state !== undefined) add({ state, ok });
+  for (const need of needs) {
+    const state = earlier.get(need.step);
+    if (state === undefined) continue;
+    if (state.isExcluded) {
+      // An inherited need demands success only if both links of the chain do.
+      for (const inherited of state.needs) add(inherited.state, inherited.ok && need.ok);
+    } else {
+      add(state, need.ok);
+    }
   }
-  return [...found.values()];
+  return [...needByStep.values()];
 };
 
 /** Whether the step's conditions include it in the run. `unknown`: that depends on an unfinished step. */
@@ -153,9 +154,13 @@ const inclusionOf = ({ when }: Step, earlier: ReadonlyMap<string, StepState>): I
   for (const condition of when) {
     const tested = condition.steps.flatMap((name) => earlier.get(name) ?? []);
     const unfinished = tested.find(({ outcome, mayBeExcluded }) => outcome === undefined || mayBeExcluded);
-    if (unfinished !== undefined) inclusion = { kind: 'unknown', step: unfinished.step.name };
-    else if (!conditionHolds(tested.map((state) => voteOf(condition, state.step, endOf(state)))))
-      return { kind: 'out', condition };
+    if (unfinished !== undefined) {
+      inclusion = { kind: 'unknown', step: unfinished.step.name };
+      // A later condition may already exclude the step.
+      continue;
+    }
+    const votes = tested.map((state) => voteOf(condition, state.step, endOf(state)));
+    if (!conditionHolds(votes)) return { kind: 'out', condition };
   }
   return inclusion;
 };
@@ -169,27 +174,23 @@ type Gate =
   | { readonly kind: 'waits'; readonly reason: string; readonly state: TargetState }
   | { readonly kind: 'closed'; readonly reason: string };
 
-const waitingState = (reason: string): TargetState => ({
-  status: 'waiting',
-  reason,
-  attempt: 0,
-  runs: noPuppetRuns,
-});
-const noPuppetRuns: readonly string[] = [];
-
 const open: Gate = { kind: 'open' };
 const waitsFor = (reason: string): Gate => ({ kind: 'waits', reason, state: waitingState(reason) });
+
+interface GatesOfNeed {
+  readonly need: ResolvedNeed;
+  /** For a target that depends on the earlier step as a whole. */
+  readonly stepGate: Gate;
+  /** For a target that is also in the earlier step, and has yet to finish there. */
+  readonly targetGate: Gate;
+}
 
 /** The gates of one step's targets. They are built once and shared, because a run can have thousands of targets. */
 class Gates {
   readonly #condition: Gate;
-  readonly #needs: readonly {
-    readonly need: EarlierStep;
-    readonly stepGate: Gate;
-    readonly targetGate: Gate;
-  }[];
+  readonly #needs: readonly GatesOfNeed[];
 
-  constructor(condition: Gate, needs: readonly EarlierStep[]) {
+  constructor(condition: Gate, needs: readonly ResolvedNeed[]) {
     this.#condition = condition;
     this.#needs = needs.map((need) => ({
       need,
@@ -200,26 +201,28 @@ class Gates {
 
   /** The gate for one target, based on its own outcome in the earlier steps that include it. Without `node`, the whole step's gate. */
   of(node?: string): Gate {
-    // The step may still be excluded. Until that is known, later steps must not see it as skipped.
+    // While the condition is undecided, wait even if a need has failed: the step may yet be excluded, which is not a failure.
     if (this.#condition.kind !== 'open') return this.#condition;
-    let found = open;
-    for (const { need, stepGate, targetGate } of this.#needs) {
-      const target = node === undefined ? undefined : need.state.targets.get(node);
-      let gate = stepGate;
-      if (node !== undefined && target !== undefined)
-        gate =
-          target.outcome === undefined || need.state.mayBeExcluded === true
-            ? targetGate
-            : gateAfterTarget(need, node, target.outcome, target);
-      // A closed gate takes precedence over one that may still open.
+    let combined = open;
+    for (const gates of this.#needs) {
+      const gate = node === undefined ? gates.stepGate : gateForNode(gates, node);
+      // The first closed gate wins, and otherwise the first one that waits.
       if (gate.kind === 'closed') return gate;
-      if (found.kind === 'open') found = gate;
+      if (combined.kind === 'open') combined = gate;
     }
-    return found;
+    return combined;
   }
 }
 
-const gateAfterStep = (need: EarlierStep): Gate => {
+const gateForNode = ({ need, stepGate, targetGate }: GatesOfNeed, node: string): Gate => {
+  const earlierTarget = need.state.targets.get(node);
+  if (earlierTarget === undefined) return stepGate;
+  return earlierTarget.outcome === undefined || need.state.mayBeExcluded === true
+    ? targetGate
+    : gateAfterTarget(need, node, earlierTarget.outcome, earlierTarget);
+};
+
+const gateAfterStep = (need: ResolvedNeed): Gate => {
   const { step, outcome, reason = '', mayBeExcluded = false } = need.state;
   if (outcome === undefined || mayBeExcluded) return waitsFor(words.waitsForStep(step.name));
   if (isMetBy(need, outcome)) return open;
@@ -231,7 +234,7 @@ const gateAfterStep = (need: EarlierStep): Gate => {
 };
 
 const gateAfterTarget = (
-  need: EarlierStep,
+  need: ResolvedNeed,
   node: string,
   outcome: Outcome,
   { reason = '' }: TargetState,
@@ -253,12 +256,11 @@ const approvalProgress = (
   if (gate.kind === 'closed') return { hasStarted: false, outcome: 'skipped', reason: gate.reason };
   const approval = approvals.get(step.name);
   // Don't ask: the steps after the approval could no longer start.
-  if (isBlockedByWindow(step, window) && approval === undefined)
-    return {
-      hasStarted: false,
-      reason: words.windowClosed,
-      ...(window === 'closed' && { outcome: 'skipped' }),
-    };
+  if (isBlockedByWindow(step, window) && approval === undefined) {
+    // A window is `closing` until the running targets have finished, and only then `closed`.
+    if (window === 'closed') return { hasStarted: false, reason: words.windowClosed, outcome: 'skipped' };
+    return { hasStarted: false, reason: words.windowClosed };
+  }
   if (gate.kind === 'waits') return { hasStarted: false, reason: gate.reason };
   const rule = approvalRuleOf(step);
   // A dry run needs no confirmation. But nodes run code in it too, so an approval rule still applies.
@@ -268,6 +270,7 @@ const approvalProgress = (
     const asks = rule === undefined ? text : `${text} (${tallyText(rule, questions?.get(step.name))})`;
     return { hasStarted: false, reason: words.waitsForApproval(asks), asks };
   }
+  // The approval was refused, which counts as one failed target.
   const outcome = outcomeOfStep(step, { hasChanged: false, bad: new Map([['failed', 1]]) });
   return { hasStarted: true, outcome, reason: words.refused(approval.refused, approval.by) };
 };
@@ -279,194 +282,61 @@ const workProgress = (
   gates: Gates,
   earlier: EarlierTargets,
 ): Pick<StepState, 'targets' | 'hasStarted' | 'hasQueue' | 'probes' | 'unclaimed' | 'outcome' | 'reason'> => {
-  // `firstOrders` has the key of each target's first order, by the target's index.
-  const { step, done: doneBeforeResume, firstOrders } = prepared;
-  const waiting: { readonly index: number; readonly gate: Gate }[] = [];
-  /** Targets whose first order was withdrawn. They go to the back of the queue. */
+  const targets = targetsBeforeAdmission(facts, prepared, gates, earlier);
+  const admission = new TargetAdmission(facts, prepared, earlier, targets);
+  const { states, hasQueue, probes, unclaimed } = admission.admitAll();
+  return {
+    targets: new TargetStates(prepared, states),
+    hasQueue: hasQueue || othersWaitForTurn(facts, prepared.step),
+    probes,
+    unclaimed,
+    ...summarizeStep(prepared, states),
+  };
+};
+
+/** Derives each target's state from its orders or its gate, and collects the targets that have yet to be admitted. */
+const targetsBeforeAdmission = (
+  facts: StateFacts,
+  prepared: PreparedStep,
+  gates: Gates,
+  earlier: EarlierTargets,
+): TargetsBeforeAdmission => {
+  const { step, done: doneBeforeResume, firstOrders: firstOrderKeys } = prepared;
+  const newTargets: NewTarget[] = [];
   const withdrawn: number[] = [];
   let running = 0;
   let failed = 0;
-  // 1. Derive each target's state. Those in `waiting` get a provisional one until phase 3.
   const states = step.targets.map((node, index) => {
-    const first = facts.orders.get(firstOrders[index] ?? '');
-    let state: TargetState | undefined;
-    if (doneBeforeResume.has(node)) state = unchangedWithoutOrder;
-    else if (first !== undefined)
-      state = targetStateFromOrders(facts, stepFor(step, earlier, node), node, first);
-    else {
-      const gate = gates.of(advancesPerTarget(step) ? node : undefined);
-      const finalState = gate.kind === 'open' ? stateWithoutOrder(prepared, earlier, node) : undefined;
-      if (finalState !== undefined) {
-        if (!isOk(finalState.outcome ?? 'unchanged')) failed += 1;
-        return finalState;
-      }
-      if (gate.kind !== 'closed') {
-        waiting.push({ index, gate });
-        return aboutToStart;
-      }
-      state = skipped(gate.reason);
+    if (doneBeforeResume.has(node)) return unchangedState;
+
+    const firstOrder = facts.orders.get(firstOrderKeys[index] ?? '');
+    if (firstOrder !== undefined) {
+      const state = targetStateFromOrders(facts, stepWithValues(step, earlier, node), node, firstOrder);
+      // A target with orders is `waiting` only if they were all withdrawn before its node started them.
+      if (state.status === 'waiting') withdrawn.push(index);
+      else if (state.outcome === undefined) running += 1;
+      else if (!isOk(state.outcome)) failed += 1;
+      return state;
     }
-    if (state.status === 'waiting') withdrawn.push(index);
-    else if (state.outcome === undefined) running += 1;
-    else if (!isOk(state.outcome)) failed += 1;
-    return state;
+
+    const gate = advancesPerTarget(step) ? gates.of(node) : gates.of();
+    if (gate.kind === 'closed') {
+      // A skipped target also counts towards the step's failure limit.
+      failed += 1;
+      return skippedState(gate.reason);
+    }
+    const finalState = gate.kind === 'open' ? finalStateWithoutOrder(prepared, earlier, node) : undefined;
+    if (finalState !== undefined) {
+      if (finalState.outcome === 'failed') failed += 1;
+      return finalState;
+    }
+    newTargets.push({ index, stateAtGate: gate.kind === 'waits' ? gate.state : undefined });
+    // A placeholder, which the admission replaces.
+    return aboutToStart;
   });
-  // Whether the step's limits let one more target start: 'now', 'later' or 'never'.
-  let admission = admissionOf(step, { running, failed }, facts.window);
-  // 2. In a rolling step, stop if too many members are down, and hold back the retries of targets that have never started.
-  const checksMemberHealth =
-    isRolling(step) && !facts.run.noop && waiting.length + withdrawn.length + running > 0;
-  const members = checksMemberHealth ? new RollingMembers(facts, step, states, firstOrders) : undefined;
-  const { stopReason, retrying = [], unclaimed } = members ?? {};
-  // Stop only after the running targets have finished: each finish outdates the probes, and a skipped target must stay skipped.
-  const isStopped = stopReason !== undefined && running === retrying.length;
-  if (stopReason !== undefined && admission.kind !== 'never')
-    admission = { kind: isStopped ? 'never' : 'later', reason: stopReason };
-  /** The state shared by all targets that are not admitted. */
-  let blockedState = stateWhenBlocked(admission);
-  let probes: readonly Probe[] = [];
-  for (const index of retrying) {
-    const hold =
-      stopReason === undefined
-        ? members?.holdOrAdmit(step.targets[index] ?? '')
-        : { reason: stopReason, probes };
-    if (hold === undefined) continue;
-    const held = { ...(states[index] ?? aboutToStart), next: undefined, reason: hold.reason };
-    states[index] = isStopped ? { ...held, status: 'timed_out', outcome: 'timed_out' } : held;
-    probes = hold.probes;
-  }
-  /** Gives the target a concurrency slot. It may still have to wait for its turn, or for probes. */
-  const admit = (index: number, state: TargetState): void => {
-    const node = step.targets[index] ?? '';
-    const withTurn = stateWithTurn(facts, step, node, state);
-    // Probe the members only once the target holds its turn, because the wait for that can be long.
-    const hold = withTurn.next === undefined ? undefined : members?.holdOrAdmit(node);
-    states[index] =
-      hold === undefined ? withTurn : { ...waitingState(hold.reason), runs: state.runs, awaitsMembers: true };
-    probes = hold?.probes ?? probes;
-    running += 1;
-    assert(running <= concurrencyOf(step), 'more nodes would work on a step than it allows');
-    admission =
-      hold === undefined
-        ? admissionOf(step, { running, failed }, facts.window)
-        : { kind: 'later', reason: hold.reason };
-    blockedState = stateWhenBlocked(admission);
-  };
-  // 3. Admit the waiting targets, and then those whose orders were withdrawn.
-  let hasQueue = false;
-  for (const { index, gate } of holdersFirst(facts, step, waiting)) {
-    if (admission.kind !== 'never' && gate.kind === 'waits') states[index] = gate.state;
-    else if (admission.kind === 'now')
-      admit(
-        index,
-        withFirstOrder(stepFor(step, earlier, step.targets[index] ?? ''), firstOrders[index] ?? ''),
-      );
-    else {
-      states[index] = blockedState;
-      hasQueue ||= admission.kind === 'later';
-    }
-  }
-  for (const index of withdrawn) {
-    if (admission.kind === 'now') admit(index, states[index] ?? aboutToStart);
-    else states[index] = blockedState;
-  }
-  // With `hasQueue`, the engine withdraws the order of a node that does not start, to free its slot. That is pointless in a rolling step
-  // that could not continue without that node.
-  hasQueue = (hasQueue && members?.toleratesAnotherDown !== false) || othersWaitForTurn(facts, step);
-  return {
-    targets: new TargetStates(prepared, states),
-    hasQueue,
-    probes,
-    unclaimed,
-    ...summarize(prepared, states),
-  };
+  return { states, newTargets, withdrawn, running, failed };
 };
 
 /** Whether the step is in progress: a target is running, about to start or queued for its turn, or an approval is pending. */
 export const isInProgress = ({ targets, asks, outcome }: StepState): boolean =>
   outcome === undefined && (asks !== undefined || targets.list.some(isActive));
-
-const aboutToStart = waitingState(words.aboutToBegin);
-const unchangedWithoutOrder: TargetState = {
-  status: 'unchanged',
-  outcome: 'unchanged',
-  attempt: 0,
-  runs: noPuppetRuns,
-};
-
-/**
- * The final state of a target that gets no order, because a comparison with an earlier step's result is false or a value is missing.
- * Otherwise undefined. In a resumed run, the targets in `due` have already passed their comparisons, so only those with a repeated step are
- * evaluated again.
- */
-const stateWithoutOrder = (
-  { step, due }: PreparedStep,
-  earlier: EarlierTargets,
-  node: string,
-): TargetState | undefined => {
-  const omitted = omittedValueProblem(step, earlier, node);
-  if (omitted !== undefined) return { ...skipped(omitted), status: 'failed', outcome: 'failed' };
-  const failed = failedComparison(due.has(node) ? withFreshComparisons(step, earlier) : step, earlier, node);
-  if (failed !== undefined)
-    return { ...unchangedWithoutOrder, reason: words.skippedByComparison(failed.comparison, failed.actual) };
-  if (step.work.kind === 'approve') return undefined;
-  const work = withValues(step.work, step, earlier, node);
-  return typeof work === 'string' ? { ...skipped(work), status: 'failed', outcome: 'failed' } : undefined;
-};
-
-/** The step with this node's values from earlier steps filled into its parameters. */
-const stepFor = (step: Step, earlier: EarlierTargets, node: string): Step => {
-  if (step.values === undefined || step.work.kind === 'approve') return step;
-  const work = withValues(step.work, step, earlier, node);
-  return typeof work === 'string' ? step : { ...step, work };
-};
-
-const skipped = (reason: string): TargetState => ({
-  status: 'skipped',
-  outcome: 'skipped',
-  reason,
-  attempt: 0,
-  runs: noPuppetRuns,
-});
-
-const stateWhenBlocked = (admission: Admission): TargetState => {
-  if (admission.kind === 'now') return aboutToStart;
-  return admission.kind === 'later' ? waitingState(admission.reason) : skipped(admission.reason);
-};
-
-const withFirstOrder = ({ work }: Step, key: string): TargetState =>
-  work.kind === 'approve' ? aboutToStart : { ...aboutToStart, next: { key, work, atMs: 0 } };
-
-/** Derives the step's outcome and reason from those of its targets. */
-const summarize = (
-  { step, hasChanged: hadChanged }: PreparedStep,
-  states: readonly TargetState[],
-): Pick<StepState, 'hasStarted' | 'outcome' | 'reason'> => {
-  let hasStarted = false;
-  let hasEnded = true;
-  let hasChanged = hadChanged;
-  const bad = new Map<Outcome, number>();
-  const failures: words.NodeFailure[] = [];
-  for (const [index, state] of states.entries()) {
-    const { outcome, attempt, reason = '' } = state;
-    hasStarted ||= attempt > 0;
-    if (outcome === undefined) hasEnded = false;
-    else if (isOk(outcome)) hasChanged ||= outcome === 'changed';
-    else {
-      bad.set(outcome, (bad.get(outcome) ?? 0) + 1);
-      if (outcome !== 'skipped') failures.push({ node: step.targets[index] ?? '', reason });
-    }
-  }
-  if (!hasEnded) {
-    const [state] = states;
-    return { hasStarted, ...(!hasStarted && state?.reason !== undefined && { reason: state.reason }) };
-  }
-  const outcome = outcomeOfStep(step, { hasChanged, bad });
-  if (isOk(outcome)) return { hasStarted, outcome };
-  const [first, ...others] = failures;
-  // A skipped target's reason already names the failure that caused it.
-  if (first === undefined)
-    return { hasStarted, outcome, reason: states.find((one) => one.outcome === 'skipped')?.reason ?? '' };
-  const counts = { skipped: bad.get('skipped') ?? 0, targets: step.targets.length };
-  return { hasStarted, outcome, reason: words.failedOn(outcome, { first, others, ...counts }) };
-};

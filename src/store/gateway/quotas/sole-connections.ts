@@ -15,11 +15,10 @@ export class SoleConnections {
   /** Registers a connection. If its principal already has one, returns the older of the two (the lower id), which the caller must close. */
   enter(connection: AgentConnection): AgentConnection | undefined {
     const other = this.#connections.get(connection.principal);
-    if (other === undefined || other === connection || other.id < connection.id) {
-      this.#connections.set(connection.principal, connection);
-      return other === connection ? undefined : other;
-    }
-    return connection;
+    if (other === connection) return undefined;
+    if (other !== undefined && other.id >= connection.id) return connection;
+    this.#connections.set(connection.principal, connection);
+    return other;
   }
 
   of(principal: string): AgentConnection | undefined {
@@ -43,10 +42,9 @@ export class SoleConnections {
 }
 
 /**
- * Whether the connection is older than the one that requested `session`, `agoMs` ago.
- *
- * The server may report an opened session again later, out of the log's order. `newerThan` then names the one session that is known to be
- * older, and only that session's connection is replaced.
+ * Whether the connection is older than the one that has opened `session`. The server reports an opened session in two ways:
+ * - In the order of the log, without `newerThan`. The session was requested `agoMs` ago, and is newer than all that are already open.
+ * - Again later, with `newerThan`, which names the one session that is known to be older. `agoMs` is then meaningless.
  */
 const isOlder = (
   connection: AgentConnection,
@@ -55,10 +53,10 @@ const isOlder = (
 ): boolean => {
   const { status } = connection;
   switch (status.kind) {
-    // Its own session will be opened later in the log.
+    // The connection's own session will be opened later in the log.
     case 'opening':
       return false;
-    // The same session means the same agent, on a new connection.
+    // A connection is not replaced by its own session: that is the same agent, which has reconnected.
     case 'opened':
       return status.session !== session && (newerThan === undefined || status.session === newerThan);
     // Without a session, the log gives no order, so compare the times.

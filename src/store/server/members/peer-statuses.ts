@@ -20,12 +20,13 @@ export class PeerStatuses {
 
   /** Records a peer's report. `commit` is this server's own commit index, and `wallMs` the time of its own wall clock. */
   recordReport(member: number, status: PeerStatus, nowMs: number, commit: number, wallMs: number): void {
-    const lag = Math.max(0, commit - status.appliedIndex, status.commitIndex - status.appliedIndex);
+    const highestCommit = Math.max(commit, status.commitIndex);
+    const lag = Math.max(0, highestCommit - status.appliedIndex);
     const clockAheadMs = status.wallTimeMs === undefined ? undefined : status.wallTimeMs - wallMs;
     this.#reports.set(member, { status, atMs: nowMs, lag, clockAheadMs });
   }
 
-  /** By how much the clocks of the servers that were heard lately are ahead of this server's. */
+  /** For each peer that has reported recently: how far its clock is ahead of this server's. */
   clocksAheadMs(nowMs: number): readonly number[] {
     return [...this.#reports.values()].flatMap(({ atMs, clockAheadMs }) =>
       clockAheadMs === undefined || nowMs - atMs > unreachableAfterMs ? [] : [clockAheadMs],
@@ -75,21 +76,24 @@ export class PeerStatuses {
         member.id === self.id ? { status: self.status, atMs: nowMs } : this.#reports.get(member.id);
       const heardMsAgo = report && Math.round(nowMs - report.atMs);
       const reachable = heardMsAgo !== undefined && heardMsAgo < unreachableAfterMs && isReachable(member.id);
+      // An unreachable member keeps its last figures, but not those that describe only a running server.
+      const lastStatus = report?.status;
+      const liveStatus = reachable ? lastStatus : undefined;
       return {
         id: member.id,
         name: member.name,
         agentsUrl: member.agentsUrl,
-        role: reachable && report ? currentRole(report.status.role, member.id === leader) : 'unreachable',
-        term: report?.status.term ?? 0,
-        commitIndex: report?.status.commitIndex ?? 0,
-        appliedIndex: report?.status.appliedIndex ?? 0,
-        keys: report?.status.keys ?? 0,
-        connections: reachable && report ? report.status.connections : 0,
-        version: report?.status.version ?? '',
+        role: liveStatus === undefined ? 'unreachable' : currentRole(liveStatus.role, member.id === leader),
+        term: lastStatus?.term ?? 0,
+        commitIndex: lastStatus?.commitIndex ?? 0,
+        appliedIndex: lastStatus?.appliedIndex ?? 0,
+        keys: lastStatus?.keys ?? 0,
+        connections: liveStatus?.connections ?? 0,
+        version: lastStatus?.version ?? '',
         heardMsAgo,
-        ...(reachable && report?.status.draining && { draining: true }),
-        ...(reachable && report?.status.warnings && { warnings: report.status.warnings }),
-        ...(report?.status.backupAtMs !== undefined && { backupAtMs: report.status.backupAtMs }),
+        ...(liveStatus?.draining && { draining: true }),
+        ...(liveStatus?.warnings && { warnings: liveStatus.warnings }),
+        ...(lastStatus?.backupAtMs !== undefined && { backupAtMs: lastStatus.backupAtMs }),
       };
     });
     const commitMax = Math.max(...memberStatuses.map((memberStatus) => memberStatus.commitIndex));

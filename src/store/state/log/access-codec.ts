@@ -18,6 +18,7 @@ import type { Credential } from '../../../protocol/scopes/index.ts';
 import { isGiven, unreachable } from '../assert.ts';
 import type { AccessCommand, Subject } from '../types.ts';
 
+type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 type SubjectMessage = messages.log.Subject.$Properties;
 export type AccessCommandMessage = Pick<
   messages.log.Command.$Properties,
@@ -43,6 +44,26 @@ export const subjectToMessage = ({ principal, credential }: Subject): SubjectMes
   };
 };
 
+const credentialFromMessage = (
+  message: SubjectMessage,
+  realm: string,
+  name: string,
+  field: string,
+): Credential => {
+  const credential: Writable<Credential> = { realm, name };
+  const serial = message.serial ?? '';
+  if (serial !== '') {
+    const issuedAtMs = receivedNumber(message.certificateIssuedAtMs, `${field}.certificate_issued_at_ms`);
+    credential.certificate = { serial, issuedAtMs };
+  }
+  if (message.hasToken === true) {
+    const issuedAtMs = receivedNumber(message.tokenIssuedAtMs, `${field}.token_issued_at_ms`);
+    const id = message.tokenId ?? '';
+    credential.token = id === '' ? { issuedAtMs } : { issuedAtMs, id };
+  }
+  return credential;
+};
+
 /** Throws PROTOCOL_ERROR if the message names nobody. */
 export const subjectFromMessage = (message: SubjectMessage | null | undefined, field: string): Subject => {
   const realm = message?.realm ?? '';
@@ -51,23 +72,7 @@ export const subjectFromMessage = (message: SubjectMessage | null | undefined, f
     throw new FuturestoreError('PROTOCOL_ERROR', `${field} has no principal`);
   const variables = message.variables ?? [];
   const lists = message.lists ?? [];
-  const credential: Credential = {
-    realm,
-    name,
-    ...(isGiven(message.serial) &&
-      message.serial !== '' && {
-        certificate: {
-          serial: message.serial,
-          issuedAtMs: receivedNumber(message.certificateIssuedAtMs, `${field}.certificate_issued_at_ms`),
-        },
-      }),
-    ...(message.hasToken === true && {
-      token: {
-        issuedAtMs: receivedNumber(message.tokenIssuedAtMs, `${field}.token_issued_at_ms`),
-        ...(isGiven(message.tokenId) && message.tokenId !== '' && { id: message.tokenId }),
-      },
-    }),
-  };
+  const credential = credentialFromMessage(message, realm, name, field);
   return {
     principal: {
       realm,
@@ -78,7 +83,7 @@ export const subjectFromMessage = (message: SubjectMessage | null | undefined, f
         ),
       }),
       ...(lists.length > 0 && {
-        lists: Object.fromEntries(lists.map((variable) => [variable.name ?? '', variable.values ?? []])),
+        lists: Object.fromEntries(lists.map((list) => [list.name ?? '', list.values ?? []])),
       }),
     },
     credential,

@@ -1,8 +1,8 @@
 /**
- * Who may do what, as far as commands in the log have decided it: policies and revocations.
+ * The policies and revocations in the replicated state, and the log commands that change them.
  *
- * Before the first such command the cluster decides nothing, and each gateway uses its own policy file. From then on
- * every write is also checked here, against the policies and revocations at its place in the log.
+ * Until the first such command, only the gateways check permissions, each with its own policy file. From then on, every write is also
+ * checked here, against the policies and revocations in force at its position in the log.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import {
@@ -65,7 +65,6 @@ export class AccessControl {
     revocations: this.#revocations.sorted,
   }));
 
-  /** The caller raises the revision in `counters` after a command that changed something. */
   constructor(counters: Counters, policies: PolicyTable, revocations: RevocationTable) {
     this.#counters = counters;
     this.#policies = policies;
@@ -77,12 +76,12 @@ export class AccessControl {
     return this.#policies.current !== undefined;
   }
 
-  /** Grows with every change of policies or revocations, which invalidates cached values. */
+  /** Identifies cached values: it grows with every change of policies or revocations. */
   get version(): number {
     return this.#policies.version + this.#revocations.version;
   }
 
-  /** The revision of the policies. 0 if none were applied. */
+  /** The store's revision at which the policies were applied. 0 if none were applied. */
   get revision(): number {
     return this.#policies.current?.revision ?? 0;
   }
@@ -135,6 +134,7 @@ export class AccessControl {
 
   // ---- changing ----
 
+  /** A change gets the revision `counters.revision + 1`. The caller raises that counter afterwards. */
   change(command: AccessCommand): CommandResult {
     // Policies that are applied in a server's own shell need no permission.
     const isByServer = command.kind === 'acl_apply' && command.byServer === true;
@@ -161,8 +161,11 @@ export class AccessControl {
     const strictQuotas = enablesStrictQuotas || this.strictQuotas;
     // Check for an identical document before `ifRevision`, so that a client that repeats a successful request gets no conflict.
     const applied = this.#appliedPolicies;
-    if (applied?.strictQuotas === strictQuotas && equalBytes(applied.document, document))
-      return this.#unchangedResult;
+    const isIdentical =
+      applied !== undefined &&
+      applied.strictQuotas === strictQuotas &&
+      equalBytes(applied.document, document);
+    if (isIdentical) return this.#unchangedResult;
     if (ifRevision !== undefined && ifRevision !== this.revision) {
       return failed(
         'PRECONDITION_FAILED',
@@ -191,15 +194,15 @@ export class AccessControl {
         'the revocation would already have expired: set a later end time, or none',
       );
     const existing = this.#revocations.get(revocationId(revocation));
-    const merged =
-      existing === undefined ? { revocation, untilMs } : mergeRevocations(existing, { revocation, untilMs });
-    if (merged === existing) return this.#unchangedResult;
+    const requested = { revocation, untilMs };
+    if (existing !== undefined && !strengthens(requested, existing)) return this.#unchangedResult;
     if (existing === undefined && this.#revocations.size >= limits.revocationsMax) {
       return failed(
         'LIMIT_EXCEEDED',
         `there are ${limits.revocationsMax} revocations, which is the maximum: remove some, or revoke everything issued before a given time`,
       );
     }
+    const merged = existing === undefined ? requested : mergeRevocations(requested, existing);
     this.#revocations.put({ ...merged, revision: revision + 1 });
     return this.#finishChange();
   }
@@ -255,19 +258,19 @@ const revokedFailure = (principal: string): Failure => ({
 
 type TimedRevocation = Pick<RevocationRecord, 'revocation' | 'untilMs'>;
 
-/**
- * Two revocations of the same credential together: the later end, and the later `issued_before`. Returns `known` itself
- * if `asked` adds nothing. So revoking again never weakens a revocation.
- */
-const mergeRevocations = (known: TimedRevocation, asked: TimedRevocation): TimedRevocation => {
-  const endsLater = (asked.untilMs ?? Infinity) > (known.untilMs ?? Infinity);
-  const coversMore =
-    known.revocation.kind === 'issued_before' &&
-    asked.revocation.kind === 'issued_before' &&
-    asked.revocation.atMs > known.revocation.atMs;
-  if (!endsLater && !coversMore) return known;
-  return {
-    revocation: coversMore ? asked.revocation : known.revocation,
-    untilMs: endsLater ? asked.untilMs : known.untilMs,
-  };
-};
+const endsLater = (requested: TimedRevocation, existing: TimedRevocation): boolean =>
+  (requested.untilMs ?? Infinity) > (existing.untilMs ?? Infinity);
+
+const coversMore = (requested: Revocation, existing: Revocation): boolean =>
+  requested.kind === 'issued_before' && existing.kind === 'issued_before' && requested.atMs > existing.atMs;
+
+const strengthens = (requested: TimedRevocation, existing: TimedRevocation): boolean =>
+  endsLater(requested, existing) || coversMore(requested.revocation, existing.revocation);
+
+/** Takes the later end and the later `issued_before`, so that revoking a credential again never weakens its revocation. */
+const mergeRevocations = (requested: TimedRevocation, existing: TimedRevocation): TimedRevocation => ({
+  revocation: coversMore(requested.revocation, existing.revocation)
+    ? requested.revocation
+    : existing.revocation,
+  untilMs: endsLater(requested, existing) ? requested.untilMs : existing.untilMs,
+});

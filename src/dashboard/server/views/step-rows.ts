@@ -1,0 +1,122 @@
+/** The rows of steps and targets on the page of a plan run. A row's `tone` selects the colour of its status, and `reason` explains it. */
+import type { Step, StepView, TargetView } from '../../../orchestration/plans/index.ts';
+import { awaitingApproval } from '../../models/index.ts';
+import type { StepRow, TargetRow } from '../../models/index.ts';
+import { pendingApproval } from './approvals.ts';
+import { outputExpansionOf } from './output.ts';
+import { answerText, askedAtMs, toneOfWorkStatus, type RunState } from './plans-snapshot.ts';
+import { withoutRepeatedCause, workText } from './run-texts.ts';
+import type { RunTimes } from './run-times.ts';
+import type { Snapshot } from './snapshot.ts';
+
+/** How many targets are listed under a collapsed step. */
+const targetsShownMax = 6;
+
+const isFinished = (status: string): boolean =>
+  !['waiting', 'ordered', 'working', 'checking', 'sleeping'].includes(status);
+
+/** A step has `asks`, its question, only while it waits for approval. */
+const isAwaitingApproval = ({ asks }: StepView): boolean => asks !== undefined;
+
+export const targetRow = (
+  { node, status, reason = '', attempt, sinceMs }: TargetView,
+  step: string,
+  times: RunTimes,
+): TargetRow => ({
+  id: node,
+  node,
+  tone: toneOfWorkStatus(status),
+  status,
+  reason,
+  attempt,
+  ...(sinceMs !== undefined && { sinceMs }),
+  ...times.ofTarget(step, node, isFinished(status)),
+});
+
+/** `index` is the step's position in the plan. */
+export const stepRow = (
+  snapshot: Pick<Snapshot, 'plans' | 'offers'>,
+  run: RunState,
+  times: RunTimes,
+  step: StepView,
+  index: number,
+): StepRow => {
+  const definitions = run.facts.run.plan.steps;
+  const definition = definitions[index];
+  const row = basicStepRow(step, definition, times);
+  const approval = isAwaitingApproval(step) ? pendingApproval(snapshot, run, step.name) : undefined;
+  // Whether the output starts expanded or collapsed. Undefined if the step's work has no output.
+  const output = definition && outputExpansionOf(definition.work, definitions.length);
+  const hasStarted = step.status !== 'waiting' && step.status !== 'skipped';
+  return {
+    // The page already shows why the run failed, so the rows do not repeat that cause.
+    ...withoutRepeatedCause(row, run.cause),
+    notable: row.notable.map((target) => withoutRepeatedCause(target, run.cause)),
+    ...(hasStarted && output !== undefined && { output }),
+    ...approvalFields(step, run),
+    ...(approval && { approval }),
+    actions: approval === undefined ? [] : snapshot.offers.forApproval(run, approval),
+  };
+};
+
+const basicStepRow = (
+  step: StepView,
+  definition: Step | undefined,
+  times: RunTimes,
+): Omit<StepRow, 'actions'> => {
+  const { name, status, reason = '', targets } = step;
+  const notable = targets.length <= targetsShownMax ? targets : targets.filter(needsAttention);
+  const awaitsApproval = isAwaitingApproval(step);
+  const isReasonShownElsewhere = awaitsApproval || notable.some((target) => showsReason(target, reason));
+  return {
+    id: name,
+    name,
+    tone: awaitsApproval ? 'approval' : toneOfWorkStatus(status),
+    status: awaitsApproval ? awaitingApproval : status,
+    reason: isReasonShownElsewhere ? '' : reason,
+    work: definition === undefined || awaitsApproval ? '' : workText(definition.work),
+    require: definition?.require ?? [],
+    counts: countByStatus(targets),
+    notable: failuresFirst(notable)
+      .slice(0, targetsShownMax)
+      .map((target) => targetRow(target, name, times)),
+    ...times.ofStep(name, isFinished(status)),
+  };
+};
+
+/** Successful and queued targets need no attention, unless other nodes hold them up by keeping the step's turn. */
+const needsAttention = ({ status, isHeldUp }: TargetView): boolean =>
+  isHeldUp === true || !['waiting', 'changed', 'unchanged'].includes(status);
+
+/** Whether the step's reason merely quotes the reason in this target's row. */
+const showsReason = ({ status, reason }: TargetView, stepReason: string): boolean =>
+  status !== 'skipped' && reason !== undefined && stepReason.endsWith(reason);
+
+const countByStatus = (targets: readonly TargetView[]): StepRow['counts'] => {
+  const counts = new Map<string, number>();
+  for (const { status } of targets) counts.set(status, (counts.get(status) ?? 0) + 1);
+  return [...counts].map(([status, count]) => ({ status, tone: toneOfWorkStatus(status), count }));
+};
+
+const failuresFirst = (targets: readonly TargetView[]): readonly TargetView[] => {
+  const rankOf = ({ status }: TargetView): number => (toneOfWorkStatus(status) === 'bad' ? 0 : 1);
+  return targets.toSorted((one, other) => rankOf(one) - rankOf(other));
+};
+
+/** The fields of a step's row that differ for an approval. */
+const approvalFields = (
+  step: StepView,
+  { facts, answers }: RunState,
+): Partial<Pick<StepRow, 'tone' | 'status' | 'beganAtMs' | 'endedAtMs'>> => {
+  const { name } = step;
+  if (isAwaitingApproval(step)) return { beganAtMs: askedAtMs(facts, name) };
+  const answer = answers.get(name);
+  if (answer === undefined) return {};
+  const { atMs, isApproved } = answer;
+  return {
+    tone: isApproved ? 'good' : 'bad',
+    status: answerText(answer),
+    beganAtMs: askedAtMs(facts, name, atMs),
+    endedAtMs: atMs,
+  };
+};
