@@ -23,24 +23,51 @@ export const refreshMs = 20_000;
 
 class Group {
   readonly keys: ReadonlySet<string>;
+  isClosed = false;
   subscription: Subscription | undefined;
   /** The subscription has delivered the current state of all keys. */
   caughtUp = false;
-  /** Aborts the latest await. Set only for a group of one key to which the policies allow no subscription. */
+
+  // The remaining fields apply only if `usesAwait` is true.
+
+  /** Identifies and aborts the latest await. It stays set after that await has finished. */
   latestAwait: AbortController | undefined;
-  /** It is known whether the awaited key is settled: the await has returned, or `#confirmUnsettled` has found it still open. */
-  isStateKnown = false;
   awaitedAtMs = 0;
-  /** The await has finished, so later changes to the key are not seen. */
+  /** The servers have answered the latest await, or have shown that the key is still unsettled. */
+  isStateKnown = false;
+  /** The latest await was answered or has timed out, so later changes to the key are not seen. */
   isAwaitFinished = false;
-  /** How the await ended, if the key was rejected. */
-  rejected: FutureRejectedError | undefined;
-  /** The policies deny the await too. It is retried only when a program requests the key again. */
-  refused: { readonly why: FuturestoreError; readonly atMs: number } | undefined;
-  isClosed = false;
+  /** Set if the awaited future was rejected. */
+  rejection: FutureRejectedError | undefined;
+  /** Set if the policies deny the await too. The key is retried only when a program requests it again. */
+  refusal: { readonly error: FuturestoreError; readonly atMs: number } | undefined;
 
   constructor(keys: Iterable<string>) {
     this.keys = new Set(keys);
+  }
+
+  /** Whether the subscription was denied, so that the group's only key is awaited instead. */
+  get usesAwait(): boolean {
+    return this.latestAwait !== undefined;
+  }
+
+  /** Records a new await, and forgets the outcome of the previous one. */
+  markAwaitStarted(attempt: AbortController, nowMs: number): void {
+    this.latestAwait = attempt;
+    this.awaitedAtMs = nowMs;
+    this.isStateKnown = false;
+    this.isAwaitFinished = false;
+    this.rejection = undefined;
+  }
+
+  markAwaitAnswered(): void {
+    this.isStateKnown = true;
+    this.isAwaitFinished = true;
+  }
+
+  /** False once the group is closed, or a newer await has replaced this one. */
+  stillNeeds(attempt: AbortController): boolean {
+    return !this.isClosed && this.latestAwait === attempt;
   }
 }
 
@@ -98,13 +125,14 @@ export class Follower {
     const group = this.#byKey.get(key);
     if (group === undefined) return;
     this.#byKey.delete(key);
-    if (![...group.keys].some((other) => this.#byKey.get(other) === group)) this.#close(group);
+    const isGroupInUse = [...group.keys].some((other) => this.#byKey.get(other) === group);
+    if (!isGroupInUse) this.#close(group);
   }
 
   /** The key is followed by a subscription, which may still be catching up. */
   isSubscribed(key: string): boolean {
     const group = this.#byKey.get(key);
-    return group !== undefined && group.latestAwait === undefined;
+    return group !== undefined && !group.usesAwait;
   }
 
   /** The cache is as up to date about this key as the connected server. */
@@ -113,21 +141,22 @@ export class Follower {
     return group?.caughtUp === true && group.subscription?.isCurrent === true;
   }
 
-  /** Whether the servers have yet to report the key's current state. */
+  /** Whether the servers have yet to report the key's current state. False while disconnected, when no report can arrive. */
   isLoading(key: string): boolean {
     const group = this.#byKey.get(key);
     if (group === undefined || this.#uplink.connected === undefined) return false;
-    return group.latestAwait === undefined ? !this.isCurrent(key) : !group.isStateKnown;
+    if (group.usesAwait) return !group.isStateKnown;
+    return !this.isCurrent(key);
   }
 
   /** The rejection of a key that is awaited instead of subscribed to, if one is known. */
   rejection(key: string): FutureRejectedError | undefined {
-    return this.#byKey.get(key)?.rejected;
+    return this.#byKey.get(key)?.rejection;
   }
 
-  /** Why the servers refuse an await of this key; undefined if they are not known to. */
+  /** The error with which the servers denied an await of this key, if they did. */
   refusal(key: string): FuturestoreError | undefined {
-    return this.#byKey.get(key)?.refused?.why;
+    return this.#byKey.get(key)?.refusal?.error;
   }
 
   stop(): void {
@@ -142,15 +171,17 @@ export class Follower {
   /** Renews an outdated await, or retries a refused key. A group with a subscription needs neither. */
   #refresh(group: Group): void {
     const nowMs = this.#timers.monotonicMs();
-    if (group.refused === undefined) {
-      const [key] = group.keys;
+    if (group.refusal !== undefined) {
+      if (nowMs - group.refusal.atMs >= retryMs) this.#retryRefused(group);
+    } else if (group.usesAwait) {
       const isOutdated = group.isAwaitFinished || nowMs - group.awaitedAtMs >= refreshMs;
-      if (key !== undefined && group.latestAwait !== undefined && isOutdated) void this.#await(group, key);
-      return;
+      if (isOutdated) this.#awaitOnlyKey(group);
     }
-    if (nowMs - group.refused.atMs < retryMs) return;
-    // Policies may have changed: begin again with a subscription.
-    group.refused = undefined;
+  }
+
+  /** The policies may have changed, so this starts over with a subscription. */
+  #retryRefused(group: Group): void {
+    group.refusal = undefined;
     group.latestAwait = undefined;
     void this.#keepSubscribed(group);
   }
@@ -185,7 +216,10 @@ export class Follower {
         if (group.isClosed) return;
         group.caughtUp = false;
         group.subscription = undefined;
-        if (this.#handleDenial(group, error)) return;
+        if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED') {
+          this.#handleDeniedSubscription(group);
+          return;
+        }
         this.#logger.debug({ err: error, keys: group.keys.size }, 'failed to follow keys');
       }
       this.changed.notify();
@@ -211,6 +245,7 @@ export class Follower {
           group.caughtUp = false;
           break;
         case 'caught_up':
+          // A key that has not been delivered by now does not exist.
           for (const key of group.keys) if (!seen.has(key)) this.#cache.forget(key);
           group.caughtUp = true;
           break;
@@ -221,41 +256,37 @@ export class Follower {
     }
   }
 
-  /**
-   * Handles a denied subscription, and returns false for any other error. The denial does not name a key, so a group of several keys is
-   * split into single ones. A single key is awaited instead. Cached values are dropped at once, and fetched again if they are allowed.
-   */
-  #handleDenial(group: Group, error: unknown): boolean {
-    if (!(error instanceof FuturestoreError) || error.code !== 'PERMISSION_DENIED') return false;
+  #handleDeniedSubscription(group: Group): void {
+    // Cached values are dropped at once. Those that are still allowed are fetched again.
     for (const key of group.keys) this.#cache.forget(key);
     if (group.keys.size > 1) {
+      // The denial does not name a key, so try each key in a group of its own.
       this.#close(group);
       for (const key of group.keys) this.#add([key]);
       this.#evictOldest();
     } else {
-      const [key] = group.keys;
-      if (key !== undefined) void this.#await(group, key);
+      this.#awaitOnlyKey(group);
     }
     this.changed.notify();
-    return true;
+  }
+
+  #awaitOnlyKey(group: Group): void {
+    const [key] = group.keys;
+    if (key !== undefined) void this.#await(group, key);
   }
 
   async #await(group: Group, key: string): Promise<void> {
     const attempt = new AbortController();
     group.latestAwait?.abort();
-    group.latestAwait = attempt;
-    group.awaitedAtMs = this.#timers.monotonicMs();
-    group.isStateKnown = false;
-    group.isAwaitFinished = false;
-    group.rejected = undefined;
+    group.markAwaitStarted(attempt, this.#timers.monotonicMs());
     try {
-      const awaited = this.#uplink.client.await(key, { signal: attempt.signal, timeoutMs: awaitTimeoutMs });
+      const answer = this.#uplink.client.await(key, { signal: attempt.signal, timeoutMs: awaitTimeoutMs });
       void this.#confirmUnsettled(group, key, attempt);
-      this.#cache.update(await awaited);
-      group.isStateKnown = true;
-      group.isAwaitFinished = true;
+      this.#cache.update(await answer);
+      group.markAwaitAnswered();
     } catch (error) {
-      if (group.isClosed || group.latestAwait !== attempt) return;
+      if (!group.stillNeeds(attempt)) return;
+      // This cancels the request of `#confirmUnsettled`.
       attempt.abort();
       this.#handleAwaitError(group, key, error);
       if (!group.isAwaitFinished) void this.#awaitLater(group, key, attempt);
@@ -263,30 +294,31 @@ export class Follower {
     this.changed.notify();
   }
 
-  /** A refusal, a rejection or a timeout finishes the await. Any other error leaves it unfinished, so that it is retried. */
   #handleAwaitError(group: Group, key: string, error: unknown): void {
-    const isRefused = error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED';
-    if (isRefused) group.refused = { why: error, atMs: this.#timers.monotonicMs() };
-    else if (error instanceof FutureRejectedError) group.rejected = error;
-    else {
+    if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED') {
+      group.refusal = { error, atMs: this.#timers.monotonicMs() };
+      group.markAwaitAnswered();
+      this.#cache.forget(key);
+    } else if (error instanceof FutureRejectedError) {
+      group.rejection = error;
+      group.markAwaitAnswered();
+      this.#cache.forget(key);
+    } else {
+      // A timeout is the normal end of an await that no program has renewed. After any other error, the await is retried.
       group.isAwaitFinished = error instanceof TimedOutError;
       this.#logger.debug({ err: error }, 'failed to await a key');
-      return;
     }
-    group.isStateKnown = true;
-    group.isAwaitFinished = true;
-    this.#cache.forget(key);
   }
 
   /** Retries after a pause, unless a program's request has started a new await by then. */
   async #awaitLater(group: Group, key: string, attempt: AbortController): Promise<void> {
     await this.#pause();
-    if (!group.isClosed && group.latestAwait === attempt) await this.#await(group, key);
+    if (group.stillNeeds(attempt)) await this.#await(group, key);
   }
 
   /**
-   * An open await gives no sign that the key is unsettled. So this sends a cheap request (`clock`) behind it. The servers answer in order:
-   * if the await is still open afterwards, the key is not settled.
+   * The servers do not answer an await while its key is unsettled, which looks the same as a slow answer. To tell these apart, this sends a
+   * cheap request (`clock`) after the await. The servers answer in order, so if the await is still open afterwards, the key is unsettled.
    */
   async #confirmUnsettled(group: Group, key: string, attempt: AbortController): Promise<void> {
     try {
@@ -295,8 +327,8 @@ export class Follower {
       this.#logger.debug({ err: error }, 'failed to ask the servers whether a key is settled');
       return;
     }
-    // The await has returned, or has been replaced.
-    if (group.latestAwait !== attempt || group.isStateKnown) return;
+    const isAwaitStillOpen = group.latestAwait === attempt && !group.isStateKnown;
+    if (!isAwaitStillOpen) return;
     group.isStateKnown = true;
     this.#cache.forget(key);
     this.changed.notify();

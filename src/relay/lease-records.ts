@@ -9,7 +9,7 @@ import type { ProcessId } from '../orchestration/processes/index.ts';
 import type { Host } from './host.ts';
 import type { StateDirectory } from './state-directory.ts';
 
-// Both prefixes are part of the state directory's format.
+// The state directory has a record `lifeline/LEASE_ID` with each lease's program, and `promise/LEASE_ID/KEY` for each of its keys.
 const programPrefix = 'lifeline/';
 const keyPrefix = 'promise/';
 
@@ -56,7 +56,8 @@ export class LeaseRecords {
       this.#inherited.set(id, { program: program as Program, keys: new Set(), transfersPending: 0 });
     for await (const [name] of this.#stateDirectory.readAll(keyPrefix)) {
       const id = name.slice(0, name.indexOf('/'));
-      this.#inherited.get(id)?.keys.add(name.slice(id.length + 1));
+      const key = name.slice(id.length + 1);
+      this.#inherited.get(id)?.keys.add(key);
     }
   }
 
@@ -116,17 +117,23 @@ export class LeaseRecords {
 
   /**
    * Polls the programs of inherited leases until none is left. Calls `rejectKeys` for each that has died, and retries if that
-   * fails. The set is live: a key leaves it when it is settled or taken over.
+   * fails. The set that `rejectKeys` gets can shrink during the call, when a key is settled or transferred.
    */
   async watch(rejectKeys: (keys: ReadonlySet<string>) => Promise<void>, signal: AbortSignal): Promise<void> {
     while (this.#inherited.size > 0 && !signal.aborted) {
       for (const [id, lease] of this.#inherited) {
         const { program, keys } = lease;
-        // A lease without keys is treated like one whose process is unknown: it is forgotten, and nothing is rejected.
-        const status = keys.size === 0 ? 'unknown' : this.#statusOf(program);
-        if (status === 'alive') continue;
-        const isHandled = status === 'unknown' || (await succeeds(rejectKeys(keys)));
-        if (isHandled && lease.transfersPending === 0 && !signal.aborted) this.end(id, keys);
+        if (keys.size > 0) {
+          const status = this.#statusOf(program);
+          if (status === 'alive') continue;
+          // A program whose status is unknown cannot be monitored. Its lease ends too, but its keys are not rejected.
+          if (status === 'dead') {
+            const wereRejected = await succeeds(rejectKeys(keys));
+            if (!wereRejected) continue;
+          }
+        }
+        // During a transfer the lease is kept, because the key may return to it.
+        if (lease.transfersPending === 0 && !signal.aborted) this.end(id, keys);
       }
       await this.#host.sleep(pollMs, signal).catch(() => undefined);
     }

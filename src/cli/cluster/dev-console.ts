@@ -5,7 +5,7 @@ import { stringify } from 'yaml';
 import { connectWithProfile, loadProfile, type Client } from '../../client/index.ts';
 import { createLoginLink, newConsoleKey, siteKey, startConsole, withConsole } from '../../console/index.ts';
 import type { ConsoleSettings, RunningConsole } from '../../console/index.ts';
-import { planDirectory, publishPlans } from '../../orchestration/operations/index.ts';
+import { planDirectory, publishPlans, type OperationContext } from '../../orchestration/operations/index.ts';
 import { canonicalJson, type PolicyDocument } from '../../protocol/scopes/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { oneLine } from '../command/exit-codes.ts';
@@ -19,8 +19,8 @@ const timeoutMs = 30_000;
 const linkValidMs = 12 * 3_600_000;
 
 const people = [
-  { name: 'dora', roles: ['developers'], may: 'may only start the plan deploy' },
-  { name: 'remy', roles: ['staff', 'release-managers'], may: 'sees everything, and approves' },
+  { name: 'dora', roles: ['developers'], description: 'may only start the plan deploy' },
+  { name: 'remy', roles: ['staff', 'release-managers'], description: 'sees everything, and approves' },
 ];
 
 const settingsText = (directory: string): string => {
@@ -55,7 +55,7 @@ export class DevConsole {
     addConsoleToFile(join(directory, 'policy.yaml'), this.#settings);
   }
 
-  /** Publishes the plan, if there is one. Returns the text with the links. */
+  /** Starts the console, and publishes the plan if there is one. Returns the login links to print, or '' if aborted. */
   async start(
     environment: CommandEnvironment,
     plan: string | undefined,
@@ -70,24 +70,19 @@ export class DevConsole {
         settings,
         logger: createLogger({ level: 'info' }, fileOutput(this.#logFd)),
       });
-      const context = {
-        client,
-        timeoutMs,
-        source: planDirectory(this.#directory),
-        now: Date.now,
-        notify: () => undefined,
-      };
       if (plan !== undefined)
-        await publishPlans(context, { plan }).catch((error: unknown) => {
+        await publishPlans(this.#operationContext(client), { plan }).catch((error: unknown) => {
           environment.stderr.write(`futurestore: cannot publish ${plan}: ${oneLine(String(error))}\n`);
         });
       // Login links need the record that the console publishes about itself once it has connected.
       await client.await(siteKey, { timeoutMs, signal });
       let text = '\nConsole (open the second link in a private window):\n';
-      for (const { may, ...person } of people.filter(({ roles }) =>
-        roles.every((role) => role in settings.roles),
-      ))
-        text += `  ${person.name} ${may}:\n    ${await createLoginLink(client, person, { validMs: linkValidMs, timeoutMs })}\n`;
+      for (const { name, roles, description } of people) {
+        // The user may have removed a role from console.yaml.
+        if (!roles.every((role) => role in settings.roles)) continue;
+        const link = await createLoginLink(client, { name, roles }, { validMs: linkValidMs, timeoutMs });
+        text += `  ${name} ${description}:\n    ${link}\n`;
+      }
       return text;
     } catch (error) {
       if (signal.aborted) return '';
@@ -95,6 +90,16 @@ export class DevConsole {
     } finally {
       await client.close();
     }
+  }
+
+  #operationContext(client: Client): OperationContext {
+    return {
+      client,
+      timeoutMs,
+      source: planDirectory(this.#directory),
+      now: Date.now,
+      notify: () => undefined,
+    };
   }
 
   /** Adds the console to the applied policies, because they override the policy file. Revision 0 means that none have been applied. */

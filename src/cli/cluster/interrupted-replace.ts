@@ -23,6 +23,7 @@ const memberFromSettings = async (directory: string, id: number): Promise<Member
  * The old server of an interrupted replacement, or undefined if there is none.
  *
  * @param directory The cluster's directory.
+ * @param idOrName The old server, as the user named it.
  * @param newName The new server's name, if it differs from the old one's.
  */
 export const findReplacedMember = async (
@@ -31,17 +32,20 @@ export const findReplacedMember = async (
   idOrName: string,
   newName: string | undefined,
 ): Promise<Member | undefined> => {
+  // The successor in an interrupted replacement is a member that has never joined, and has no directory.
   const addedWithoutFiles = members.filter(
     ({ id, joined, wanted }) =>
       !joined && wanted !== 'removed' && !existsSync(serverDirectoryOf(directory, id)),
   );
   if (addedWithoutFiles.length === 0 || !existsSync(directory)) return undefined;
-  // Look for a former member that matches `idOrName`, and whose successor is one of those servers.
   for (const id of await serverIdsIn(directory)) {
-    if (members.some((member) => member.id === id)) continue;
-    const removed = await memberFromSettings(directory, id);
-    if (removed === undefined || (idOrName !== String(id) && idOrName !== removed.name)) continue;
-    if (addedWithoutFiles.some(({ name }) => name === (newName ?? removed.name))) return removed;
+    const isStillMember = members.some((member) => member.id === id);
+    if (isStillMember) continue;
+    const formerMember = await memberFromSettings(directory, id);
+    if (formerMember === undefined) continue;
+    const isNamedServer = idOrName === String(id) || idOrName === formerMember.name;
+    const successorName = newName ?? formerMember.name;
+    if (isNamedServer && addedWithoutFiles.some(({ name }) => name === successorName)) return formerMember;
   }
   return undefined;
 };

@@ -10,7 +10,7 @@ import {
   startPlan,
 } from '../../orchestration/operations/index.ts';
 import type { ResumePreview } from '../../orchestration/operations/index.ts';
-import { stepText } from '../../orchestration/plans/index.ts';
+import { stepText, type Step } from '../../orchestration/plans/index.ts';
 import {
   clientCommand,
   collectRepeated,
@@ -49,9 +49,16 @@ const runPlan = async (
   options: RunOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const window = await optionalDuration('windowMs', '--window', options.window);
+  const windowOption = await optionalDuration('windowMs', '--window', options.window);
   const { noop, from, skip } = options;
-  const request = { plan: planFile, parameters: parametersOf(parameterArgs), noop, from, skip, ...window };
+  const request = {
+    plan: planFile,
+    parameters: parametersOf(parameterArgs),
+    noop,
+    from,
+    skip,
+    ...windowOption,
+  };
   await withOperations(environment, options, timeoutMs, async (context) =>
     showStartedRun(environment, context, await startPlan(context, request), options),
   );
@@ -121,31 +128,38 @@ interface ResumeOptions extends PlanOptions {
   readonly yes?: true;
 }
 
+const remainingStepLine = (step: Step): string => {
+  const nameAndTargets = [step.name, nodesText(step.targets)].filter(Boolean).join(', ');
+  return `${nameAndTargets}: ${stepText(step)}`;
+};
+
 const resume = async (
   environment: CommandEnvironment,
   runOrPlan: string,
   options: ResumeOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const window = await optionalDuration('windowMs', '--window', options.window);
-  const ask = ({ startedBy, isOwn, left: remainingSteps }: ResumePreview): Promise<void> => {
-    const lines = remainingSteps.map(
-      (step) => `${[step.name, nodesText(step.targets)].filter(Boolean).join(', ')}: ${stepText(step)}`,
-    );
-    return confirm(
-      environment,
-      [`${startedBy} started this run. Remaining work:`, ...lines],
-      /* skipsPrompt */ isOwn || options.yes === true,
-    );
+  const windowOption = await optionalDuration('windowMs', '--window', options.window);
+  const confirmResume = ({ startedBy, isOwn, left: remainingSteps }: ResumePreview): Promise<void> => {
+    const lines = [
+      `${startedBy} started this run. Remaining work:`,
+      ...remainingSteps.map(remainingStepLine),
+    ];
+    const skipsPrompt = isOwn || options.yes === true;
+    return confirm(environment, lines, skipsPrompt);
   };
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const started = await resumeRun(context, await findRun(context, runOrPlan), { ...window, confirm: ask });
+    const started = await resumeRun(context, await findRun(context, runOrPlan), {
+      ...windowOption,
+      confirm: confirmResume,
+    });
     await showStartedRun(environment, context, started, options);
   });
 };
 
-const withStartOptions = (command: Command): Command =>
-  command
+/** Adds a subcommand that starts a run. Its --timeout applies to each request, not to the whole run. */
+const runStartingCommand = (parent: Command, name: string): Command =>
+  clientCommand(parent, name, 'request')
     .addOption(showSensitiveOption())
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
     .option('--no-wait', 'start the run, print its id and exit');
@@ -154,7 +168,7 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
   const plan = program
     .command('plan')
     .description('check, run and manage plans: ordered steps across many nodes');
-  withStartOptions(clientCommand(plan, 'run', /* --timeout applies to each */ 'request'))
+  runStartingCommand(plan, 'run')
     .description(
       'run a plan and follow it until it finishes: exit code 0 ok, 3 failed, 4 timed out, 10 cancelled',
     )
@@ -163,8 +177,8 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
     .option('--noop', 'only report what would change')
     .option('--from <step>', 'skip all steps before this one')
     .option('--skip <step>', 'skip this step; can be repeated', collectRepeated)
-    .action((text: string, parameterArgs: string[], options: RunOptions) =>
-      runPlan(environment, text, parameterArgs, options),
+    .action((planFile: string, parameterArgs: string[], options: RunOptions) =>
+      runPlan(environment, planFile, parameterArgs, options),
     );
   addCheckCommands(plan, environment);
   plan
@@ -181,17 +195,19 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
     .argument('[run]', `${runHelp} (default: the latest run)`)
     .option('--follow', 'follow the run until it finishes; exit codes as for plan run')
     .addOption(showSensitiveOption())
-    .action((text: string | undefined, options: StatusOptions) => status(environment, text, options));
+    .action((runOrPlan: string | undefined, options: StatusOptions) =>
+      status(environment, runOrPlan, options),
+    );
   clientCommand(plan, 'cancel')
     .description('cancel a run immediately, even on nodes that are offline or waiting')
     .argument('<run>', runningRunHelp)
     .option('--reason <text>', 'the reason, recorded with the run')
-    .action((text: string, options: CancelOptions) => cancel(environment, text, options));
-  withStartOptions(clientCommand(plan, 'resume', /* --timeout applies to each */ 'request'))
+    .action((runOrPlan: string, options: CancelOptions) => cancel(environment, runOrPlan, options));
+  runStartingCommand(plan, 'resume')
     .description('resume a run where it stopped, skipping work that succeeded')
     .argument('<run>', runHelp)
     .option('--yes', 'do not ask for confirmation, even if another user started the run')
-    .action((text: string, options: ResumeOptions) => resume(environment, text, options));
+    .action((runOrPlan: string, options: ResumeOptions) => resume(environment, runOrPlan, options));
   addAnswerCommands(plan, environment);
   addPublishCommands(plan, environment);
 };

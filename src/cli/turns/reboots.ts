@@ -3,16 +3,28 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 
+/** With these options, the programs only print, warn, log or cancel. */
+const harmlessOptions = [
+  '--help',
+  '--dry-run',
+  '--when=cancel',
+  '--when=show',
+  '-w',
+  '--wtmp-only',
+  '-k',
+  '-c',
+];
+
 /** Whether the command line is a known way to reboot, such as `systemctl reboot`. */
 export const isRebootCommand = ([program = '', ...words]: readonly string[]): boolean => {
-  const has = (...some: readonly string[]): boolean => some.some((word) => words.includes(word));
-  // With these options, the programs only print, warn, log or cancel.
-  if (has('--help', '--dry-run', '--when=cancel', '--when=show', '-w', '--wtmp-only', '-k', '-c'))
-    return false;
+  if (words.some((word) => harmlessOptions.includes(word))) return false;
   const name = basename(program);
-  if (name === 'systemctl')
-    return ['reboot', 'kexec'].includes(words.find((word) => !word.startsWith('-')) ?? '');
-  return name === 'reboot' || (name === 'shutdown' && has('-r', '--reboot'));
+  if (name === 'systemctl') {
+    const subcommand = words.find((word) => !word.startsWith('-'));
+    return subcommand === 'reboot' || subcommand === 'kexec';
+  }
+  if (name === 'shutdown') return words.includes('-r') || words.includes('--reboot');
+  return name === 'reboot';
 };
 
 const shutdownScheduledAtMs = (): number | undefined =>
@@ -27,8 +39,12 @@ const isStopping = (): boolean =>
     timeout: systemctlTimeoutMs,
   }).stdout?.trim() === 'stopping';
 
-/** For scripts that reboot only sometimes. The returned function tells whether systemd has begun or scheduled a shutdown since. */
+/** For scripts that reboot only sometimes. The returned function reports whether a shutdown is under way or was newly scheduled. */
 export const watchForShutdown = (): (() => boolean) => {
-  const before = shutdownScheduledAtMs();
-  return () => (shutdownScheduledAtMs() ?? before) !== before || isStopping();
+  const initialMs = shutdownScheduledAtMs();
+  return () => {
+    const latestMs = shutdownScheduledAtMs();
+    const isNewlyScheduled = latestMs !== undefined && latestMs !== initialMs;
+    return isNewlyScheduled || isStopping();
+  };
 };

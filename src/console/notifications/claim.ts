@@ -1,6 +1,7 @@
 /**
- * The right to deliver to one destination: a pending future. The servers reject it when the console's session is lost, or at its deadline.
- * The deadline also frees the claim of a console that hangs, or that never learned that its write succeeded.
+ * A lock that lets only one console deliver notifications to a destination. A console holds it by declaring a future, and loses it when
+ * that future is no longer pending. The servers reject the future when the console's session is lost, or at its deadline. The deadline
+ * frees the claim of a console that hangs, or that never learned that its write succeeded.
  */
 import { declareOperation, deleteOperation } from '../../client/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
@@ -12,7 +13,8 @@ const remainingMsMin = 20_000;
 
 export class Claim {
   readonly #key: string;
-  #generation: number | undefined;
+  /** The generation of the future that this console last declared. */
+  #ownGeneration: number | undefined;
 
   constructor(destination: string) {
     this.#key = destinationKey(destination, 'claim');
@@ -21,26 +23,30 @@ export class Claim {
   /** Takes or extends the claim, and returns its generation. Undefined: another console has it. */
   async hold(client: NotifyClient, nowMs: number): Promise<number | undefined> {
     const current = await client.get(this.#key, { timeoutMs });
-    const isPending = current?.state === 'pending';
-    if (isPending) {
-      if (current.generation !== this.#generation) return undefined;
-      if ((current.deadlineAtMs ?? 0) - nowMs >= remainingMsMin) return current.generation;
+    const isHeld = current?.state === 'pending';
+    if (isHeld) {
+      if (current.generation !== this.#ownGeneration) return undefined;
+      const remainingMs = (current.deadlineAtMs ?? 0) - nowMs;
+      if (remainingMs >= remainingMsMin) return current.generation;
     }
+    // Declaring our own pending future extends its deadline. For a free claim, `renew` starts the future's next generation.
     const condition = current === undefined ? { ifAbsent: true } : { ifGeneration: current.generation };
-    const operation = declareOperation(this.#key, { ...condition, renew: !isPending, deadlineMs: leaseMs });
+    const operation = declareOperation(this.#key, { ...condition, renew: !isHeld, deadlineMs: leaseMs });
     try {
       const [result] = (await client.batch([operation], { timeoutMs })).results;
-      this.#generation = result?.state === 'pending' ? result.generation : undefined;
+      this.#ownGeneration = result?.state === 'pending' ? result.generation : undefined;
     } catch (error) {
       if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
-      this.#generation = undefined;
+      this.#ownGeneration = undefined;
     }
-    return this.#generation;
+    return this.#ownGeneration;
   }
 
   /** Lets another console take over at once. */
   async release(client: NotifyClient): Promise<void> {
-    if (this.#generation === undefined) return;
-    await client.batch([deleteOperation(this.#key, { ifGeneration: this.#generation })], { timeoutMs: 1000 });
+    if (this.#ownGeneration === undefined) return;
+    await client.batch([deleteOperation(this.#key, { ifGeneration: this.#ownGeneration })], {
+      timeoutMs: 1000,
+    });
   }
 }

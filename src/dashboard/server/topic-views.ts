@@ -8,7 +8,7 @@ import { FollowedKeys, pause, type SubscribeClient } from './facts/followed-keys
 import { readKeyPage, type KeyPage } from './facts/key-page.ts';
 import { staleReader, type PollClient } from './facts/polling.ts';
 import type { ViewResult } from './source.ts';
-import { FollowedOutput } from './facts/followed-output.ts';
+import { FollowedOutput, type FollowedOutputOptions } from './facts/followed-output.ts';
 import { clusterView } from './views/cluster.ts';
 import { futureView, type KnownFuture } from './views/future.ts';
 import { incidentsView, incidentView } from './views/incidents.ts';
@@ -31,7 +31,7 @@ interface Viewer {
   readonly rights: Rights;
 }
 
-type Options = ConstructorParameters<typeof FollowedOutput>[0] & {
+type Options = FollowedOutputOptions & {
   readonly client: SubscribeClient & PollClient;
   /** Undefined until the first request for the viewer's rights has finished. */
   readonly viewer: () => Viewer | undefined;
@@ -48,41 +48,65 @@ export const followTopic = (
   topic: Topic,
   options: Options,
 ): ((snapshot: Snapshot) => ViewResult | undefined) => {
-  const { client, viewer, changed, signal } = options;
-  let knownFuture: KnownFuture | undefined;
-  let keyPage: KeyPage | undefined;
-  if (topic.kind === 'future') {
-    const { key } = topic;
-    const subscription = new FollowedKeys({
-      client,
-      patterns: [key],
-      read: (future) => future,
-      put: (_, future) => {
-        knownFuture = future ?? 'absent';
-      },
-      changed: () => {
-        // A subscription has no pattern if the viewer's policies deny it.
-        if (subscription.isComplete)
-          knownFuture = subscription.pattern === undefined ? 'hidden' : (knownFuture ?? 'absent');
-        changed();
-      },
-      signal,
-    });
-  }
-  const pollKeys = async (wanted: Extract<Topic, { readonly kind: 'keys' }>): Promise<void> => {
-    while (!signal.aborted) {
-      const rights = viewer()?.rights;
-      if (rights !== undefined) {
-        keyPage = await readKeyPage(staleReader(client), wanted, rights.allowed?.('list'));
-        changed();
-      }
-      await pause(rights === undefined ? rightsWaitMs : keysPollMs, signal);
-    }
-  };
-  if (topic.kind === 'keys') void pollKeys(topic);
+  const latestFuture = topic.kind === 'future' ? followFuture(topic.key, options) : undefined;
+  const latestKeyPage = topic.kind === 'keys' ? pollKeyPage(topic, options) : undefined;
   // This reads nothing until the output view requests it.
   const output = new FollowedOutput(options);
-  return (snapshot) => viewOf(snapshot, topic, { knownFuture, keyPage, output, viewer: viewer() });
+  return (snapshot) =>
+    viewOf(snapshot, topic, {
+      knownFuture: latestFuture?.(),
+      keyPage: latestKeyPage?.(),
+      output,
+      viewer: options.viewer(),
+    });
+};
+
+/** Returns the latest data, or undefined while it is loading. */
+type Latest<Data> = () => Data | undefined;
+
+const followFuture = (key: string, { client, changed, signal }: Options): Latest<KnownFuture> => {
+  let knownFuture: KnownFuture | undefined;
+  const subscription = new FollowedKeys({
+    client,
+    patterns: [key],
+    read: (future) => future,
+    put: (_, future) => {
+      knownFuture = future ?? 'absent';
+    },
+    changed: () => {
+      // Loading is complete when the subscription is denied or has caught up. If no future has arrived by then, there is none to show.
+      if (subscription.isComplete) {
+        const isDenied = subscription.pattern === undefined;
+        if (isDenied) knownFuture = 'hidden';
+        else knownFuture ??= 'absent';
+      }
+      changed();
+    },
+    signal,
+  });
+  return () => knownFuture;
+};
+
+const pollKeyPage = (
+  topic: Extract<Topic, { readonly kind: 'keys' }>,
+  { client, viewer, changed, signal }: Options,
+): Latest<KeyPage> => {
+  let keyPage: KeyPage | undefined;
+  const pollUntilAborted = async (): Promise<void> => {
+    while (!signal.aborted) {
+      const rights = viewer()?.rights;
+      if (rights === undefined) {
+        await pause(rightsWaitMs, signal);
+        continue;
+      }
+      const listablePatterns = rights.allowed?.('list');
+      keyPage = await readKeyPage(staleReader(client), topic, listablePatterns);
+      changed();
+      await pause(keysPollMs, signal);
+    }
+  };
+  void pollUntilAborted();
+  return () => keyPage;
 };
 
 /** Data that is loaded for a single followed topic. */

@@ -57,11 +57,13 @@ const itemsIn = ({ value }: CertificateExtension): readonly DerElement[] => [
   ...derElementsIn(value, derElementAt(value, 0)),
 ];
 
-/** Tests digitalSignature, the first bit of key usage. The preceding byte counts the unused bits. */
+const digitalSignatureBit = 0x80;
+
+/** Key usage is a DER bit string: one byte that counts the unused bits, and then the flags. */
 const allowsSignatures = ({ value }: CertificateExtension): boolean => {
   const { content, end } = derElementAt(value, 0);
-  const [, first = 0] = value.subarray(content, end);
-  return first >= 0x80;
+  const [, flags = 0] = value.subarray(content, end);
+  return (flags & digitalSignatureBit) !== 0;
 };
 
 const usageProblem = (
@@ -90,8 +92,8 @@ const usageProblem = (
 };
 
 /**
- * Why it is too weak, or not meant for a client. Completes "the certificate …". Throws if its key or one of these extensions cannot be
- * read.
+ * Why the certificate is too weak, or not meant for a client. The result completes the sentence "the certificate …". Throws if the key
+ * or a key usage extension cannot be read.
  */
 export const clientCertificateProblem = (
   leaf: X509Certificate,
@@ -101,14 +103,16 @@ export const clientCertificateProblem = (
 const constructedDnsNameTag = 0xa2;
 
 /** Throws if the alternative names cannot be read. */
-export const dnsNamesIn = (extensions: readonly CertificateExtension[]): readonly string[] =>
-  extensions
-    .filter(({ oid }) => oid === subjectAlternativeNameOid)
-    .flatMap((extension) =>
-      itemsIn(extension).flatMap(({ tag, content, end }) => {
-        // DER forbids constructed encoding, but OpenSSL reads such a name, so it must not be silently skipped.
-        if (tag === constructedDnsNameTag)
-          throw new TypeError('a DNS name uses constructed encoding, which DER forbids');
-        return tag === derTags.dnsName ? extension.value.toString('latin1', content, end) : [];
-      }),
-    );
+export const dnsNamesIn = (extensions: readonly CertificateExtension[]): readonly string[] => {
+  const names: string[] = [];
+  for (const extension of extensions) {
+    if (extension.oid !== subjectAlternativeNameOid) continue;
+    for (const { tag, content, end } of itemsIn(extension)) {
+      // DER forbids constructed encoding, but OpenSSL reads such a name, so it must not be silently skipped.
+      if (tag === constructedDnsNameTag)
+        throw new TypeError('a DNS name uses constructed encoding, which DER forbids');
+      if (tag === derTags.dnsName) names.push(extension.value.toString('latin1', content, end));
+    }
+  }
+  return names;
+};

@@ -26,7 +26,7 @@ export interface Cursor {
   close(): Promise<void>;
 }
 
-/** The map as it was at one moment. */
+/** All rows as they were at one moment. */
 export interface View {
   /**
    * The rows under `prefix`, in order, with the prefix removed. Each page is valid until the next is requested. Throws DATA_DAMAGED for
@@ -44,13 +44,16 @@ export interface Engine {
   lastKey(range: KeyRange): Promise<string | undefined>;
   /** A consistent view with every batch that completed before the call, and perhaps some that complete during it. */
   view(): Promise<View>;
-  /** Puts everything on disk that was written before, also without a sync. If it fails, the next write fails. */
+  /** Makes all earlier writes durable, including unsynced ones. If this fails, the next write fails. */
   flush(): Promise<void>;
   /** Removes a range, in any number of batches without a sync. */
   clear(range: KeyRange): Promise<void>;
-  /** The last number given to `markSynced`. It is kept outside of the map. `undefined` if there was none. */
+  /**
+   * The last batch number that was passed to `markSynced` before the engine was opened, if any. It is stored apart from the rows, so that
+   * recovery can detect that synced batches were lost.
+   */
   readonly syncedMark: number | undefined;
-  /** Remembers that the batch of this number is on disk. This does not wait for a sync. */
+  /** Records that the batch with this number is durable. Does not wait until the mark itself is durable. */
   markSynced(batchNumber: number): void;
   close(): Promise<void>;
 }

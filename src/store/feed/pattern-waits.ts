@@ -42,12 +42,12 @@ export class PatternWaits {
   readonly #connections: Connections;
   readonly #updatesPerIteration: number;
   readonly #tallies = new Map<string, Tally>();
-  /** Only live tallies. The others read the changes by themselves. */
+  /** Finds the live tallies whose patterns match a changed key. */
   readonly #liveTallies = new SegmentTrie<Tally>();
   /** Tallies that have more to read, or whose awaits seem complete. */
   readonly #dueTallies = new Queue<Tally>();
   #updatesLeft: number;
-  #count = 0;
+  #waitCount = 0;
 
   /**
    * `updatesPerIteration`: how many changes are pushed to tallies between two `take`s. Further tallies fall behind, and catch up from the
@@ -60,9 +60,10 @@ export class PatternWaits {
   }
 
   get count(): number {
-    return this.#count;
+    return this.#waitCount;
   }
 
+  /** Whether `take` has work to do. */
   get pending(): boolean {
     return this.#dueTallies.length > 0;
   }
@@ -72,7 +73,7 @@ export class PatternWaits {
     const wait = new PatternWait(connection, request, query.atLeast, tally, query.nowMs);
     connection.add(wait);
     connection.waitingKeys += wait.atLeast;
-    this.#count += 1;
+    this.#waitCount += 1;
     tally.add(wait);
     if (!tally.isLive || tally.seemsComplete) this.#enqueue(tally);
     return wait;
@@ -86,17 +87,19 @@ export class PatternWaits {
     const id = `${leastGeneration} ${within} ${pattern.text}`;
     const existing = this.#tallies.get(id);
     if (existing !== undefined) return existing;
-    // Without `within`, '' fails to parse, and the search is unrestricted.
-    const range = parsePattern(within);
-    const tally = new Tally(id, pattern, range.ok ? range.pattern : undefined, leastGeneration);
+    const parsedWithin = within === '' ? undefined : parsePattern(within);
+    const withinPattern = parsedWithin?.ok === true ? parsedWithin.pattern : undefined;
+    const tally = new Tally(id, pattern, withinPattern, leastGeneration);
     this.#tallies.set(id, tally);
     return tally;
   }
 
+  /** Passes each change to the live tallies that it matches. Once this iteration's updates are used up, such tallies fall behind. */
   changed(changes: readonly Change[], source: FeedSource, nowMs: number): void {
     if (this.#liveTallies.size === 0) return;
     const lagging: Tally[] = [];
     for (const change of changes) {
+      // The future as of now, with its expiry applied. It is computed at the first match, and stays undefined for a deletion.
       let future: Future | undefined;
       this.#liveTallies.match(change.key, (tally) => {
         if (this.#updatesLeft === 0) {
@@ -108,13 +111,17 @@ export class PatternWaits {
         tally.noteChange(change.key, future);
         if (tally.seemsComplete) this.#enqueue(tally);
       });
-      for (const tally of lagging) {
-        this.#liveTallies.remove(tally.pattern, tally);
-        tally.fallBehind(change.revision - 1);
-        this.#enqueue(tally);
-      }
+      // This changes the trie, so it must wait until `match` has returned.
+      for (const tally of lagging) this.#fallBehind(tally, change.revision - 1);
       lagging.length = 0;
     }
+  }
+
+  /** Stops passing changes to the tally. In `take`, it reads those after `countedRevision` from the state. */
+  #fallBehind(tally: Tally, countedRevision: number): void {
+    this.#liveTallies.remove(tally.pattern, tally);
+    tally.fallBehind(countedRevision);
+    this.#enqueue(tally);
   }
 
   /** Makes all tallies scan again, after a snapshot has replaced the state. */
@@ -131,8 +138,8 @@ export class PatternWaits {
     tally.remove(wait);
     connection.finish(wait);
     connection.waitingKeys -= wait.atLeast;
-    this.#count -= 1;
-    assert(this.#count >= 0 && connection.waitingKeys >= 0, 'an await of a pattern was removed twice');
+    this.#waitCount -= 1;
+    assert(this.#waitCount >= 0 && connection.waitingKeys >= 0, 'an await of a pattern was removed twice');
     if (tally.hasWaits) return;
     if (tally.isLive) this.#liveTallies.remove(tally.pattern, tally);
     this.#tallies.delete(tally.id);
@@ -146,22 +153,30 @@ export class PatternWaits {
       if (tally === undefined) return;
       tally.queued = false;
       if (!tally.hasWaits) continue;
-      if (!tally.isLive) {
-        tally.readNextSlice(work, source);
-        if (tally.isLive) this.#liveTallies.add(tally.pattern, tally);
-      }
-      if (tally.seemsComplete || tally.size > limits.awaitMatchesMax) this.#answer(tally, work, source);
-      if (tally.hasWaits && !tally.isLive) this.#enqueue(tally);
+      if (!tally.isLive) this.#continueScan(tally, work, source);
+      const seemsOverLimit = tally.size > limits.awaitMatchesMax;
+      if (tally.seemsComplete || seemsOverLimit) this.#answer(tally, work, source);
+      const needsMoreScanning = tally.hasWaits && !tally.isLive;
+      if (needsMoreScanning) this.#enqueue(tally);
     }
   }
 
+  /** Reads one slice of the state. The tally becomes live when it has read the last one. */
+  #continueScan(tally: Tally, work: Work, source: FeedSource): void {
+    tally.readNextSlice(work, source);
+    if (tally.isLive) this.#liveTallies.add(tally.pattern, tally);
+  }
+
+  /** Reads the tally's keys again, and answers the awaits that have enough values. Fails them if there are too many for one answer. */
   #answer(tally: Tally, work: Work, source: FeedSource): void {
     const { awaitMatchesMax } = limits;
+    // This stops at one future more than the limit.
     const futures = tally.validFutures(awaitMatchesMax, work, source);
     const isTooMany = futures.length > awaitMatchesMax;
-    // The answer must list all keys with a value, so it waits until the scan is complete.
-    if (!tally.isLive && !isTooMany) return;
-    // An await of a pattern has no alternatives, so its answer always names the first.
+    // A successful answer must list all keys with a value, so it needs a complete scan. A failure does not.
+    const canAnswer = tally.isLive || isTooMany;
+    if (!canAnswer) return;
+    // `alternative` matters only to an await of several sets of keys.
     const body = isTooMany
       ? tooMany(tally.pattern.text)
       : ({ kind: 'awaited', alternative: 0, futures } as const);
@@ -181,6 +196,7 @@ export class PatternWaits {
       // Checked last, so that one await is answered even if reading the keys has spent the budget.
       if (work.exhausted) break;
     }
+    // If the budget ran out, the next `take` answers the remaining awaits.
     if (tally.seemsComplete) this.#enqueue(tally);
   }
 

@@ -5,8 +5,7 @@
  * A query's `within` is a wider pattern whose keys the reader may all see. Where possible, only a secondary index of that pattern's keys is
  * searched, so that the duration reveals nothing about hidden keys. Such an index is built on demand, a little with each read.
  *
- * A row is a key's number in the table. A `scan` callback returns its key to continue, a later key to skip ahead to (`skipFrom` computes
- * one), or undefined to stop. `looked` counts the comparisons of keys with patterns.
+ * A row is a key's number in the table. Each page reports its cost in `looked`: the number of comparisons of a key with a pattern.
  */
 import type { Change, Future } from '../../protocol/index.ts';
 import { isContiguous, matches, skipFrom, type Pattern } from '../../protocol/scopes/index.ts';
@@ -39,24 +38,29 @@ const withoutValue = (future: Future): Future => {
 };
 
 /**
- * The keys to scan for the pattern: the index of `within` if both patterns have a `*` and there is such an index, or else all keys.
- * 'making': the index is still being built, and this call has advanced it.
+ * The keys to scan for the pattern: the secondary index of `within` if one is needed and available, or else all keys. While that index is
+ * incomplete, this builds a little more of it and returns 'making'.
  */
-const keysFor = (order: KeyOrder, pattern: Pattern, within: Pattern | undefined): OrderedRows | 'making' => {
-  const needsIndex = within !== undefined && !isContiguous(within) && !isContiguous(pattern);
-  return (needsIndex ? order.matching(within, keysIndexedPerRead) : undefined) ?? order.all;
+const prepareKeysToScan = (
+  order: KeyOrder,
+  pattern: Pattern,
+  within: Pattern | undefined,
+): OrderedRows | 'making' => {
+  // The keys of a contiguous pattern (one without `*`) are adjacent in sorted order, so no hidden keys lie between them.
+  if (within === undefined || isContiguous(within) || isContiguous(pattern)) return order.all;
+  return order.matching(within, keysIndexedPerRead) ?? order.all;
 };
 
-/**
- * Whether the key can match the pattern, by the text before its first wildcard. The first key after that range ends a
- * walk.
- */
+/** A `scan` callback returns this to stop, its own key to continue, or a later key (from `skipFrom`) to skip ahead. */
+const stopScan = undefined;
+
+/** Whether the key starts with the text before the pattern's first wildcard. A scan can stop at the first key that does not. */
 const isInRange = ({ exact, text, literalPrefix }: Pattern, key: string): boolean =>
   exact ? key === text : key.startsWith(literalPrefix);
 
 export const list = (table: FutureTable, query: ListQuery): ListPage => {
   const { pattern, after, limit, bytesMax, nowMs, visitMax = listVisitMax } = query;
-  const keys = keysFor(table.liveKeys, pattern, query.within);
+  const keys = prepareKeysToScan(table.liveKeys, pattern, query.within);
   // An empty page with `resumeAfter` makes the caller repeat the query.
   if (keys === 'making') return { futures: [], next: undefined, resumeAfter: after, looked: 0 };
   const prefix = pattern.literalPrefix;
@@ -65,40 +69,39 @@ export const list = (table: FutureTable, query: ListQuery): ListPage => {
   let looked = 0;
   let lastCompared = '';
   let hasMore = false;
-  keys.scan(after > prefix ? after : prefix, (key, row) => {
-    if (!isInRange(pattern, key)) return undefined;
+  const firstKey = after > prefix ? after : prefix;
+  keys.scan(firstKey, (key, row) => {
+    if (!isInRange(pattern, key)) return stopScan;
     if (looked >= visitMax) {
       hasMore = true;
-      return undefined;
+      return stopScan;
     }
     looked++;
     lastCompared = key;
     if (!matches(pattern, key)) return skipFrom(pattern, key);
+    // The previous page has already covered `after` itself.
     if (key === after) return key;
     const { future } = table.at(row, key);
     if (future === undefined) return key;
     const asOfNow = visibleAt(future, nowMs);
     const shown = query.values && !asOfNow.sensitive ? asOfNow : withoutValue(asOfNow);
     bytes += sizeOf(shown);
-    // Look for another match before saying that there are more pages. Otherwise an empty page would reveal that other
-    // keys exist.
-    if (futures.length > 0 && (futures.length >= limit || bytes > bytesMax)) {
+    // A full page ends only at the next match. If it ended earlier, an empty next page could reveal that hidden keys exist.
+    const isPageFull = futures.length > 0 && (futures.length >= limit || bytes > bytesMax);
+    if (isPageFull) {
       hasMore = true;
-      return undefined;
+      return stopScan;
     }
     futures.push(shown);
     // An exact pattern matches no further key.
-    return pattern.exact ? undefined : key;
+    return pattern.exact ? stopScan : key;
   });
-  // `next` goes to the reader, so it must be a key of this page. The last compared key may be hidden, and `resumeAfter` stays in the
-  // server.
+  if (!hasMore) return { futures, next: undefined, resumeAfter: undefined, looked };
+  // `next` is sent to the reader, so it must be a key that the reader may see.
   const lastShownKey = futures.at(-1)?.key;
-  return {
-    futures,
-    next: hasMore ? lastShownKey : undefined,
-    resumeAfter: hasMore && lastShownKey === undefined ? lastCompared : undefined,
-    looked,
-  };
+  if (lastShownKey !== undefined) return { futures, next: lastShownKey, resumeAfter: undefined, looked };
+  // The page is empty. The last compared key may be hidden, so it goes into `resumeAfter`, which stays in the server.
+  return { futures, next: undefined, resumeAfter: lastCompared, looked };
 };
 
 const matchesAny = (patterns: readonly Pattern[], key: string): boolean => {
@@ -114,34 +117,31 @@ const walkedRevisionsMax = 512;
 /** How many keys may be collected for each page. That takes about a millisecond. */
 const collectedKeysMax = 2048;
 
-/**
- * The keys that the patterns match and that have changed after the revision, in the order of revisions. `rows` is
- * `undefined` if there are too many.
- */
+/** The rows of the matching keys that have changed after the query's revision, in the order of revisions. */
 const changedMatchingRows = (
   table: FutureTable,
   query: ChangesQuery,
-): { readonly rows: readonly number[] | undefined; readonly looked: number } => {
+): { readonly rows: readonly number[] | 'too many'; readonly looked: number } => {
   const changed = new Set<number>();
   let looked = 0;
   for (const [patternIndex, pattern] of query.patterns.entries()) {
     for (const order of [table.liveKeys, table.deletedKeys]) {
-      const keys = keysFor(order, pattern, query.within?.[patternIndex]);
+      const keys = prepareKeysToScan(order, pattern, query.within?.[patternIndex]);
       // Scan all keys while the index is being built.
       const candidates = keys === 'making' ? order.all : keys;
       let isOverLimit = false;
       candidates.scan(pattern.literalPrefix, (key, row) => {
-        if (!isInRange(pattern, key)) return undefined;
+        if (!isInRange(pattern, key)) return stopScan;
         if (looked >= collectedKeysMax) {
           isOverLimit = true;
-          return undefined;
+          return stopScan;
         }
         looked++;
         if (!matches(pattern, key)) return skipFrom(pattern, key);
         if (table.revisions.revisionOf(row) > query.revision) changed.add(row);
-        return pattern.exact ? undefined : key;
+        return pattern.exact ? stopScan : key;
       });
-      if (isOverLimit) return { rows: undefined, looked };
+      if (isOverLimit) return { rows: 'too many', looked };
     }
   }
   const rows = [...changed].sort(
@@ -167,64 +167,95 @@ const walkChanges = (
   visit: (row: number, revision: number) => boolean,
 ): WalkResult => {
   const manyKeys = query.manyKeys ?? false;
-  if (manyKeys || storeRevision - query.revision <= walkedRevisionsMax) {
+  const isNearlyCaughtUp = storeRevision - query.revision <= walkedRevisionsMax;
+  if (manyKeys || isNearlyCaughtUp) {
     table.revisions.walk(query.revision, visit);
     return { looked: 0, manyKeys };
   }
   const { rows, looked } = changedMatchingRows(table, query);
-  if (rows === undefined) table.revisions.walk(query.revision, visit);
-  else rows.every((row) => visit(row, table.revisions.revisionOf(row)));
-  return { looked, manyKeys: rows === undefined };
+  if (rows === 'too many') {
+    table.revisions.walk(query.revision, visit);
+    return { looked, manyKeys: true };
+  }
+  for (const row of rows) {
+    const wantsMore = visit(row, table.revisions.revisionOf(row));
+    if (!wantsMore) break;
+  }
+  return { looked, manyKeys: false };
 };
 
-/** One page of changes. A revision is never split: one that overfills the page is left for the next, unless it is the page's first. */
-export const changesAfter = (table: FutureTable, query: ChangesQuery, storeRevision: number): ChangesPage => {
-  const changes: Change[] = [];
-  let visits = 0;
-  let bytes = 0;
-  /** The place in the page where the changes of the present revision begin. */
-  let revisionStart = 0;
-  /** The revision whose changes are being collected. 0 before the first. */
-  let currentRevision = 0;
+const noRevision = 0;
+
+/** Collects the changes of one page. A revision is never split: one that overfills the page is left for the next. */
+class PageCollector {
+  readonly changes: Change[] = [];
+  visits = 0;
   /** The last revision whose changes are all in the page. */
-  let upTo = query.revision;
-  let isTruncated = false;
-  const isOverfull = (): boolean => changes.length > query.limit || bytes > query.bytesMax;
-  /** Keeps the current revision's changes in the page. If they do not fit, removes them and returns false. */
-  const finishRevision = (): boolean => {
-    if (isOverfull() && revisionStart > 0) {
-      changes.length = revisionStart;
-      return false;
+  completeUpTo: number;
+  /** A limit has ended the page before the last change. */
+  isTruncated = false;
+  readonly #table: FutureTable;
+  readonly #query: ChangesQuery;
+  #bytes = 0;
+  /** The revision whose changes are being collected. */
+  #openRevision = noRevision;
+  /** How many of the changes belong to revisions before the open one. */
+  #earlierChangeCount = 0;
+
+  constructor(table: FutureTable, query: ChangesQuery) {
+    this.#table = table;
+    this.#query = query;
+    this.completeUpTo = query.revision;
+  }
+
+  /** Adds the row's change if its key matches. Returns false if the page has ended. */
+  visit(row: number, revision: number): boolean {
+    if (this.#openRevision !== noRevision && revision !== this.#openRevision) {
+      this.closeRevision();
+      if (this.#hasReachedLimit()) this.isTruncated = true;
+      if (this.isTruncated) return false;
     }
-    upTo = currentRevision;
-    revisionStart = changes.length;
+    this.#openRevision = revision;
+    this.visits++;
+    if (matchesAny(this.#query.patterns, this.#table.keyOf(row))) {
+      const change = changeOf(this.#table.at(row));
+      this.changes.push(change);
+      this.#bytes += change.kind === 'future' ? sizeOf(change.future) : change.key.length;
+    }
     return true;
-  };
-  const { looked, manyKeys } = walkChanges(table, query, storeRevision, (row, rowRevision) => {
-    if (rowRevision !== currentRevision) {
-      if (currentRevision !== 0) {
-        isTruncated =
-          !finishRevision() ||
-          changes.length >= query.limit ||
-          bytes >= query.bytesMax ||
-          visits >= query.visitMax;
-        if (isTruncated) return false;
-      }
-      currentRevision = rowRevision;
+  }
+
+  /** Keeps the open revision's changes if they fit, or if the page would be empty without them. Otherwise the page ends before them. */
+  closeRevision(): void {
+    if (this.#openRevision === noRevision) return;
+    const isOverfull = this.changes.length > this.#query.limit || this.#bytes > this.#query.bytesMax;
+    if (isOverfull && this.#earlierChangeCount > 0) {
+      this.changes.length = this.#earlierChangeCount;
+      this.isTruncated = true;
+    } else {
+      this.completeUpTo = this.#openRevision;
+      this.#earlierChangeCount = this.changes.length;
     }
-    visits++;
-    if (matchesAny(query.patterns, table.keyOf(row))) {
-      const change = changeOf(table.at(row));
-      changes.push(change);
-      bytes += change.kind === 'future' ? sizeOf(change.future) : change.key.length;
-    }
-    return true;
-  });
-  if (!isTruncated && currentRevision !== 0) isTruncated = !finishRevision();
+    this.#openRevision = noRevision;
+  }
+
+  #hasReachedLimit(): boolean {
+    const { limit, bytesMax, visitMax } = this.#query;
+    return this.changes.length >= limit || this.#bytes >= bytesMax || this.visits >= visitMax;
+  }
+}
+
+/** One page of the changes after the query's revision. */
+export const changesAfter = (table: FutureTable, query: ChangesQuery, storeRevision: number): ChangesPage => {
+  const page = new PageCollector(table, query);
+  const { looked, manyKeys } = walkChanges(table, query, storeRevision, (row, revision) =>
+    page.visit(row, revision),
+  );
+  page.closeRevision();
   return {
-    changes,
-    upTo: isTruncated ? upTo : Math.max(query.revision, storeRevision),
-    looked: looked + visits * query.patterns.length,
+    changes: page.changes,
+    upTo: page.isTruncated ? page.completeUpTo : Math.max(query.revision, storeRevision),
+    looked: looked + page.visits * query.patterns.length,
     manyKeys,
   };
 };

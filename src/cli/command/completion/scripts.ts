@@ -2,8 +2,11 @@
  * Shell scripts that ask `futurestore` for completions. They list no commands, so an installed script works with every later
  * version.
  *
- * Each response line is `WORD<tab>DESCRIPTION`, or a single tab where a path can follow.
+ * Each script passes the words up to the cursor to `futurestore complete-words`. That prints one `WORD<tab>DESCRIPTION` line for each
+ * completion, or a line with only a tab to ask for the shell's own completion of paths.
  */
+
+/** Bash shows no descriptions, so each line is cut at its tab. `compopt -o default` turns on the completion of paths. */
 const bash = `# futurestore completion bash
 _futurestore() {
   local word
@@ -16,6 +19,7 @@ _futurestore() {
 complete -F _futurestore futurestore
 `;
 
+/** The long expansion turns each line into `WORD:DESCRIPTION` for `_describe`, and escapes any colons in WORD. */
 const zsh = `#compdef futurestore
 # futurestore completion zsh
 _futurestore() {
@@ -30,6 +34,7 @@ _futurestore() {
 compdef _futurestore futurestore
 `;
 
+/** Fish accepts the lines as they are. `__futurestore_path` deliberately does not exist: fish completes paths for an unknown command. */
 const fish = `# futurestore completion fish
 function __futurestore_words
     set -l typed (commandline -opc)[2..] (commandline -ct)

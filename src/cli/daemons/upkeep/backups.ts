@@ -44,7 +44,7 @@ export class Backups {
   readonly #files: BackupFiles;
   #newestAtMs: number | undefined;
   #problem: string | undefined;
-  /** The newest backup that is older than this server's data directory. It may hold data that the cluster has since lost. */
+  /** The path of the newest backup that is older than this server's data directory. It may hold data that the cluster has since lost. */
   #newestOfEarlierCluster: string | undefined;
 
   constructor(settings: BackupSettings, server: ServerIdentity, logger: BackupLogger) {
@@ -105,7 +105,8 @@ export class Backups {
     countFailure: () => void,
   ): Promise<void> {
     const { stopping: signal } = jobs;
-    for (let failures = 0; !signal.aborted;) {
+    let failures = 0;
+    while (!signal.aborted) {
       let delayMs: number;
       try {
         delayMs = await this.#saveIfDue(member, jobs);
@@ -122,20 +123,23 @@ export class Backups {
     }
   }
 
-  /** Returns the time until the next call. */
+  /** Updates the status from the directory, and saves a backup if one is due. Returns how long to wait before the next call. */
   async #saveIfDue(member: RunningServer, jobs: JobThreads): Promise<number> {
     const { everyMs, keep, publicKeys } = this.#settings;
     await this.#directory.prepare();
     const nowMs = Date.now();
     const newestAtMs = await this.#files.newest(nowMs);
     this.#newestAtMs = newestAtMs;
-    [this.#newestOfEarlierCluster] = await this.#files.ofEarlierCluster();
+    const earlierBackupsNewestFirst = await this.#files.ofEarlierCluster();
+    this.#newestOfEarlierCluster = earlierBackupsNewestFirst[0];
+
     if (newestAtMs !== undefined && nowMs < newestAtMs + everyMs) {
       this.#problem = undefined;
       return Math.min(newestAtMs + everyMs - nowMs, checkEveryMs);
     }
     // A server without a leader may be far behind. Its snapshots must not displace good ones, or look recent.
     if (member.status().leader === undefined) return leaderWaitMs;
+
     const file = this.#files.pathAt(nowMs);
     await this.#files.removePartial();
     // Also prune before saving, so that lowering `keep` frees a full disk. Errors are left to the second prune below.
@@ -147,7 +151,9 @@ export class Backups {
     this.#problem = undefined;
     this.#logger.info({ file, ms: Date.now() - nowMs }, 'saved a backup');
     await this.#files.prune(nowMs, keep);
+
+    const untilNextBackupMs = nowMs + everyMs - Date.now();
     // The server gets a pause even if a backup takes longer than its interval.
-    return Math.min(Math.max(nowMs + everyMs - Date.now(), pauseMsMin), checkEveryMs);
+    return Math.min(Math.max(untilNextBackupMs, pauseMsMin), checkEveryMs);
   }
 }

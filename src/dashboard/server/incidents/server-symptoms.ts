@@ -1,10 +1,4 @@
-/**
- * Symptoms for servers that are down or lagging, and for a cluster without a leader.
- *
- * A symptom is one observed problem with a `subject`. It has a headline (`what`), advice (`next`) and a link (`more`). `because` lists the
- * subjects that could be its root cause, `broken` the failed nodes, and `blocked` the sets of waiting clients. `weight` is its severity,
- * and `moment` the word before its time.
- */
+/** Symptoms (observed problems) for servers that are down or lagging, and for a cluster without a leader. */
 import type { Facts } from '../facts/facts.ts';
 import type { Symptom } from './symptom.ts';
 import { nameRangesText, pluralize } from './texts.ts';
@@ -12,6 +6,15 @@ import { isDown, problemOfServer } from './server-health.ts';
 
 /** A missing leader is reported after this time, so that a normal election is not. */
 const withoutLeaderMs = 1000;
+
+const commonFields = {
+  /** The subjects of the symptoms that could be the root cause. */
+  because: [],
+  // A server's problem names no failed nodes and no waiting clients.
+  broken: [],
+  blocked: [],
+  more: { text: 'All servers', topic: { kind: 'cluster' } },
+} as const;
 
 export const serverSymptoms = ({
   status,
@@ -21,66 +24,68 @@ export const serverSymptoms = ({
   if (status === undefined) return [];
   const { members } = status;
   const hasLeader = members.some(({ role }) => role === 'leader');
-  const common = {
-    because: [],
-    broken: [],
-    blocked: [],
-    more: { text: 'All servers', topic: { kind: 'cluster' } },
-  } as const;
-  const since = (subject: string): Pick<Symptom, 'sinceMs'> => {
-    const sinceMs = troubleSince.get(subject);
-    return sinceMs === undefined ? {} : { sinceMs };
-  };
-  const down = members.filter(isDown);
+  const downNames = members.filter(isDown).map(({ name }) => name);
   const symptoms: Symptom[] = [];
-  if (!hasLeader && nowMs - (troubleSince.get('the cluster') ?? nowMs) >= withoutLeaderMs)
-    symptoms.push({
-      ...common,
-      ...since('the cluster'),
-      subject: 'the cluster',
-      weight: 'bad',
-      moment: 'since',
-      what: 'The cluster has no leader',
-      effect: `Writes are unavailable.${down.length === 0 ? '' : ` ${nameRangesText(down.map(({ name }) => name))} cannot be reached.`}`,
-      next: 'Start servers until a majority of them are running and can reach each other.',
-    });
+  const leaderLostAtMs = troubleSince.get('the cluster') ?? nowMs;
+  if (!hasLeader && nowMs - leaderLostAtMs >= withoutLeaderMs)
+    symptoms.push(noLeaderSymptom(leaderLostAtMs, downNames));
   for (const member of members) {
-    const { name, warnings = [] } = member;
+    const { id, name, warnings = [] } = member;
     const problem = problemOfServer(member);
-    const subject = `server ${member.id}` as const;
-    if (problem !== undefined)
+    if (problem !== undefined) {
+      const subject = `server ${id}` as const;
+      const sinceMs = troubleSince.get(subject);
       symptoms.push({
-        ...common,
-        ...since(subject),
+        ...commonFields,
+        ...(sinceMs !== undefined && { sinceMs }),
         subject,
         because: hasLeader ? [] : ['the cluster'],
         weight: 'bad',
         moment: 'since',
         what: isDown(member) ? `${name} is down` : `${name} is lagging`,
-        effect: isDown(member) ? faultToleranceText(members.length, down.length) : `${name}: ${problem}.`,
+        effect: isDown(member)
+          ? faultToleranceText(members.length, downNames.length)
+          : `${name}: ${problem}.`,
         next: 'Check that the server is running, and read its log.',
       });
-    for (const warning of warnings)
-      symptoms.push({
-        ...common,
-        subject: `server ${member.id}: ${warning}`,
-        weight: 'caution',
-        moment: 'since',
-        what: `${name}: ${warning}`,
-        effect: '',
-        next: 'Nothing has failed yet, but address this soon.',
-      });
+    }
+    for (const warning of warnings) symptoms.push(warningSymptom(id, name, warning));
   }
   return symptoms;
 };
 
-/** How near the cluster is to losing its majority. */
+const noLeaderSymptom = (sinceMs: number, downNames: string[]): Symptom => {
+  const unreachableText = downNames.length === 0 ? '' : ` ${nameRangesText(downNames)} cannot be reached.`;
+  return {
+    ...commonFields,
+    sinceMs,
+    subject: 'the cluster',
+    weight: 'bad',
+    moment: 'since',
+    what: 'The cluster has no leader',
+    effect: `Writes are unavailable.${unreachableText}`,
+    next: 'Start servers until a majority of them are running and can reach each other.',
+  };
+};
+
+const warningSymptom = (serverId: number, serverName: string, warning: string): Symptom => ({
+  ...commonFields,
+  subject: `server ${serverId}: ${warning}`,
+  weight: 'caution',
+  moment: 'since',
+  what: `${serverName}: ${warning}`,
+  effect: '',
+  next: 'Nothing has failed yet, but address this soon.',
+});
+
+/** How near the cluster is to losing its majority. Empty if the majority is already lost. */
 const faultToleranceText = (members: number, down: number): string => {
-  const spare = Math.ceil(members / 2) - 1 - down;
+  const running = members - down;
+  const majority = Math.floor(members / 2) + 1;
+  const spare = running - majority;
   if (spare < 0) return '';
-  const left = members - down;
   const others =
-    left === 1 ? 'The other server is still running' : `The other ${left} servers are still running`;
+    running === 1 ? 'The other server is still running' : `The other ${running} servers are still running`;
   return spare === 0
     ? `${others}. If one more fails, writes become unavailable.`
     : `${others}. The cluster can tolerate ${spare} more ${pluralize(spare, 'failure', 'failures')}.`;

@@ -28,17 +28,19 @@ export const incidentRow = (inputs: Inputs, incident: Incident): IncidentRow => 
   const { id, symptoms, blocked, failsAtMs } = incident;
   const [rootCause, ...others] = symptoms;
   const { weight: severity, next: advice } = rootCause;
-  const shown = symptoms.slice(0, detailsShown);
+  const shownSymptoms = symptoms.slice(0, detailsShown);
   const notes = notesOf(inputs, incident);
+  // `forViewer` has more detailed texts, which the page may show but the stored history must not contain.
+  const detailedRootCause = { ...rootCause, ...rootCause.forViewer };
+  const blockedClients = { total: blocked.size, first: blocked.first(blockedShown) };
   return {
-    // `forViewer` has more detailed texts, which the page may show but the stored history must not contain.
-    ...summarizeIncident({ ...incident, symptoms: [{ ...rootCause, ...rootCause.forViewer }, ...others] }),
+    ...summarizeIncident({ ...incident, symptoms: [detailedRootCause, ...others] }),
     weight: severity,
     next: advice,
     ...(failsAtMs !== undefined && { failsAtMs }),
-    held: { total: blocked.size, first: blocked.first(blockedShown) },
-    details: shown.map(({ more: link }) => link),
-    actions: deduplicate(shown.flatMap(({ actions }) => actions?.(inputs.offers) ?? [])),
+    held: blockedClients,
+    details: shownSymptoms.map(({ more: link }) => link),
+    actions: deduplicate(shownSymptoms.flatMap(({ actions }) => actions?.(inputs.offers) ?? [])),
     notes: notes.map(({ who, ...note }) => ({ id: who, who, ...note })),
     mayReply: inputs.offers.mayReplyTo(id),
     address: topicOf(inputs, id),
@@ -50,13 +52,15 @@ const deduplicate = (actions: readonly Action[]): readonly Action[] => [
   ...new Map(actions.map((action) => [JSON.stringify(action.request), action])).values(),
 ];
 
-/** Identifies the cluster in links: its name for readers, and a prefix of its id, which survives renaming. */
+const clusterIdPrefix = (clusterId: string): string => clusterId.slice(0, 8);
+
+/** Identifies the cluster in links, as in `web-site.1a2b3c4d`. The name is only for people; the id's prefix survives renaming. */
 const clusterLabel = ({ clusterName, clusterId }: Snapshot['facts']): string => {
   const name = clusterName
     .toLowerCase()
     .replaceAll(/[^a-z0-9]+/g, '-')
     .replaceAll(/^-|-$/g, '');
-  return [name, clusterId.slice(0, 8)].filter((part) => part !== '').join('.');
+  return [name, clusterIdPrefix(clusterId)].filter((part) => part !== '').join('.');
 };
 
 /** The address of an incident's page. `atMs` selects one occurrence. */
@@ -75,18 +79,18 @@ const topicOf = (
 export const pastIncidents = (inputs: Pick<Snapshot, 'facts'>): readonly PastIncident[] => {
   const { records } = inputs.facts.history;
   const fromMs = inputs.facts.nowMs - weekMs;
-  return [...records]
-    .flatMap(([id, { times: occurrences }]) =>
-      occurrences
-        .filter(({ untilMs = Infinity }) => untilMs > fromMs)
-        .map((occurrence): PastIncident => ({
-          ...occurrence,
-          id: `${id} ${occurrence.sinceMs}`,
-          address: topicOf(inputs, id, occurrence.sinceMs),
-        })),
-    )
-    .sort((a, b) => b.sinceMs - a.sinceMs);
+  const rows: PastIncident[] = [];
+  for (const [id, { times: occurrences }] of records) {
+    for (const occurrence of occurrences) {
+      const { sinceMs, untilMs = Infinity } = occurrence;
+      if (untilMs > fromMs)
+        rows.push({ ...occurrence, id: `${id} ${sinceMs}`, address: topicOf(inputs, id, sinceMs) });
+    }
+  }
+  return rows.sort(newestFirst);
 };
+
+const newestFirst = (a: PastIncident, b: PastIncident): number => b.sinceMs - a.sinceMs;
 
 export const incidentsView = (
   inputs: Inputs,
@@ -98,28 +102,27 @@ export const incidentsView = (
   isWritten: inputs.offers.mayRecordIncidents,
 });
 
+/** The page behind an incident's link: the active incident (`present`) or a finished occurrence (`past`), and the other occurrences. */
 export const incidentView = (
   snapshot: Snapshot,
   { cluster, id, atMs }: Extract<Topic, { readonly kind: 'incident' }>,
 ): ViewOf<'incident'> => {
   const { facts, incidents } = snapshot;
-  // Whether the link refers to this cluster: see `clusterLabel`.
-  const isHere = cluster.endsWith(facts.clusterId.slice(0, 8));
-  const present = isHere ? incidents.find((incident) => incident.id === id) : undefined;
-  const occurrences = isHere
-    ? pastIncidents(snapshot).filter((occurrence) => occurrence.address.id === id)
-    : [];
+  const linksToThisCluster = cluster.endsWith(clusterIdPrefix(facts.clusterId));
+  const common = { kind: 'incident', cluster, isHere: linksToThisCluster } as const;
+  if (!linksToThisCluster) return { ...common, others: [] };
+
   // Pick the occurrence closest to the link's time, because another dashboard may have dated the incident slightly differently.
+  const occurrences = pastIncidents(snapshot).filter((occurrence) => occurrence.address.id === id);
   const distance = ({ sinceMs }: PastIncident): number => Math.abs(sinceMs - (atMs ?? facts.nowMs));
-  const [closest, ...others] = [...occurrences].sort((a, b) => distance(a) - distance(b));
+  const [closest, ...others] = occurrences.sort((a, b) => distance(a) - distance(b));
+  others.sort(newestFirst);
+
   // A link to a finished occurrence shows that one, even if the incident is active again.
-  const isOver = present === undefined || (atMs !== undefined && closest?.untilMs !== undefined);
-  return {
-    kind: 'incident',
-    cluster,
-    isHere,
-    ...(!isOver && { present: incidentRow(snapshot, present) }),
-    ...(isOver && closest !== undefined && { past: closest }),
-    others: others.sort((a, b) => b.sinceMs - a.sinceMs),
-  };
+  const linksToFinishedOccurrence = atMs !== undefined && closest?.untilMs !== undefined;
+  const activeIncident = incidents.find((incident) => incident.id === id);
+  if (activeIncident !== undefined && !linksToFinishedOccurrence)
+    return { ...common, present: incidentRow(snapshot, activeIncident), others };
+  if (closest !== undefined) return { ...common, past: closest, others };
+  return { ...common, others };
 };

@@ -1,6 +1,7 @@
 /**
- * What the catalogs of a plan wait for and publish, as the site's Puppet server compiles them. Its nodes ask for them, each with its own
- * facts and certificate, and apply nothing. The catalogs stay on the nodes, since they may contain secrets.
+ * Finds out which keys the Puppet catalogs of a plan await and publish. Each target gets an order to have the site's Puppet server compile
+ * its catalog, with the node's own facts and certificate, and to apply nothing. The catalogs stay on the nodes, since they may contain
+ * secrets.
  */
 import { randomBytes } from 'node:crypto';
 import { hasErrorCode, resolveTo } from '../../../protocol/index.ts';
@@ -23,29 +24,44 @@ const compileMsMax = 300_000;
 /** The orders' time to live. If this command is killed, nothing else deletes them. */
 const orderTtlMs = 3_600_000;
 
-type CompiledWork = Extract<Work, { readonly kind: 'apply' | 'agent' }>;
+type CompilableWork = Extract<Work, { readonly kind: 'apply' | 'agent' }>;
 
 /** A request to one node to compile the catalog of one step. */
 interface CatalogRequest {
   readonly step: string;
   readonly node: string;
-  readonly work: CompiledWork;
+  readonly work: CompilableWork;
   /** The catalog belongs to the step's health check. It must compile, but its waits are ignored: they follow the step's work. */
   readonly isCheck: boolean;
 }
 
+interface CompileOrder {
+  readonly key: string;
+  readonly request: CatalogRequest;
+  /** Its index among the orders for the same node. */
+  readonly position: number;
+}
+
+interface CompiledCatalog {
+  readonly step: string;
+  readonly node: string;
+  /** The keys that the catalog awaits and publishes. */
+  readonly values: CatalogValues;
+}
+
 export interface ServerCatalogs {
-  readonly known: readonly (Pick<CatalogRequest, 'step' | 'node'> & { readonly values: CatalogValues })[];
-  /** What does not compile, by step and reason. */
+  readonly known: readonly CompiledCatalog[];
+  /** One message for each compilation error, with its step and nodes. */
   readonly problems: readonly string[];
-  /** Nodes that have not answered, or may not be asked. */
+  /** The nodes that have not answered or may not be asked, each with the reason. */
   readonly unanswered: ReadonlyMap<string, string>;
 }
 
-/** Undefined if there is nothing to compile, or if only some of the catalog would be applied. */
-const compilableWork = (work: Step['work'] | undefined): CompiledWork | undefined => {
-  if (work?.kind === 'apply') return work.sections.every(({ kind }) => kind === 'class') ? work : undefined;
-  return work?.kind === 'agent' && work.tags.length === 0 ? work : undefined;
+/** Undefined unless the work applies a whole catalog from the Puppet server: only classes, or an agent run that no tags restrict. */
+const compilableWork = (work: Step['work'] | undefined): CompilableWork | undefined => {
+  if (work?.kind === 'apply' && work.sections.every(({ kind }) => kind === 'class')) return work;
+  if (work?.kind === 'agent' && work.tags.length === 0) return work;
+  return undefined;
 };
 
 /** The catalogs to request from nodes that use a Puppet server. Those for which `isKnown` is true are skipped. */
@@ -54,19 +70,52 @@ export const catalogRequestsOf = (
   nodes: readonly KnownNode[],
   isKnown: (step: string, node: string) => boolean,
 ): readonly CatalogRequest[] => {
-  const serverNodes = new Set(
+  const puppetServerNodes = new Set(
     nodes.filter(({ nodeRecord }) => nodeRecord?.classes === 'server').map(({ name }) => name),
   );
-  return steps.flatMap(({ name: step, work, check, targets }) =>
-    targets.flatMap((node) => {
-      if (!serverNodes.has(node) || isKnown(step, node)) return [];
-      const [stepWork, checkWork] = [compilableWork(work), compilableWork(check?.work)];
-      return [
-        ...(stepWork === undefined ? [] : [{ step, node, work: stepWork, isCheck: false }]),
-        ...(checkWork === undefined ? [] : [{ step, node, work: checkWork, isCheck: true }]),
-      ];
-    }),
-  );
+  const requests: CatalogRequest[] = [];
+  for (const { name: step, work, check, targets } of steps) {
+    const stepWork = compilableWork(work);
+    const checkWork = compilableWork(check?.work);
+    for (const node of targets) {
+      if (!puppetServerNodes.has(node) || isKnown(step, node)) continue;
+      if (stepWork !== undefined) requests.push({ step, node, work: stepWork, isCheck: false });
+      if (checkWork !== undefined) requests.push({ step, node, work: checkWork, isCheck: true });
+    }
+  }
+  return requests;
+};
+
+/** Sorts the nodes' results into compiled catalogs, compilation errors and missing answers. */
+class CompileResults {
+  readonly #catalogs: CompiledCatalog[] = [];
+  readonly #nodesByProblem = new Map<string, string[]>();
+  readonly #unanswered = new Map<string, string>();
+
+  add({ step, node, isCheck }: CatalogRequest, result: OrderResult | undefined): void {
+    if (result?.catalogs !== undefined) {
+      if (!isCheck) this.#catalogs.push({ step, node, values: mergeCatalogs(result.catalogs) });
+    } else if (result?.outcome === 'failed') {
+      appendTo(this.#nodesByProblem, `step ${step}: ${result.cause ?? 'Puppet gave no reason'}`, node);
+    } else {
+      this.addUnanswered(node, result?.cause ?? `the node did not start within ${beginWithinMs / 1000} s`);
+    }
+  }
+
+  addUnanswered(node: string, reason: string): void {
+    this.#unanswered.set(node, reason);
+  }
+
+  summary(): ServerCatalogs {
+    const problems = [...this.#nodesByProblem].map(([problem, nodes]) => `${problem} (${nodes.join(', ')})`);
+    return { known: this.#catalogs, problems, unanswered: this.#unanswered };
+  }
+}
+
+const appendTo = <Item>(lists: Map<string, Item[]>, key: string, item: Item): void => {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [item]);
+  else list.push(item);
 };
 
 /** Sends each node its compile-only orders, which belong to no stored run, collects the results, and deletes the orders. */
@@ -76,57 +125,52 @@ export const compileOnPuppetServer = async (
   { clock, timeoutMs }: { readonly clock: () => number; readonly timeoutMs: number },
 ): Promise<ServerCatalogs> => {
   const run = runIdAt(clock(), randomBytes(6));
-  const known: (Pick<CatalogRequest, 'step' | 'node'> & { readonly values: CatalogValues })[] = [];
-  const failures = new Map<string, string[]>();
-  const unanswered = new Map<string, string>();
-  const recordResult = ({ step, node, isCheck }: CatalogRequest, result: OrderResult | undefined): void => {
-    if (result?.catalogs !== undefined) {
-      if (!isCheck) known.push({ step, node, values: mergeCatalogs(result.catalogs) });
-    } else if (result?.outcome === 'failed') {
-      const problem = `step ${step}: ${result.cause ?? 'Puppet gave no reason'}`;
-      failures.set(problem, [...(failures.get(problem) ?? []), node]);
-    } else unanswered.set(node, result?.cause ?? `the node did not start within ${beginWithinMs / 1000} s`);
-  };
-  const byNode = new Map<string, CatalogRequest[]>();
-  for (const request of requests) {
-    const nodeRequests = byNode.get(request.node);
-    if (nodeRequests === undefined) byNode.set(request.node, [request]);
-    else nodeRequests.push(request);
-  }
-  const queue = [...byNode];
-  const askQueuedNodes = async (): Promise<void> => {
+  const results = new CompileResults();
+  const requestsByNode = new Map<string, CatalogRequest[]>();
+  for (const request of requests) appendTo(requestsByNode, request.node, request);
+
+  // Several workers share this queue. Each handles one node at a time.
+  const queue = [...requestsByNode];
+  const worker = async (): Promise<void> => {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
       const [node, nodeRequests] = next;
-      const keys = nodeRequests.map((_, index) => orderKey(node, run, String(index + 1)));
+      const orders = nodeRequests.map((request, position) => ({
+        key: orderKey(node, run, String(position + 1)),
+        request,
+        position,
+      }));
       try {
-        const orders = nodeRequests.map(({ work, step }, index) => {
-          const order = writeOrder({
-            work: { ...work, onlyCompile: true },
-            noop: true,
-            beginByMs: clock() + beginWithinMs + index * compileMsMax,
-            timeoutMs: compileMsMax,
-            purpose: `plan check, step ${step}`,
-          });
-          return resolveTo(keys[index] ?? '', order, { contentType: recordContentType, ttlMs: orderTtlMs });
-        });
-        await client.batch(orders, { timeoutMs });
-        for (const [index, request] of nodeRequests.entries())
-          recordResult(request, await resultOf(client, orderResultKey(keys[index] ?? ''), timeoutMs));
+        const writes = orders.map((order) => orderWrite(order, clock()));
+        await client.batch(writes, { timeoutMs });
+        for (const { key, request } of orders)
+          results.add(request, await awaitResult(client, orderResultKey(key), timeoutMs));
       } catch (error) {
         if (!hasErrorCode(error, 'PERMISSION_DENIED')) throw error;
-        unanswered.set(node, error.message);
+        results.addUnanswered(node, error.message);
       } finally {
-        await removeAll(client, keys, timeoutMs);
+        await deleteOrders(client, orders, timeoutMs);
       }
     }
   };
-  await Promise.all(Array.from({ length: nodesAtOnce }, askQueuedNodes));
-  const problems = [...failures].map(([problem, nodes]) => `${problem} (${nodes.join(', ')})`);
-  return { known, problems, unanswered };
+  await Promise.all(Array.from({ length: nodesAtOnce }, worker));
+  return results.summary();
 };
 
-/** Undefined if the node does not start the order. */
-const resultOf = async (
+const orderWrite = ({ key, request, position }: CompileOrder, nowMs: number): Operation => {
+  // The order may have to wait until the node's earlier orders have finished.
+  const earlierOrdersMs = position * compileMsMax;
+  const value = writeOrder({
+    work: { ...request.work, onlyCompile: true },
+    noop: true,
+    beginByMs: nowMs + beginWithinMs + earlierOrdersMs,
+    timeoutMs: compileMsMax,
+    purpose: `plan check, step ${request.step}`,
+  });
+  return resolveTo(key, value, { contentType: recordContentType, ttlMs: orderTtlMs });
+};
+
+/** Undefined if the node does not start or finish the order in time, or if its result is unreadable. */
+const awaitResult = async (
   client: StoreClient,
   key: string,
   timeoutMs: number,
@@ -146,25 +190,31 @@ const resultOf = async (
 };
 
 /** Prevents nodes from starting these orders later. */
-const removeAll = async (client: StoreClient, keys: readonly string[], timeoutMs: number): Promise<void> => {
-  const operations: Operation[] = keys
-    .flatMap((key) => [key, orderResultKey(key)])
+const deleteOrders = async (
+  client: StoreClient,
+  orders: readonly CompileOrder[],
+  timeoutMs: number,
+): Promise<void> => {
+  const operations: Operation[] = orders
+    .flatMap(({ key }) => [key, orderResultKey(key)])
     .map((key) => ({ kind: 'delete', key, preconditions: {} }));
-  // They expire by themselves, too.
+  // A failure is ignored, because the orders also expire.
   await client.batch(operations, { timeoutMs }).catch(() => undefined);
 };
 
-/** Merges catalogs that are applied in sequence. Each key that a catalog publishes (`owes`) follows all waits of the earlier ones. */
+/**
+ * Merges catalogs that are applied in sequence. `owes` lists the keys that a catalog publishes, each with the indexes of the waits that
+ * precede it (`after`). In the result, all waits of the earlier catalogs precede such a key too.
+ */
 const mergeCatalogs = (catalogs: readonly CatalogValues[]): CatalogValues => {
   const waits: CatalogValues['waits'][number][] = [];
   const owes: CatalogValues['owes'][number][] = [];
   for (const catalog of catalogs) {
-    const earlierWaits = Array.from(waits, (_, index) => index);
-    for (const owed of catalog.owes)
-      owes.push({
-        ...owed,
-        after: [...earlierWaits, ...owed.after.map((index) => index + earlierWaits.length)],
-      });
+    const earlierIndexes = [...waits.keys()];
+    for (const owed of catalog.owes) {
+      const ownIndexes = owed.after.map((index) => waits.length + index);
+      owes.push({ ...owed, after: [...earlierIndexes, ...ownIndexes] });
+    }
     waits.push(...catalog.waits);
   }
   return { waits, owes, unknown: catalogs.flatMap(({ unknown }) => unknown) };

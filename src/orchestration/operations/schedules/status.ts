@@ -14,11 +14,14 @@ import { knownSchedules } from './known-schedules.ts';
 /** A server starts a run within a second, so a longer delay indicates a problem. */
 const overdueAfterMs = 30_000;
 
+/** What the JSON output has as the outcome of a run in progress. */
+const runningOutcome = 'goes on';
+
 /** A schedule's status, for display and for JSON output. */
 export interface ScheduleStatus {
   readonly name: string;
   readonly plan: string;
-  /** It requests the published plan of that name. */
+  /** `plan` names a published plan. */
   readonly published?: true;
   /** When it starts: a calendar expression, or the time of a one-off schedule. */
   readonly begins: string;
@@ -32,7 +35,7 @@ export interface ScheduleStatus {
   readonly problem?: string;
   readonly last?: {
     readonly run: string;
-    /** The outcome, or 'goes on' while it is running. Absent if the run was deleted. */
+    /** The outcome, or `runningOutcome` while it is running. Absent if the run was deleted. */
     readonly outcome?: string;
   };
   /** The latest start time that was skipped since the last run, and why. */
@@ -48,6 +51,7 @@ export const scheduleStatus = async (
   const { run, leftOut, isPaused } = state;
   const outcome = run && (await outcomeOf(client, run, timeoutMs));
   const isUnpublished = published === true && (await isWithdrawn(client, plan, timeoutMs));
+  const last = run && { run: run.id, ...(outcome !== undefined && { outcome }) };
   const status = {
     name,
     plan,
@@ -57,30 +61,28 @@ export const scheduleStatus = async (
     ...(windowMs !== undefined && { window: formatDuration(windowMs) }),
     by: principalDisplayName(principal),
     isPaused,
-    ...(run !== undefined && { last: { run: run.id, ...(outcome !== undefined && { outcome }) } }),
+    ...(last !== undefined && { last }),
     ...(leftOut !== undefined && { leftOut }),
   };
   try {
     const due = dueAt(schedule, state, nowMs);
     if (due.kind === 'never') return status;
+    const nextMs = due.atMs;
     if (isUnpublished)
-      return {
-        ...status,
-        nextMs: due.atMs,
-        problem: `${plan} is not published: publish it, or remove the schedule`,
-      };
-    const isLate = due.kind !== 'later' && nowMs - due.atMs > overdueAfterMs;
-    const problem =
-      outcome === runningOutcome
-        ? `it is waiting for run ${run?.id ?? ''} to finish`
-        : 'no server has started it: check the server logs, and that the leader is not an older version';
-    return { ...status, nextMs: due.atMs, ...(isLate && { problem }) };
+      return { ...status, nextMs, problem: `${plan} is not published: publish it, or remove the schedule` };
+    const isOverdue = due.kind !== 'later' && nowMs - nextMs > overdueAfterMs;
+    if (isOverdue) return { ...status, nextMs, problem: overdueReason(last) };
+    return { ...status, nextMs };
   } catch (error) {
+    // `dueAt` cannot evaluate the schedule.
     return { ...status, problem: errorMessage(error) };
   }
 };
 
-const runningOutcome = 'goes on';
+const overdueReason = (last: ScheduleStatus['last']): string =>
+  last?.outcome === runningOutcome
+    ? `it is waiting for run ${last.run} to finish`
+    : 'no server has started it: check the server logs, and that the leader is not an older version';
 
 /** Whether the plan is no longer published. False if the caller lacks permission to check. */
 const isWithdrawn = async (client: StoreClient, plan: string, timeoutMs: number): Promise<boolean> => {

@@ -1,9 +1,9 @@
 /**
- * Decides a request for a published plan. Nothing that a requester can write is trusted here except the request itself: the steps come
- * from the publication, and the state of a run from keys that requesters can only read.
+ * Decides a request to start, preview, resume or cancel a run of a published plan.
  *
- * The requester asks to start, preview, resume or cancel a run. The publisher stored the plan (the publication), and the run has the
- * publisher's permissions. An `Actor` is the encoded identity of either; `actorOf` returns that of a future's writer.
+ * The publisher stored the plan (the publication), and the run has the publisher's permissions. So the requester must not be able to
+ * influence the run except through the request: the steps come from the publication, and a run's state from keys that requesters can only
+ * read.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -43,7 +43,7 @@ const reasonLengthMax = 500;
 interface Submission<Request = PlanRequest> {
   /** The parsed key of the request, `plans/PLAN/requests/REALM/NAME/ID`. */
   readonly part: ParsedRequestKey;
-  /** Who has written the request. */
+  /** The encoded identity of the request's writer. `actorOf` returns this for any future. */
   readonly actor: Actor;
   readonly request: Request;
   /** Cluster time. */
@@ -56,8 +56,8 @@ interface Authenticated<Request> extends Submission<Request> {
 
 export interface RequestDecision extends Omit<RequestAnswer, 'digest'> {
   /**
-   * The operations to write atomically with the answer, and the actors whose rights are tried for that write, in order. Absent for a
-   * refusal or a preview.
+   * The operations to write atomically with the answer. The write is tried with each actor's rights in turn. Absent for a refusal or a
+   * preview.
    */
   readonly write?: { readonly operations: readonly Operation[]; readonly actors: readonly Actor[] };
 }
@@ -81,23 +81,26 @@ const requesterNotPermitted = ({ name }: Rights, plan: string): Refused =>
 export const truncate = (text: string, lengthMax: number): string =>
   text.slice(0, lengthMax).replaceAll(/\p{Surrogate}/gu, '');
 
-/**
- * Authorizes a request, and returns its answer and writes. The requester needs either a policy rule `start: PLAN`, or permission to make
- * the same writes directly.
- */
+/** The requester needs either a policy rule `start: PLAN`, or permission to write the run (or, to cancel it, its result) directly. */
+const mayRequest = ({ scope }: Rights, submission: Submission): boolean => {
+  const { part, request } = submission;
+  const { plan } = part;
+  const affectedKey =
+    request.kind === 'cancel'
+      ? planResultKey(plan, request.run)
+      : planRunKey(plan, requestedRunId(submission));
+  const mayAct = scope.mayStart(plan) || scope.allows('resolve', affectedKey);
+  return mayAct && scope.allows('resolve', requestKey(part));
+};
+
+/** Authorizes a request, and returns its answer and writes. */
 export function* decideRequest(context: JobContext, submission: Submission): Coroutine<RequestDecision> {
   const { part, actor, request } = submission;
   const { plan } = part;
   const requester = rightsOf(context.policies(), actor);
   if (requester?.name !== `${part.realm}:${part.name}`)
     return refused('not_permitted', "a request must be written under its requester's own name");
-  const { scope } = requester;
-  const affectedKey =
-    request.kind === 'cancel'
-      ? planResultKey(plan, request.run)
-      : planRunKey(plan, requestedRunId(submission));
-  const mayAct = scope.mayStart(plan) || scope.allows('resolve', affectedKey);
-  if (!mayAct || !scope.allows('resolve', requestKey(part))) return requesterNotPermitted(requester, plan);
+  if (!mayRequest(requester, submission)) return requesterNotPermitted(requester, plan);
   if ('run' in request && planOfRunId(request.run) !== plan)
     return refused('not_found', `${request.run} is not a run of the published plan ${plan}`);
   try {
@@ -118,6 +121,7 @@ function* decideCancel(
   const { run: runId, reason } = request;
   const key = planRunKey(plan, runId);
   const futures = yield* store.collect([key, `${key}/**`, ordersOfRunPattern(runId)], { values: true });
+  // Has one element, or none if the plan was withdrawn.
   const publications = yield* store.firstPage(publicationKey(plan));
   const facts = readRunFacts(futures);
   const runFuture = futures.get(key);
@@ -125,8 +129,8 @@ function* decideCancel(
     return refused('not_found', `there is no run ${runId}`);
   // The run's own author comes first, so a run can be cancelled after its plan was withdrawn.
   const actors = [runFuture, ...publications].map(actorOf);
-  // The run has already finished, so only the answer is written.
-  if (facts.result !== undefined) return { run: runId, cancelled: false, write: { operations: [], actors } };
+  const hasFinished = facts.result !== undefined;
+  if (hasFinished) return { run: runId, cancelled: false, write: { operations: [], actors } };
   const reasonSuffix = reason === undefined ? '' : `: ${truncate(reason, reasonLengthMax)}`;
   const result = writePlanResult(
     cancelledResult(facts, `cancelled by ${principalDisplayName(requester.name)}${reasonSuffix}`),
@@ -139,22 +143,26 @@ function* decideCancel(
 function* decideRun(context: JobContext, submission: Authenticated<RunRequest>): Coroutine<RequestDecision> {
   const { part, actor, request, atMs } = submission;
   const { plan } = part;
-  // With `countsActor`, the person who triggered a CI job must count as a requester, so that approval rules can exclude them. Older
-  // servers do not record that person (`ciActor`), so the request is then refused.
+  // A CI job can demand that the person who triggered it counts as a requester, so that approval rules can exclude them. Older servers
+  // do not record that person with the request.
+  const needsCiPerson = request.kind !== 'preview' && request.countsActor === true;
   const ciActor = ciActorOf(decodeAuthor(actor));
-  if (request.kind !== 'preview' && request.countsActor === true && ciActor?.person === undefined)
+  if (needsCiPerson && ciActor?.person === undefined)
     return refused(
       'invalid_request',
       "the job's actor was not recorded with its request: upgrade all servers",
     );
+
   const publication = yield* context.store.get(publicationKey(plan));
   if (publication?.state !== 'resolved')
     return refused('not_found', `no plan ${plan} is published: see futurestore plan published`);
   const source = yield* readSource(context, submission, publication);
   if ('refusal' in source) return source;
   const isPreview = request.kind === 'preview';
-  const overLimit = isPreview ? undefined : yield* checkRunLimit(context, plan);
-  if (overLimit !== undefined) return overLimit;
+  if (!isPreview) {
+    const overLimit = yield* checkRunLimit(context, plan);
+    if (overLimit !== undefined) return overLimit;
+  }
 
   const id = requestedRunId(submission);
   const publisher = actorOf(publication);
@@ -166,21 +174,23 @@ function* decideRun(context: JobContext, submission: Authenticated<RunRequest>):
     atMs,
     windowMs: request.windowMs,
     isPreview,
-    authorize: (run) => checkRights(context, submission, publication, { run, id }),
+    authorize: (run) => checkOrderRights(context, submission, publication, { run, id }),
   });
   if ('refusal' in prepared) return prepared;
   assert(prepared.run.publication !== undefined, `run ${id} would not name its publication`);
   if (isPreview) return { preview: runPreview(prepared.run.plan, publication.generation) };
-  // The guard changes nothing, but fails the write if the plan was withdrawn or replaced since it was read.
-  const guard: Operation = {
-    kind: 'declare',
-    key: publication.key,
-    preconditions: { ifRevision: publication.revision },
-    renew: false,
-    tied: false,
-  };
-  return { run: id, write: { operations: [guard, ...prepared.operations], actors: [publisher] } };
+  const operations = [unchangedGuard(publication), ...prepared.operations];
+  return { run: id, write: { operations, actors: [publisher] } };
 }
+
+/** An operation that changes nothing, but fails the whole write if the plan was withdrawn or replaced since it was read. */
+const unchangedGuard = (publication: Future): Operation => ({
+  kind: 'declare',
+  key: publication.key,
+  preconditions: { ifRevision: publication.revision },
+  renew: false,
+  tied: false,
+});
 
 /** What the run is built from: the published plan with the request's values, or the run to resume. */
 function* readSource(
@@ -191,25 +201,27 @@ function* readSource(
   const read = readPublication(publication.value ?? noBytes);
   if (!read.ok || read.value.plan !== plan)
     return refused('unreadable', `the servers cannot read the published plan ${plan}: publish it again`);
-  if ((read.value.signature?.untilMs ?? Infinity) < atMs)
+  // The reason is `unfit_nodes`, because nodes refuse work whose signature has expired.
+  const signatureExpiresAtMs = read.value.signature?.untilMs ?? Infinity;
+  if (signatureExpiresAtMs < atMs)
     return refused(
       'unfit_nodes',
       `the signature of ${plan} has expired: ask its publisher to publish it again`,
     );
   const published = { publication: read.value, version: publication.generation };
   if (request.kind !== 'resume') {
-    // Messages about the run may reveal nodes and groups only to a requester who can read them anyway.
-    const inventory = [nodeRecordKey('*'), nodeClassesKey('*'), groupKey('*')];
-    const seesInventory = inventory.every((pattern) => requester.scope.allowsPattern('get', pattern));
+    const seesInventory = mayReadInventory(requester);
     const noop = request.kind === 'start' && request.noop;
     return { kind: 'start', ...published, parameters: request.parameters, noop, seesInventory };
   }
+
   const { run: id } = request;
   const runFuture = yield* store.get(planRunKey(plan, id));
   if (runFuture === undefined) return refused('not_found', `there is no run ${id}`);
-  const finished = resumableRun(id, runFuture, yield* store.get(planResultKey(plan, id)));
+  const resultFuture = yield* store.get(planResultKey(plan, id));
+  const finished = resumableRun(id, runFuture, resultFuture);
   if ('problem' in finished) return refused(finished.reason, finished.problem);
-  // Anyone who may write runs can claim that a run comes from a publication, but cannot forge the publisher as its author.
+  // Compare the writers, which cannot be forged. A run's content could falsely claim that it comes from this publication.
   if (actorOf(runFuture) !== actorOf(publication))
     return refused(
       'plan_replaced',
@@ -218,13 +230,18 @@ function* readSource(
   return { kind: 'resume', ...published, id, finished };
 }
 
+/** Messages about a run may reveal nodes and groups only to a requester who can read them anyway. */
+const mayReadInventory = ({ scope }: Rights): boolean =>
+  [nodeRecordKey('*'), nodeClassesKey('*'), groupKey('*')].every((pattern) =>
+    scope.allowsPattern('get', pattern),
+  );
+
 function* checkRunLimit({ store, limits }: JobContext, plan: string): Coroutine<Refused | undefined> {
-  const runs = planRunKey(plan, '*');
-  const futures = yield* store.collect([runs, resultKeyOfRun(runs)], { values: false });
-  const isRunning = (key: string): boolean =>
-    // The id of a published plan's run ends with `@PLAN`. Testing for that excludes other runs, and the keys of results.
-    key.endsWith(`@${plan}`) && !isSettled(futures.get(resultKeyOfRun(key)));
-  const running = [...futures.keys()].filter(isRunning).length;
+  const runsPattern = planRunKey(plan, '*');
+  const futures = yield* store.collect([runsPattern, resultKeyOfRun(runsPattern)], { values: false });
+  // The id of a published plan's run ends with `@PLAN`.
+  const publishedRunKeys = [...futures.keys()].filter((key) => key.endsWith(`@${plan}`));
+  const running = publishedRunKeys.filter((key) => !isSettled(futures.get(resultKeyOfRun(key)))).length;
   if (running < limits.publishedRunsMax) return undefined;
   return refused(
     'too_many_requests',
@@ -233,7 +250,7 @@ function* checkRunLimit({ store, limits }: JobContext, plan: string): Coroutine<
 }
 
 /** The publisher must be permitted to issue all the run's orders. So must the requester, unless a `start` rule covers the plan. */
-const checkRights = (
+const checkOrderRights = (
   { policies, logger }: JobContext,
   { part: { plan }, actor, requester }: Authenticated<RunRequest>,
   publication: Future,

@@ -2,11 +2,7 @@
  * One plan run in the leader's memory. The store has all its state.
  *
  * `changed` collects the run's futures in `records`, which parses them into facts. `decide` passes the facts to the pure plan engine, and
- * hands the resulting writes to the `RunWriter`. Before its first order, a run must fit the limits and pass a permission check. Below,
- * `run` is the future that holds the compiled plan.
- *
- * The run's `producer` is the user who started it. A turn is a cluster-wide semaphore for which targets queue. A rolling step takes nodes
- * out of service a few at a time.
+ * hands the resulting writes to the `RunWriter`. Before its first order, a run must fit the limits and pass a permission check.
  */
 import assert from 'node:assert/strict';
 import { errorMessage } from '../../../lib/values/index.ts';
@@ -14,7 +10,7 @@ import { FuturestoreError, type Future } from '../../../protocol/index.ts';
 import { parsePlanKey } from '../../../protocol/keys/index.ts';
 import { principalOf } from '../../../protocol/scopes/index.ts';
 import {
-  decide,
+  decide as engineDecide,
   failedResult,
   isRolling,
   readOrderResult,
@@ -23,6 +19,7 @@ import {
   writeOrderResult,
 } from '../../plans/index.ts';
 import type {
+  Decision,
   EligibilityContext,
   PlanResult,
   RunFacts,
@@ -47,8 +44,9 @@ import {
 } from './run-writes.ts';
 
 export interface RunContext extends RunWriterContext, Pick<JobContext, 'policies'> {
+  /** The queues of the turns: cluster-wide semaphores for which targets wait. */
   readonly turns: TurnQueues;
-  /** Returns the reason if the orchestrator's limits do not allow this user another run with this many targets. */
+  /** Returns the reason if the limits refuse another run with this many targets. `producer` is the user who started it. */
   readonly limitRefusal: (producer: string, targets: number) => string | undefined;
   /** Schedules the run's next `decide`, replacing the previous timer. `Infinity`: only after a change. */
   readonly wakeAfter: (run: ActiveRun, delayMs: number) => void;
@@ -58,7 +56,7 @@ interface DecisionInput {
   readonly nowMs: number;
   /** Since when nodes could report to this leader. They get time to reconnect before their orders time out. */
   readonly reachableSinceMs: number;
-  /** The disconnected nodes. Only rolling steps need them. */
+  /** The disconnected nodes. Only rolling steps, which take nodes out of service a few at a time, need them. */
   readonly offline?: ReadonlySet<string> | undefined;
 }
 
@@ -70,6 +68,9 @@ const cannotRun = (problem: string): PlanResult => ({
 
 /** Shorter results are not worth trimming. */
 const shortResultBytes = 256;
+
+const isLongOrderResult = ({ kind }: ParsedPlanOrOrderKey, { value }: Future): boolean =>
+  kind === 'order_result' && value !== undefined && value.length > shortResultBytes;
 
 /** Drops the bulky fields of an order's result, to save memory. */
 const withoutOutput = (orderResult: Future): Future => {
@@ -84,13 +85,13 @@ export class ActiveRun {
   readonly records = new RunRecords();
   readonly #context: RunContext;
   readonly #writer: RunWriter;
-  /** What reading one of its futures has thrown. */
+  /** An error from parsing one of the run's futures. The next `decide` fails the run with it. */
   #readError: unknown;
   /** The work that each node has left, cached until the next change. */
   #workLeft: ReadonlyMap<string, WorkLeft> | undefined;
   #observedRevision = 0;
-  /** Set when the run is admitted under the limits. */
-  #admittedTargets: number | undefined;
+  /** The run's number of targets. Undefined until the run has passed the check of the limits. */
+  #admittedTargetCount: number | undefined;
   #isAuthorized = false;
   #hasDeletedPackages = false;
   #canUnload = false;
@@ -111,7 +112,7 @@ export class ActiveRun {
 
   /** The number of targets that count towards the limits. Undefined unless the run is admitted, in progress, and allowed to write. */
   get countedTargets(): number | undefined {
-    return this.hasFinished || this.#writer.wasBlocked ? undefined : this.#admittedTargets;
+    return this.hasFinished || this.#writer.wasBlocked ? undefined : this.#admittedTargetCount;
   }
 
   get planName(): string {
@@ -143,14 +144,11 @@ export class ActiveRun {
     this.#observedRevision = Math.max(this.#observedRevision, revision);
   }
 
-  /** Records a change to one of the run's keys. `parsedKey` is the parsed key, and `future` is undefined if it was deleted. */
+  /** Records a change to one of the run's keys. `future` is undefined if the key was deleted. */
   changed(parsedKey: ParsedPlanOrOrderKey, future: Future | undefined, revision: number): void {
     try {
-      const isLong = parsedKey.kind === 'order_result' && (future?.value?.length ?? 0) > shortResultBytes;
-      this.records.set(
-        parsedKey,
-        future !== undefined && isLong && !this.#usesOutput() ? withoutOutput(future) : future,
-      );
+      const shouldTrim = future !== undefined && isLongOrderResult(parsedKey, future) && !this.#usesOutput();
+      this.records.set(parsedKey, shouldTrim ? withoutOutput(future) : future);
     } catch (error) {
       this.#readError = error;
     }
@@ -167,104 +165,130 @@ export class ActiveRun {
       return false;
     }
     if (this.#observedRevision < this.#writer.writtenRevision) return false;
-    const { run, duplicateRuns } = this.records;
-    if (run === undefined) {
+
+    // The run's own future holds the compiled plan.
+    const { run: runFuture, duplicateRuns } = this.records;
+    if (runFuture === undefined) {
       this.#canUnload = true;
       return true;
     }
+    const ownWrites = this.#nextWrites(runFuture, input);
     // Later runs of other plans with the same id would share this run's order keys, so they are failed.
-    const duplicates = duplicateRuns.filter(({ result }) => !isSettled(result));
-    const writes = [...this.#nextWrites(run, input), ...duplicates.map((copy) => failDuplicateRun(copy.run))];
-    this.#canUnload =
-      run.state !== 'resolved' || (this.hasFinished && writes.length === 0 && !this.#isInTurnQueue(run));
+    const duplicateFailures = duplicateRuns
+      .filter((duplicate) => !isSettled(duplicate.result))
+      .map((duplicate) => failDuplicateRun(duplicate.run));
+    const writes = [...ownWrites, ...duplicateFailures];
+    this.#canUnload = this.#hasNothingLeftToDo(runFuture, writes);
     this.#writer.start(writes);
     return true;
   }
 
+  #hasNothingLeftToDo(runFuture: Future, writes: readonly RunWrite[]): boolean {
+    // Only a resolved future holds a plan.
+    if (runFuture.state !== 'resolved') return true;
+    return this.hasFinished && writes.length === 0 && !this.#isInTurnQueue(runFuture);
+  }
+
   /** The run's next writes. Any client can write a malformed run, so errors are caught, and fail only this run. */
-  #nextWrites(run: Future, input: DecisionInput): readonly RunWrite[] {
+  #nextWrites(runFuture: Future, input: DecisionInput): readonly RunWrite[] {
     try {
-      if (this.#readError !== undefined) return this.#writesAfterError(run, this.#readError);
-      const { facts, problem } = this.records;
-      if (facts !== undefined) return this.#engineWrites(run, facts, input);
-      return problem === undefined || this.hasFinished ? [] : [resultWrite(run, cannotRun(problem))];
+      if (this.#readError !== undefined) return this.#writesAfterError(runFuture, this.#readError);
+      const { facts, problem: parseProblem } = this.records;
+      if (facts !== undefined) return this.#advance(runFuture, facts, input);
+      if (parseProblem !== undefined && !this.hasFinished)
+        return [resultWrite(runFuture, cannotRun(parseProblem))];
+      return [];
     } catch (error) {
-      return this.#writesAfterError(run, error);
+      return this.#writesAfterError(runFuture, error);
     }
   }
 
-  /** Checks the limits, asks the plan engine, sets the timer, checks permissions, and turns the engine's decision into writes. */
-  #engineWrites(
-    run: Future,
-    facts: RunFacts,
-    { nowMs, reachableSinceMs, offline }: DecisionInput,
-  ): readonly RunWrite[] {
-    const { turns, policies, wakeAfter } = this.#context;
-    if (this.hasFinished) this.#deletePackages(run, facts);
-    const overLimit = this.hasFinished ? undefined : this.#checkLimitsOnce(run, facts);
-    if (overLimit !== undefined)
-      return [resultWrite(run, failedResult(facts, `the run was refused: ${overLimit}`))];
+  /** Returns the writes for the engine's next decision. The engine also decides for a finished run, which may have to clean up. */
+  #advance(runFuture: Future, facts: RunFacts, input: DecisionInput): readonly RunWrite[] {
+    if (this.hasFinished) {
+      this.#deletePackages(runFuture, facts);
+    } else {
+      const overLimit = this.#checkLimitsOnce(runFuture, facts);
+      if (overLimit !== undefined)
+        return [resultWrite(runFuture, failedResult(facts, `the run was refused: ${overLimit}`))];
+    }
 
-    const decision = decide({ ...facts, turns, offline }, nowMs, reachableSinceMs);
+    const decision = this.#askEngineAndSetTimer(facts, input);
+    if (this.#continuesAfter(decision)) {
+      const denial = this.#checkPermissionsOnce(runFuture, facts);
+      if (denial !== undefined) return [resultWrite(runFuture, failedResult(facts, denial))];
+    }
+    return [...this.#questionWrites(facts, decision), ...decisionWrites(runFuture, facts, decision)];
+  }
+
+  #askEngineAndSetTimer(facts: RunFacts, { nowMs, reachableSinceMs, offline }: DecisionInput): Decision {
+    const { turns, wakeAfter } = this.#context;
+    const decision = engineDecide({ ...facts, turns, offline }, nowMs, reachableSinceMs);
     const { wakeAtMs = Infinity, result, orders, asking: approvalSteps = [] } = decision;
-    const continues = !this.hasFinished && result === undefined;
-    assert(
-      continues || orders.length + approvalSteps.length === 0,
-      'a finished run would issue an order or a question',
-    );
-    assert(!this.hasFinished || result === undefined, 'a run would get a second result');
-    assert(!continues || wakeAtMs !== Infinity, 'a run in progress would never time out');
+    if (this.#continuesAfter(decision)) {
+      assert(wakeAtMs !== Infinity, 'a run in progress would never time out');
+    } else {
+      assert(orders.length + approvalSteps.length === 0, 'a finished run would issue an order or a question');
+    }
+    if (this.hasFinished) assert(result === undefined, 'a run would get a second result');
     wakeAfter(this, Math.max(1, wakeAtMs - nowMs));
+    return decision;
+  }
 
-    const denial = continues ? this.#checkPermissionsOnce(run, facts) : undefined;
-    if (denial !== undefined) return [resultWrite(run, failedResult(facts, denial))];
-    // Each waiting approval step has a record, its question, that tallies the answers. An approver's roles are the policies bound to them.
+  #continuesAfter(decision: Decision): boolean {
+    return !this.hasFinished && decision.result === undefined;
+  }
+
+  /** Each step that waits for approval has a record, its question, that tallies the answers. */
+  #questionWrites(facts: RunFacts, { asking: approvalSteps = [] }: Decision): readonly RunWrite[] {
+    const { policies } = this.#context;
+    // An approver's roles are the policies that are bound to them.
     const rolesOf: EligibilityContext['rolesOf'] = (author) =>
       policies().policyNamesOf(principalOf(policies(), author));
-    const questions = questionWrites({ records: this.records, facts, rolesOf }, approvalSteps);
-    return [...questions, ...decisionWrites(run, facts, decision)];
+    return questionWrites({ records: this.records, facts, rolesOf }, approvalSteps);
   }
 
-  #writesAfterError(run: Future, error: unknown): readonly RunWrite[] {
+  #writesAfterError(runFuture: Future, error: unknown): readonly RunWrite[] {
     if (this.hasFinished) return cancelOpenOrders(this.records.orders, errorMessage(error));
     if (!(error instanceof FuturestoreError)) {
-      const { key, producer } = run;
+      const { key, producer } = runFuture;
       this.#context.logger.error({ err: error, key, producer }, 'failing a run that causes an error');
     }
-    return [resultWrite(run, cannotRun(errorMessage(error)))];
+    return [resultWrite(runFuture, cannotRun(errorMessage(error)))];
   }
 
   /** Returns the limit that refuses the run, if any. A run that has orders was admitted by an earlier leader. */
   #checkLimitsOnce({ producer }: Future, facts: RunFacts): string | undefined {
-    if (this.#admittedTargets !== undefined) return undefined;
+    if (this.#admittedTargetCount !== undefined) return undefined;
     const targets = targetCountOf(facts.run);
     const problem = facts.orders.size === 0 ? this.#context.limitRefusal(producer, targets) : undefined;
-    if (problem === undefined) this.#admittedTargets = targets;
+    if (problem === undefined) this.#admittedTargetCount = targets;
     return problem;
   }
 
   /** Returns the missing permission, if any. It is checked before the first order; later, the writes themselves are refused. */
-  #checkPermissionsOnce(run: Future, facts: RunFacts): string | undefined {
+  #checkPermissionsOnce(runFuture: Future, facts: RunFacts): string | undefined {
     if (this.#isAuthorized) return undefined;
     const problem =
-      facts.orders.size === 0 ? missingRight(this.#context.policies(), actorOf(run), facts) : undefined;
+      facts.orders.size === 0 ? missingRight(this.#context.policies(), actorOf(runFuture), facts) : undefined;
     this.#isAuthorized = problem === undefined;
     return problem;
   }
 
   /** Tries once to delete the encrypted catalogs, scripts and task files that the finished run no longer needs. Any that remain expire. */
-  #deletePackages(run: Future, facts: RunFacts): void {
+  #deletePackages(runFuture: Future, facts: RunFacts): void {
     if (this.#hasDeletedPackages) return;
     this.#hasDeletedPackages = true;
     const { driver, store } = this.#context;
     const deletions = packageDeletions(facts);
-    if (deletions.length > 0) driver.spawn(store.write(actorOf(run), deletions));
+    if (deletions.length > 0) driver.spawn(store.write(actorOf(runFuture), deletions));
   }
 
   /** Whether a step reads an earlier step's output, in a condition (`only`) or as a value. True while the plan is unknown. */
   #usesOutput(): boolean {
     const steps = this.records.plan?.steps;
-    return steps?.some(({ only = [], values = [] }) => only.length + values.length > 0) ?? true;
+    if (steps === undefined) return true;
+    return steps.some(({ only = [], values = [] }) => only.length > 0 || values.length > 0);
   }
 
   #isInTurnQueue({ key }: Future): boolean {

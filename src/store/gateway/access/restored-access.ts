@@ -2,6 +2,8 @@
  * Adapts the policies of a snapshot for the cluster that is restored from it. The policies accept only certificates from the
  * old cluster's authorities. The new cluster has its own authority, so the unchanged policies would refuse every new
  * certificate, even the administrator's.
+ *
+ * The policies group clients into realms. Each realm lists the certificate authorities (CAs) that it trusts in `tls.issuer`.
  */
 import { X509Certificate } from 'node:crypto';
 import { certificatesIn, hasKeyOf, serialOf, validityOf } from '../../../lib/certificates/index.ts';
@@ -41,7 +43,7 @@ export interface AdmittedAdministrator {
   readonly realm: string;
   /** Agents with certificates of the new authority get the same rights as before. */
   readonly forAgents: boolean;
-  /** The changes in words. */
+  /** One sentence for each change to the policies, for the operator. */
   readonly changes: readonly string[];
 }
 
@@ -62,26 +64,30 @@ const clusterIdPrefixes = (realm: RealmDocument): readonly string[] =>
   authoritiesOf(realm).flatMap(({ subject }) => agentsAuthorityPattern.exec(subject)?.[1] ?? []);
 
 /** The realm that already accepts this authority: a restore can keep the authorities of the old cluster. */
-const realmOfAuthority = (document: PolicyDocument, authority: string): string | undefined =>
-  Object.entries(document.realms).find(([, { tls }]) => hasKeyOf(tls?.issuer ?? '', authority))?.[0];
-
-/** The realm that accepts the old cluster's own authority; else the only realm with any authority of Futurestore's. */
-const formerRealm = (document: PolicyDocument, oldClusterId: string): string | undefined => {
-  const found = Object.entries(document.realms).flatMap(([name, realm]) => {
-    const clusters = clusterIdPrefixes(realm);
-    return clusters.length === 0 ? [] : [{ name, clusters }];
-  });
-  const exact = found.find(({ clusters }) => clusters.some((prefix) => oldClusterId.startsWith(prefix)));
-  return (exact ?? (found.length === 1 ? found[0] : undefined))?.name;
+const realmOfAuthority = ({ realms }: PolicyDocument, authority: string): string | undefined => {
+  for (const [name, { tls }] of Object.entries(realms)) {
+    if (hasKeyOf(tls?.issuer ?? '', authority)) return name;
+  }
+  return undefined;
 };
 
-/**
- * Whether the realm would accept our certificates: we issue no revocation lists, and put an agent's name only into the
- * CN.
- */
-const acceptsOurCertificates = (realm: RealmDocument): boolean =>
-  realm.tls?.crl === undefined &&
-  realm.tls?.identity === 'cn' &&
+/** The realm that accepts the old cluster's own CA. Failing that, the realm with a CA from `init`, if there is exactly one. */
+const formerRealm = ({ realms }: PolicyDocument, oldClusterId: string): string | undefined => {
+  const candidates = Object.entries(realms)
+    .map(([name, realm]) => ({ name, prefixes: clusterIdPrefixes(realm) }))
+    .filter(({ prefixes }) => prefixes.length > 0);
+  const exactMatch = candidates.find(({ prefixes }) =>
+    prefixes.some((prefix) => oldClusterId.startsWith(prefix)),
+  );
+  if (exactMatch !== undefined) return exactMatch.name;
+  return candidates.length === 1 ? candidates[0]?.name : undefined;
+};
+
+/** Whether the new CA can join the realm. That CA issues no revocation list, and puts an agent's name only into the common name (CN). */
+const canAddAuthority = (realm: RealmDocument | undefined): boolean =>
+  realm?.tls !== undefined &&
+  realm.tls.crl === undefined &&
+  realm.tls.identity === 'cn' &&
   authoritiesOf(realm).length < authoritiesMax;
 
 const withAuthority = (document: PolicyDocument, name: string, authority: string): PolicyDocument => {
@@ -96,19 +102,13 @@ const withRealm = (document: PolicyDocument, name: string, issuer: string): Poli
   realms: { ...document.realms, [name]: { tls: { issuer, identity: 'cn' } } },
 });
 
-const withGrant = (document: PolicyDocument, realm: string, policy: string): PolicyDocument => ({
-  ...document,
-  policies: { ...document.policies, [policy]: [{ allow: verbsNeeded }] },
-  bindings: [...document.bindings, { realm, principal: administratorName, policies: [policy] }],
-});
-
 const hasNeededRights = (document: PolicyDocument, realm: string): boolean => {
   const scope = compilePolicies(document).scopeFor({ realm, name: administratorName });
   // Cluster permissions have no key, hence ''.
   return verbsNeeded.every((verb) => scope.allows(verb, ''));
 };
 
-const isRevoked = (
+const isAdministratorRevoked = (
   revocations: readonly Revocation[],
   realm: string,
   { administrator }: NewCluster,
@@ -119,77 +119,85 @@ const isRevoked = (
   return new Revocations(revocations).find(credential) !== undefined;
 };
 
-/**
- * Grants the administrator the rights that it needs in this realm. Undefined if that is not possible. `forAgents` and `changes` are as in
- * `AdmittedAdministrator`.
- */
-const admitToRealm = (
-  document: PolicyDocument,
-  realm: string,
-  forAgents: boolean,
-  changes: readonly string[],
-  { revocations }: SnapshotAccess,
-  cluster: NewCluster,
-): AdmittedAdministrator | undefined => {
-  if (isRevoked(revocations, realm, cluster)) return undefined;
-  const isUsable = (candidate: PolicyDocument): boolean =>
-    hasNeededRights(candidate, realm) &&
-    Buffer.byteLength(canonicalJson(candidate)) <= limits.policyDocumentBytesMax;
-  if (isUsable(document)) return { document, realm, forAgents, changes };
-  const policy = `restored-${cluster.clusterId.slice(0, 8)}`;
-  const granted = withGrant(document, realm, policy);
-  const grant = `added the policy ${policy}, which allows ${realm}:${administratorName} to view the cluster and change policies`;
-  return isUsable(granted)
-    ? { document: granted, realm, forAgents, changes: [...changes, grant] }
-    : undefined;
-};
+/** The name of the policy or realm that a restore adds. */
+const restoredName = ({ clusterId }: NewCluster): string => `restored-${clusterId.slice(0, 8)}`;
+
+/** Policies in which `realm` trusts the new CA. The administrator may still lack rights there, or be revoked. */
+interface Proposal extends AdmittedAdministrator {
+  readonly document: PolicyDocument;
+}
+
+/** Yields the ways to make the policies trust the new CA, the best first. */
+function* proposalsFor(document: PolicyDocument, cluster: NewCluster): Generator<Proposal> {
+  // First choice: a realm that already trusts the new CA.
+  const acceptingRealm = realmOfAuthority(document, cluster.authority);
+  if (acceptingRealm !== undefined) {
+    const identifiesByCn = document.realms[acceptingRealm]?.tls?.identity === 'cn';
+    if (identifiesByCn) yield { document, realm: acceptingRealm, forAgents: true, changes: [] };
+    // No second realm can have the same CA, which rules out the other choices.
+    return;
+  }
+
+  // Second choice: add the new CA to the realm that trusted the old one.
+  const oldRealm = formerRealm(document, cluster.oldClusterId);
+  if (oldRealm !== undefined && canAddAuthority(document.realms[oldRealm])) {
+    yield {
+      document: withAuthority(document, oldRealm, cluster.authority),
+      realm: oldRealm,
+      forAgents: true,
+      changes: [`the realm ${oldRealm} now also accepts certificates from the new CA`],
+    };
+  }
+
+  // Last resort: a new realm, only for the administrator.
+  const newRealm = restoredName(cluster);
+  yield {
+    document: withRealm(document, newRealm, cluster.authority),
+    realm: newRealm,
+    forAgents: false,
+    changes: [
+      `added the realm ${newRealm} for certificates from the new CA, because no existing realm could admit the new administrator`,
+    ],
+  };
+}
+
+/** Adds a policy that grants the administrator `verbsNeeded`. */
+const withGrant = ({ document, realm, forAgents, changes }: Proposal, policy: string): Proposal => ({
+  document: {
+    ...document,
+    policies: { ...document.policies, [policy]: [{ allow: verbsNeeded }] },
+    bindings: [...document.bindings, { realm, principal: administratorName, policies: [policy] }],
+  },
+  realm,
+  forAgents,
+  changes: [
+    ...changes,
+    `added the policy ${policy}, which allows ${realm}:${administratorName} to view the cluster and change policies`,
+  ],
+});
+
+const isUsable = ({ document, realm }: Proposal): boolean =>
+  hasNeededRights(document, realm) &&
+  Buffer.byteLength(canonicalJson(document)) <= limits.policyDocumentBytesMax;
 
 /**
- * Lets the new administrator in, and changes nothing for agents. The realm that accepted the old cluster's authority
- * also accepts the new one from now on, and agents keep their certificates. If there is no such realm, or the
- * administrator is revoked in it, the new authority gets a realm of its own.
+ * Changes the policies so that they admit the new administrator. Existing agents keep their certificates and rights.
  *
- * Throws CONFIGURATION_INVALID if that is not enough. It never removes a rule that denies, or a revocation.
+ * Deny rules and revocations are never removed. Throws CONFIGURATION_INVALID if the administrator would still be locked out.
  */
 export const admitAdministrator = (access: SnapshotAccess, cluster: NewCluster): AdmittedAdministrator => {
   const { document, revocations } = access;
   if (document === undefined) {
-    if (isRevoked(revocations, realmOfPolicyFile, cluster)) throw lockedOutError();
+    if (isAdministratorRevoked(revocations, realmOfPolicyFile, cluster)) throw lockedOutError();
     return { document, realm: realmOfPolicyFile, forAgents: true, changes: [] };
   }
-  // First choice: a realm that already trusts the new CA.
-  const acceptingRealm = realmOfAuthority(document, cluster.authority);
-  if (acceptingRealm !== undefined) {
-    // No second realm can have the same authority, so there is no other way in.
-    const identifiesByCn = document.realms[acceptingRealm]?.tls?.identity === 'cn';
-    const admitted = identifiesByCn
-      ? admitToRealm(document, acceptingRealm, /* forAgents */ true, [], access, cluster)
-      : undefined;
-    if (admitted === undefined) throw lockedOutError();
-    return admitted;
+  for (const proposal of proposalsFor(document, cluster)) {
+    if (isAdministratorRevoked(revocations, proposal.realm, cluster)) continue;
+    if (isUsable(proposal)) return proposal;
+    const proposalWithGrant = withGrant(proposal, restoredName(cluster));
+    if (isUsable(proposalWithGrant)) return proposalWithGrant;
   }
-  // Second choice: add the new CA to the realm that trusted the old one.
-  const former = formerRealm(document, cluster.oldClusterId);
-  const realm = former === undefined ? undefined : document.realms[former];
-  if (former !== undefined && realm !== undefined && acceptsOurCertificates(realm)) {
-    const addedCaNote = `the realm ${former} now also accepts certificates from the new CA`;
-    const joined = withAuthority(document, former, cluster.authority);
-    const admitted = admitToRealm(joined, former, /* forAgents */ true, [addedCaNote], access, cluster);
-    if (admitted !== undefined) return admitted;
-  }
-  // Last resort: a new realm, only for the administrator.
-  const newRealm = `restored-${cluster.clusterId.slice(0, 8)}`;
-  const note = `added the realm ${newRealm} for certificates from the new CA, because no existing realm could admit the new administrator`;
-  const admitted = admitToRealm(
-    withRealm(document, newRealm, cluster.authority),
-    newRealm,
-    /* forAgents */ false,
-    [note],
-    access,
-    cluster,
-  );
-  if (admitted === undefined) throw lockedOutError();
-  return admitted;
+  throw lockedOutError();
 };
 
 const lockedOutError = (): FuturestoreError =>

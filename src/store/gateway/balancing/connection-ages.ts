@@ -6,20 +6,17 @@
 import type { AgentConnection } from '../connection/connection.ts';
 import { closeCodes } from '../../../protocol/index.ts';
 
-/** Jitter: agents that connected together must not reconnect together. */
+/** The maximum age varies by this share in both directions, so that agents that connected together do not reconnect together. */
 const jitterShare = 0.2;
 
 /**
- * Multiples of the golden ratio are spread evenly over [0, 1), for any number of connections, and neighbours are far
- * apart.
+ * Turns a connection's id into its jitter. The fractional parts of this number's multiples are spread evenly over [0, 1), and
+ * consecutive ones are far apart.
  */
 const goldenRatioFraction = 0.618_033_988_749_895;
 
-/**
- * After a pause, works off at most this many seconds of backlog in each tick, so that agents do not all leave at
- * once.
- */
-const secondsPerTickMax = 2;
+/** Limits how fast a backlog is handled, so that the overdue agents do not all leave at once. */
+const bucketsPerTickMax = 2;
 
 export interface ConnectionAgeLimits {
   /** 0 means no maximum. */
@@ -27,12 +24,12 @@ export interface ConnectionAgeLimits {
   readonly connectionMaxAgeGraceMs: number;
 }
 
+/** The connections that reach their maximum age in the same second. */
 type Bucket = Set<AgentConnection>;
 
 export class ConnectionAges {
   readonly #maxAgeMs: number;
   readonly #graceMs: number;
-  /** Connections by the second in which they reach their maximum age. */
   readonly #byDueSecond = new Map<number, Bucket>();
   /** Connections that were asked to leave, in that order, with the second after which they are closed. */
   readonly #leaving = new Map<AgentConnection, number>();
@@ -63,44 +60,40 @@ export class ConnectionAges {
   tick(nowMs: number, mayRedirect: boolean): void {
     if (this.#maxAgeMs === 0) return;
     const nowSecond = Math.floor(nowMs / 1000);
-    for (const [connection, second] of this.#leaving) {
-      if (second >= nowSecond) break;
-      connection.close(closeCodes.draining, 'the connection is older than allowed: reconnect');
-    }
+    this.#closeAfterGrace(nowSecond);
     this.#nextSecond ??= nowSecond;
     if (!mayRedirect) return;
-    for (
-      let bucketsHandled = 0;
-      this.#nextSecond < nowSecond && bucketsHandled < secondsPerTickMax;
-      this.#nextSecond += 1
-    ) {
-      // Empty seconds do not count towards the limit.
-      if (this.#redirectDue(this.#nextSecond, nowSecond)) bucketsHandled += 1;
+    let bucketsHandled = 0;
+    while (this.#nextSecond < nowSecond && bucketsHandled < bucketsPerTickMax) {
+      const dueConnections = takeBucket(this.#byDueSecond, this.#nextSecond);
+      for (const connection of dueConnections) this.#askToLeave(connection, nowSecond);
+      if (dueConnections.length > 0) bucketsHandled += 1;
+      this.#nextSecond += 1;
     }
   }
 
-  /** Asks the connections that were due in `second` to leave. Returns whether there were any. */
-  #redirectDue(second: number, nowSecond: number): boolean {
-    const due = takeBucket(this.#byDueSecond, second);
-    for (const connection of due) {
-      // The last second of the grace period, which includes the current second.
-      this.#leaving.set(connection, nowSecond - 1 + this.#graceSeconds);
-      const reason = 'the connection has reached its maximum age: reconnect';
-      // This server stays up, so an agent that finds no other may reconnect here.
-      connection.goaway(this.#graceMs, reason, { here: true });
+  /** Closes the connections whose grace period is over. Each is then passed to `remove`, like any connection that ends. */
+  #closeAfterGrace(nowSecond: number): void {
+    for (const [connection, lastGraceSecond] of this.#leaving) {
+      if (lastGraceSecond >= nowSecond) break;
+      connection.close(closeCodes.draining, 'the connection is older than allowed: reconnect');
     }
-    return due.length > 0;
   }
 
-  /** The grace period in whole seconds, plus the current second, which has partly passed. */
-  get #graceSeconds(): number {
-    return Math.ceil(this.#graceMs / 1000) + 1;
+  #askToLeave(connection: AgentConnection, nowSecond: number): void {
+    const lastGraceSecond = nowSecond + Math.ceil(this.#graceMs / 1000);
+    this.#leaving.set(connection, lastGraceSecond);
+    const reason = 'the connection has reached its maximum age: reconnect';
+    // This server stays up, so an agent that finds no other may reconnect here.
+    connection.goaway(this.#graceMs, reason, { here: true });
   }
 
   /** The second in which the connection reaches its maximum age. */
   #dueSecondOf({ id, acceptedAtMs }: AgentConnection): number {
     const jitter = (id * goldenRatioFraction) % 1;
-    const ageMs = this.#maxAgeMs * (1 - jitterShare + 2 * jitterShare * jitter);
+    const lowestFactor = 1 - jitterShare;
+    const factorRange = 2 * jitterShare;
+    const ageMs = this.#maxAgeMs * (lowestFactor + factorRange * jitter);
     return Math.floor((acceptedAtMs + ageMs) / 1000);
   }
 }

@@ -1,7 +1,7 @@
 /**
- * What is to be sent to one connection, in order. Answers and pushes wait as plain data, and are encoded when the
- * socket has room. So an agent that does not read costs references, not copies. Their number is limited: a request is
- * in flight until its answer is sent, and the server stops sending changes when too many are unsent.
+ * The queue of messages for one connection. Answers and pushes wait as plain data, and are encoded only when the socket has room, so a
+ * client that does not read causes no copies of values. The queue is bounded indirectly: a request counts as in flight until its answer
+ * is sent, and the server stops pushing when too many changes are unsent.
  *
  * A push carries changes for a subscription. Bytes are "sent" when they are passed to the WebSocket, and "taken" when they have left its
  * buffer. The buffer has two limits: from `pushBufferedBytesMax` on, the server is asked for no more pushes, and from
@@ -40,7 +40,7 @@ export type Outgoing =
   /** All subscriptions have got everything up to this revision, in the messages before this one. */
   | { readonly kind: 'progress'; readonly revision: number };
 
-/** Is told what has been sent. */
+/** Is notified of what has been sent. */
 export interface OutboxOwner {
   answerSent(request: number): void;
   pushSent(subscription: number, revision: number): void;
@@ -72,28 +72,34 @@ const changeOverheadBytes = 8;
 const pushOverheadBytes = 64;
 
 /**
- * Splits a push that is too large for one frame. Only a part that completes a revision names that revision, so a
- * client that resumes in between gets the whole revision again.
+ * Splits a push that is too large for one frame. A client resumes after the `revision` of its last push, so each part carries the last
+ * revision that it completes. If the client resumes in the middle of a revision, it gets that whole revision again.
  */
 const splitPush = (push: PushEvent): PushEvent[] => {
   const parts: PushEvent[] = [];
   let changes: SharedChange[] = [];
   let bytes = 0;
-  const finishPart = (revision: number, caughtUp: boolean): void => {
-    parts.push({ ...push, changes, bytes, revision, caughtUp });
-    changes = [];
-    bytes = 0;
-  };
-  for (const shared of push.changes) {
-    const changeBytes = shared.encoded.length + changeOverheadBytes;
-    if (changes.length > 0 && bytes + changeBytes > frameBytesTarget)
-      finishPart(shared.change.revision - 1, /* caughtUp */ false);
-    changes.push(shared);
-    bytes += shared.encoded.length;
+  for (const next of push.changes) {
+    const isPartFull =
+      changes.length > 0 && bytes + next.encoded.length + changeOverheadBytes > frameBytesTarget;
+    if (isPartFull) {
+      const lastCompleteRevision = next.change.revision - 1;
+      parts.push({ ...push, changes, bytes, revision: lastCompleteRevision, caughtUp: false });
+      changes = [];
+      bytes = 0;
+    }
+    changes.push(next);
+    bytes += next.encoded.length;
   }
-  finishPart(push.revision, push.caughtUp);
+  parts.push({ ...push, changes, bytes });
   return parts;
 };
+
+const failedAnswer = (request: number, failure: Failure): Outgoing => ({
+  kind: 'answer',
+  request,
+  body: { kind: 'failed', failure },
+});
 
 export class Outbox {
   readonly #ws: AgentWebSocket;
@@ -124,14 +130,23 @@ export class Outbox {
     this.#socketProgressAtMs = nowMs;
   }
 
+  get #hasQueuedMessages(): boolean {
+    return this.#head < this.#queue.length;
+  }
+
   /** While true, no further requests are to be read. */
   get full(): boolean {
-    return this.#head < this.#queue.length || this.#ws.bufferedAmount >= this.#limits.answerBufferedBytesMax;
+    return this.#hasQueuedMessages || this.#ws.bufferedAmount >= this.#limits.answerBufferedBytesMax;
   }
 
   /** So much is unsent that the connection must be watched for progress. */
   get congested(): boolean {
-    return this.#head < this.#queue.length || this.#ws.bufferedAmount >= this.#limits.pushBufferedBytesMax;
+    return this.#hasQueuedMessages || this.#ws.bufferedAmount >= this.#limits.pushBufferedBytesMax;
+  }
+
+  /** Whether the socket's buffer still holds data. */
+  get unsent(): boolean {
+    return this.#ws.bufferedAmount > 0;
   }
 
   /** When the socket last made progress while it was congested. */
@@ -153,10 +168,16 @@ export class Outbox {
 
   /** Sends queued messages while the socket has room. */
   flush(): void {
-    while (this.#head < this.#queue.length && this.#ws.bufferedAmount < this.#limits.answerBufferedBytesMax) {
+    while (this.#hasQueuedMessages && this.#ws.bufferedAmount < this.#limits.answerBufferedBytesMax) {
       this.#sendNextFrame();
     }
-    // Drop the sent part of the queue, but only when that is worth moving the rest.
+    this.#compactQueue();
+    this.#reportTakenPushes();
+    this.#chargeSocketBuffer();
+  }
+
+  /** Drops the sent part of the queue, but only when that is worth moving the rest. */
+  #compactQueue(): void {
     if (this.#head === this.#queue.length) {
       this.#queue.length = 0;
       this.#head = 0;
@@ -164,13 +185,15 @@ export class Outbox {
       this.#queue.splice(0, this.#head);
       this.#head = 0;
     }
-    // Once the buffer is nearly empty, report the pushes as taken, so that the server prepares more.
+  }
+
+  /** Once the socket's buffer is nearly empty, reports the sent pushes as taken, so that the server prepares more. */
+  #reportTakenPushes(): void {
     if (this.#unreportedPushBytes > 0 && this.#ws.bufferedAmount < this.#limits.pushBufferedBytesMax) {
       const bytes = this.#unreportedPushBytes;
       this.#unreportedPushBytes = 0;
       this.#owner.pushesTaken(bytes);
     }
-    this.#chargeSocketBuffer();
   }
 
   /** Charges the socket's buffer to the principal's memory. A small buffer is not charged. */
@@ -189,20 +212,22 @@ export class Outbox {
     this.#ws.send(bytes, { binary: this.#codec.binary, compress: false });
   }
 
-  /** Whether a congested socket has made no progress for too long. To be called about once a second. */
+  /** Records the socket's progress, and returns whether it has been congested without any for too long. Call it about once a second. */
   stalled(nowMs: number): boolean {
-    const unsent = this.#ws.bufferedAmount;
-    const taken = this.#bytesSent - unsent;
+    const bufferedBytes = this.#ws.bufferedAmount;
+    const taken = this.#bytesSent - bufferedBytes;
     if (taken > this.#bytesTaken || !this.congested) {
       this.#bytesTaken = Math.max(taken, this.#bytesTaken);
       this.#socketProgressAtMs = nowMs;
       return false;
     }
     const { stallMs, stallBytesPerSecond } = this.#limits;
-    return nowMs - this.#socketProgressAtMs >= stallMs + (unsent / stallBytesPerSecond) * 1000;
+    // Progress within one large write cannot be seen, so allow extra time to send the buffer at the slowest accepted speed.
+    const drainMs = (bufferedBytes / stallBytesPerSecond) * 1000;
+    return nowMs - this.#socketProgressAtMs >= stallMs + drainMs;
   }
 
-  /** Starts to watch the progress. The time before does not count. */
+  /** Restarts the stall timer. Called when the connection becomes congested. */
   watchFrom(nowMs: number): void {
     this.#bytesTaken = this.#bytesSent - this.#ws.bufferedAmount;
     this.#socketProgressAtMs = nowMs;
@@ -215,7 +240,7 @@ export class Outbox {
     );
     const before = this.#queue[at];
     if (before === undefined) return;
-    const refusal: Outgoing = { kind: 'answer', request, body: { kind: 'failed', failure } };
+    const refusal = failedAnswer(request, failure);
     this.#memory.add(this.#bytesOf(refusal) - this.#bytesOf(before));
     this.#queue[at] = refusal;
   }
@@ -235,21 +260,19 @@ export class Outbox {
   /** Removes the waiting pushes of the subscription. Returns their bytes. */
   dropPushes(subscription: number): number {
     let bytes = 0;
-    const kept = this.#queue.slice(this.#head).filter((waiting) => {
-      if (waiting.kind !== 'push' || waiting.subscription !== subscription) return true;
-      bytes += waiting.bytes;
-      this.#memory.add(-this.#bytesOf(waiting));
-      return false;
-    });
+    const kept: Outgoing[] = [];
+    for (const waiting of this.#queue.slice(this.#head)) {
+      if (waiting.kind === 'push' && waiting.subscription === subscription) {
+        bytes += waiting.bytes;
+        this.#memory.add(-this.#bytesOf(waiting));
+      } else {
+        kept.push(waiting);
+      }
+    }
     this.#queue.length = 0;
     this.#queue.push(...kept);
     this.#head = 0;
     return bytes;
-  }
-
-  /** Whether the socket holds data that has not left. */
-  get unsent(): boolean {
-    return this.#ws.bufferedAmount > 0;
   }
 
   clear(): void {
@@ -258,14 +281,13 @@ export class Outbox {
     this.#unreportedPushBytes = 0;
   }
 
+  /** Sends as many queued messages as fit into one frame, and at least one. */
   #sendNextFrame(): void {
     const answers: Answer[] = [];
     const pushes = new PushesOfFrame(this.#canMergePushes);
     const bytesMax = Math.min(frameBytesTarget, this.#limits.frameBytesMax);
     let bytes = 0;
-    let revision: number | undefined;
-    // A progress message ends the frame, because its revision covers only the messages before it.
-    while (revision === undefined) {
+    for (;;) {
       const next = this.#queue[this.#head];
       if (next === undefined) break;
       const nextBytes = this.#bytesOf(next);
@@ -273,14 +295,15 @@ export class Outbox {
       bytes += nextBytes;
       this.#head += 1;
       this.#memory.add(-nextBytes);
-      if (next.kind === 'progress') revision = next.revision;
-      else this.#addToFrame(next, answers, pushes);
+      if (next.kind === 'progress') {
+        // A progress message ends the frame, because its revision covers only the messages before it.
+        this.sendNow({ answers, pushes: pushes.all, revision: next.revision });
+        this.#owner.progressSent(next.revision);
+        return;
+      }
+      this.#addToFrame(next, answers, pushes);
     }
-    if (revision === undefined) this.sendNow({ answers, pushes: pushes.all });
-    else {
-      this.sendNow({ answers, pushes: pushes.all, revision });
-      this.#owner.progressSent(revision);
-    }
+    this.sendNow({ answers, pushes: pushes.all });
   }
 
   #addToFrame(next: Exclude<Outgoing, { kind: 'progress' }>, answers: Answer[], pushes: PushesOfFrame): void {
@@ -321,18 +344,15 @@ export class Outbox {
     const { frameBytesMax } = this.#limits;
     // A client cannot ask for less of a snapshot part or of the policies, so these get a higher limit.
     const mayExceedFrame = body.kind === 'snapshot_part' || body.kind === 'access';
-    if (bytes > (mayExceedFrame ? Math.max(frameBytesMax, snapshotPartBytesMax) : frameBytesMax)) {
+    const bytesMax = mayExceedFrame ? Math.max(frameBytesMax, snapshotPartBytesMax) : frameBytesMax;
+    if (bytes > bytesMax) {
       const message = `the response would be about ${bytes} bytes, but a frame is limited to ${frameBytesMax}: request fewer keys at a time`;
-      return {
-        kind: 'answer',
-        request,
-        body: { kind: 'failed', failure: { code: 'LIMIT_EXCEEDED', message } },
-      };
+      return failedAnswer(request, { code: 'LIMIT_EXCEEDED', message });
     }
     const hasValues = body.kind === 'got' || body.kind === 'awaited' || body.kind === 'listed';
     if (!hasValues || this.#memory.hasRoomFor(bytes)) return answer;
     const failure = this.#memory.refusal('TOO_MANY_REQUESTS', `the response needs about ${bytes} bytes`);
-    return { kind: 'answer', request, body: { kind: 'failed', failure } };
+    return failedAnswer(request, failure);
   }
 
   #bytesOf(outgoing: Outgoing): number {
