@@ -38,15 +38,16 @@ export async function claimKey(
   port: ClaimPort,
 ): Promise<Claim> {
   if (as === '') throw new FuturestoreError('INVALID_ARGUMENT', 'the name for a claim must not be empty');
-  // Another round is needed only if another client's claim ends between the two steps.
+  // If another client claims the key between the read and the write, the write fails, and the next round reads the winner.
   for (;;) {
     // A read is cheaper than a write, and nearly all claimants lose.
     const future = await port.get();
     const name = as ?? nameOf(key, port.principal());
     const existingClaim = future?.state === 'resolved' ? future : undefined;
-    // If the key is unclaimed or already ours, continue to the write.
-    const winner = existingClaim === undefined ? name : textOf(existingClaim);
-    if (winner !== name) return { won: false, winner };
+    if (existingClaim !== undefined) {
+      const winner = textOf(existingClaim);
+      if (winner !== name) return { won: false, winner };
+    }
     // A renewal keeps the content type and sensitivity, because otherwise the store would treat it as a different value.
     const attributes = existingClaim && {
       contentType: existingClaim.contentType,
@@ -57,7 +58,7 @@ export async function claimKey(
       return { won: true, winner: name };
     } catch (error) {
       if (!(error instanceof FuturestoreError) || error.code !== 'ALREADY_SETTLED') throw error;
-      // A plain write never equals a sealed value, so a retry would fail in the same way.
+      // The key holds our name, but encrypted. The store never finds the plain name equal to that, so every retry would fail.
       if (existingClaim?.sealed !== undefined) throw error;
     }
   }

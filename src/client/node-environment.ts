@@ -12,23 +12,21 @@ import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { readTokenText } from '../lib/text/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
-import {
-  FuturestoreError,
-  levelSubprotocol,
-  limits,
-  protobufCodec,
-  retryAfterMsOfField,
-} from '../protocol/index.ts';
+import { FuturestoreError, levelSubprotocol, limits, protobufCodec } from '../protocol/index.ts';
 import { Client } from './client.ts';
 import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
 import { endpointProblem } from './endpoints.ts';
-import type { ClientEnvironment, ClientSocket, SocketFailure, SocketHandlers } from './environment.ts';
+import type { ClientEnvironment, ClientSocket, SocketHandlers } from './environment.ts';
+import { NodeSocket } from './node-socket.ts';
+import type { HandshakeProgress } from './node-socket.ts';
 import { loadProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
 import { hostOf, openTunnel, proxyProblem } from './proxy.ts';
 import type { Seals } from './sealed/index.ts';
 import { serverMemoryIn } from './server-memory.ts';
+
+const defaultConnectTimeoutMs = 10_000;
 
 export interface ConnectOptions extends ClientOptions {
   /** The CA of the servers' certificates, as PEM. No other CA is trusted. */
@@ -71,7 +69,7 @@ function connectWith(
   secureContext: () => SecureContext,
   loadSeals: () => Promise<Seals>,
 ): Client {
-  const { connectTimeoutMs = handshakeTimeoutMs, proxy } = options;
+  const { connectTimeoutMs = defaultConnectTimeoutMs, proxy } = options;
   return new Client(options, new NodeEnvironment(secureContext, connectTimeoutMs, loadSeals, proxy));
 }
 
@@ -87,49 +85,29 @@ export interface ProfileOptions extends Omit<ClientOptions, 'endpoints'> {
  * certificate or CA is used from the next connection on.
  */
 export function connectWithProfile(file: string, options: ProfileOptions = {}): Client {
-  const { tokenFile, rememberServersIn, ...rest } = options;
-  const hasToken = tokenFile !== undefined || rest.token !== undefined;
-  const initialProfile = loadProfile(file, hasToken);
+  const { tokenFile, rememberServersIn, ...clientOptions } = options;
+  const { logger } = clientOptions;
+  const hasToken = tokenFile !== undefined || clientOptions.token !== undefined;
+  const profile = loadProfile(file, hasToken);
   // The files are read again later, when the program may have another working directory.
   const profilePath = resolve(file);
-  const tokenPath = tokenFile === undefined ? initialProfile.tokenFile : resolve(tokenFile);
-  const { login } = initialProfile;
-  // A token file takes precedence over the `token` option, and that over the profile's console login.
-  const loginToken = login && (async (): Promise<string> => (await consoleToken(login)).token);
-  const token =
-    tokenPath === undefined ? (rest.token ?? loginToken) : (): Promise<string> => readToken(tokenPath);
-  const credentialsOf = ({ ca, cert, key }: Profile): Credentials => ({
-    ca,
-    ...(cert !== undefined && { cert }),
-    ...(key !== undefined && { key }),
-    ...(token !== undefined && { token }),
-  });
+  const reloadProfile = (): Profile => loadProfile(profilePath, hasToken);
+  const token = tokenSourceOf(profile, tokenFile, clientOptions.token);
   try {
-    let loadedJson = JSON.stringify(initialProfile);
-    let secureContext = secureContextOf(credentialsOf(initialProfile));
-    const currentSecureContext = (): SecureContext => {
-      try {
-        const currentProfile = loadProfile(profilePath, hasToken);
-        if (JSON.stringify(currentProfile) === loadedJson) return secureContext;
-        secureContext = secureContextOf(credentialsOf(currentProfile));
-        loadedJson = JSON.stringify(currentProfile);
-      } catch (error) {
-        // Perhaps only one of the files has been replaced yet. The next connection reads them again.
-        rest.logger?.warn({ err: error }, 'failed to reload the profile: using the previous certificate');
-      }
-      return secureContext;
-    };
-    const { endpoints, proxy, learnServers = true } = initialProfile;
-    const route = {
-      endpoints,
-      ...(proxy !== undefined && { proxy }),
-      ...(learnServers &&
-        rememberServersIn !== undefined && {
-          serverMemory: serverMemoryIn(resolve(rememberServersIn), initialProfile, rest.logger),
-        }),
-    };
+    const currentSecureContext = reloadingSecureContext(profile, reloadProfile, token, logger);
+    const { endpoints, proxy, learnServers = true } = profile;
+    const serverMemory =
+      learnServers && rememberServersIn !== undefined
+        ? serverMemoryIn(resolve(rememberServersIn), profile, logger)
+        : undefined;
     return connectWith(
-      { ...rest, ...route, ...(token !== undefined && { token }) },
+      {
+        ...clientOptions,
+        endpoints,
+        ...(proxy !== undefined && { proxy }),
+        ...(serverMemory !== undefined && { serverMemory }),
+        ...(token !== undefined && { token }),
+      },
       currentSecureContext,
       async () => (await import('./seal-files.ts')).sealsOfProfile(profilePath),
     );
@@ -137,6 +115,19 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
     if (!(error instanceof FuturestoreError)) throw error;
     throw new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${error.message}`, { cause: error });
   }
+}
+
+/** A token file takes precedence, then the `token` option, and then the profile's console login. */
+function tokenSourceOf(
+  profile: Profile,
+  tokenFileOption: string | undefined,
+  tokenOption: ClientOptions['token'],
+): ClientOptions['token'] {
+  const tokenPath = tokenFileOption === undefined ? profile.tokenFile : resolve(tokenFileOption);
+  if (tokenPath !== undefined) return (): Promise<string> => readToken(tokenPath);
+  const { login } = profile;
+  const loginToken = login && (async (): Promise<string> => (await consoleToken(login)).token);
+  return tokenOption ?? loginToken;
 }
 
 async function readToken(path: string): Promise<string> {
@@ -155,13 +146,32 @@ async function readToken(path: string): Promise<string> {
   }
 }
 
-const handshakeTimeoutMs = 10_000;
-/** How long the server may take to answer a close frame. */
-const closeTimeoutMs = 1_000;
-/** When the socket has less than this to send, the client may send more. */
-const drainedBelowBytes = 1024 * 1024;
+/** Returns a function that reloads the profile at each call, and builds a new TLS context only if the profile has changed. */
+function reloadingSecureContext(
+  initialProfile: Profile,
+  reloadProfile: () => Profile,
+  token: ClientOptions['token'],
+  logger: ClientOptions['logger'],
+): () => SecureContext {
+  let loadedJson = JSON.stringify(initialProfile);
+  let secureContext = secureContextOf({ ...initialProfile, token });
+  return () => {
+    try {
+      const profile = reloadProfile();
+      if (JSON.stringify(profile) === loadedJson) return secureContext;
+      secureContext = secureContextOf({ ...profile, token });
+      loadedJson = JSON.stringify(profile);
+    } catch (error) {
+      // Perhaps only one of the files has been replaced yet. The next connection reads them again.
+      logger?.warn({ err: error }, 'failed to reload the profile: using the previous certificate');
+    }
+    return secureContext;
+  };
+}
 
-type Credentials = Pick<ConnectOptions, 'ca' | 'cert' | 'key' | 'token'>;
+interface Credentials extends Pick<ConnectOptions, 'ca' | 'cert' | 'key'> {
+  readonly token?: ClientOptions['token'] | undefined;
+}
 
 function secureContextOf({ ca, cert, key, token }: Credentials): SecureContext {
   const hasCertAndKey = cert !== undefined && key !== undefined;
@@ -187,13 +197,14 @@ function secureContextOf({ ca, cert, key, token }: Credentials): SecureContext {
 class NodeEnvironment implements ClientEnvironment {
   readonly codec = protobufCodec;
   readonly #secureContext: () => SecureContext;
-  #lastContext: SecureContext | undefined;
   readonly #handshakeTimeoutMs: number;
   readonly #proxy: string | undefined;
   readonly #loadSeals: () => Promise<Seals>;
   #seals: Promise<Seals> | undefined;
   /** The last TLS ticket of each endpoint. A resumed handshake costs the server half as much. */
   readonly #tickets = new Map<string, Buffer>();
+  /** The context under which `#tickets` were issued. */
+  #ticketsContext: SecureContext | undefined;
 
   constructor(
     secureContext: () => SecureContext,
@@ -224,11 +235,12 @@ class NodeEnvironment implements ClientEnvironment {
         done(error);
       }
     };
-    // A direct socket is returned at once. One through a proxy is passed to `done` when the tunnel is open.
-    const createConnection = (_options: unknown, done: ConnectCallback): TLSSocket | undefined =>
-      proxy === undefined
-        ? this.#openTls(endpoint, progress, handlers)
-        : void connectThroughProxy(proxy, done);
+    const createConnection = (_options: unknown, done: ConnectCallback): TLSSocket | undefined => {
+      if (proxy === undefined) return this.#openTls(endpoint, progress, handlers);
+      // The socket is passed to `done` instead, once the tunnel is open.
+      void connectThroughProxy(proxy, done);
+      return undefined;
+    };
     const socket = new WebSocket(endpoint, [this.codec.subprotocol, levelSubprotocol], {
       // Node.js also accepts the connection through the callback, which the types of ws leave out.
       createConnection: createConnection as unknown as () => TLSSocket,
@@ -253,8 +265,8 @@ class NodeEnvironment implements ClientEnvironment {
     const host = hostOf(url);
     const secureContext = this.#secureContext();
     // A session ticket resumes the identity of the old certificate, so it must not be used with a new one.
-    if (this.#lastContext !== secureContext) this.#tickets.clear();
-    this.#lastContext = secureContext;
+    if (this.#ticketsContext !== secureContext) this.#tickets.clear();
+    this.#ticketsContext = secureContext;
     const session = this.#tickets.get(endpoint);
     const socket = connectTls({
       host,
@@ -264,7 +276,7 @@ class NodeEnvironment implements ClientEnvironment {
       secureContext,
       rejectUnauthorized: true,
       ...(tunnel !== undefined && { socket: tunnel }),
-      ...(session === undefined ? {} : { session }),
+      ...(session !== undefined && { session }),
     });
     socket.once('connect', () => {
       handlers.onActivity();
@@ -273,7 +285,7 @@ class NodeEnvironment implements ClientEnvironment {
       progress.secured = true;
     });
     socket.on('session', (ticket: Buffer) => {
-      if (this.#lastContext === secureContext) this.#tickets.set(endpoint, ticket);
+      if (this.#ticketsContext === secureContext) this.#tickets.set(endpoint, ticket);
     });
     return socket;
   }
@@ -308,148 +320,3 @@ const zeroMask = (mask: Buffer): void => {
 };
 
 type ConnectCallback = (error: unknown, socket?: TLSSocket) => void;
-
-interface HandshakeProgress {
-  /** The TLS handshake is done on this side. With TLS 1.3 the server may still refuse the client's certificate. */
-  secured: boolean;
-}
-
-class NodeSocket implements ClientSocket {
-  readonly #socket: WebSocket;
-  readonly #handlers: SocketHandlers;
-  #failure: SocketFailure | undefined;
-  #isBufferFull = false;
-  #closeTimer: NodeJS.Timeout | undefined;
-  readonly #onSent = (): void => {
-    if (!this.#isBufferFull || this.#socket.bufferedAmount > drainedBelowBytes) return;
-    this.#isBufferFull = false;
-    this.#handlers.onDrain();
-  };
-
-  constructor(socket: WebSocket, handlers: SocketHandlers, progress: HandshakeProgress) {
-    this.#socket = socket;
-    this.#handlers = handlers;
-    let opened = false;
-    socket.on('open', () => {
-      opened = true;
-      handlers.onOpen();
-    });
-    socket.on('message', (data, binary) => {
-      // Always true with the default binaryType.
-      if (Buffer.isBuffer(data)) handlers.onMessage(data, binary);
-    });
-    socket.on('ping', () => {
-      handlers.onActivity();
-    });
-    socket.on('unexpected-response', (request, response) => {
-      this.#failure = failureOfStatus(response.statusCode ?? 0, response.headers['retry-after']);
-      request.destroy();
-      socket.terminate();
-    });
-    socket.on('error', (error) => {
-      this.#failure ??= failureOf(error, progress.secured && !opened);
-    });
-    socket.on('close', (code, reason) => {
-      clearTimeout(this.#closeTimer);
-      // A close code from the server says more than an error that may have followed it.
-      const failure = code === abnormalClosure ? this.#failure : undefined;
-      handlers.onClose(code, reason.toString(), failure);
-    });
-  }
-
-  get bufferedBytes(): number {
-    return this.#socket.bufferedAmount;
-  }
-
-  send(bytes: Uint8Array): void {
-    if (this.#socket.readyState !== WebSocket.OPEN) return;
-    this.#socket.send(bytes, { binary: true }, this.#onSent);
-    this.#isBufferFull ||= this.#socket.bufferedAmount > drainedBelowBytes;
-  }
-
-  close(code: number, reason: string): void {
-    this.#socket.close(code, reason);
-    this.#closeTimer ??= setTimeout(() => {
-      this.#socket.terminate();
-    }, closeTimeoutMs);
-  }
-
-  terminate(): void {
-    this.#socket.terminate();
-  }
-}
-
-/** The code that ws reports if there was no close frame. */
-const abnormalClosure = 1006;
-
-/** OpenSSL's codes for the alerts with which a server refuses a client's certificate. */
-const identityRefusedCodes: ReadonlySet<string> = new Set([
-  'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED',
-  'ERR_SSL_TLSV1_ALERT_UNKNOWN_CA',
-  'ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE',
-  'ERR_SSL_SSL/TLS_ALERT_BAD_CERTIFICATE',
-  'ERR_SSL_SSLV3_ALERT_CERTIFICATE_UNKNOWN',
-  'ERR_SSL_SSL/TLS_ALERT_CERTIFICATE_UNKNOWN',
-  'ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED',
-  'ERR_SSL_SSL/TLS_ALERT_CERTIFICATE_EXPIRED',
-  'ERR_SSL_SSLV3_ALERT_CERTIFICATE_REVOKED',
-  'ERR_SSL_SSL/TLS_ALERT_CERTIFICATE_REVOKED',
-  'ERR_SSL_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE',
-  'ERR_SSL_SSL/TLS_ALERT_UNSUPPORTED_CERTIFICATE',
-  'ERR_SSL_TLSV1_ALERT_ACCESS_DENIED',
-]);
-
-/** Node's codes for an invalid certificate of a server. */
-const serverUntrustedCodes: ReadonlySet<string> = new Set([
-  'UNABLE_TO_GET_ISSUER_CERT',
-  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
-  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
-  'SELF_SIGNED_CERT_IN_CHAIN',
-  'DEPTH_ZERO_SELF_SIGNED_CERT',
-  'CERT_SIGNATURE_FAILURE',
-  'CERT_NOT_YET_VALID',
-  'CERT_HAS_EXPIRED',
-  'CERT_REVOKED',
-  'CERT_UNTRUSTED',
-  'CERT_REJECTED',
-  'CERT_CHAIN_TOO_LONG',
-  'INVALID_CA',
-  'INVALID_PURPOSE',
-  'PATH_LENGTH_EXCEEDED',
-  'HOSTNAME_MISMATCH',
-  'ERR_TLS_CERT_ALTNAME_INVALID',
-]);
-
-function dateAdvice(code: string): string | undefined {
-  const clock = `this machine's clock (${new Date().toISOString()})`;
-  if (code === 'CERT_NOT_YET_VALID')
-    return `the server's certificate is not valid yet according to ${clock}; check the clocks of both machines`;
-  if (code === 'CERT_HAS_EXPIRED')
-    return `the server's certificate, or its CA, has expired according to ${clock}; check the clock, and renew the certificate (futurestore cert renew)`;
-  return undefined;
-}
-
-/** Classifies a socket error. `awaitingUpgrade`: the TLS handshake was done, but the WebSocket was not open yet. */
-function failureOf(error: Error, awaitingUpgrade: boolean): SocketFailure {
-  const code = 'code' in error ? String(error.code) : '';
-  const text = error.message === '' ? code : error.message;
-  if (identityRefusedCodes.has(code)) return { kind: 'identity_refused', text: code };
-  if (serverUntrustedCodes.has(code)) {
-    const advice = dateAdvice(code);
-    return { kind: 'server_untrusted', text, ...(advice !== undefined && { advice }) };
-  }
-  if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'HPE_INVALID_CONSTANT') {
-    return { kind: 'not_futurestore', text: code };
-  }
-  if (awaitingUpgrade && (code === 'ECONNRESET' || code === 'EPIPE')) return { kind: 'dropped', text };
-  return { kind: 'unreachable', text };
-}
-
-function failureOfStatus(status: number, retryAfter: string | undefined): SocketFailure {
-  const text = `the server answered with HTTP status ${String(status)}`;
-  if (status === 401 || status === 403) return { kind: 'identity_refused', text };
-  // Overload and server errors may pass. Any other status means that this is not a server of ours.
-  if (status >= 500 || status === 429)
-    return { kind: 'unreachable', text, retryAfterMs: retryAfterMsOfField(retryAfter) };
-  return { kind: 'not_futurestore', text };
-}

@@ -11,7 +11,7 @@ export const upgradedFile = (text: string, document: PolicyDocument): string => 
       const missing = missingPatterns(rule);
       if (missing.length === 0) continue;
       const path = ['policies', name, index, 'on'];
-      const on = file.getIn(path, true);
+      const on = file.getIn(path, /* keepScalar */ true);
       if (isScalar(on)) file.setIn(path, [on.value, ...missing]);
       else if (isSeq(on)) for (const pattern of missing) on.add(file.createNode(pattern));
     }
@@ -34,12 +34,11 @@ export const fileWithRole = (
       ['policies', role],
       roleRules[role].map((rule) => file.createNode(rule, { flow: true })),
     );
-  const bindings = file.get('bindings', true);
+  const bindings = file.get('bindings', /* keepScalar */ true);
   if (!isSeq(bindings)) throw new Error('the bindings of the policy file are not a plain list');
-  // The YAML nodes and the parsed bindings have the same order, so each node is tested by the parsed binding at its index.
-  const otherBindings = bindings.items.filter(
-    (_, index) => !before.bindings.slice(index, index + 1).some((binding) => isBindingOf(binding, user)),
-  );
+  // The YAML nodes and the parsed bindings have the same order. Reusing the other users' nodes preserves their comments.
+  const isUserBindingAt = before.bindings.map((binding) => isBindingOf(binding, user));
+  const otherBindings = bindings.items.filter((_, index) => !isUserBindingAt[index]);
   const userBindings = withRole(before, user, role).bindings.filter((binding) => isBindingOf(binding, user));
   bindings.items = [
     ...otherBindings,

@@ -59,7 +59,7 @@ const attemptsMax = 10;
 
 export class Seals {
   readonly #credentials: () => SealCredentials;
-  #cachedIdentity: { readonly pem: string; readonly own: OwnIdentity } | undefined;
+  #cache: { readonly certAndKey: string; readonly identity: OwnIdentity } | undefined;
 
   constructor(credentials: () => SealCredentials) {
     this.#credentials = credentials;
@@ -91,16 +91,15 @@ export class Seals {
     if (envelope === undefined) return unopened(`has a damaged sealed value: ${advice}`);
     const { label, jwe } = envelope;
     const identity = this.#identity();
-    const readers = `is sealed for ${readersText(label.for)}`;
+    const sealedForText = `is sealed for ${readersText(label.for)}`;
     if (identity === undefined)
-      return unopened(`${readers}, and this client has no certificate: use a profile that has one`);
+      return unopened(`${sealedForText}, and this client has no certificate: use a profile that has one`);
     if (!isEncryptedFor(jwe, identity)) {
-      const name = identity.names.find((one) => label.for.includes(one));
-      return unopened(
-        name === undefined
-          ? `${readers}, and not for ${identity.names[0] ?? 'this client'}: add it to the readers, and ${advice}`
-          : `${readers}, but for an earlier key of ${name}: ${advice}`,
-      );
+      const listedName = identity.names.find((name) => label.for.includes(name));
+      if (listedName !== undefined)
+        return unopened(`${sealedForText}, but for an earlier key of ${listedName}: ${advice}`);
+      const ownName = identity.names[0] ?? 'this client';
+      return unopened(`${sealedForText}, and not for ${ownName}: add it to the readers, and ${advice}`);
     }
     if (label.key !== key || label.generation !== generation)
       return unopened(
@@ -117,53 +116,55 @@ export class Seals {
   /**
    * Resolves a key with a value that only these readers can open. The same value for the same readers changes nothing. `selectors`: node
    * names, or certificate extensions such as role=web.
+   *
+   * Each attempt reads the key, seals the value for the generation that the write should get, and writes it if the key is unchanged. There
+   * are two reasons for another attempt:
+   * - Another client changed the key first, so the write failed.
+   * - The write succeeded, but in an unexpected generation. No reader can open such a misplaced value, so it must be superseded.
    */
   async resolve(operation: Resolve, selectors: readonly string[], port: SealPort): Promise<SealedResult> {
     const readers = await findReaders(selectors, this.#credentials().trust(), port);
     const sealedFor = readers.map(({ name }) => name);
     const { key, preconditions } = operation;
-    /** An earlier attempt that landed in another generation than it was sealed for, so that no reader can open it. */
     let misplacedWrite: OperationResult | undefined;
-    // Read the key, predict the generation, seal for it, and write on condition that the key is unchanged. Repeat if either was wrong.
     for (let attempt = 1; ; attempt += 1) {
       try {
-        const found = await port.get(key);
-        // The key has changed again since the misplaced write, so there is nothing left to repair.
-        if (misplacedWrite !== undefined && found?.revision !== misplacedWrite.revision)
+        const existing = await port.get(key);
+        // A misplaced value that has since been replaced or deleted needs no repair.
+        if (misplacedWrite !== undefined && existing?.revision !== misplacedWrite.revision)
           return { ...misplacedWrite, sealedFor };
-        // A trial with the longest generation number. It throws for an oversized value before the key is declared, so nothing is left
-        // behind.
-        if (found === undefined && mayBeTooLong(operation, readers))
-          await this.#seal(operation, Number.MAX_SAFE_INTEGER, readers);
-        // Predict the generation: an equal value or a pending future keeps it, and anything else starts the next.
-        const present = found ?? (await declareAbsentKey(operation, port));
-        const isSame = this.#hasSameValueAndReaders(present, operation, readers);
-        const generation =
-          isSame || present.state === 'pending' ? present.generation : present.generation + 1;
-        const result = await port.write({
+        const isRepair = misplacedWrite !== undefined;
+
+        let current: KeyState | undefined = existing;
+        if (current === undefined) {
+          // The size is checked first, so that an oversized value leaves no pending key behind.
+          if (mayBeTooLong(operation, readers)) await this.#refuseIfTooLong(operation, readers);
+          current = await declareToLearnGeneration(operation, port);
+        }
+
+        const isUnchanged = this.#hasSameValueAndReaders(current, operation, readers);
+        const keepsGeneration = isUnchanged || current.state === 'pending';
+        const expectedGeneration = keepsGeneration ? current.generation : current.generation + 1;
+        // Sealing again would give different bytes, which the store would treat as a new value.
+        const reusableEnvelope = isUnchanged ? current.value : undefined;
+        const envelope = reusableEnvelope ?? (await this.#seal(operation, expectedGeneration, readers));
+
+        // After our own declaration or misplaced write, the caller's preconditions have been checked, and may no longer hold.
+        const hasWrittenKey = existing === undefined || isRepair;
+        const result: OperationResult = await port.write({
           ...operation,
-          value:
-            isSame && present.value !== undefined
-              ? present.value
-              : await this.#seal(operation, generation, readers),
+          value: envelope,
           contentType: sealedContentType,
           sensitive: true,
-          supersede: operation.supersede || misplacedWrite !== undefined,
-          preconditions:
-            // The caller's conditions apply only to the first write, which may have been the declaration or the misplaced one.
-            misplacedWrite === undefined && found !== undefined
-              ? withRevision(preconditions, found.revision)
-              : { ifRevision: present.revision },
+          supersede: operation.supersede || isRepair,
+          preconditions: hasWrittenKey
+            ? { ifRevision: current.revision }
+            : withRevision(preconditions, current.revision),
         });
-        if (result.generation === generation) return { ...result, sealedFor };
+        if (result.generation === expectedGeneration) return { ...result, sealedFor };
         misplacedWrite = result;
       } catch (error) {
-        // Without conditions from the caller, only the one added here can have failed: another client has changed the key.
-        const lostRace =
-          error instanceof FuturestoreError &&
-          error.code === 'PRECONDITION_FAILED' &&
-          Object.keys(preconditions).length === 0;
-        if (!lostRace || attempt === attemptsMax) throw error;
+        if (!isLostRace(error, preconditions) || attempt === attemptsMax) throw error;
       }
     }
   }
@@ -190,14 +191,19 @@ export class Seals {
   /** Whether `resolve` would change nothing. */
   async isResolved(operation: Resolve, selectors: readonly string[], port: SealPort): Promise<boolean> {
     const readers = await findReaders(selectors, this.#credentials().trust(), port);
-    const present = await port.get(operation.key);
-    return present !== undefined && this.#hasSameValueAndReaders(present, operation, readers);
+    const current = await port.get(operation.key);
+    return current !== undefined && this.#hasSameValueAndReaders(current, operation, readers);
   }
 
-  #hasSameValueAndReaders(present: KeyState, operation: Resolve, readers: readonly Reader[]): boolean {
-    if (present.state !== 'resolved' || present.contentType !== sealedContentType) return false;
-    const label = present.value && readEnvelope(present.value)?.label;
-    return label?.mark !== undefined && label.mark === this.#markOf(operation, present.generation, readers);
+  #hasSameValueAndReaders(current: KeyState, operation: Resolve, readers: readonly Reader[]): boolean {
+    if (current.state !== 'resolved' || current.contentType !== sealedContentType) return false;
+    const label = current.value && readEnvelope(current.value)?.label;
+    return label?.mark !== undefined && label.mark === this.#markOf(operation, current.generation, readers);
+  }
+
+  /** Seals the value with the longest possible generation number, only to see whether that throws VALUE_TOO_LARGE. */
+  #refuseIfTooLong(operation: Resolve, readers: readonly Reader[]): Promise<unknown> {
+    return this.#seal(operation, Number.MAX_SAFE_INTEGER, readers);
   }
 
   async #seal(operation: Resolve, generation: number, readers: readonly Reader[]): Promise<Uint8Array> {
@@ -239,18 +245,18 @@ export class Seals {
     const { cert, key: pem } = this.#credentials();
     if (cert === undefined || pem === undefined) return undefined;
     const certAndKey = cert + pem;
-    if (this.#cachedIdentity?.pem !== certAndKey) {
+    if (this.#cache?.certAndKey !== certAndKey) {
       const key = createPrivateKey(pem);
       const secret = createHmac('sha256', key.export({ type: 'pkcs8', format: 'der' }))
         .update('futurestore: marks of sealed values')
         .digest();
       const names = namesIn(new X509Certificate(cert));
-      this.#cachedIdentity = {
-        pem: certAndKey,
-        own: { key, id: keyIdOf(createPublicKey(key)), names, secret },
+      this.#cache = {
+        certAndKey,
+        identity: { key, id: keyIdOf(createPublicKey(key)), names, secret },
       };
     }
-    return this.#cachedIdentity.own;
+    return this.#cache.identity;
   }
 }
 
@@ -263,15 +269,21 @@ const mayBeTooLong = ({ value }: Resolve, readers: readonly Reader[]): boolean =
 
 type KeyState = Pick<Future, 'state' | 'generation' | 'revision' | 'contentType' | 'value'>;
 
-/** `ifRevision` cannot be combined with `ifAbsent`, which will fail anyway. */
+/** Whether another client changed the key first. That is certain only if the failed precondition cannot have been the caller's. */
+const isLostRace = (error: unknown, callerPreconditions: Preconditions): boolean =>
+  error instanceof FuturestoreError &&
+  error.code === 'PRECONDITION_FAILED' &&
+  Object.keys(callerPreconditions).length === 0;
+
+/** Adds an existing key's revision to the caller's conditions. `ifAbsent` cannot be combined with it, and fails for that key anyway. */
 const withRevision = (conditions: Preconditions, ifRevision: number): Preconditions =>
   conditions.ifAbsent === true ? conditions : { ifRevision, ...conditions };
 
-/**
- * Declares an absent key to learn its next generation, since it may have had earlier ones. This also checks the caller's
- * conditions, which no longer hold afterwards.
- */
-const declareAbsentKey = async ({ key, preconditions }: Resolve, port: SealPort): Promise<KeyState> => {
+/** Declares an absent key, under the caller's preconditions. Its generation cannot be predicted, because it may have had earlier ones. */
+const declareToLearnGeneration = async (
+  { key, preconditions }: Resolve,
+  port: SealPort,
+): Promise<KeyState> => {
   const { generation, revision } = await port.write({
     kind: 'declare',
     key,

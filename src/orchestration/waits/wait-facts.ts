@@ -1,15 +1,20 @@
 /**
  * The graph of who waits for whom, from which deadlocks are detected. It is updated as waiting records and futures change.
  *
- * In a waiting record, a client lists its waits and the keys that it owes (has yet to publish). A node here is a vertex, not a machine: an
- * integer, where 0 means none. It is live, that is, can still be satisfied, if at least `needed` of its inputs are. There are four kinds:
+ * In a waiting record, a client lists its waits and the keys that it owes (has yet to publish). A client that awaits `(a and b) or c`,
+ * then awaits `d`, and then publishes `url`, adds these nodes to the graph. Inputs are on the left:
  *
- * - A key needs one of its gates, if it is pending and its producer owes it. Any other key is live.
- * - A gate needs all the waits that a client must finish before it publishes an owed key.
- * - A wait needs one of its alternative sets, or `atLeast` of them.
+ *   key a ─┬─ set ─┬─ wait ─┬─ gate ── key url
+ *   key b ─┘       │        │
+ *   key c ─── set ─┘        │
+ *   key d ─────────── wait ─┘
+ *
+ * A node is live (can still be satisfied) if at least `needed` of its inputs are live:
+ *
  * - A set needs all of its keys.
- *
- * Gates and sets are a record's inner nodes.
+ * - A wait needs one of its sets, or `atLeast` of them. Most waits have a single set, and take its keys as direct inputs.
+ * - A gate needs all the waits that come before an owed key.
+ * - A pending key that its producer owes needs one of its gates. Any other key is always live.
  */
 import assert from 'node:assert/strict';
 import type { Future } from '../../protocol/index.ts';
@@ -26,6 +31,14 @@ type WaitOptions = Pick<SetsWait, 'atLeast' | 'leastGeneration'>;
 /** The kind of the nodes that stand for keys. All others belong to a record. */
 export const keyKind = 1;
 
+/** Nodes are numbered from 1. */
+const noNode = 0;
+/** The `needed` of a node that is live whatever its inputs are. */
+const noneNeeded = 0;
+
+const isSameList = (one: readonly number[], other: readonly number[]): boolean =>
+  one.length === other.length && one.every((node, index) => node === other[index]);
+
 export class WaitFacts {
   readonly graph = new Dependencies();
   readonly records = new Map<string, KnownRecord>();
@@ -37,22 +50,22 @@ export class WaitFacts {
 
   /** Adds a record, or replaces it. */
   setRecord(stored: StoredRecord): void {
-    const before = this.records.get(stored.key);
-    const known = new KnownRecord(stored);
-    this.records.set(stored.key, known);
-    known.waitNodes = stored.record.waits.map((wait) => this.#addWait(known, wait));
-    this.#addOwedKeys(known, stored.record);
-    known.trimArrays();
-    // The old version is removed last, so that keys which both versions name keep their known state.
-    if (before !== undefined) this.#remove(before);
+    const previous = this.records.get(stored.key);
+    const record = new KnownRecord(stored);
+    this.records.set(stored.key, record);
+    record.waitNodes = stored.record.waits.map((wait) => this.#addWait(record, wait));
+    this.#addOwedKeys(record, stored.record);
+    record.trimArrays();
+    // The old version is removed last, so that keys which both versions name keep their state.
+    if (previous !== undefined) this.#removeFromGraph(previous);
   }
 
   /** Returns whether the record existed. */
   removeRecord(key: string): boolean {
-    const known = this.records.get(key);
-    if (known === undefined) return false;
+    const record = this.records.get(key);
+    if (record === undefined) return false;
     this.records.delete(key);
-    this.#remove(known);
+    this.#removeFromGraph(record);
     return true;
   }
 
@@ -60,17 +73,17 @@ export class WaitFacts {
   setFuture(name: string, revision: number, future: FutureState | undefined): boolean {
     const key = this.keys.get(name);
     if (key === undefined || revision < key.revision) return false;
-    const { state, generation } = key;
+    const wasRejected = key.state === 'rejected';
+    const previousGeneration = key.generation;
     const changedNodesBefore = this.graph.changed.length;
     key.revision = revision;
     key.state = future?.state ?? 'absent';
     key.generation = future?.generation ?? 0;
     key.producer = future?.state === 'pending' ? future.producer : '';
     this.#linkToProducer(key);
-    const wasRejected = state === 'rejected';
     const isRejected = key.state === 'rejected';
-    if (wasRejected !== isRejected || (isRejected && generation !== key.generation))
-      this.#updateWaitsFor(key);
+    const isRejectedInNewGeneration = isRejected && key.generation !== previousGeneration;
+    if (wasRejected !== isRejected || isRejectedInNewGeneration) this.#updateWaitsFor(key);
     return this.graph.changed.length > changedNodesBefore;
   }
 
@@ -86,6 +99,7 @@ export class WaitFacts {
     return node;
   }
 
+  /** Adds a set or a gate. */
   #addAllOfNode(record: KnownRecord, inputs: readonly number[]): number {
     const node = this.#addNode(record, inputs.length);
     this.graph.setInputs(node, inputs);
@@ -93,10 +107,10 @@ export class WaitFacts {
     return node;
   }
 
-  #keyNamed(name: string): NamedKey {
+  #getOrAddKey(name: string): NamedKey {
     const existing = this.keys.get(name);
     if (existing !== undefined) return existing;
-    const node = this.graph.addNode(0, keyKind);
+    const node = this.graph.addNode(noneNeeded, keyKind);
     const key = new NamedKey(name, node);
     this.subjects[node] = key;
     this.keys.set(name, key);
@@ -104,7 +118,7 @@ export class WaitFacts {
   }
 
   #addWait(record: KnownRecord, wait: Wait): number {
-    const node = this.#addNode(record, 0);
+    const node = this.#addNode(record, noneNeeded);
     // Any client could publish a matching key, so a pattern wait is always live.
     if (wait.kind === 'pattern') {
       this.patternWaits.set(node, wait);
@@ -117,43 +131,36 @@ export class WaitFacts {
         ...(leastGeneration !== undefined && { leastGeneration }),
       });
     }
-    const sets = wait.sets.map((set) => set.map((name) => this.#keyNamed(name).node));
+    const sets = wait.sets.map((set) => set.map((name) => this.#getOrAddKey(name).node));
     const [firstSet = []] = sets;
-    // Nearly all waits have one set, and then need no node for it.
-    this.graph.setInputs(
-      node,
-      sets.length === 1 ? firstSet : sets.map((set) => this.#addAllOfNode(record, set)),
-    );
+    const inputs = sets.length === 1 ? firstSet : sets.map((set) => this.#addAllOfNode(record, set));
+    this.graph.setInputs(node, inputs);
     this.#updateNeeded(node);
     return node;
   }
 
-  /**
-   * Gives each owed key its gate. `after` has the indexes of the waits before it. A single wait is its own gate, and equal gates are
-   * shared.
-   */
+  /** Gives each owed key its gate. Keys that come after the same waits share one. */
   #addOwedKeys(record: KnownRecord, { waits, owes }: WaitingRecord): void {
     const allWaitIndexes = waits.map((_, index) => index);
-    const gates = new Map<string, number>();
+    const gatesByWaits = new Map<string, number>();
     for (const { key: name, after = allWaitIndexes } of owes) {
-      const indexes = [...new Set(after)].sort((a, b) => a - b);
-      const [first = 0] = indexes;
-      const id = indexes.join();
-      const gate =
-        gates.get(id) ??
-        (indexes.length === 1
-          ? (record.waitNodes[first] ?? 0)
-          : this.#addAllOfNode(
-              record,
-              indexes.map((index) => record.waitNodes[index] ?? 0),
-            ));
-      gates.set(id, gate);
-      const key = this.#keyNamed(name);
+      const waitIndexes = [...new Set(after)].sort((a, b) => a - b);
+      const waitsId = waitIndexes.join();
+      const gate = gatesByWaits.get(waitsId) ?? this.#addGate(record, waitIndexes);
+      gatesByWaits.set(waitsId, gate);
+      const key = this.#getOrAddKey(name);
       record.owedKeys.push(key);
       record.gates.push(gate);
       key.allGates = [...key.allGates, gate];
       this.#linkToProducer(key);
     }
+  }
+
+  #addGate(record: KnownRecord, waitIndexes: readonly number[]): number {
+    const waitNodes = waitIndexes.map((index) => record.waitNodes[index] ?? noNode);
+    // A single wait serves as the gate itself.
+    if (waitNodes.length === 1) return waitNodes[0] ?? noNode;
+    return this.#addAllOfNode(record, waitNodes);
   }
 
   /**
@@ -165,30 +172,23 @@ export class WaitFacts {
       .filter((gate) => key.state === 'pending' && this.recordOf(gate).principal === key.producer)
       .sort((a, b) => (this.recordOf(a).key < this.recordOf(b).key ? -1 : 1));
     const [first] = producerGates;
-    // Share the string, to save memory.
+    // The two strings are already equal. Keeping only the record's copy saves memory.
     if (first !== undefined) key.producer = this.recordOf(first).principal;
-    const existing = this.graph.inputsOf(key.node);
-    if (
-      existing.length === producerGates.length &&
-      existing.every((gate, index) => gate === producerGates[index])
-    )
-      return;
+    if (isSameList(this.graph.inputsOf(key.node), producerGates)) return;
     this.graph.setInputs(key.node, producerGates);
-    this.graph.setNeeded(key.node, Math.min(producerGates.length, 1));
+    this.graph.setNeeded(key.node, producerGates.length > 0 ? 1 : noneNeeded);
   }
 
   #updateWaitsFor(key: NamedKey): void {
     for (const node of this.graph.outputsOf(key.node)) {
       const isWait = this.recordOf(node).waitNodes.includes(node);
       // Otherwise the node is a set, whose only output is its wait.
-      this.#updateNeeded(isWait ? node : (this.graph.outputsOf(node)[0] ?? 0));
+      this.#updateNeeded(isWait ? node : (this.graph.outputsOf(node)[0] ?? noNode));
     }
   }
 
   /**
-   * Computes how many live inputs the wait needs. A rejected key ends the wait, which unblocks it just as a value would. A wait
-   * with `atLeast` ends only when too few sets remain. Until then, each set with a rejected key counts as live, and the wait needs
-   * one more.
+   * Computes how many live inputs the wait needs. A wait that a rejected key has ended needs none, because its client is no longer blocked.
    */
   #updateNeeded(wait: number): void {
     const graph = this.graph;
@@ -198,9 +198,9 @@ export class WaitFacts {
       return key instanceof NamedKey && key.state === 'rejected' && key.generation >= leastGeneration;
     };
     const inputs = graph.inputsOf(wait);
-    // A wait with a single set has that set's keys as its direct inputs.
-    if (this.subjects[inputs[0] ?? 0] instanceof NamedKey) {
-      graph.setNeeded(wait, inputs.some(isRejected) ? 0 : inputs.length);
+    const hasSingleSet = this.subjects[inputs[0] ?? noNode] instanceof NamedKey;
+    if (hasSingleSet) {
+      graph.setNeeded(wait, inputs.some(isRejected) ? noneNeeded : inputs.length);
       return;
     }
     let rejected = 0;
@@ -208,21 +208,24 @@ export class WaitFacts {
       const keys = graph.inputsOf(set);
       const hasRejected = keys.some(isRejected);
       if (hasRejected) rejected += 1;
-      graph.setNeeded(set, hasRejected ? 0 : keys.length);
+      graph.setNeeded(set, hasRejected ? noneNeeded : keys.length);
     }
+    // Any rejection ends an ordinary wait. A wait with `atLeast` ends only when too few sets remain.
     const ended = atLeast === undefined ? rejected > 0 : inputs.length - rejected < atLeast;
+    // The rejected sets were made live above, but do not help the wait. So "at least 2" with 1 rejected set needs 3 live sets.
     graph.setNeeded(wait, ended ? 0 : (atLeast ?? 1) + rejected);
   }
 
-  #remove(record: KnownRecord): void {
+  #removeFromGraph(record: KnownRecord): void {
     const graph = this.graph;
     const affectedKeys = new Set(record.owedKeys);
     for (const [index, key] of record.owedKeys.entries()) {
-      const gates = [...key.allGates];
-      gates.splice(gates.indexOf(record.gates[index] ?? 0), 1);
-      key.allGates = gates;
+      const gate = record.gates[index] ?? noNode;
+      key.allGates = key.allGates.toSpliced(key.allGates.indexOf(gate), 1);
     }
     for (const key of affectedKeys) this.#linkToProducer(key);
+
+    // A node can be removed only when nothing depends on it, so all edges are removed first.
     const nodes = [...record.waitNodes, ...record.innerNodes];
     for (const node of nodes) {
       for (const input of graph.inputsOf(node)) {
@@ -232,13 +235,15 @@ export class WaitFacts {
       graph.removeInputs(node);
     }
     for (const node of nodes) this.#removeNode(node);
-    for (const key of affectedKeys) {
-      const isStillOwed = key.gates !== 0;
-      const isStillAwaited = graph.firstOutput[key.node] !== 0;
-      if (isStillOwed || isStillAwaited) continue;
-      this.#removeNode(key.node);
-      this.keys.delete(key.name);
-    }
+    for (const key of affectedKeys) this.#removeKeyIfUnused(key);
+  }
+
+  #removeKeyIfUnused(key: NamedKey): void {
+    const isStillOwed = key.allGates.length > 0;
+    const isStillAwaited = this.graph.firstOutput[key.node] !== 0;
+    if (isStillOwed || isStillAwaited) return;
+    this.#removeNode(key.node);
+    this.keys.delete(key.name);
   }
 
   #removeNode(node: number): void {

@@ -2,9 +2,7 @@
  * The relay's side of orders: registers this node, subscribes to its orders, and retries both after failures. An order is
  * `nodes/NODE/orders/RUN/ORDER`, and the first write that settles its result determines the outcome.
  *
- * The constructor builds the services that all code for orders shares, and `start` runs their loops. The subscription keeps `seen` up to
- * date with the orders in the store. `OrderIntake` takes them from there, tracks them on disk in `records`, and reports through `results`.
- * `streams` serves their output to clients. `uplink` is the connection to the servers, and `queue` holds writes until they get through.
+ * This file only connects the parts and runs their loops. The subscription fills `SeenOrders`, from which `OrderIntake` starts the work.
  */
 import { setMaxListeners } from 'node:events';
 import { attachStream } from '../../orchestration/plans/index.ts';
@@ -38,6 +36,7 @@ const tidyUpMs = 3_600_000;
 export class Orders {
   readonly #services: OrderServices;
   readonly #stopping = new AbortController();
+  /** Answers clients that ask for the description of a task on this node. */
   readonly #taskQuestions: TaskQuestions;
   readonly #reporter: NodeReporter;
   /** Logs that no policy lets this relay use the key. */
@@ -45,56 +44,18 @@ export class Orders {
   #loops: Promise<unknown> = Promise.resolve();
 
   constructor(options: OrdersOptions) {
-    const { host, state, queue, uplink } = options;
-    const stopping = this.#stopping.signal;
     // Lift the limit on listeners: every wait adds one, and above ten Node.js would log a warning.
-    setMaxListeners(0, stopping);
-    // For replies to clients' requests for output and task descriptions. These writes do not survive a restart.
-    const write = (operation: Operation): Promise<unknown> => queue.reply(operation, stopping);
-    const securityProblem = options.stateDirectoryProblem();
-    const versionTrial = new VersionTrial(options, stopping);
+    setMaxListeners(0, this.#stopping.signal);
     this.#logMissingRule = missingRuleLog(options.logger);
-    // A caller key is the public key of the client that sent an order, which alone may open its private streams. `records` saves the key
-    // that `streams` has seen in the store. From then on `streams` uses the saved one, so that a server cannot replace it.
-    const records: OrderRecords = new OrderRecords(state, (order) => streams.callerKeyInStore(order));
-    const streams = new StreamEndpoint((order) => records.callerKey(order));
-    const baseServices: Omit<OrderServices, 'running'> = {
-      ...options,
-      stateDirectoryProblem: securityProblem,
-      // Without settings, every order is refused.
-      settings: securityProblem === undefined ? options.settings : undefined,
-      // Distinguishes this process from earlier ones, in the records on disk.
-      incarnation: host.randomId(),
-      stopping,
-      seen: new SeenOrders(),
-      changed: new Notifier(),
-      records,
-      streams,
-      directories: new OrderDirectories(state.directory, host),
-      results: new OrderResultWriter({
-        queue,
-        uplink,
-        stopping,
-        timers: host,
-        onDenied: this.#logMissingRule,
-      }),
-      outputs: new Outputs(state.directory, write, host, (order) => records.callerKey(order)),
-      updates: new Updates(options),
-      catalogs: new NodePackages(options),
-      puppet: options.puppet ?? new PuppetConfiguration(options.settings?.puppet ?? ''),
-      node: () => nodeOf(uplink.identity?.principal ?? ''),
-      // Waits for a connection. After an update of the relay, it also waits until the new version has proved to work.
-      connected: () => versionTrial.connected(),
-    };
-    this.#services = { ...baseServices, running: new RunningWork(baseServices) };
-    for (const kind of ['output', 'result', 'sensitive'] as const)
-      streams.register(kind, this.#services.outputs.handlerOf(kind));
-    this.#taskQuestions = new TaskQuestions({ write, tasks: () => this.#tasks(), signal: stopping });
-    this.#services.streams.register(attachStream, attachedStreams(this.#services));
-    this.#reporter = new NodeReporter(this.#services, new NodeFacts(options));
-    if (securityProblem !== undefined && options.settings !== undefined)
+    const { services, taskQuestions } = createParts(options, this.#stopping.signal, this.#logMissingRule);
+    this.#services = services;
+    this.#taskQuestions = taskQuestions;
+    registerStreamHandlers(services);
+    this.#reporter = new NodeReporter(services, new NodeFacts(options));
+    const isConfiguredForOrders = options.settings !== undefined;
+    if (isConfiguredForOrders && services.stateDirectoryProblem !== undefined)
       options.logger.error(
-        { problem: securityProblem },
+        { problem: services.stateDirectoryProblem },
         "this relay does not accept orders, because its state directory is insecure: make the relay's user its owner, " +
           'with mode 0700, and restart the relay',
       );
@@ -105,15 +66,17 @@ export class Orders {
     await this.#reporter.load();
     const intake = new OrderIntake(this.#services);
     this.#services.streams.start(this.#services.uplink, this.#stopping.signal);
-    this.#loops = Promise.all([
+    const loops = [
       this.#keepRunning(() => this.#reporter.maintainNodeRecord()),
       this.#keepRunning(() => this.#reporter.maintainCertificate()),
       this.#keepRunning(() => this.#reporter.maintainConnectionStatus()),
       this.#keepRunning(() => this.#subscribeToOrders()),
       this.#keepRunning(() => intake.processQueue()),
       this.#keepRunning(() => intake.processParallelOrders()),
-      this.#services.stateDirectoryProblem === undefined && this.#keepRunning(() => this.#tidyUp()),
-    ]);
+    ];
+    const isStateDirectorySecure = this.#services.stateDirectoryProblem === undefined;
+    if (isStateDirectorySecure) loops.push(this.#keepRunning(() => this.#tidyUp()));
+    this.#loops = Promise.all(loops);
   }
 
   /** The orders that are running on this node. Those of an earlier relay process are included only after `start`. */
@@ -124,13 +87,6 @@ export class Orders {
   /** Called for each committed write of this relay. */
   onWriteCommitted(operation: Operation): void {
     this.#reporter.onWriteCommitted(operation);
-  }
-
-  /** Removes old outputs and packages periodically, because a node may get no further order that would do so. */
-  async #tidyUp(): Promise<void> {
-    this.#services.outputs.removeOld();
-    this.#services.catalogs.removeOld();
-    await this.#services.host.sleep(tidyUpMs, this.#stopping.signal);
   }
 
   /** Running orders continue without this process. */
@@ -163,17 +119,92 @@ export class Orders {
     const orders = ordersOfNodePattern(nodeOf(principal));
     for await (const event of this.#services.uplink.client.subscribe(orders, { signal })) {
       // Requests for output and for task descriptions match the same pattern as orders.
-      if (this.#services.outputs.handleEvent(event) || this.#taskQuestions.handleEvent(event)) continue;
+      const wasRequest = this.#services.outputs.handleEvent(event) || this.#taskQuestions.handleEvent(event);
+      if (wasRequest) continue;
       this.#services.streams.handleEvent(event);
       this.#services.seen.handleEvent(event);
       this.#services.changed.notify();
     }
   }
 
-  async #tasks(): Promise<NodeTasks | undefined> {
-    const settings = this.#services.settings;
-    if (settings?.take.includes('task') !== true) return undefined;
-    const puppetSettings = await this.#services.puppet.settings(this.#stopping.signal);
-    return new NodeTasks({ modulepath: modulePath(settings, puppetSettings) }, puppetSettings);
+  /** Removes old outputs and packages periodically, because a node may get no further order that would do so. */
+  async #tidyUp(): Promise<void> {
+    this.#services.outputs.removeOld();
+    this.#services.catalogs.removeOld();
+    await this.#services.host.sleep(tidyUpMs, this.#stopping.signal);
   }
 }
+
+const createParts = (
+  options: OrdersOptions,
+  stopping: AbortSignal,
+  logMissingRule: (key: string) => void,
+): { readonly services: OrderServices; readonly taskQuestions: TaskQuestions } => {
+  const { host, state, queue, uplink } = options;
+  // Replies to a client's request for output or for a task description. Unlike other queued writes, a reply does not survive a restart.
+  const writeReply = (operation: Operation): Promise<unknown> => queue.reply(operation, stopping);
+  const securityProblem = options.stateDirectoryProblem();
+  const versionTrial = new VersionTrial(options, stopping);
+
+  // Only the client that sent an order may read its private output. That client's public key, the caller key, is copied from the store
+  // into the order's record on disk. Later checks use the saved copy, which a server cannot replace.
+  const records: OrderRecords = new OrderRecords(state, (order) => streams.callerKeyInStore(order));
+  const savedCallerKey: OrderRecords['callerKey'] = (order) => records.callerKey(order);
+  const streams = new StreamEndpoint(savedCallerKey);
+
+  const baseServices: Omit<OrderServices, 'running'> = {
+    ...options,
+    stateDirectoryProblem: securityProblem,
+    // Without settings, every order is refused.
+    settings: securityProblem === undefined ? options.settings : undefined,
+    // Distinguishes this process from earlier ones, in the records on disk.
+    incarnation: host.randomId(),
+    stopping,
+    seen: new SeenOrders(),
+    // Notifies when `seen` has changed.
+    changed: new Notifier(),
+    records,
+    streams,
+    directories: new OrderDirectories(state.directory, host),
+    results: new OrderResultWriter({
+      queue,
+      uplink,
+      stopping,
+      timers: host,
+      onDenied: logMissingRule,
+    }),
+    outputs: new Outputs(state.directory, writeReply, host, savedCallerKey),
+    updates: new Updates(options),
+    catalogs: new NodePackages(options),
+    puppet: options.puppet ?? new PuppetConfiguration(options.settings?.puppet ?? ''),
+    node: () => nodeOf(uplink.identity?.principal ?? ''),
+    // Waits for a connection. After an update of the relay, it also waits until the new version has proved to work.
+    connected: () => versionTrial.connected(),
+  };
+  const services: OrderServices = { ...baseServices, running: new RunningWork(baseServices) };
+  const taskQuestions = new TaskQuestions({
+    write: writeReply,
+    tasks: () => loadNodeTasks(services),
+    signal: stopping,
+  });
+  return { services, taskQuestions };
+};
+
+/** Lets clients fetch what an order has produced, and exchange input and files with one that is running. */
+const registerStreamHandlers = (services: OrderServices): void => {
+  const { streams, outputs } = services;
+  for (const kind of ['output', 'result', 'sensitive'] as const)
+    streams.register(kind, outputs.handlerOf(kind));
+  streams.register(attachStream, attachedStreams(services));
+};
+
+/** Undefined if this node does not accept tasks. */
+const loadNodeTasks = async ({
+  settings,
+  puppet,
+  stopping,
+}: OrderServices): Promise<NodeTasks | undefined> => {
+  if (settings === undefined || !settings.take.includes('task')) return undefined;
+  const puppetSettings = await puppet.settings(stopping);
+  return new NodeTasks({ modulepath: modulePath(settings, puppetSettings) }, puppetSettings);
+};

@@ -24,14 +24,24 @@ const entryKindNumbers = { empty: 1, commands: 2, configuration: 3 } as const sa
   EntryKind,
   number
 >;
-const entryKinds: readonly (EntryKind | undefined)[] = [undefined, 'empty', 'commands', 'configuration'];
-/** The checksum, one byte for the kind, and eight for the term. */
-const entryHeaderBytes = recordChecksumBytes + 1 + 8;
+const entryKindsByNumber: readonly (EntryKind | undefined)[] = [
+  undefined,
+  'empty',
+  'commands',
+  'configuration',
+];
+
+const numberBytes = 8;
+
+// A log entry consists of the checksum, one byte for the kind, the term, and the payload.
+const kindOffset = recordChecksumBytes;
+const termOffset = kindOffset + 1;
+const entryHeaderBytes = termOffset + numberBytes;
 
 export const encodeEntry = (key: string, { term, kind, payload }: Entry): Buffer => {
   const record = Buffer.allocUnsafe(entryHeaderBytes + payload.length);
-  record[recordChecksumBytes] = entryKindNumbers[kind];
-  writeSafeInteger(record, term, recordChecksumBytes + 1);
+  record[kindOffset] = entryKindNumbers[kind];
+  writeSafeInteger(record, term, termOffset);
   record.set(payload, entryHeaderBytes);
   writeChecksum(key, record);
   return record;
@@ -39,10 +49,10 @@ export const encodeEntry = (key: string, { term, kind, payload }: Entry): Buffer
 
 export const decodeEntry = (where: string, index: number, record: Buffer): Entry => {
   const content = verifyChecksum(logKey(index), record);
-  const kind = record.length < entryHeaderBytes ? undefined : entryKinds[record[recordChecksumBytes] ?? 0];
+  const kind = record.length < entryHeaderBytes ? undefined : entryKindsByNumber[record[kindOffset] ?? 0];
   if (content === undefined || kind === undefined)
     throw damaged(where, `log entry ${index} has a wrong checksum`);
-  const term = asTerm(readSafeInteger(record, recordChecksumBytes + 1));
+  const term = asTerm(readSafeInteger(record, termOffset));
   return { term, index: asLogIndex(index), kind, payload: record.subarray(entryHeaderBytes) };
 };
 
@@ -70,22 +80,20 @@ export const decodeRecord = <Value>(
 
 /** Encodes a record of two numbers, such as the applied index and its term. */
 export const encodePair = (key: string, first: number, second: number): Buffer => {
-  const record = Buffer.allocUnsafe(recordChecksumBytes + 16);
+  const record = Buffer.allocUnsafe(recordChecksumBytes + 2 * numberBytes);
   writeSafeInteger(record, first, recordChecksumBytes);
-  writeSafeInteger(record, second, recordChecksumBytes + 8);
+  writeSafeInteger(record, second, recordChecksumBytes + numberBytes);
   writeChecksum(key, record);
   return record;
 };
 
 export const decodePair = (content: Buffer): readonly [number, number] => {
-  const pair = [readSafeInteger(content, 0), readSafeInteger(content, 8)] as const;
-  if (content.length !== 16 || !pair.every(Number.isSafeInteger)) {
+  const pair = [readSafeInteger(content, 0), readSafeInteger(content, numberBytes)] as const;
+  if (content.length !== 2 * numberBytes || !pair.every(Number.isSafeInteger)) {
     throw new RangeError(`not two safe integers: ${content.toString('hex')}`);
   }
   return pair;
 };
-
-const numberBytes = 8;
 
 export const encodeNumbers = (key: string, numbers: readonly number[]): Buffer => {
   const record = Buffer.allocUnsafe(recordChecksumBytes + numbers.length * numberBytes);

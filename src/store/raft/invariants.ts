@@ -1,9 +1,6 @@
 /**
  * What must hold in every state, and from each state to the next (after LogCabin's RaftConsensusInvariants). The checks are
  * cheap enough for every step of a simulation. Assertions that also run in production are in the other files.
- *
- * The seal is the empty entry that a leader appends when it is elected, and after each change of members. A peer's `match` is the last
- * entry that it is known to have, and `next` the next one to send.
  */
 
 import { violated } from './assert.ts';
@@ -32,16 +29,21 @@ export interface InvariantView {
   readonly durable: LogIndex;
   /** How often entries were cut off the end of the log. */
   readonly truncations: number;
-  /** The last write that was handed out, and the last one known to be on disk. */
+  /** The numbers of the last disk write that Raft has requested, and of the last one that has completed. */
   readonly sequence: number;
   readonly persistedSequence: number;
   /** As of the last applied entry. */
   readonly configuration: Configuration;
 }
 
-/** A server that waits to be added uses the first configuration in its log before it has applied that entry. */
-const appliedConfiguration = (core: Core): Configuration =>
-  core.baseConfiguration.voters.length > 0 ? core.configuration : configurationAt(core, core.log.applied);
+/**
+ * The configuration as of the last applied entry. That is normally the one in force. The exception is a server that started without a
+ * configuration and waits to be added: it puts the first one in its log into force before applying it.
+ */
+const appliedConfiguration = (core: Core): Configuration => {
+  const startedWithoutConfiguration = core.baseConfiguration.voters.length === 0;
+  return startedWithoutConfiguration ? configurationAt(core, core.log.applied) : core.configuration;
+};
 
 export const viewOf = (core: Core): InvariantView => ({
   id: core.id,
@@ -72,19 +74,20 @@ const checkConfigurationEntries = (core: Core): void => {
   if (leadership !== undefined) {
     const unapplied = log.configurationsBetween(log.applied, log.last).length;
     if (unapplied > 1) violated(`a leader has ${unapplied} configuration entries that it has not applied`);
-    const { sealIndex } = leadership;
-    if (sealIndex !== undefined && sealIndex > log.baseIndex && log.termAt(sealIndex) !== core.term) {
-      violated(`the seal at ${sealIndex} is not an entry of term ${core.term}`);
-    }
+    checkSeal(core, leadership);
   }
-  if (
-    describeConfiguration(presentConfiguration(log, core.baseConfiguration)) !==
-    describeConfiguration(configuration)
-  ) {
-    violated(
-      `"${describeConfiguration(configuration)}" is in force, but is not the configuration at applied index ${log.applied}`,
-    );
-  }
+  const expected = describeConfiguration(presentConfiguration(log, core.baseConfiguration));
+  const inForce = describeConfiguration(configuration);
+  if (inForce !== expected)
+    violated(`"${inForce}" is in force, but is not the configuration at applied index ${log.applied}`);
+};
+
+/** The seal is the empty entry that a leader appends when it is elected, and after each change of members. */
+const checkSeal = ({ log, term }: Core, { sealIndex }: Leadership): void => {
+  if (sealIndex === undefined) return;
+  const isCompacted = sealIndex <= log.baseIndex;
+  if (!isCompacted && log.termAt(sealIndex) !== term)
+    violated(`the seal at ${sealIndex} is not an entry of term ${term}`);
 };
 
 const checkLeadership = (core: Core, leadership: Leadership): void => {
@@ -94,6 +97,7 @@ const checkLeadership = (core: Core, leadership: Leadership): void => {
     violated(`progress is kept for [${actual.join()}], but the other members are [${expected.join()}]`);
   }
   for (const peer of leadership.peers) {
+    // `match` is the last entry that the peer is known to have, and `next` the next one to send.
     const { id, match, next, inflights, state } = peer;
     if (match >= next) violated(`match ${match} of peer ${id} is not below next ${next}`);
     if (next > core.log.last + 1)
@@ -140,14 +144,16 @@ export const checkCore = (core: Core): void => {
   if (leadership !== undefined) checkLeadership(core, leadership);
 };
 
-const checkSuccession = (previous: InvariantView, now: InvariantView): void => {
-  const [before, after] = [previous.configuration, now.configuration];
+const checkConfigurationChange = (previous: InvariantView, now: InvariantView): void => {
+  const before = previous.configuration;
+  const after = now.configuration;
   if (before === after || describeConfiguration(before) === describeConfiguration(after)) return;
   const change = `"${describeConfiguration(before)}" became "${describeConfiguration(after)}"`;
   if (previous.applied === now.applied) violated(`${change} although nothing was applied`);
   // With several entries, or a snapshot, several changes may have been applied.
   const isOneStep = now.applied === previous.applied + 1;
-  if (isOneStep && before.voters.length > 0 && !mayFollow(before, after)) violated(`${change} in one step`);
+  const hadConfiguration = before.voters.length > 0;
+  if (isOneStep && hadConfiguration && !mayFollow(before, after)) violated(`${change} in one step`);
 };
 
 /** Compares a state with an earlier one of the same incarnation of a member. Throws an InvariantViolation. */
@@ -167,7 +173,7 @@ export const checkInvariants = (previous: InvariantView | undefined, now: Invari
   for (const field of ['term', 'commit', 'applied', 'firstIndex', 'sequence', 'persistedSequence'] as const) {
     if (now[field] < previous[field]) violated(`${field} fell from ${previous[field]} to ${now[field]}`);
   }
-  checkSuccession(previous, now);
+  checkConfigurationChange(previous, now);
   if (previous.term !== now.term) return;
   if (previous.vote !== undefined && now.vote !== previous.vote) {
     violated(`the vote in term ${now.term} changed from ${previous.vote} to ${now.vote ?? 'nobody'}`);

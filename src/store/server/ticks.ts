@@ -20,9 +20,10 @@ export const tickMsOf = (heartbeats: Heartbeats): number =>
 
 /**
  * How often the timer fires.
- * - `busy`: the server wakes up at each tick.
- * - `leading`: an idle leader, or a server that is being drained. It wakes up once per heartbeat interval, and delivers those ticks.
- * - `following`: the server only hears heartbeats. It wakes up when one arrives, and counts the ticks before it then.
+ * - `busy`: at each tick.
+ * - `leading`: once per heartbeat interval, with all of its ticks. For an idle leader, and for a follower that is being drained.
+ * - `following`: more rarely still. For an idle follower, which the leader's heartbeats wake up anyway. It calls `takeElapsed` then, so the
+ *   timer delivers only the remaining ticks.
  */
 export type Pace = 'busy' | 'leading' | 'following';
 
@@ -30,9 +31,9 @@ export interface TicksOptions {
   readonly environment: Environment;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** The pace until the next wake-up. */
+  /** Chooses the pace until the timer next fires. */
   readonly pace: () => Pace;
-  /** This many ticks have passed. The timer was due at `dueMs`. */
+  /** Passes the elapsed ticks to Raft, and does the server's periodic work. The timer was due at `dueMs`. */
   readonly tick: (ticks: number, dueMs: number) => void;
 }
 
@@ -44,11 +45,11 @@ export class Ticks {
    * The most ticks that a follower batches: half the election timeout, and at most a second. A process that was suspended then still
    * has time to receive a heartbeat before it campaigns, and a follower still reports its status every second.
    */
-  readonly #batchMax: number;
+  readonly #followerTicksMax: number;
   #timer: Timer | undefined;
   #pace: Pace = 'busy';
-  /** The time of the last tick that raft knows of. */
-  #lastCountedTickMs = 0;
+  /** All ticks up to this time have been passed to Raft, or dropped. */
+  #countedUntilMs = 0;
   /** When the timer is due. */
   #dueMs = 0;
   /** `wake` has brought the timer forward to the next tick. */
@@ -60,7 +61,7 @@ export class Ticks {
     this.#tickMs = tickMsOf(options);
     this.#ticksPerHeartbeat = ticksPerHeartbeatOf(options);
     const batchMs = Math.min(options.electionTimeoutMs / 2, 1000);
-    this.#batchMax = Math.max(this.#ticksPerHeartbeat, Math.floor(batchMs / this.#tickMs));
+    this.#followerTicksMax = Math.max(this.#ticksPerHeartbeat, Math.floor(batchMs / this.#tickMs));
   }
 
   get pace(): Pace {
@@ -68,7 +69,7 @@ export class Ticks {
   }
 
   start(): void {
-    this.#lastCountedTickMs = this.#options.environment.monotonicMs();
+    this.#countedUntilMs = this.#options.environment.monotonicMs();
     this.#arm(1);
   }
 
@@ -85,10 +86,14 @@ export class Ticks {
   takeElapsed(): number {
     if (this.#pace !== 'following') return 0;
     const nowMs = this.#options.environment.monotonicMs();
-    const ticks = Math.floor((nowMs - this.#lastCountedTickMs) / this.#tickMs);
-    // Ticks beyond the maximum are dropped.
-    this.#lastCountedTickMs = ticks > this.#batchMax ? nowMs : this.#lastCountedTickMs + ticks * this.#tickMs;
-    return Math.min(ticks, this.#batchMax);
+    const ticks = Math.floor((nowMs - this.#countedUntilMs) / this.#tickMs);
+    if (ticks > this.#followerTicksMax) {
+      // Drop the ticks beyond the maximum.
+      this.#countedUntilMs = nowMs;
+      return this.#followerTicksMax;
+    }
+    this.#countedUntilMs += ticks * this.#tickMs;
+    return ticks;
   }
 
   /** Call it when there is work. If ticks are being batched, it brings the timer forward to the next tick. */
@@ -96,45 +101,54 @@ export class Ticks {
     if (this.#pace === 'busy' || this.#isTimerBroughtForward) return;
     this.#isTimerBroughtForward = true;
     this.#timer?.cancel();
-    const passedMs = this.#options.environment.monotonicMs() - this.#lastCountedTickMs;
-    this.#arm(Math.min(Math.floor(passedMs / this.#tickMs) + 1, this.#ticksPerWakeUp(this.#pace)));
+    const passedMs = this.#options.environment.monotonicMs() - this.#countedUntilMs;
+    const nextTick = Math.floor(passedMs / this.#tickMs) + 1;
+    // If the timer was already overdue, it must not be postponed.
+    this.#arm(Math.min(nextTick, this.#ticksPerWakeUp(this.#pace)));
   }
 
-  /** Called when a heartbeat wakes this follower. If its timer is due before the next heartbeat, it runs now, which saves a wake-up. */
+  /** Call it when a heartbeat has woken this follower. It fires the timer early if that saves a separate wake-up. */
   heardHeartbeat(): void {
     const { environment, heartbeatIntervalMs } = this.#options;
     if (this.#pace !== 'following' || this.#isTimerBroughtForward || this.#isStopped) return;
-    if (this.#dueMs - environment.monotonicMs() > heartbeatIntervalMs) return;
+    const isDueAfterNextHeartbeat = this.#dueMs - environment.monotonicMs() > heartbeatIntervalMs;
+    if (isDueAfterNextHeartbeat) return;
     this.#timer?.cancel();
-    this.#deliverTicks(this.takeElapsed());
+    this.#rearmAndDeliver(this.takeElapsed());
   }
 
   /** The most ticks between two timer wake-ups. */
   #ticksPerWakeUp(pace: Pace): number {
-    return { busy: 1, leading: this.#ticksPerHeartbeat, following: this.#batchMax }[pace];
+    return { busy: 1, leading: this.#ticksPerHeartbeat, following: this.#followerTicksMax }[pace];
   }
 
-  /** Sets the timer to this many ticks after the last counted one. */
+  /** Sets the timer to this many ticks after `#countedUntilMs`. */
   #arm(ticks: number): void {
     if (this.#isStopped) return;
     const { environment } = this.#options;
     const nowMs = environment.monotonicMs();
-    const delayMs = Math.max(0, this.#lastCountedTickMs + ticks * this.#tickMs - nowMs);
+    const delayMs = Math.max(0, this.#countedUntilMs + ticks * this.#tickMs - nowMs);
     this.#dueMs = nowMs + delayMs;
-    this.#timer = environment.setTimer(delayMs, () => {
-      const elapsedTicks = this.#pace === 'following' ? this.takeElapsed() : ticks;
-      // Ticks that a late timer missed are dropped: a process that was suspended must first read the messages that have arrived.
-      if (this.#pace !== 'following') this.#lastCountedTickMs = environment.monotonicMs();
-      this.#deliverTicks(elapsedTicks);
-    });
+    this.#timer = environment.setTimer(delayMs, () => this.#onTimer(ticks));
   }
 
-  #deliverTicks(elapsedTicks: number): void {
-    const { pace, tick } = this.#options;
-    const dueMs = this.#dueMs;
+  #onTimer(scheduledTicks: number): void {
+    if (this.#pace === 'following') {
+      // The server may already have taken some of the scheduled ticks.
+      this.#rearmAndDeliver(this.takeElapsed());
+      return;
+    }
+    // If the timer is late, the extra ticks are dropped: a process that was suspended must first read the messages that have arrived.
+    this.#countedUntilMs = this.#options.environment.monotonicMs();
+    this.#rearmAndDeliver(scheduledTicks);
+  }
+
+  #rearmAndDeliver(elapsedTicks: number): void {
+    const { pace: choosePace, tick } = this.#options;
+    const previousDueMs = this.#dueMs;
     this.#isTimerBroughtForward = false;
-    this.#pace = pace();
+    this.#pace = choosePace();
     this.#arm(this.#ticksPerWakeUp(this.#pace));
-    tick(elapsedTicks, dueMs);
+    tick(elapsedTicks, previousDueMs);
   }
 }

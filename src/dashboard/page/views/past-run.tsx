@@ -134,15 +134,14 @@ const rankOf = ({ status }: Result): number => ['bad', 'good', 'off'].indexOf(to
 const failedFirst = (nodes: readonly NodeResult[]): readonly NodeResult[] =>
   nodes.toSorted((one, other) => rankOf(one) - rankOf(other));
 
-/**
- * A step's or node's cause, or 'as above' if the run's cause already quotes it. The run's cause words exit codes differently, so only the
- * message after the code is compared.
- */
+/** A step's or node's cause, or 'as above' if the run's cause at the top of the page already quotes it. */
 const shortenedCause = ({ cause: runCause = '' }: PastRun, { cause }: Result): string | undefined => {
   if (cause === undefined) return undefined;
-  const [, code, message = cause] = /^exited with code (\d+)(: .*)$/s.exec(cause) ?? [];
-  if (!runCause.endsWith(message)) return cause;
-  return code === undefined ? 'as above' : `exit ${code}, as above`;
+  const exitMatch = /^exited with code (\d+)(: .*)$/s.exec(cause);
+  if (exitMatch === null) return runCause.endsWith(cause) ? 'as above' : cause;
+  // The run's cause has other wording for the exit code, so only the message is compared.
+  const [, code = '', message = ''] = exitMatch;
+  return runCause.endsWith(message) ? `exit ${code}, as above` : cause;
 };
 
 const nodeColumns = (past: PastRun): Columns<NodeResult> => [
@@ -173,13 +172,12 @@ function Details({ past }: { readonly past: PastRun }): JSX.Element {
   const { id, status, isPartial, outputNote, nodes, steps } = past;
   // 'asked' records that a step requested approval, which is not a person's action.
   const actions = past.actions.filter(({ kind }) => kind !== 'asked');
-  // Hide all steps while the run is in progress, because they have no outcomes yet. Also hide granted approvals, which "People" lists.
-  const isShown = (step: PastStep): boolean =>
-    status !== 'running' &&
-    !(
-      toneOf(step.status) === 'good' &&
-      actions.some((action) => action.step === step.name && step.work === 'approve')
-    );
+  const isGrantedApproval = (step: PastStep): boolean =>
+    step.work === 'approve' &&
+    toneOf(step.status) === 'good' &&
+    actions.some((action) => action.step === step.name);
+  // The steps of a run in progress have no outcomes yet. Granted approvals are listed under "People" instead.
+  const shownSteps = status === 'running' ? [] : steps.filter((step) => !isGrantedApproval(step));
   return (
     <>
       <MissingDataNotice
@@ -193,7 +191,7 @@ function Details({ past }: { readonly past: PastRun }): JSX.Element {
           <p class="none">{outputNote ?? 'The run has no nodes.'}</p>
         )}
       </section>
-      {steps.filter(isShown).map((step) => (
+      {shownSteps.map((step) => (
         <Section
           key={step.name}
           title={`${step.name}: ${step.work}`}

@@ -34,35 +34,32 @@ export const approverStatus = (
     const key = approvalKey(plan, id, step);
     return { mayApprove: may('resolve', key), mayRefuse: may('reject', key) };
   }
-  const question = facts.questions?.get(step);
-  if (
-    question === undefined ||
-    principal === undefined ||
-    !may('resolve', answerKey(plan, id, step, principal))
-  )
-    return mayNotAnswer;
+  const questionRecord = facts.questions?.get(step);
+  if (questionRecord === undefined || principal === undefined) return mayNotAnswer;
+  if (!may('resolve', answerKey(plan, id, step, principal))) return mayNotAnswer;
   // One person can have principals in several realms, so compare people and not principals.
   const isViewer = (other: string): boolean => personOf(other) === personOf(principal);
   if (!rule.requesterMayAnswer && [requester, ...(run.requesters ?? [])].some(isViewer))
     return { ...mayNotAnswer, ineligible: 'You requested this run, so another person must answer.' };
-  if (question.approvedBy.some(isViewer))
+  if (questionRecord.approvedBy.some(isViewer))
     return { mayApprove: false, mayRefuse: true, ineligible: 'You have approved this.' };
-  return { mayApprove: true, mayRefuse: true, question: question.id };
+  return { mayApprove: true, mayRefuse: true, question: questionRecord.id };
 };
 
-/** The Approve and Refuse buttons. An action's own `question` is its confirmation text, and `command` formats the equivalent command. */
+/** The Approve and Refuse buttons. Each has a confirmation prompt, and shows the equivalent command line. */
 export const approvalOffers = (
   state: RunState,
   approval: PendingApproval,
   rights: Rights,
-  command: (...words: readonly string[]) => string,
+  formatCommand: (...words: readonly string[]) => string,
 ): readonly Action[] => {
-  const { plan, run, step } = approval;
+  const { plan, run, step, question: prompt } = approval;
   const { mayApprove, mayRefuse, question: questionId } = approverStatus(state, step, rights);
-  const approve = (): Action => {
+  const actions: Action[] = [];
+  if (mayApprove) {
     // Sentences about the run as a whole (`terms`) and about its steps, for the approver to review.
     const { terms, steps } = runPreview(state.facts.run, Date.now);
-    return {
+    actions.push({
       request: {
         name: 'approve',
         plan,
@@ -71,19 +68,21 @@ export const approvalOffers = (
         ...(questionId !== undefined && { question: questionId }),
       },
       label: 'Approve',
-      question: approval.question,
+      question: prompt,
       review: { ...approval, terms: [`${state.requester} started run ${run}`, ...terms], steps },
-      command: command('plan', 'approve', run, step),
+      command: formatCommand('plan', 'approve', run, step),
       isFinal: true,
-    };
-  };
-  const refuse: Action = {
-    request: { name: 'refuse', plan, run, step, reason: '' },
-    label: 'Refuse',
-    question: `${approval.question} If you refuse, the step fails with your reason.`,
-    command: command('plan', 'refuse', run, step),
-    text: { label: 'Reason', option: '--reason', isNeeded: true },
-    isFinal: true,
-  };
-  return [...(mayApprove ? [approve()] : []), ...(mayRefuse ? [refuse] : [])];
+    });
+  }
+  if (mayRefuse) {
+    actions.push({
+      request: { name: 'refuse', plan, run, step, reason: '' },
+      label: 'Refuse',
+      question: `${prompt} If you refuse, the step fails with your reason.`,
+      command: formatCommand('plan', 'refuse', run, step),
+      text: { label: 'Reason', option: '--reason', isNeeded: true },
+      isFinal: true,
+    });
+  }
+  return actions;
 };

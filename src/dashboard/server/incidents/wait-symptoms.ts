@@ -2,12 +2,13 @@
  * Turns stuck waits into symptoms (observed problems): one for each blocked turn, deadlock, undeclared key or failed producer.
  *
  * The input is a list of `WaitCause`s. Each has a `missing` key at the root of a chain of waits, and the clients that wait for it directly
- * or indirectly. `missing.cause` says why the key has no value: `circle` is a deadlock, `gone` an offline producer, and `earlier` a value
- * whose next generation is awaited. `missing.story` says the same in a sentence.
+ * or indirectly. For example, web1 awaits a key of db1, which is offline, and lb1 awaits a key of web1:
  *
- * A symptom's `subject` names what is at fault, such as `node db1`. It has a severity (`weight`), a headline (`what`), advice (`next`) and
- * a link (`more`). `because` lists the subjects that could be its root cause, `broken` the failed nodes, and `blocked` the sets of waiting
- * clients. `consequence` replaces `effect` if the symptom is listed under another root cause.
+ *   subject: 'node db1'
+ *   what:    'db1 is offline'
+ *   effect:  'web1 is waiting for its port, and 1 more is blocked indirectly.'
+ *
+ * If a subject in `because` has a problem too, the symptom is listed under that one, with `consequence` in place of `effect`.
  */
 import { queueFor, principalDisplayName, blockingHolder } from '../../../orchestration/waits/index.ts';
 import { parseTurnKey, turnSubkeysPattern } from '../../../protocol/waiting/index.ts';
@@ -21,73 +22,92 @@ import { keptTurnSymptom } from './turn-symptoms.ts';
 
 type Inputs = Pick<Snapshot, 'facts' | 'waits' | 'nodes' | 'plans'>;
 
+/** The causes that are reported as one symptom. */
+type CauseGroup = readonly [WaitCause, ...WaitCause[]];
+
 /** Most waits are stuck only for a moment, and are not worth reporting. */
 const reportAfterMs = 5000;
 
 export const isReportable = ({ missing }: WaitCause, nowMs: number): boolean =>
   missing.isStalled && nowMs - missing.troubleSinceMs >= reportAfterMs;
 
+const isTurnWait = ({ missing }: WaitCause): boolean => missing.cause === 'turn';
+const isDeadlock = ({ missing }: WaitCause): boolean => missing.cause === 'circle';
+/** For a pattern wait, `missing.key` is the pattern. */
+const isPatternWait = ({ missing }: WaitCause): boolean => missing.waiters[0]?.wait.kind === 'pattern';
+
 export const waitSymptoms = (inputs: Inputs): readonly Symptom[] => {
-  const { waits, facts } = inputs;
-  /** The causes that share a symptom, by producer. A deadlock, or a key without a producer, forms its own group. */
+  const causes = inputs.waits.causes.filter((cause) => isReportable(cause, inputs.facts.nowMs));
+  const valueCauses = causes.filter((cause) => !isTurnWait(cause));
+  const valueSymptoms = groupByProducer(valueCauses).map((group) => groupSymptom(group, inputs));
+  const turnSymptoms = causes.filter(isTurnWait).flatMap((cause) => turnWaitSymptoms(cause, inputs));
+  return [...turnSymptoms, ...valueSymptoms];
+};
+
+/** A deadlock, or a key without a producer, forms its own group. */
+const groupByProducer = (causes: readonly WaitCause[]): readonly CauseGroup[] => {
   const groups = new Map<string, [WaitCause, ...WaitCause[]]>();
-  const reportable = waits.causes.filter((cause) => isReportable(cause, facts.nowMs));
-  const turnCauses = reportable.filter(({ missing }) => missing.cause === 'turn');
-  for (const cause of reportable) {
-    if (cause.missing.cause === 'turn') continue;
-    const { producer, key, cause: kind } = cause.missing;
-    const groupId = kind === 'circle' || producer === undefined ? key : producer;
+  for (const cause of causes) {
+    const { producer, key } = cause.missing;
+    const groupId = isDeadlock(cause) || producer === undefined ? key : producer;
     const group = groups.get(groupId);
     if (group === undefined) groups.set(groupId, [cause]);
     else group.push(cause);
   }
-  const otherSymptoms = [...groups.values()].map((group) =>
-    group[0].missing.cause === 'circle'
-      ? deadlockSymptom(group[0], inputs)
-      : missingValuesSymptom(group, inputs),
-  );
-  return [...turnCauses.flatMap((cause) => turnWaitSymptoms(cause, inputs)), ...otherSymptoms];
+  return [...groups.values()];
+};
+
+const groupSymptom = (group: CauseGroup, inputs: Inputs): Symptom => {
+  const [first] = group;
+  if (isDeadlock(first)) return deadlockSymptom(first, inputs);
+  // When the first of these waits will fail, if its producer stays offline.
+  const failsAtMs = Math.min(...group.map(({ missing }) => missing.lostAtMs ?? Infinity));
+  const base = { ...commonFields(group), ...(failsAtMs < Infinity && { failsAtMs }) };
+  const { producer } = first.missing;
+  if (producer === undefined || isPatternWait(first))
+    return { ...base, ...describeUndeclaredKey(group, inputs) };
+  return { ...base, ...describeFailedProducer(group, principalDisplayName(producer), inputs) };
 };
 
 /** Blames the node that keeps a turn (a cluster-wide semaphore) without using it. Empty if there is no such node. */
 const turnWaitSymptoms = (cause: WaitCause, inputs: Inputs): readonly Symptom[] => {
   const turn = parseTurnKey(cause.missing.key)?.turn ?? '';
-  const queue = queueFor(turn, inputs.facts.waits.matching.get(turnSubkeysPattern(turn)) ?? []);
+  const turnFutures = inputs.facts.waits.matching.get(turnSubkeysPattern(turn)) ?? [];
+  const queue = queueFor(turn, turnFutures);
   const holder = blockingHolder(queue);
   if (holder === undefined) return [];
-  // No `consequence`: the symptom from `turn-symptoms.ts` already names the waiters.
-  return [{ ...keptTurnSymptom(holder, queue), blocked: commonFields([cause]).blocked, consequence: '' }];
+  // `turn-symptoms.ts` reports the same holder and names the waiters. This copy adds the blocked clients, without repeating that text.
+  return [{ ...keptTurnSymptom(holder, queue), blocked: waiterNameSets(cause), consequence: '' }];
 };
+
+/** The names of the direct waiters, and those of the indirect ones. */
+const waiterNameSets = ({ waiters }: WaitCause): readonly ReadonlySet<string>[] =>
+  waiters.map(({ names }) => names);
 
 /** The range of rows that a link to a list opens with. */
 const firstRows: RowRange = { from: 0, count: 50 };
 
 /** The fields that all these symptoms have. The group's first cause supplies the advice and the link. */
-const commonFields = (group: readonly [WaitCause, ...WaitCause[]]) => {
-  const [{ missing }] = group;
-  const isPattern = missing.waiters[0]?.wait.kind === 'pattern';
-  const { key } = missing;
+const commonFields = (group: CauseGroup) => {
+  const [first] = group;
+  const { key, advice, story: explanation } = first.missing;
   return {
     weight: 'bad',
     moment: 'since',
     sinceMs: Math.min(...group.map((cause) => cause.missing.troubleSinceMs)),
-    blocked: group.flatMap(({ waiters }) => waiters.map(({ names }) => names)),
-    next: missing.advice,
-    more: isPattern
-      ? { text: missing.story, topic: { kind: 'waits', filter: '', window: firstRows } }
-      : { text: missing.story, topic: { kind: 'wait', key, window: firstRows } },
+    blocked: group.flatMap(waiterNameSets),
+    next: advice,
+    more: isPatternWait(first)
+      ? { text: explanation, topic: { kind: 'waits', filter: '', window: firstRows } }
+      : { text: explanation, topic: { kind: 'wait', key, window: firstRows } },
   } as const satisfies Partial<Symptom>;
 };
 
-/** Names the direct waiters (the first entry of each cause's `waiters`), and counts the indirect ones. */
+/** Names the direct waiters, and counts the indirect ones. */
 const waitersText = (group: readonly WaitCause[], awaitedText: string): string => {
-  const direct = new NameUnion(
-    group.flatMap(({ waiters: [directWaiters] }) =>
-      directWaiters === undefined ? [] : [directWaiters.names],
-    ),
-  );
+  const direct = new NameUnion(group.flatMap((cause) => waiterNameSets(cause).slice(0, 1)));
   if (direct.size === 0) return '';
-  const all = new NameUnion(group.flatMap(({ waiters }) => waiters.map(({ names }) => names)));
+  const all = new NameUnion(group.flatMap(waiterNameSets));
   const indirect = all.size - direct.size;
   const indirectText =
     indirect === 0
@@ -96,35 +116,24 @@ const waitersText = (group: readonly WaitCause[], awaitedText: string): string =
   return `${namesText(direct)} ${pluralize(direct.size, 'is', 'are')} waiting for ${awaitedText}${indirectText}.`;
 };
 
-/** Describes the producer's failure, for each cause of a missing value. */
-const producerTexts: Readonly<Record<string, (value: string) => string>> = {
-  abandoned: (value) => `stopped before it published ${value}`,
-  rejected: (value) => `failed to produce ${value}`,
-  expired: (value) => `let ${value} expire`,
-  earlier: (value) => `has not renewed ${value}`,
-};
+/** The fields that depend on why the values are missing. `broken` lists the failed nodes. */
+type Description = Pick<
+  Symptom,
+  'subject' | 'because' | 'broken' | 'what' | 'effect' | 'consequence' | 'actions'
+>;
 
-/** The causes that are reported as one symptom. */
-type CauseGroup = readonly [WaitCause, ...WaitCause[]];
-
-const missingValuesSymptom = (group: CauseGroup, inputs: Inputs): Symptom => {
-  const [{ missing }] = group;
-  const { key, producer } = missing;
-  const isPattern = missing.waiters[0]?.wait.kind === 'pattern';
-  // When the first of these waits will fail, if its producer stays offline.
-  const failsAtMs = Math.min(...group.map(({ missing: { lostAtMs } }) => lostAtMs ?? Infinity));
-  const base = { ...commonFields(group), ...(failsAtMs < Infinity && { failsAtMs }) };
-  if (producer !== undefined && !isPattern)
-    return { ...base, ...producerFailure(group, principalDisplayName(producer), inputs) };
+/** Also describes a pattern that too few keys match. */
+const describeUndeclaredKey = (group: CauseGroup, inputs: Inputs): Description => {
+  const [first] = group;
+  const { key, node } = first.missing;
   // Blame the node that should publish the key, unless a key with a similar name exists, which suggests a typo.
   const similarKey = inputs.facts.waits.near.get(key);
-  const owner = similarKey ? undefined : missing.node;
+  const owner = similarKey ? undefined : node;
   return {
-    ...base,
     subject: `key ${key}`,
     because: owner === undefined ? [] : [`node ${owner}`],
     broken: [],
-    what: isPattern ? `Too few values match ${key}` : `${key} has not been declared`,
+    what: isPatternWait(first) ? `Too few values match ${key}` : `${key} has not been declared`,
     effect: waitersText(group, 'it'),
     consequence: waitersText(group, key),
     ...(owner !== undefined && {
@@ -141,15 +150,20 @@ const puppetRunActions = (
 ): readonly Action[] =>
   nodes.byName.get(node)?.connection.kind === 'away' ? [] : offers.toRun([node], plans, facts.nodes);
 
-/** The fields of a symptom for values that `node` should have published. */
-const producerFailure = (
-  group: CauseGroup,
-  node: string,
-  inputs: Inputs,
-): Pick<Symptom, 'subject' | 'because' | 'broken' | 'what' | 'effect' | 'consequence' | 'actions'> => {
+/** Describes the producer's failure, for each cause of a missing value. */
+const producerTexts: Readonly<Record<string, (value: string) => string>> = {
+  abandoned: (value) => `stopped before it published ${value}`,
+  rejected: (value) => `failed to produce ${value}`,
+  expired: (value) => `let ${value} expire`,
+  // The key has a value, but a later generation is awaited.
+  earlier: (value) => `has not renewed ${value}`,
+};
+
+const describeFailedProducer = (group: CauseGroup, node: string, inputs: Inputs): Description => {
   const [{ missing }] = group;
   const { key, cause } = missing;
-  const valuesText = group.length === 1 ? `its ${valueName(key)}` : `${group.length} of its values`;
+  const isOneValue = group.length === 1;
+  const valuesText = isOneValue ? `its ${valueName(key)}` : `${group.length} of its values`;
   if (cause === 'gone')
     return {
       subject: `node ${node}`,
@@ -160,28 +174,25 @@ const producerFailure = (
     };
   const { rootCause } = inputs.waits.explainKey(key).story;
   const reason = rootCause.kind === 'rejected' ? ` ${node} reported: ${rootCause.message}` : '';
+  const failureText = producerTexts[cause]?.(valuesText) ?? `has not published ${valuesText}`;
+  const valuesWithNodeText = isOneValue
+    ? `${node}’s ${valueName(key)}`
+    : `${group.length} values from ${node}`;
   return {
     subject: `values of ${node}`,
     because: [`node ${node}`],
     broken: [node],
-    what: `${node} ${producerTexts[cause]?.(valuesText) ?? `has not published ${valuesText}`}`,
-    effect: `${waitersText(group, group.length === 1 ? 'it' : 'them')}${reason}`,
-    consequence: waitersText(
-      group,
-      group.length === 1 ? `${node}’s ${valueName(key)}` : `${group.length} values from ${node}`,
-    ),
+    what: `${node} ${failureText}`,
+    effect: waitersText(group, isOneValue ? 'it' : 'them') + reason,
+    consequence: waitersText(group, valuesWithNodeText),
     actions: (offers) => puppetRunActions(node, inputs, offers),
   };
 };
 
 const deadlockSymptom = (cause: WaitCause, { waits }: Inputs): Symptom => {
-  const { story: diagnosis } = waits.explainKey(cause.missing.key);
-  // Each of the `delays` is one waiting producer in the chain.
-  const deadlockedNames = new Set(diagnosis.delays.map(({ principal }) => principalDisplayName(principal)));
-  const indirect = new NameUnion(
-    cause.waiters.map(({ names }) => names),
-    /* excluded */ deadlockedNames,
-  );
+  const waitingProducers = waits.explainKey(cause.missing.key).story.delays;
+  const deadlockedNames = new Set(waitingProducers.map(({ principal }) => principalDisplayName(principal)));
+  const indirect = new NameUnion(waiterNameSets(cause), /* excluded */ deadlockedNames);
   return {
     ...commonFields([cause]),
     subject: `circle ${cause.missing.key}`,

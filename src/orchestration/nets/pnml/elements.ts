@@ -5,8 +5,15 @@
  * Tools write dialects: WoPeD has no pages, PIPE uses `value` instead of `text`, and ProM calls its nets "core model" and adds
  * final markings. All of these are accepted.
  *
- * An item is a node or an arc. A label is a child element that holds one of its values, such as `<name>` or `<initialMarking>`. Only
- * nodes have a `kind`, which is how the code tells them from arcs.
+ * The code calls a node or an arc an item, and a child element that holds one of its values a label:
+ *
+ *   <pnml><net id="n"><page id="g">
+ *     <place id="p1">                                       an item
+ *       <initialMarking><text>2</text></initialMarking>     a label
+ *     </place>
+ *   </page></net></pnml>
+ *
+ * This gives a net with the node `{ kind: 'place', id: 'p1', line: 2, page: 1, tokens: 2 }`.
  */
 import { SaxesParser } from 'saxes';
 import type { SaxesTagPlain } from 'saxes';
@@ -51,14 +58,22 @@ export interface NetElement {
   readonly refined: Set<string>;
 }
 
+type Item = NodeElement | ArcElement;
+
+const isNode = (item: Item): item is NodeElement => 'kind' in item;
+
 const levelsMax = 64;
 
 /** Longer names are of no use in a message or a drawing. */
 const nameLengthMax = 10_000;
 
+const nameIn = (text: string): string => text.trim().slice(0, nameLengthMax);
+
 const refusal = (line: number, problem: string): NetError => new NetError(`line ${line}: ${problem}`);
 
 const localName = (name: string): string => name.slice(name.indexOf(':') + 1);
+
+const isTextElement = (name: string | undefined): boolean => name === 'text' || name === 'value';
 
 const nodeKinds = new Set<string>(['place', 'transition', 'referencePlace', 'referenceTransition']);
 
@@ -68,16 +83,19 @@ const isNodeKind = (name: string): name is NodeKind => nodeKinds.has(name);
 const withoutColour = (text: string, line: number, what: string): string => {
   const parts = text.split(',').map((part) => part.trim());
   if (parts.length < 2) return text;
-  const tokens = parts.flatMap((colour, index) =>
-    index % 2 === 0 && parts[index + 1] !== '0' ? [[colour, parts[index + 1] ?? '']] : [],
-  );
-  const other = tokens.find(([colour]) => colour !== 'Default');
-  if (other !== undefined)
-    throw refusal(
-      line,
-      `${what} has the colour ${JSON.stringify(other[0])}: place/transition nets do not support colours`,
-    );
-  return tokens[0]?.[1] ?? '0';
+  let defaultCount: string | undefined;
+  for (let index = 0; index < parts.length; index += 2) {
+    const colour = parts[index];
+    const count = parts[index + 1] ?? '';
+    if (count === '0') continue;
+    if (colour !== 'Default')
+      throw refusal(
+        line,
+        `${what} has the colour ${JSON.stringify(colour)}: place/transition nets do not support colours`,
+      );
+    defaultCount ??= count;
+  }
+  return defaultCount ?? '0';
 };
 
 const numberIn = (text: string, line: number, what: string): number => {
@@ -88,27 +106,54 @@ const numberIn = (text: string, line: number, what: string): number => {
   return Number(plain);
 };
 
+const setNodeLabel = (node: NodeElement, label: string, text: string, line: number): void => {
+  if (label === 'name') node.name ??= nameIn(text);
+  else if (label === 'initialMarking') node.tokens ??= numberIn(text, line, `the marking of ${node.id}`);
+  else if (label === 'priority') node.priority = numberIn(text, line, `the priority of ${node.id}`);
+  else if (label === 'timed') node.isTimed = text.trim() === 'true';
+  else if (label === 'capacity' && numberIn(text, line, `the capacity of ${node.id}`) > 0)
+    throw refusal(line, `the place ${node.id} has a capacity, which place/transition nets do not support`);
+};
+
+const setArcWeight = (arc: ArcElement, text: string, line: number): void => {
+  if (text.trim() === '') return;
+  arc.weight ??= numberIn(text, line, `the weight of the arc ${arc.id}`);
+  if (arc.weight === 0) throw refusal(line, `the arc ${arc.id} has weight 0: remove it`);
+};
+
+const setPosition = (node: NodeElement, { attributes }: SaxesTagPlain): void => {
+  // ePNK omits a coordinate that is zero.
+  const x = Number(attributes['x'] ?? 0);
+  const y = Number(attributes['y'] ?? 0);
+  if (Number.isFinite(x) && Number.isFinite(y)) node.position ??= { x, y };
+};
+
 class PnmlParser {
   /** The id of the only net that is read. */
   readonly #requestedId: string | undefined;
   readonly nets: NetElement[] = [];
   readonly #parser = new SaxesParser<{ xmlns: false }>({ xmlns: false });
-  /** Local names of the open elements. */
+  /** Local names of the open elements, outermost first. An element's index here is its depth. */
   readonly #openElements: string[] = [];
-  /** The depth of the element that is being skipped, such as `<toolspecific>`. Otherwise Infinity. */
-  #skippedBelow = Infinity;
+  /** While an element is skipped with all its content: how many elements are open in it, including itself. */
+  #openSkippedElements = 0;
+
+  /** The net that is being read. The items of its subnets are added to it. */
   #net: NetElement | undefined;
+  /** Counts that net and its open subnets. */
+  #openNets = 0;
+  /** The ids of the places read so far. Tracked only from the first subnet on, because subnets repeat places of the outer net. */
+  #placeIds: Set<string> | undefined;
   /** The open pages, outermost first. */
   readonly #pages: { number: number; readonly id: string }[] = [];
   #lastPage = 0;
-  /** The ids of the places read so far, once a subnet has started. A subnet repeats the places around its transition. */
-  #knownPlaceIds: Set<string> | undefined;
-  #openNets = 0;
+
+  /** The node or arc that is open. */
+  #item: Item | undefined;
+  /** The depth of that item's direct children. */
+  #labelDepth = 0;
   /** How many bounds of a transition's delay were read. */
   #delayBoundsRead = 0;
-  /** The node or arc that is open, and how many elements were open when it came. */
-  #item: NodeElement | ArcElement | undefined;
-  #itemDepth = 0;
   /** The content so far of a label's open `<text>` or `<value>`. Undefined outside these. */
   #labelText: string | undefined;
 
@@ -119,7 +164,8 @@ class PnmlParser {
   parse(text: string): readonly NetElement[] {
     const parser = this.#parser;
     parser.on('doctype', (doctype) => {
-      this.#refuseOtherFormat(doctype.trim().split(/\s/)[0] ?? '');
+      const [rootName = ''] = doctype.trim().split(/\s/);
+      this.#refuseOtherFormat(rootName);
       throw this.#refuse('a DOCTYPE is not supported: remove it');
     });
     parser.on('error', (error) => {
@@ -148,41 +194,50 @@ class PnmlParser {
     const parent = this.#openElements.at(-1);
     this.#openElements.push(name);
     if (depth >= levelsMax) throw this.#refuse(`elements are nested more than ${levelsMax} levels deep`);
-    if (depth > this.#skippedBelow) return;
-    if (depth === 0) {
-      this.#refuseOtherFormat(name);
-      if (name !== 'pnml') throw this.#refuse(`not a PNML file: its root element is <${name}>`);
-    } else if (name === 'toolspecific') this.#skippedBelow = depth;
-    else if (name === 'net') this.#openNet(tag, parent);
-    else if (this.#net === undefined) return;
-    else if (this.#item !== undefined) this.#openInsideItem(name, tag, depth);
-    else if (parent === 'net' || parent === 'page') this.#openItem(name, tag);
-    else if ((name === 'text' || name === 'value') && parent === 'name') this.#labelText = '';
+    if (this.#openSkippedElements > 0) this.#openSkippedElements += 1;
+    else if (depth === 0) this.#checkRoot(name);
+    else if (name === 'toolspecific') this.#skipElement();
+    else if (this.#net !== undefined) this.#openInsideNet(this.#net, name, tag, parent);
+    else if (name === 'net') this.#openNet(tag);
   }
 
-  #openNet(tag: SaxesTagPlain, parent: string | undefined): void {
-    if (this.#net !== undefined) return this.#openSubnet(this.#net, parent);
-    const isRequested = this.#requestedId === undefined || this.#requestedId === tag.attributes['id'];
-    const type = isRequested ? (tag.attributes['type'] ?? '') : '';
-    const [, kind] = unsupportedNetKinds.find(([pattern]) => pattern.test(type)) ?? [];
-    if (kind !== undefined)
-      throw this.#refuse(`this is ${kind} (type ${JSON.stringify(type)}), not a place/transition net`);
-    this.#net = {
-      id: tag.attributes['id'] ?? '',
+  #checkRoot(name: string): void {
+    this.#refuseOtherFormat(name);
+    if (name !== 'pnml') throw this.#refuse(`not a PNML file: its root element is <${name}>`);
+  }
+
+  /** Ignores everything up to the end of the element that has just opened. */
+  #skipElement(): void {
+    this.#openSkippedElements = 1;
+  }
+
+  #openNet(tag: SaxesTagPlain): void {
+    const { id, type = '' } = tag.attributes;
+    const net: NetElement = {
+      id: id ?? '',
       line: this.#parser.line,
       nodes: [],
       arcs: [],
       refined: new Set(),
     };
-    this.nets.push(this.#net);
+    this.nets.push(net);
     this.#openNets = 1;
-    if (isRequested) return;
-    // Skip the content of a net that was not requested.
-    this.#skippedBelow = this.#openElements.length - 1;
-    this.#net = undefined;
+    const isRequested = this.#requestedId === undefined || this.#requestedId === id;
+    if (!isRequested) return this.#skipElement();
+    for (const [pattern, kind] of unsupportedNetKinds)
+      if (pattern.test(type))
+        throw this.#refuse(`this is ${kind} (type ${JSON.stringify(type)}), not a place/transition net`);
+    this.#net = net;
   }
 
-  /** WoPeD's sub-processes: the page has the id of a transition, and a net in it. */
+  #openInsideNet(net: NetElement, name: string, tag: SaxesTagPlain, parent: string | undefined): void {
+    if (name === 'net') this.#openSubnet(net, parent);
+    else if (this.#item !== undefined) this.#openInsideItem(this.#item, name, tag);
+    else if (parent === 'net' || parent === 'page') this.#openPageOrItem(net, name, tag);
+    else if (parent === 'name' && isTextElement(name)) this.#startLabelText();
+  }
+
+  /** WoPeD writes the subnet that replaces (refines) the transition t1 as `<page id="t1"><net>…</net></page>`. */
   #openSubnet({ nodes, refined }: NetElement, parent: string | undefined): void {
     const page = this.#pages.at(-1);
     if (parent !== 'page' || page === undefined) throw this.#refuse('this net is nested inside another net');
@@ -192,49 +247,62 @@ class PnmlParser {
       );
     this.#openNets += 1;
     refined.add(page.id);
-    // Its nodes belong to the page on which the transition is.
+    // The subnet's nodes belong to the enclosing page, where the transition is.
     page.number = this.#pages.at(-2)?.number ?? 0;
-    this.#knownPlaceIds ??= new Set(nodes.flatMap(({ id, kind }) => (kind === 'place' ? [id] : [])));
+    this.#placeIds ??= new Set(nodes.filter(({ kind }) => kind === 'place').map(({ id }) => id));
   }
 
-  #openItem(name: string, tag: SaxesTagPlain): void {
-    const { id, ref, source, target, type, weight } = tag.attributes;
-    const page = this.#pages.at(-1)?.number ?? 0;
-    const { line } = this.#parser;
-    if (name === 'page') {
-      this.#lastPage += 1;
-      this.#pages.push({ number: this.#lastPage, id: id ?? '' });
-    } else if (isNodeKind(name)) {
-      if (id === undefined || id === '') throw this.#refuse(`this ${name} has no id`);
-      const isReference = name.startsWith('reference');
-      if (isReference && ref === undefined) throw this.#refuse(`the ${name} ${id} has no "ref"`);
-      const node: NodeElement =
-        isReference && ref !== undefined
-          ? { kind: name, id, line, page, ref }
-          : { kind: name, id, line, page };
-      if (name === 'place' && tag.attributes['initialMarking'] !== undefined)
-        throw this.#refuse("this is TAPAAL's own timed format: export the net as PNML from TAPAAL");
-      const isRepeatedPlace = name === 'place' && this.#knownPlaceIds?.has(id) === true;
-      if (!isRepeatedPlace) this.#net?.nodes.push(node);
-      if (name === 'place') this.#knownPlaceIds?.add(id);
-      this.#beginItem(node);
-    } else if (name === 'arc') {
-      if (source === undefined || target === undefined)
-        throw this.#refuse(`the arc ${id ?? 'without an id'} has no "source" or no "target"`);
-      if (type !== undefined) this.#checkArcType(type);
-      const arc: ArcElement = { id: id ?? '', line, page, source, target };
-      this.#net?.arcs.push(arc);
-      this.#beginItem(arc);
-      if (weight !== undefined) this.#readLabel('inscription', weight);
-    } else if (unsupportedArcs[name] !== undefined)
+  #openPageOrItem(net: NetElement, name: string, tag: SaxesTagPlain): void {
+    if (name === 'page') return this.#openPage(tag);
+    if (isNodeKind(name)) return this.#openNode(net, name, tag);
+    if (name === 'arc') return this.#openArc(net, tag);
+    if (unsupportedArcs[name] !== undefined)
       throw this.#refuse(`this is ${unsupportedArcs[name]}, which place/transition nets do not support`);
-    else if (unsupportedLabels[name] !== undefined)
-      throw this.#refuse(`<${name}>: ${unsupportedLabels[name]}`);
+    if (unsupportedLabels[name] !== undefined) throw this.#refuse(`<${name}>: ${unsupportedLabels[name]}`);
   }
 
-  #beginItem(item: NodeElement | ArcElement): void {
+  #openPage(tag: SaxesTagPlain): void {
+    this.#lastPage += 1;
+    this.#pages.push({ number: this.#lastPage, id: tag.attributes['id'] ?? '' });
+  }
+
+  #openNode(net: NetElement, kind: NodeKind, tag: SaxesTagPlain): void {
+    const { id, ref, initialMarking } = tag.attributes;
+    if (id === undefined || id === '') throw this.#refuse(`this ${kind} has no id`);
+    if (kind === 'place' && initialMarking !== undefined)
+      throw this.#refuse("this is TAPAAL's own timed format: export the net as PNML from TAPAAL");
+    let node: NodeElement = { kind, id, ...this.#location() };
+    if (kind.startsWith('reference')) {
+      if (ref === undefined) throw this.#refuse(`the ${kind} ${id} has no "ref"`);
+      node = { ...node, ref };
+    }
+    this.#beginItem(node);
+    if (kind === 'place' && this.#placeIds !== undefined) {
+      const isRepeatedBySubnet = this.#placeIds.has(id);
+      if (isRepeatedBySubnet) return;
+      this.#placeIds.add(id);
+    }
+    net.nodes.push(node);
+  }
+
+  #openArc(net: NetElement, tag: SaxesTagPlain): void {
+    const { id, source, target, type, weight } = tag.attributes;
+    if (source === undefined || target === undefined)
+      throw this.#refuse(`the arc ${id ?? 'without an id'} has no "source" or no "target"`);
+    if (type !== undefined) this.#checkArcType(type);
+    const arc: ArcElement = { id: id ?? '', ...this.#location(), source, target };
+    net.arcs.push(arc);
+    this.#beginItem(arc);
+    if (weight !== undefined) setArcWeight(arc, weight, arc.line);
+  }
+
+  #location(): Pick<Item, 'line' | 'page'> {
+    return { line: this.#parser.line, page: this.#pages.at(-1)?.number ?? 0 };
+  }
+
+  #beginItem(item: Item): void {
     this.#item = item;
-    this.#itemDepth = this.#openElements.length;
+    this.#labelDepth = this.#openElements.length;
   }
 
   #checkArcType(type: string): void {
@@ -245,67 +313,67 @@ class PnmlParser {
       );
   }
 
-  /** Handles an opening tag inside a node or an arc. */
-  #openInsideItem(name: string, tag: SaxesTagPlain, depth: number): void {
-    const label = this.#openElements[this.#itemDepth];
-    const depthInItem = depth - this.#itemDepth;
-    if (depthInItem === 0) {
-      if (unsupportedLabels[name] !== undefined) throw this.#refuse(`<${name}>: ${unsupportedLabels[name]}`);
-      if (name !== 'type' && name !== 'arctype') return;
-      // Some tools say here what kind of arc it is; a place has a type only where tokens have colours.
-      if (this.#item !== undefined && 'kind' in this.#item)
+  #openInsideItem(item: Item, name: string, tag: SaxesTagPlain): void {
+    const depth = this.#openElements.length - 1;
+    if (depth === this.#labelDepth) return this.#checkLabel(item, name, tag);
+    const label = this.#openElements[this.#labelDepth];
+    if (label === 'delay' && (name === 'cn' || name === 'ci')) return this.#checkDelayBound(name);
+    const isChildOfLabel = depth === this.#labelDepth + 1;
+    if (!isChildOfLabel) return;
+    if (name === 'interval') this.#delayBoundsRead = 0;
+    else if (isTextElement(name)) this.#startLabelText();
+    else if (name === 'position' && label === 'graphics' && isNode(item)) setPosition(item, tag);
+  }
+
+  #checkLabel(item: Item, label: string, tag: SaxesTagPlain): void {
+    if (unsupportedLabels[label] !== undefined) throw this.#refuse(`<${label}>: ${unsupportedLabels[label]}`);
+    if (label === 'type' || label === 'arctype') {
+      if (isNode(item))
         throw this.#refuse('this place has a type, which only high-level (coloured) nets support');
       this.#checkArcType(tag.attributes['value'] ?? tag.attributes['text'] ?? '');
-    } else if (label === 'delay' && (name === 'cn' || name === 'ci')) this.#checkDelay(name);
-    else if (depthInItem > 1) return;
-    else if (name === 'interval') this.#delayBoundsRead = 0;
-    else if (name === 'text' || name === 'value') this.#labelText = '';
-    else if (name === 'position' && label === 'graphics') this.#readPosition(tag);
+    }
   }
 
   /**
-   * A delay has two MathML bounds, each a number (`cn`) or a symbol (`ci`). Refuses a finite upper bound. An infinite one,
-   * `<ci>infty</ci>`, rules out no run, and can be ignored.
+   * A delay has two MathML bounds, each a number (`cn`) or a symbol (`ci`): `<delay><interval><cn>0</cn><ci>infty</ci></interval></delay>`.
+   * With an infinite upper bound, every firing sequence remains possible, so the delay can be ignored. A finite one is refused.
    */
-  #checkDelay(bound: 'cn' | 'ci'): void {
+  #checkDelayBound(bound: 'cn' | 'ci'): void {
     this.#delayBoundsRead += 1;
-    if (this.#delayBoundsRead === 2 && bound === 'cn')
+    const isUpperBound = this.#delayBoundsRead === 2;
+    if (isUpperBound && bound === 'cn')
       throw this.#refuse('this transition has a time limit, which place/transition nets do not support');
   }
 
-  #readPosition(tag: SaxesTagPlain): void {
-    const item = this.#item;
-    // ePNK leaves zeros out.
-    const x = Number(tag.attributes['x'] ?? 0);
-    const y = Number(tag.attributes['y'] ?? 0);
-    // An arc has such positions, too: its bends.
-    if (item !== undefined && 'kind' in item && Number.isFinite(x) && Number.isFinite(y))
-      item.position ??= { x, y };
+  #startLabelText(): void {
+    this.#labelText = '';
   }
 
   #onText(part: string): void {
-    if (this.#labelText !== undefined) this.#labelText += part;
+    if (this.#labelText !== undefined) {
+      this.#labelText += part;
+      return;
+    }
+    if (this.#openSkippedElements > 0 || part.trim() === '') return;
     // Accept a label without <text> around its value. Ignoring it would silently change the net.
-    else if (
-      this.#item !== undefined &&
-      this.#openElements.length === this.#itemDepth + 1 &&
-      this.#skippedBelow === Infinity &&
-      part.trim() !== ''
-    )
-      this.#readLabel(this.#openElements.at(-1) ?? '', part);
+    const depth = this.#openElements.length - 1;
+    const isDirectlyInLabel = this.#item !== undefined && depth === this.#labelDepth;
+    if (isDirectlyInLabel) this.#readLabel(part);
   }
 
   #onCloseTag(): void {
     const name = this.#openElements.pop();
-    const depth = this.#openElements.length;
-    if (depth >= this.#skippedBelow) {
-      if (depth === this.#skippedBelow) this.#skippedBelow = Infinity;
+    if (this.#openSkippedElements > 0) {
+      this.#openSkippedElements -= 1;
       return;
     }
-    if (this.#labelText !== undefined && (name === 'text' || name === 'value')) {
-      this.#readLabel(this.#openElements.at(-1) ?? '', this.#labelText);
+    if (this.#labelText !== undefined && isTextElement(name)) {
+      this.#readLabel(this.#labelText);
       this.#labelText = undefined;
-    } else if (this.#item !== undefined && depth < this.#itemDepth) this.#item = undefined;
+      return;
+    }
+    const closesItem = this.#item !== undefined && this.#openElements.length < this.#labelDepth;
+    if (closesItem) this.#item = undefined;
     else if (name === 'page') this.#pages.pop();
     else if (name === 'net') this.#closeNet();
   }
@@ -314,31 +382,22 @@ class PnmlParser {
     this.#openNets -= 1;
     if (this.#openNets > 0) return;
     this.#net = undefined;
-    this.#knownPlaceIds = undefined;
+    this.#placeIds = undefined;
   }
 
-  #readLabel(label: string, text: string): void {
+  /** Takes `text` as the value of the innermost open element, which is a label. */
+  #readLabel(text: string): void {
     const item = this.#item;
-    const { line } = this.#parser;
     if (item === undefined) {
-      // Outside nodes and arcs, only names are read. One that is in no page is the net's.
-      if (this.#pages.length === 0 && this.#net !== undefined)
-        this.#net.name ??= text.trim().slice(0, nameLengthMax);
-    } else if ('kind' in item) {
-      if (label === 'name') item.name ??= text.trim().slice(0, nameLengthMax);
-      else if (label === 'initialMarking') item.tokens ??= numberIn(text, line, `the marking of ${item.id}`);
-      else if (label === 'capacity' && numberIn(text, line, `the capacity of ${item.id}`) > 0)
-        throw refusal(
-          line,
-          `the place ${item.id} has a capacity, which place/transition nets do not support`,
-        );
-      else if (label === 'priority') item.priority = numberIn(text, line, `the priority of ${item.id}`);
-      else if (label === 'timed') item.isTimed = text.trim() === 'true';
-    } else if (label === 'inscription') {
-      if (text.trim() === '') return;
-      item.weight ??= numberIn(text, line, `the weight of the arc ${item.id}`);
-      if (item.weight === 0) throw refusal(line, `the arc ${item.id} has weight 0: remove it`);
-    } else if (label === 'arctype' || label === 'type') this.#checkArcType(text);
+      // Outside items, only the text of a <name> is collected. It is the net's name, unless it is in a page.
+      if (this.#pages.length === 0 && this.#net !== undefined) this.#net.name ??= nameIn(text);
+      return;
+    }
+    const label = this.#openElements.at(-1) ?? '';
+    const { line } = this.#parser;
+    if (isNode(item)) setNodeLabel(item, label, text, line);
+    else if (label === 'inscription') setArcWeight(item, text, line);
+    else if (label === 'arctype' || label === 'type') this.#checkArcType(text);
   }
 }
 

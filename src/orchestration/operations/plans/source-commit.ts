@@ -21,7 +21,10 @@ const git = (directory: string, ...words: readonly string[]): string => {
   return stdout.trim();
 };
 
-/** r10k and g10k write this file at the top of each environment. g10k leaves no repository there. */
+/**
+ * The deployment tools r10k and g10k record the commit as `signature`, in a file at the top of each Puppet environment. Searches upwards
+ * for that file. With g10k it is the only source, because g10k leaves no repository there.
+ */
 const deployedCommit = (directory: string): string | undefined => {
   for (const name of ['.r10k-deploy.json', '.g10k-deploy.json']) {
     if (!existsSync(join(directory, name))) continue;
@@ -44,7 +47,10 @@ const gitCommit = (directory: string): string | undefined => {
   return git(directory, 'status', '--porcelain', '.') === '' ? commit : `${commit}-dirty`;
 };
 
-/** Ends with `-dirty` if the directory differs from the commit. Undefined if it is in no repository, or after a call of `onProblem`. */
+/**
+ * Returns the commit's hash, with `-dirty` appended if the directory differs from it, or undefined if no commit is found. `onProblem` is
+ * called if the reason is that git failed in a repository.
+ */
 export const sourceCommit = (
   directory: string,
   onProblem?: (problem: string) => void,
@@ -53,7 +59,9 @@ export const sourceCommit = (
     return gitCommit(directory) ?? deployedCommit(directory);
   } catch (error) {
     const deployed = deployedCommit(directory);
-    if (deployed === undefined && isInRepository(realpathSync(directory))) onProblem?.(errorMessage(error));
-    return deployed;
+    if (deployed !== undefined) return deployed;
+    // Outside a repository, git is expected to fail.
+    if (isInRepository(realpathSync(directory))) onProblem?.(errorMessage(error));
+    return undefined;
   }
 };

@@ -37,6 +37,7 @@ export interface LastWork extends RunAddress {
 /** With more nodes, the orders of all nodes are listed at once. */
 const separateRequestsMax = 20;
 
+/** The nodes' orders, by key. They show whether a node had received a step before its run was cancelled. */
 const ordersOf = async (
   client: StoreClient,
   nodes: readonly string[],
@@ -56,47 +57,47 @@ const lastWorkOf = async (
   timeoutMs: number,
 ): Promise<readonly LastWork[]> => {
   const remainingNodes = new Set(nodes);
-  const found = new Map<string, LastWork>();
+  const worksByStep = new Map<string, LastWork>();
   const [runs, orders] = await Promise.all([
     listRuns(client, '*', { timeoutMs, values: true }),
     ordersOf(client, nodes, timeoutMs),
   ]);
   // Newest first, so the first step found for a node is its last.
-  for (const listed of runs) {
+  for (const { plan, run: id, future: runFuture, result: resultFuture } of runs) {
     if (remainingNodes.size === 0) break;
-    const { run: id, future: run, result } = listed;
-    if (run.value === undefined || result?.value === undefined) continue;
-    const read = readPlanRun(run.value);
-    const planResult = readPlanResult(result.value);
-    if (!read.ok || !planResult.ok) continue;
-    const facts = { id, run: read.value, result: planResult.value };
+    if (runFuture.value === undefined || resultFuture?.value === undefined) continue;
+    const parsedRun = readPlanRun(runFuture.value);
+    const parsedResult = readPlanResult(resultFuture.value);
+    if (!parsedRun.ok || !parsedResult.ok) continue;
+    const facts = { id, run: parsedRun.value, result: parsedResult.value };
+    const finishedRun = { facts, run: runFuture, result: resultFuture, orders };
     for (const node of remainingNodes) {
-      const step = lastStepOf({ facts, run, result, orders }, node);
+      const step = lastStepOf(finishedRun, node);
       if (step === undefined) continue;
       remainingNodes.delete(node);
-      const name = `${id} ${step.name}`;
-      const earlierTargets = found.get(name)?.step.targets ?? [];
-      found.set(name, {
-        plan: listed.plan,
+      const stepId = `${id} ${step.name}`;
+      const targetsSoFar = worksByStep.get(stepId)?.step.targets ?? [];
+      worksByStep.set(stepId, {
+        plan,
         run: id,
-        startedBy: principalDisplayName(run.producer),
-        isAdHoc: isAdHoc(read.value.plan),
-        needsApproval: hasApprovalRule(read.value.plan),
-        step: { ...step, targets: [...earlierTargets, node] },
+        startedBy: principalDisplayName(runFuture.producer),
+        isAdHoc: isAdHoc(parsedRun.value.plan),
+        needsApproval: hasApprovalRule(parsedRun.value.plan),
+        step: { ...step, targets: [...targetsSoFar, node] },
       });
     }
   }
-  return [...found.values()];
+  return [...worksByStep.values()];
 };
 
-/** Without the earlier results, the work would lack parameters, or run on nodes that its comparisons exclude. */
+/** A step can use the results of earlier steps to filter its targets (`only`) or as parameters (`values`). A rerun has no such results. */
 const refuseDependent = (works: readonly LastWork[]): void => {
   for (const { plan, run, step } of works) {
-    const source = step.only?.[0] ?? step.values?.[0];
-    if (source !== undefined)
+    const dependency = step.only?.[0] ?? step.values?.[0];
+    if (dependency !== undefined)
       throw new OrchestrationError(
         'invalid_request',
-        `step ${step.name} of run ${run} uses the result of step ${source.step}, so it cannot be repeated alone: resume that run if it failed, or start the plan ${plan} again`,
+        `step ${step.name} of run ${run} uses the result of step ${dependency.step}, so it cannot be repeated alone: resume that run if it failed, or start the plan ${plan} again`,
       );
   }
 };
@@ -109,13 +110,15 @@ export interface RerunRequest {
 
 export const rerunNodes = async (
   context: OperationContext,
-  { nodes, known, selectors }: Targets,
+  { nodes, known: clusterNodes, selectors }: Targets,
   { limits = {}, confirm }: RerunRequest = {},
 ): Promise<StartedRun> => {
   const works = await lastWorkOf(context.client, nodes, context.timeoutMs);
   const steps = works.map(({ step }) => step);
-  const found = new Set(steps.flatMap(({ targets }) => targets));
-  const nodesWithoutWork = nodes.filter((node) => !found.has(node)).map((node) => escapeForTerminal(node));
+  const nodesWithWork = new Set(steps.flatMap(({ targets }) => targets));
+  const nodesWithoutWork = nodes
+    .filter((node) => !nodesWithWork.has(node))
+    .map((node) => escapeForTerminal(node));
   if (nodesWithoutWork.length > 0)
     throw new OrchestrationError(
       'not_found',
@@ -131,5 +134,5 @@ export const rerunNodes = async (
     );
   refuseDependent(works);
   const run = { plan: withSelectors(planOfSteps('rerun', steps, limits), selectors), noop: false, skip: [] };
-  return launchRun(context, run, { known, beforeStart: () => confirm?.(works) });
+  return launchRun(context, run, { known: clusterNodes, beforeStart: () => confirm?.(works) });
 };

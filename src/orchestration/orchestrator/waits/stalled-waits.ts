@@ -2,8 +2,8 @@
  * Fails stuck waits within a plan, where all participants are known: a wait fails immediately if the producer has finished all
  * its planned work without declaring the key. Outside a plan a producer may still appear, so such a wait is only reported.
  *
- * The producer is the node under whose name the awaited key is. The waiter is the node that wrote the waiting record, in which a blocked
- * client lists what it awaits.
+ * For example, web1 (the waiter) awaits `nodes/db1/out/port`, and db1 (the producer) has no steps left. Both are identified by keys: the
+ * producer by the awaited key, and the waiter by the key of the record in which it reports its waits.
  */
 import { nodeKeysPattern, nodeOfKey, nodeRunKey } from '../../../protocol/keys/index.ts';
 import { nearestKey, type StalledWait } from '../../waits/index.ts';
@@ -36,30 +36,15 @@ export function* failStalledWaits(context: StalledWaitsContext): Coroutine {
 const suspectedWaits = (context: StalledWaitsContext): readonly StalledWait[] => {
   const runs = context.runs();
   const willNeverBeDeclared = (key: string, recordKey: string): boolean =>
-    planFinishedByProducer(runs, key, recordKey) !== undefined;
+    planStalledByWait(runs, key, recordKey) !== undefined;
   return [...context.deadlocks().stalledWaits(willNeverBeDeclared)];
 };
 
-/** Checks the store again, and fails the wait unless the producer has declared the key meanwhile or is running Puppet by itself. */
-function* failIfStalled({ store, deadlocks, runs }: StalledWaitsContext, wait: StalledWait): Coroutine {
-  const { key, record: recordKey } = wait;
-  const producer = nodeOfKey(key) ?? '';
-  const puppetRuns = yield* store.firstPage(nodeRunKey(producer, '*'));
-  const declared = yield* store.firstPage(nodeKeysPattern(producer));
-  const isDeclared = (yield* store.get(key)) !== undefined;
-  const plan = planFinishedByProducer(runs(), key, recordKey);
-  if (plan === undefined || isDeclared || puppetRuns.some(({ state }) => state === 'pending')) return;
-  // The callback builds the error message. It may mention only keys that the waiter can see.
-  deadlocks().failWait(wait, (canSee) => {
-    const visibleKeys = declared.map((future) => future.key).filter((declaredKey) => canSee(declaredKey));
-    const nearest = nearestKey(key, visibleKeys);
-    const hint = nearest === undefined ? '' : `; the most similar key that it declared is ${nearest}`;
-    return `${key} has not been declared, and ${producer} has finished all its work in the plan ${plan}${hint}`;
-  });
-}
-
-/** The name of a plan in which the waiter still has work and the key's producer is done. None if any run has work left for the producer. */
-const planFinishedByProducer = (
+/**
+ * Returns the name of a plan in which the waiter still has work, but the producer has finished. Returns undefined if there is no such plan,
+ * or if the producer could still declare the key in another run.
+ */
+const planStalledByWait = (
   runs: readonly ActiveRun[],
   key: string,
   recordKey: string,
@@ -69,9 +54,31 @@ const planFinishedByProducer = (
   if (producer === undefined || waiter === undefined || producer === waiter) return undefined;
   let plan: string | undefined;
   for (const run of runs) {
-    const work = run.workLeftFor(producer);
-    if (work === 'left') return undefined;
-    if (work === 'done' && run.workLeftFor(waiter) === 'left') plan = run.planName;
+    const producerWork = run.workLeftFor(producer);
+    if (producerWork === 'left') return undefined;
+    if (producerWork === 'done' && run.workLeftFor(waiter) === 'left') plan = run.planName;
   }
   return plan;
 };
+
+/** Checks the store again, and fails the wait unless the producer has declared the key meanwhile or is running Puppet by itself. */
+function* failIfStalled({ store, deadlocks, runs }: StalledWaitsContext, wait: StalledWait): Coroutine {
+  const { key, record: recordKey } = wait;
+  const producer = nodeOfKey(key) ?? '';
+  const puppetRuns = yield* store.firstPage(nodeRunKey(producer, '*'));
+  const producerFutures = yield* store.firstPage(nodeKeysPattern(producer));
+  const isDeclared = (yield* store.get(key)) !== undefined;
+  const isRunningPuppet = puppetRuns.some(({ state }) => state === 'pending');
+  // The plan runs may have changed during the reads.
+  const plan = planStalledByWait(runs(), key, recordKey);
+  if (plan === undefined || isDeclared || isRunningPuppet) return;
+  // The callback builds the error message. It may mention only keys that the waiter can see.
+  deadlocks().failWait(wait, (canSee) => {
+    const visibleKeys = producerFutures
+      .map((future) => future.key)
+      .filter((declaredKey) => canSee(declaredKey));
+    const nearest = nearestKey(key, visibleKeys);
+    const hint = nearest === undefined ? '' : `; the most similar key that it declared is ${nearest}`;
+    return `${key} has not been declared, and ${producer} has finished all its work in the plan ${plan}${hint}`;
+  });
+}

@@ -1,143 +1,167 @@
 /**
  * Folds a plan: reduces it to fewer targets with the same possible problems, so that `plan check` has fewer states to explore.
  *
- * Among targets with the same steps, waits and published values, two are enough: one that succeeds and one that fails. A third, which
- * starts after both, is kept if a step limits concurrency or failures, or if catalogs are known.
- *
- * `known` comes from those catalogs. By step and node, it has the target's waits and the keys that it publishes (`owes`).
+ * Targets are interchangeable if they have the same steps, and their Puppet catalogs await and publish the same keys, apart from the node's
+ * own name. Only two or three of each such group are kept, and limits and waits are scaled down to match. For example, a step for 100 web
+ * servers with concurrency 10 becomes a step for 3 with concurrency 2.
  */
 import { matches, parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Wait } from '../../../protocol/waiting/index.ts';
 import { limitsOf, withLimits } from '../engine/rules.ts';
 import type { Plan, Step } from '../plan.ts';
+import type { CatalogValues } from './catalog-values.ts';
 import type { KnownValues } from './values.ts';
 
 export interface FoldedPlan {
   readonly plan: Plan;
+  /** By step and node: the catalog's `waits`, and the keys that it publishes (`owes`). Empty if no catalogs are available. */
   readonly known: KnownValues;
-  /** For each representative of a reduced group, the number of other targets in that group. */
+  /** For the first target of each reduced group: how many other targets the group originally had. */
   readonly others: ReadonlyMap<string, number>;
 }
 
-/**
- * A string that is equal for interchangeable targets; the node's own name is masked. A target that publishes one of the `quorumKeys` is
- * never merged, because a wait needs an exact number of them.
- */
+export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
+  const groups = interchangeableGroups(plan, catalogs);
+  // Two targets let one succeed and one fail. With limits or waits, a third is needed that starts after both.
+  const keptPerGroup = plan.steps.some(isLimited) || catalogs.size > 0 ? 3 : 2;
+  const reducedGroups = groups.filter((nodes) => nodes.length > keptPerGroup);
+  if (reducedGroups.length === 0) return { plan, known: catalogs, others: new Map() };
+  const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, keptPerGroup)));
+  return {
+    plan: { ...plan, steps: plan.steps.map((step) => foldedStep(step, keptNodes)) },
+    known: foldedCatalogs(catalogs, keptNodes),
+    others: new Map(reducedGroups.map(([first = '', ...others]) => [first, others.length])),
+  };
+};
+
+const isLimited = (step: Step): boolean => {
+  const { atOnce, failuresMaxToContinue } = limitsOf(step);
+  return atOnce < Infinity || failuresMaxToContinue < Infinity;
+};
+
+const interchangeableGroups = (plan: Plan, catalogs: KnownValues): readonly (readonly string[])[] => {
+  const stepsByNode = new Map<string, string[]>();
+  for (const { name, targets } of plan.steps) for (const node of targets) append(stepsByNode, node, name);
+  const quorumKeys = quorumKeysOf(catalogs);
+  const nodesBySignature = new Map<string, string[]>();
+  for (const [node, steps] of stepsByNode)
+    append(nodesBySignature, signatureOf(node, steps, catalogs, quorumKeys), node);
+  return [...nodesBySignature.values()];
+};
+
+const append = (lists: Map<string, string[]>, key: string, item: string): void => {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [item]);
+  else list.push(item);
+};
+
+/** The keys of waits that need several of their keys but not all, such as 3 of 5. Removing a publisher could change their outcome. */
+const quorumKeysOf = (catalogs: KnownValues): ReadonlySet<string> => {
+  const publishedKeys = publishedKeysOf(catalogs);
+  const quorumKeys = new Set<string>();
+  for (const wait of distinctWaitsForSeveral(catalogs)) {
+    const { atLeast = 1 } = wait;
+    const keys = keysMatchingWait(wait, publishedKeys);
+    if (atLeast < keys.length) for (const key of keys) quorumKeys.add(key);
+  }
+  return quorumKeys;
+};
+
+/** The waits with `atLeast` above 1. A wait that many targets share is listed once. */
+const distinctWaitsForSeveral = (catalogs: KnownValues): readonly Wait[] => {
+  const waitsByJson = new Map<string, Wait>();
+  for (const byNode of catalogs.values())
+    for (const { waits } of byNode.values())
+      for (const wait of waits) {
+        const { atLeast = 1 } = wait;
+        const awaited = wait.kind === 'sets' ? wait.sets : wait.pattern;
+        if (atLeast > 1) waitsByJson.set(JSON.stringify([awaited, atLeast]), wait);
+      }
+  return [...waitsByJson.values()];
+};
+
+/** The text between slashes, quotes, spaces, brackets and commas. */
+const wordPattern = /[^/"\s[\]',]+/g;
+
+/** A string that is equal for interchangeable targets. */
 const signatureOf = (
   node: string,
   steps: readonly string[],
-  known: KnownValues,
+  catalogs: KnownValues,
   quorumKeys: ReadonlySet<string>,
 ): string => {
-  const values = steps.map((step) => known.get(step)?.get(node));
+  const nodeCatalogs = steps.map((step) => catalogs.get(step)?.get(node));
   // Without catalogs, only the steps distinguish targets.
-  if (values.every((catalog) => catalog === undefined)) return steps.join();
-  if (values.some((catalog) => catalog?.owes.some(({ key }) => quorumKeys.has(key)))) return `only ${node}`;
-  return JSON.stringify([steps, values]).replaceAll(/[^/"\s[\]',]+/g, (word) => (word === node ? '*' : word));
+  if (nodeCatalogs.every((catalog) => catalog === undefined)) return steps.join();
+  const publishesQuorumKey = nodeCatalogs.some((catalog) =>
+    catalog?.owes.some(({ key }) => quorumKeys.has(key)),
+  );
+  // A unique signature ensures that the target is kept.
+  if (publishesQuorumKey) return `only ${node}`;
+  // Mask the node's own name: nodes/web1/out/url becomes nodes/*/out/url.
+  return JSON.stringify([steps, nodeCatalogs]).replaceAll(wordPattern, (word) =>
+    word === node ? '*' : word,
+  );
 };
 
 /** Scales the step's limits down, so that they admit and block the reduced targets in the same ways. */
 const foldedStep = (step: Step, keptNodes: ReadonlySet<string>): Step => {
   const targets = step.targets.filter((node) => keptNodes.has(node));
-  const [originalCount, foldedCount] = [step.targets.length, targets.length];
+  const originalCount = step.targets.length;
+  const foldedCount = targets.length;
   if (foldedCount === originalCount) return step;
   return withLimits({ ...step, targets }, (limit, limitKind) => {
     // A limit that could never be exceeded stays that way.
     if (limit >= originalCount) return foldedCount;
-    // The concurrency limit must still keep a target waiting.
-    if (limitKind === 'work') return Math.min(limit, Math.max(foldedCount - 1, 1));
-    // The failure limit: "all but one" keeps that meaning. A lower one must still be exceeded before the last target starts.
-    return limit === originalCount - 1 ? foldedCount - 1 : Math.min(limit, Math.max(foldedCount - 2, 0), 1);
+    if (limitKind === 'failures') return foldedFailureLimit(limit, originalCount, foldedCount);
+    // The concurrency limit must still keep one target waiting, and let at least one run.
+    const concurrencyMax = Math.max(foldedCount - 1, 1);
+    return Math.min(limit, concurrencyMax);
   });
 };
 
-const isLimited = (step: Step): boolean => {
-  const { atOnce, failuresMaxToContinue } = limitsOf(step);
-  return Math.min(atOnce, failuresMaxToContinue) < Infinity;
+/** `limit` is the number of failed targets that the step tolerates. */
+const foldedFailureLimit = (limit: number, originalCount: number, foldedCount: number): number => {
+  const toleratesAllButOne = limit === originalCount - 1;
+  if (toleratesAllButOne) return foldedCount - 1;
+  // A lower limit can be exceeded before the last target starts, and that must remain possible. To tolerate one failure therefore takes
+  // three targets: two that fail, and one that then does not start.
+  return foldedCount >= 3 ? Math.min(limit, 1) : 0;
 };
 
-/** Groups the interchangeable targets, and keeps only the first two or three of each group. */
-export const foldedPlan = (plan: Plan, known: KnownValues): FoldedPlan => {
-  const steps = new Map<string, string[]>();
-  for (const { name, targets } of plan.steps)
-    for (const node of targets) {
-      const nodeSteps = steps.get(node);
-      if (nodeSteps === undefined) steps.set(node, [name]);
-      else nodeSteps.push(name);
-    }
-  const quorumKeys = quorumKeysOf(known);
-  const nodesBySignature = new Map<string, string[]>();
-  for (const [node, names] of steps) {
-    const signature = signatureOf(node, names, known, quorumKeys);
-    const others = nodesBySignature.get(signature);
-    if (others === undefined) nodesBySignature.set(signature, [node]);
-    else others.push(node);
-  }
-  const groupSizeMax = plan.steps.some(isLimited) || known.size > 0 ? 3 : 2;
-  const groups = [...nodesBySignature.values()];
-  if (groups.every((nodes) => nodes.length <= groupSizeMax)) return { plan, known, others: new Map() };
-  const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, groupSizeMax)));
-  return {
-    plan: { ...plan, steps: plan.steps.map((step) => foldedStep(step, keptNodes)) },
-    known: foldedValues(known, keptNodes),
-    others: new Map(
-      groups
-        .filter(({ length }) => length > groupSizeMax)
-        .map(([first = '', ...others]) => [first, others.length]),
-    ),
-  };
-};
-
-/** The waits and published keys of the targets that are kept. */
-const foldedValues = (known: KnownValues, keptNodes: ReadonlySet<string>): KnownValues => {
-  const originalKeys = publishedKeysOf(known, () => true);
-  const remainingKeys = publishedKeysOf(known, (node) => keptNodes.has(node));
-  /** A wait for all the original targets' keys becomes a wait for all the remaining ones. */
+/** The catalogs of the targets that are kept. A wait for all the original targets' keys becomes a wait for all the remaining ones. */
+const foldedCatalogs = (catalogs: KnownValues, keptNodes: ReadonlySet<string>): KnownValues => {
+  const originalKeys = publishedKeysOf(catalogs);
+  const remainingKeys = publishedKeysOf(catalogs, keptNodes);
   const foldedWait = (wait: Wait): Wait => {
     const { atLeast = 1 } = wait;
-    if (atLeast === 1 || atLeast !== keysMatchingWait(wait, originalKeys).length) return wait;
-    return { ...wait, atLeast: keysMatchingWait(wait, remainingKeys).length };
+    if (atLeast === 1) return wait;
+    const needsAllKeys = atLeast === keysMatchingWait(wait, originalKeys).length;
+    return needsAllKeys ? { ...wait, atLeast: keysMatchingWait(wait, remainingKeys).length } : wait;
   };
-  return new Map(
-    [...known].map(([step, byNode]) => [
-      step,
-      new Map(
-        [...byNode]
-          .filter(([node]) => keptNodes.has(node))
-          .map(([node, values]) => [node, { ...values, waits: values.waits.map(foldedWait) }]),
-      ),
-    ]),
-  );
+  const byStep = new Map<string, ReadonlyMap<string, CatalogValues>>();
+  for (const [step, byNode] of catalogs) {
+    const byKeptNode = new Map<string, CatalogValues>();
+    for (const [node, catalog] of byNode)
+      if (keptNodes.has(node)) byKeptNode.set(node, { ...catalog, waits: catalog.waits.map(foldedWait) });
+    byStep.set(step, byKeptNode);
+  }
+  return byStep;
 };
 
-const publishedKeysOf = (known: KnownValues, includesNode: (node: string) => boolean): ReadonlySet<string> =>
-  new Set(
-    [...known.values()]
-      .flatMap((byNode) => [...byNode])
-      .filter(([node]) => includesNode(node))
-      .flatMap(([, { owes }]) => owes.map(({ key }) => key)),
-  );
+const publishedKeysOf = (catalogs: KnownValues, onlyNodes?: ReadonlySet<string>): ReadonlySet<string> => {
+  const keys = new Set<string>();
+  for (const byNode of catalogs.values())
+    for (const [node, { owes }] of byNode) {
+      const isIncluded = onlyNodes === undefined || onlyNodes.has(node);
+      if (isIncluded) for (const { key } of owes) keys.add(key);
+    }
+  return keys;
+};
 
-/** The keys that count for the wait. */
+/** Those of `keys` that the wait lists in its sets, or that match its pattern. */
 const keysMatchingWait = (wait: Wait, keys: ReadonlySet<string>): readonly string[] => {
   if (wait.kind === 'sets') return wait.sets.flat().filter((key) => keys.has(key));
   const parsed = parsePattern(wait.pattern);
   return parsed.ok ? [...keys].filter((key) => matches(parsed.pattern, key)) : [];
-};
-
-/** The keys of waits that need more than one of them, but not all. */
-const quorumKeysOf = (known: KnownValues): ReadonlySet<string> => {
-  const keys = publishedKeysOf(known, () => true);
-  const waits = new Map<string, Wait>();
-  for (const byNode of known.values())
-    for (const values of byNode.values())
-      for (const wait of values.waits)
-        if ((wait.atLeast ?? 1) > 1)
-          waits.set(JSON.stringify([wait.kind === 'sets' ? wait.sets : wait.pattern, wait.atLeast]), wait);
-  return new Set(
-    [...waits.values()].flatMap((wait) => {
-      const found = keysMatchingWait(wait, keys);
-      return (wait.atLeast ?? 1) < found.length ? found : [];
-    }),
-  );
 };
