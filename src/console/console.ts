@@ -9,6 +9,8 @@ import { Router } from './http/router.ts';
 import { listen } from './http/server.ts';
 import { Callers } from './logins/callers.ts';
 import { CiTokens } from './logins/ci.ts';
+import type { Ldap } from './logins/ldap.ts';
+import type { Oidc } from './logins/oidc.ts';
 import { callbackPath, Logins } from './logins/routes.ts';
 import { confirmedByBoth } from './logins/same-people.ts';
 import { Sessions } from './logins/sessions.ts';
@@ -49,18 +51,34 @@ const readyRoute = (own: Person): Route => ({
   },
 });
 
+/** Imports the configured providers on demand, because the local dashboard also loads this module, and needs neither library. */
+const loadIdentityProviders = async (
+  settings: ConsoleSettings,
+  logger: Logger,
+  now: () => number,
+): Promise<{ readonly oidc: Oidc | undefined; readonly ldap: Ldap | undefined }> => {
+  let oidc: Oidc | undefined;
+  if (settings.oidc) {
+    const oidcModule = await import('./logins/oidc.ts');
+    const proxy = settings.oidc.use_proxy === false ? undefined : settings.proxy;
+    oidc = new oidcModule.Oidc(settings.oidc, settings.url + callbackPath, proxy, logger);
+  }
+  let ldap: Ldap | undefined;
+  if (settings.ldap) {
+    const ldapModule = await import('./logins/ldap.ts');
+    ldap = new ldapModule.Ldap(settings.ldap, now);
+  }
+  return { oidc, ldap };
+};
+
 /** Starts even if the servers or the identity provider are down. */
 export const startConsole = async (options: ConsoleOptions): Promise<RunningConsole> => {
   const { settings, logger, now = Date.now, watchEveryMs = 15_000 } = options;
   const { url } = settings;
-  const proxy = settings.oidc?.use_proxy === false ? undefined : settings.proxy;
   mkdirSync(settings.data, { recursive: true, mode: 0o700 });
   const key = new ConsoleKey(settings.key);
-  // Imported on demand, because the local dashboard also loads this module, and needs neither library.
-  const oidc =
-    settings.oidc &&
-    new (await import('./logins/oidc.ts')).Oidc(settings.oidc, url + callbackPath, proxy, logger);
-  const ldap = settings.ldap && new (await import('./logins/ldap.ts')).Ldap(settings.ldap, now);
+  const { oidc, ldap } = await loadIdentityProviders(settings, logger, now);
+
   // Each connection has a token that the console signs. `actor` is the account that triggered a CI job.
   const connectAs: Connect = ({ name, roles, actor }, onStateChange) =>
     connect({
@@ -76,6 +94,7 @@ export const startConsole = async (options: ConsoleOptions): Promise<RunningCons
   );
   // One connection for each user. Those who may read every key share `own.source()`, the console's copy of the cluster's data.
   const people = new People(connectAs, own.source());
+
   // With `same_people`, each OIDC account is also an LDAP account, and both providers must keep confirming its session.
   const providers = {
     oidc: settings.same_people && oidc && ldap ? confirmedByBoth(oidc, ldap, logger) : oidc,
@@ -92,6 +111,7 @@ export const startConsole = async (options: ConsoleOptions): Promise<RunningCons
   });
   const proxies = new Networks(settings.trusted_proxies);
   const logins = new Logins({ settings, key, own, sessions, callers, oidc, ldap, proxies, logger, now });
+
   const stop = new AbortController();
   // The parts (history, notifications and API) are started with this.
   const host = { kind: 'console', settings, own, logger, signal: stop.signal } as const;

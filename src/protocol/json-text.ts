@@ -53,16 +53,16 @@ const spacePattern = /[ \t\n\r]*/y;
 /** A double can hold every decimal number with this many digits. */
 const exactDigitsMax = 15;
 
-/** Infinity or NaN if the number would be rounded. */
+/** Parses a number. If it would be rounded, the result is ±Infinity for a plain integer, and NaN for one with a fraction or exponent. */
 const exactNumber = (text: string): number => {
   const value = Number(text);
-  if (/[.eE]/.test(text)) {
-    const digits = text.replace(/[eE].*$/, '').replaceAll(/[^0-9]/g, '').length;
-    return digits > exactDigitsMax || (Number.isInteger(value) && !Number.isSafeInteger(value))
-      ? Number.NaN
-      : value;
-  }
-  return Number.isSafeInteger(value) ? value : Number.POSITIVE_INFINITY * Math.sign(value);
+  const isPlainInteger = !/[.eE]/.test(text);
+  if (isPlainInteger)
+    return Number.isSafeInteger(value) ? value : Number.POSITIVE_INFINITY * Math.sign(value);
+  const mantissa = text.replace(/[eE].*$/, '');
+  const digitCount = mantissa.replaceAll(/[^0-9]/g, '').length;
+  const isUnsafeInteger = Number.isInteger(value) && !Number.isSafeInteger(value);
+  return digitCount > exactDigitsMax || isUnsafeInteger ? Number.NaN : value;
 };
 
 class JsonParser<Custom> {
@@ -148,7 +148,7 @@ class JsonParser<Custom> {
       const code = this.#text.charCodeAt(at);
       if (code === quoteCode) {
         this.#at = at + 1;
-        return this.#copy(start);
+        return this.#decodeString(start);
       }
       if (code < spaceCode) break;
       if (code === backslashCode) at += 1;
@@ -156,8 +156,8 @@ class JsonParser<Custom> {
     throw this.#error('a string that is unterminated or contains a control character');
   }
 
-  /** Copies the string even if nothing is escaped: a slice would keep the text of the whole frame in memory. */
-  #copy(start: number): string {
+  /** Uses JSON.parse, which makes a copy, even if nothing is escaped: a slice would keep the text of the whole frame in memory. */
+  #decodeString(start: number): string {
     try {
       return String(JSON.parse(this.#text.slice(start, this.#at)));
     } catch {
@@ -172,7 +172,7 @@ class JsonParser<Custom> {
     this.#skipSpace();
   }
 
-  /** After a member: true if the array or object ends here, false if another member follows. */
+  /** Consumes the comma or closing bracket after a member. Returns true if the array or object ends here. */
   #ends(close: string): boolean {
     this.#skipSpace();
     const found = this.#text[this.#at];

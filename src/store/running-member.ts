@@ -1,4 +1,4 @@
-/** Starts the parts of one server in their order, and stops them. */
+/** Starts the parts of one server in their order, and stops them. A member is a server of the cluster, and agents are its clients. */
 import type { Worker } from 'node:worker_threads';
 import { formatHostAndPort, type HostAndPort } from '../protocol/index.ts';
 import type { Policies } from '../protocol/scopes/index.ts';
@@ -84,10 +84,10 @@ export interface StartMemberOptions extends Pick<
   readonly onLoaded?: (keys: number) => void;
 }
 
-/** Most elections take one or two election timeouts. After this many, agents are sent to another server. */
+/** After this many election timeouts without a leader, agents are sent to another server. Most elections take one or two. */
 const leaderlessTimeouts = 5;
 
-const descriptionOf = ({ id, name, peers, agents }: MemberSettings['self']): MemberDescription => ({
+const descriptionOf = ({ id, name, peers, agents }: MemberAddresses): MemberDescription => ({
   id,
   name,
   peersAddress: formatHostAndPort(peers),
@@ -165,10 +165,12 @@ class MemberParts {
   async stop(graceMs: number): Promise<void> {
     this.#stopping = true;
     const gateway = this.#gateway;
-    // After a failed start, only some parts exist. A started server closes the storage itself.
-    if (gateway !== undefined) await (this.#server ?? gateway).drain(graceMs);
+    // After a failed start, only some parts exist. The gateway is created after the server, and is drained through it.
+    if (gateway !== undefined) await requireStarted(this.#server).drain(graceMs);
     await gateway?.close();
-    await (this.#server === undefined ? this.#storage?.close() : this.#server.stop());
+    // A started server closes the storage itself.
+    if (this.#server === undefined) await this.#storage?.close();
+    else await this.#server.stop();
     await this.#admin?.close();
   }
 
@@ -198,8 +200,8 @@ class MemberParts {
       filePolicies: files.policies.document,
       // Checks whether this server can use new policies. Until the cluster has its own, those of the policy file are in force.
       tryPolicies: (trial, inForce = files.policies.document, report) => {
-        const setting = { inForce, files: fileReader, wallMs: Date.now() };
-        policyTrialProblem(trial, setting).then(report, onFatal);
+        const context = { inForce, files: fileReader, wallMs: Date.now() };
+        policyTrialProblem(trial, context).then(report, onFatal);
       },
       // The gateway is created after the server, so it is looked up at each call.
       agentAdmission: {

@@ -32,7 +32,7 @@ export interface RenewalRequest extends Renewal {
 
 export interface RenewedFile {
   readonly file: string;
-  /** The new private key; undefined if the old one stays. */
+  /** The path of the new private key; undefined if the old one stays. */
   readonly key: string | undefined;
   readonly kind: 'certificate' | 'authority' | 'revocation list';
   readonly untilMs: number;
@@ -57,8 +57,8 @@ const ownAuthorities = async (directory: string): Promise<OwnAuthority[]> => {
     const file = join(ca, name);
     const keyFile = file.replace(/\.pem$/, '.key');
     // The folder also has revocation lists, and certificates of outside authorities such as Puppet's.
-    if (name !== 'servers.pem' && name !== 'agents.pem' && !existsSync(keyFile)) continue;
-    authorities.push({ file, certificate: await readClusterFile(file), keyFile });
+    const isOwn = name === 'servers.pem' || name === 'agents.pem' || existsSync(keyFile);
+    if (isOwn) authorities.push({ file, certificate: await readClusterFile(file), keyFile });
   }
   return authorities;
 };
@@ -72,6 +72,15 @@ const credentialsOf = async ({ file, keyFile }: OwnAuthority): Promise<Credentia
   );
 };
 
+/** Undefined if the file is not a readable certificate. */
+const commonNameIn = async (file: string): Promise<string | undefined> => {
+  try {
+    return certificateFacts(await readFile(file, 'utf8')).name;
+  } catch {
+    return undefined;
+  }
+};
+
 /** The certificates in a server's directory: `init` names them server.pem and peer.pem. */
 interface ServerFiles {
   readonly files: readonly string[];
@@ -79,7 +88,7 @@ interface ServerFiles {
   readonly names: readonly string[];
 }
 
-/** The highest id comes first: a replacement has the name of the old server, whose directory may still be there. */
+/** The newest server comes first. Names can repeat: a replacement has the old server's name, and the old directory may still exist. */
 const serversIn = async (directory: string): Promise<ServerFiles[]> => {
   const servers: ServerFiles[] = [];
   for (const id of await serverIdsIn(directory)) {
@@ -102,23 +111,18 @@ const filesOfServer = async (directory: string, name: string): Promise<readonly 
 /** The certificates of servers that have been replaced. They are not renewed, because they would not match the new server's keys. */
 const filesOfReplacedServers = async (directory: string): Promise<string[]> => {
   const servers = await serversIn(directory);
-  const isReplaced = ({ names }: ServerFiles, index: number): boolean =>
-    servers.slice(0, index).some((later) => names.every((name) => later.names.includes(name)));
+  const isReplaced = ({ names }: ServerFiles, index: number): boolean => {
+    const newerServers = servers.slice(0, index);
+    return newerServers.some((newer) => names.every((name) => newer.names.includes(name)));
+  };
   return servers.filter(isReplaced).flatMap(({ files }) => files);
-};
-
-const commonNameIn = async (file: string): Promise<string | undefined> => {
-  try {
-    return certificateFacts(await readFile(file, 'utf8')).name;
-  } catch {
-    return undefined;
-  }
 };
 
 const listAdvice = (directory: string): string =>
   `list the certificates with futurestore cert list --dir ${shellWord(directory)}`;
 
-const filesOf = async (request: RenewalRequest, subject: string): Promise<readonly string[]> => {
+/** Resolves an argument of `cert renew`: a path, or the name of the administrator, an agent or a server. */
+const filesOfSubject = async (request: RenewalRequest, subject: string): Promise<readonly string[]> => {
   const { directory, workingDirectory } = request;
   if (subject.includes('/')) {
     const candidates = [resolve(workingDirectory, subject), resolve(directory, subject)];
@@ -127,13 +131,16 @@ const filesOf = async (request: RenewalRequest, subject: string): Promise<readon
     return [file];
   }
   if (subject === administratorName) return [join(directory, `${administratorName}.pem`)];
-  const agent = join(directory, 'agents', `${subject}.pem`);
-  const server = await filesOfServer(directory, subject);
-  if (existsSync(agent)) {
-    if (server.length === 0) return [agent];
-    throw configurationError(`${subject} is both a server and an agent: specify the file, such as ${agent}`);
-  }
-  if (server.length > 0) return server;
+  const agentFile = join(directory, 'agents', `${subject}.pem`);
+  const serverFiles = await filesOfServer(directory, subject);
+  const isAgent = existsSync(agentFile);
+  const isServer = serverFiles.length > 0;
+  if (isAgent && isServer)
+    throw configurationError(
+      `${subject} is both a server and an agent: specify the file, such as ${agentFile}`,
+    );
+  if (isAgent) return [agentFile];
+  if (isServer) return serverFiles;
   throw configurationError(
     `${directory} has no certificate for a server or agent named ${JSON.stringify(subject)}: ${listAdvice(directory)}`,
   );
@@ -146,7 +153,7 @@ const dueFiles = async ({ directory, nowMs }: RenewalRequest): Promise<string[]>
   return found
     .filter((one) => ['ends soon', 'expired'].includes(validityState(one, nowMs)))
     .flatMap(({ files }) => {
-      // Agents' profiles have copies of the authority, which `renewCopies` updates. Return only the original.
+      // A CA's certificate is in several files, because agents' profiles have copies. Take the original: `renewCopies` updates the rest.
       const original = files.find((file) => file.startsWith(join(directory, 'ca', '/'))) ?? files[0];
       return original === undefined || replaced.includes(original) ? [] : [original];
     });
@@ -191,11 +198,11 @@ const renewOne = async (renewable: Renewable, request: RenewalRequest): Promise<
   const { file, pem, kind } = renewable;
   const { nowMs } = request;
   const credentials = await credentialsOf(renewable.authority);
-  const replaceWith = async (renewed: string): Promise<void> =>
-    writePublic(
-      file,
-      (await readFile(file, 'utf8')).replace(pem, () => renewed),
-    );
+  const replaceWith = async (renewed: string): Promise<void> => {
+    const text = await readFile(file, 'utf8');
+    const newText = text.replace(pem, () => renewed);
+    return writePublic(file, newText);
+  };
   switch (kind) {
     case 'revocation list': {
       const list = await renewRevocationList(credentials, pem, nowMs);
@@ -216,10 +223,14 @@ const renewOne = async (renewable: Renewable, request: RenewalRequest): Promise<
     }
     case 'certificate': {
       const { certificate, privateKey } = await renewLeaf(credentials, pem, request, nowMs);
-      const key = privateKey === undefined ? undefined : file.replace(/(\.[a-z]+)?$/, '.key');
-      if (key !== undefined && privateKey !== undefined) await writePrivate(key, privateKey);
+      let keyFile: string | undefined;
+      if (privateKey !== undefined) {
+        // The new key of web1.pem goes into web1.key.
+        keyFile = file.replace(/(\.[a-z]+)?$/, '.key');
+        await writePrivate(keyFile, privateKey);
+      }
       await replaceWith(certificate);
-      return { file, key, kind, untilMs: expiryOf(certificate) };
+      return { file, key: keyFile, kind, untilMs: expiryOf(certificate) };
     }
     default:
       return kind satisfies never;
@@ -242,6 +253,12 @@ const renewCopies = async (directory: string, old: string, renewed: string): Pro
   }
 };
 
+/** A certificate cannot be valid for longer than its CA, so the CA must be renewed first. */
+const authoritiesFirst = (renewables: readonly Renewable[]): readonly Renewable[] => [
+  ...renewables.filter(({ kind }) => kind === 'authority'),
+  ...renewables.filter(({ kind }) => kind !== 'authority'),
+];
+
 export interface RenewalResult {
   readonly renewed: readonly RenewedFile[];
   /** Certificates and lists that outside authorities have signed, and have to renew. */
@@ -249,34 +266,33 @@ export interface RenewalResult {
 }
 
 /**
- * Renews what the request names. Throws CONFIGURATION_INVALID, before anything is changed, if something is not there, if
- * an authority's key is not here, or if outside authorities have signed all of it.
+ * Renews the request's subjects. Throws CONFIGURATION_INVALID, before anything is changed, if a subject does not exist, if a CA's private
+ * key is missing, or if all subjects were signed by outside CAs.
  */
 export const renewCredentials = async (request: RenewalRequest): Promise<RenewalResult> => {
-  const { directory, subjects, hosts } = request;
+  const { directory, subjects, hosts: hostNamesToAdd } = request;
   const authorities = await ownAuthorities(directory);
-  const named = await Promise.all(subjects.map((subject) => filesOf(request, subject)));
-  const files = [...new Set(subjects.length === 0 ? await dueFiles(request) : named.flat())];
-  const found = await Promise.all(
-    files.map(async (file) => ({ file, renewables: await renewablesIn(file, authorities) })),
+  const filesBySubject = await Promise.all(subjects.map((subject) => filesOfSubject(request, subject)));
+  const files = new Set(subjects.length === 0 ? await dueFiles(request) : filesBySubject.flat());
+  const contents = await Promise.all(
+    [...files].map(async (file) => ({ file, renewables: await renewablesIn(file, authorities) })),
   );
-  const outside = found.filter(({ renewables }) => renewables.length === 0).map(({ file }) => file);
-  // Authorities first: no certificate outlives the one that signs it.
-  const renewables = found
-    .flatMap((one) => one.renewables)
-    .sort((a, b) => Number(b.kind === 'authority') - Number(a.kind === 'authority'));
+  const outside = contents.filter((content) => content.renewables.length === 0).map(({ file }) => file);
+  const renewables = authoritiesFirst(contents.flatMap((content) => content.renewables));
+
   if (subjects.length > 0 && renewables.length === 0) {
     throw configurationError(
       `no CA in ${directory} signed ${outside.join(', ')}: have it renewed by the CA that issued it`,
     );
   }
   const caOrList = renewables.find(({ kind }) => kind !== 'certificate');
-  if (hosts.length > 0 && caOrList !== undefined)
+  if (hostNamesToAdd.length > 0 && caOrList !== undefined)
     throw configurationError(
       `${caOrList.file} is not a server or agent certificate, so names cannot be added to it`,
     );
   // Throws for a missing CA key before any file is changed.
   for (const { authority } of renewables) await credentialsOf(authority);
+
   const renewed: RenewedFile[] = [];
   for (const renewable of renewables) renewed.push(await renewOne(renewable, request));
   return { renewed, outside };

@@ -17,19 +17,15 @@ export interface ClientOptions {
   readonly json?: true;
 }
 
-/** The connection options for printed commands, with absolute paths so that they work in any directory. They go before all arguments. */
+/** The connection options for printed commands, with absolute paths so that they work in any directory. Each ends with a space. */
 export const connectionOptionsText = (
   { profile, tokenFile }: ClientOptions,
   { workingDirectory }: Pick<CommandEnvironment, 'workingDirectory'>,
-): string =>
-  [
-    ['--profile', profile],
-    ['--token-file', tokenFile],
-  ]
-    .map(([name, file]) =>
-      file === undefined ? '' : `${name} ${shellWord(resolve(workingDirectory, file))} `,
-    )
-    .join('');
+): string => {
+  const fileOption = (name: string, file: string | undefined): string =>
+    file === undefined ? '' : `${name} ${shellWord(resolve(workingDirectory, file))} `;
+  return fileOption('--profile', profile) + fileOption('--token-file', tokenFile);
+};
 
 /** Long enough for an election and a reconnect. */
 export const defaultTimeout = '30s';
@@ -74,7 +70,7 @@ export const durationOption = async (name: string, text: string): Promise<number
   throw badOption(name, text, problem);
 };
 
-/** The option as an object to spread, which is empty if the option was not given. */
+/** Returns an object to spread: ('ttlMs', '--ttl', '5s') gives `{ ttlMs: 5000 }`. It is empty if the option was not given. */
 export const optionalDuration = async <const Name extends string>(
   property: Name,
   name: string,
@@ -120,16 +116,16 @@ export const withClient = async (
 };
 
 /**
- * The socket of the relay, if the command is to use one. FUTURESTORE_SOCKET names it, unless `--profile` is given; otherwise the profile
- * may. With a relay, the command needs neither a certificate nor the servers' addresses.
+ * The relay's socket, if the command is to use a relay. FUTURESTORE_SOCKET takes precedence unless `--profile` is given. Otherwise the
+ * profile can name a socket. With a relay, the command needs neither a certificate nor the servers' addresses.
  */
 const relaySocket = async (
   environment: CommandEnvironment,
   options: ClientOptions,
 ): Promise<string | undefined> => {
-  const named = environment.variables[socketVariable];
-  if (options.profile === undefined && named !== undefined && named !== '')
-    return resolve(environment.workingDirectory, named);
+  const fromVariable = environment.variables[socketVariable];
+  if (options.profile === undefined && fromVariable !== undefined && fromVariable !== '')
+    return resolve(environment.workingDirectory, fromVariable);
   const profile = locateProfile(options.profile, environment);
   return environment.relayOf(profile).catch((error: unknown) => {
     throw withSocketAdvice(error, profile);
@@ -168,6 +164,7 @@ export const unavailableErrorFor = async (
   error: unknown,
 ): Promise<Error | undefined> => {
   if (!(error instanceof Error && 'code' in error && error.code === 'TIMED_OUT')) return undefined;
+  // This error means that the server cannot check whether the client's certificate is revoked.
   // Compare the name, because importing the class would load the client.
   if (client.state.lastError?.name === 'IdentityUnavailableError') {
     const advice =

@@ -34,6 +34,7 @@ export interface Examination {
   readonly timeoutMs: number;
 }
 
+/** A node with a relay. Its name and version are undefined if they could not be determined. */
 interface Node {
   readonly name: string | undefined;
   readonly version: string | undefined;
@@ -41,6 +42,15 @@ interface Node {
 }
 
 const noConnection = [unknown('this needs a connection to a server: see the other findings')];
+const noRelay = [skipped('no relay is checked')];
+
+const statusNotAllowed = (connection: Connection, node: Node | undefined): readonly Finding[] => {
+  const advice =
+    node?.name === undefined
+      ? "use --profile with an administrator's profile"
+      : `as an administrator, run futurestore doctor --node ${shellWord(node.name)}`;
+  return [unknown(`${connection.server.principal} may not see the servers' status: ${advice}`)];
+};
 
 /** Checks the servers' status and versions, and sends the node a test order. `node` is undefined on a server without a relay. */
 const examineCluster = async (
@@ -49,14 +59,7 @@ const examineCluster = async (
   node: Node | undefined,
 ): Promise<void> => {
   const statusRequest = connection && statusIfAllowed(connection);
-  const advice =
-    node?.name === undefined
-      ? "use --profile with an administrator's profile"
-      : `as an administrator, run futurestore doctor --node ${shellWord(node.name)}`;
-  const noStatus =
-    connection === undefined
-      ? noConnection
-      : [unknown(`${connection.server.principal} may not see the servers' status: ${advice}`)];
+  const noStatus = connection === undefined ? noConnection : statusNotAllowed(connection, node);
   await run('cluster', async () => {
     const status = await statusRequest;
     return status === undefined ? noStatus : checkStatus(status);
@@ -69,11 +72,12 @@ const examineCluster = async (
       relay: node && (node.version ?? ''),
       servers,
     });
+    if (servers.length > 0) return findings;
     // Without the servers' versions, report any problems, but do not claim that the versions match.
-    return servers.length > 0 ? findings : [...findings.filter(({ status }) => status !== 'ok'), ...noStatus];
+    return [...findings.filter(({ status }) => status !== 'ok'), ...noStatus];
   });
   await run('order', () => {
-    if (node === undefined) return [skipped('no relay is checked')];
+    if (node === undefined) return noRelay;
     return connection === undefined || node.name === undefined
       ? noConnection
       : checkOrder(connection, node.name, node.profile);
@@ -108,75 +112,129 @@ const refuseOtherCluster = (asUser: ConnectionAttempt, clusterId: string | undef
   };
 };
 
-/**
- * Checks this machine's relay and server, either of which may be absent: first their files, then their connections, the cluster, Puppet and
- * SELinux. `server` is the path of server.yaml.
- */
-export const examineMachine = async (examination: Examination, { relay, server }: Machine): Promise<void> => {
-  const { run, now, timeoutMs } = examination;
-  let configuration: ServerConfiguration | undefined;
-  /** Runs a check only if this machine has a server. It needs `configuration`, which the certificate check reads. */
-  const runOnServer = async (
-    name: string,
-    check: (settings: ServerConfiguration) => ReturnType<Check>,
-  ): Promise<void> => {
-    if (server !== undefined)
-      await run(name, () =>
-        configuration === undefined
-          ? [unknown(`this needs ${server}: see the other findings`)]
-          : check(configuration),
-      );
-  };
-  if (relay !== undefined)
-    await run('certificate', () => checkFile(checkProfile, { file: relay.profile, nowMs: now() }));
-  if (server !== undefined)
-    await run('certificate', () => {
-      configuration = readServerConfiguration(server);
-      return checkFile(checkServer, { file: server, nowMs: now() });
-    });
+interface LocalServer {
+  /** The path of server.yaml. */
+  readonly file: string;
+  /** Undefined if the file could not be read. */
+  readonly configuration: ServerConfiguration | undefined;
+}
 
-  // Connect with both identities. Checks prefer the user's connection, which may have more permissions.
+/** Checks server.yaml and its certificates, and returns the configuration for later checks. */
+const examineServerFile = async ({ run, now }: Examination, file: string): Promise<LocalServer> => {
+  let configuration: ServerConfiguration | undefined;
+  await run('certificate', () => {
+    // Read inside the check, so that an error becomes a finding.
+    configuration = readServerConfiguration(file);
+    return checkFile(checkServer, { file, nowMs: now() });
+  });
+  return { file, configuration };
+};
+
+/** Makes a check that needs the server's configuration. */
+const withConfiguration = (
+  { file, configuration }: LocalServer,
+  check: (settings: ServerConfiguration) => ReturnType<Check>,
+): Check => {
+  if (configuration === undefined) return () => [unknown(`this needs ${file}: see the other findings`)];
+  return () => check(configuration);
+};
+
+interface Connections {
+  /** `asRelay` and `socketCheck` are undefined on a machine without a relay. */
+  readonly asRelay: ConnectionAttempt | undefined;
+  readonly socketCheck: Awaited<ReturnType<typeof checkSocket>> | undefined;
+  /** Undefined if the user has no profile. */
+  readonly asUser: ConnectionAttempt | undefined;
+  /** The connection for most checks: the user's, which may have more permissions, or else the relay's. */
+  readonly preferred: Connection | undefined;
+}
+
+/** Connects to the servers with the relay's profile and with the user's, and asks the running relay for its status. */
+const connectAll = async (
+  examination: Examination,
+  relay: Machine['relay'],
+  server: LocalServer | undefined,
+): Promise<Connections> => {
   const [asRelay, userAttempt] = await Promise.all([
     relay && examination.dialAsRelay(relay.profile),
     examination.dialAsUser(),
   ]);
-  const socketCheck = relay && (await checkSocket(relay.socket, asRelay?.connection));
-  const asUser =
-    userAttempt &&
-    refuseOtherCluster(
-      userAttempt,
-      asRelay?.connection?.server.clusterId ?? socketCheck?.status?.cluster_id ?? configuration?.clusterId,
-    );
-  const connection = asUser?.connection ?? asRelay?.connection;
-  if (asUser !== undefined) await run('profile', () => asUser.findings);
-  else if (asRelay === undefined)
+  const relayConnection = asRelay?.connection;
+  const socketCheck = relay && (await checkSocket(relay.socket, relayConnection));
+  const machineClusterId =
+    relayConnection?.server.clusterId ?? socketCheck?.status?.cluster_id ?? server?.configuration?.clusterId;
+  const asUser = userAttempt && refuseOtherCluster(userAttempt, machineClusterId);
+  return { asRelay, socketCheck, asUser, preferred: asUser?.connection ?? relayConnection };
+};
+
+/** Reports how the connection attempts went, and checks the local server's ports and readiness, and the clock. */
+const examineConnections = async (
+  { run, now, timeoutMs }: Examination,
+  { asRelay, socketCheck, asUser, preferred }: Connections,
+  server: LocalServer | undefined,
+): Promise<void> => {
+  if (asUser === undefined && asRelay === undefined)
     await run('profile', () => [unknown('there is no profile to connect with: name one with --profile')]);
+  if (asUser !== undefined) await run('profile', () => asUser.findings);
   if (asRelay !== undefined) await run('ports', () => asRelay.findings);
-  await runOnServer('ports', (settings) => checkServerPorts(settings, connection, timeoutMs));
-  await runOnServer('server', (settings) => checkReadiness(settings, timeoutMs));
-  await run('socket', () => socketCheck?.findings ?? [skipped('no relay is checked')]);
-  await run('clock', () => (connection === undefined ? noConnection : checkClock(connection, now)));
+  if (server !== undefined) {
+    await run(
+      'ports',
+      withConfiguration(server, (settings) => checkServerPorts(settings, preferred, timeoutMs)),
+    );
+    await run(
+      'server',
+      withConfiguration(server, (settings) => checkReadiness(settings, timeoutMs)),
+    );
+  }
+  await run('socket', () => socketCheck?.findings ?? noRelay);
+  await run('clock', () => (preferred === undefined ? noConnection : checkClock(preferred, now)));
+};
+
+/** Checks the relay's permissions, and the local server's policy file. */
+const examinePolicies = async (
+  { run, now }: Examination,
+  { asRelay }: Connections,
+  server: LocalServer | undefined,
+): Promise<void> => {
   if (asRelay !== undefined)
     await run('policy', () =>
       asRelay.connection === undefined ? noConnection : checkPermissions(asRelay.connection),
     );
-  await runOnServer('policy', ({ policyFile: file }) => {
+  if (server === undefined) return;
+  const checkPolicyFile = withConfiguration(server, ({ policyFile: file }) => {
     // Throws if the file is invalid. Its warnings are ignored: unused policies are normal, and the certificate check covers revocation
     // lists.
     checkPolicy({ file, nowMs: now() });
     return [ok(`${file} is valid`)];
   });
+  await run('policy', checkPolicyFile);
+};
 
-  const principal = socketCheck?.status?.principal ?? asRelay?.connection?.server.principal;
+const localNode = (profile: string, { asRelay, socketCheck }: Connections): Node => {
+  const relayStatus = socketCheck?.status;
+  const principal = relayStatus?.principal ?? asRelay?.connection?.server.principal;
   const name = principal === undefined ? undefined : nodeOf(principal);
-  await examineCluster(
-    examination,
-    connection,
-    relay && { name, version: socketCheck?.status?.version, profile: relay.profile },
-  );
-  await run('puppet', () =>
-    relay === undefined ? [skipped('no relay is checked')] : checkPuppet(relay, name, timeoutMs),
-  );
+  return { name, version: relayStatus?.version, profile };
+};
+
+/** Checks this machine's relay and server, either of which may be absent. */
+export const examineMachine = async (
+  examination: Examination,
+  { relay, server: serverFile }: Machine,
+): Promise<void> => {
+  const { run, now, timeoutMs } = examination;
+  if (relay !== undefined)
+    await run('certificate', () => checkFile(checkProfile, { file: relay.profile, nowMs: now() }));
+  const server = serverFile === undefined ? undefined : await examineServerFile(examination, serverFile);
+
+  const connections = await connectAll(examination, relay, server);
+  await examineConnections(examination, connections, server);
+  await examinePolicies(examination, connections, server);
+
+  const node = relay && localNode(relay.profile, connections);
+  await examineCluster(examination, connections.preferred, node);
+  await run('puppet', () => (relay === undefined ? noRelay : checkPuppet(relay, node?.name, timeoutMs)));
   // Last, so that it finds the denials that the other checks have caused.
   await run('selinux', () => checkSelinux(now()));
 };

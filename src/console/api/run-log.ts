@@ -18,26 +18,31 @@ type Write = (text: string) => Promise<void>;
 /** A browser is waiting, so offline nodes get less time than usual. */
 const timeoutMs = 5000;
 
+/** Joins the non-empty parts, as in "web1: failed: exit code 1". */
 const line = (...parts: readonly (string | undefined)[]): string =>
   `${escapeForTerminal(parts.filter(Boolean).join(': '))}\n`;
 
-/** Output is indented, so that it cannot pass for a heading. */
+/** Ends with the indentation for the first line of output. */
 const heading = (title: string): string => `\n== ${line(title)}  `;
+
+/** Indents output, so that it cannot pass for a heading. Escapes control characters, but not newlines, tabs or backslashes. */
 const indented = (text: string): string =>
   text
     .replaceAll('\r\n', '\n')
     .replaceAll(/[^\n\t\\]+/g, escapeForTerminal)
     .replaceAll('\n', '\n  ');
 
-const resultsText = ({ plan, run, outcome, cause, noop, startedAtMs, steps }: RunStatus): string =>
-  [
-    line(`${noop ? 'Dry run' : 'Run'} ${run} of ${plan}, started at ${new Date(startedAtMs).toISOString()}`),
-    line(outcome ?? 'not finished', cause),
-    ...steps.flatMap(({ name, status, reason, targets }) => [
-      `\n${line(`Step ${name}`, status, targets.length === 0 ? reason : undefined)}`,
-      ...targets.map((target) => `  ${line(target.node, target.status, target.reason)}`),
-    ]),
-  ].join('');
+const resultsText = ({ plan, run, outcome, cause, noop, startedAtMs, steps }: RunStatus): string => {
+  let text = line(
+    `${noop ? 'Dry run' : 'Run'} ${run} of ${plan}, started at ${new Date(startedAtMs).toISOString()}`,
+  );
+  text += line(outcome ?? 'not finished', cause);
+  for (const { name, status, reason, targets } of steps) {
+    text += `\n${line(`Step ${name}`, status, targets.length === 0 ? reason : undefined)}`;
+    for (const target of targets) text += `  ${line(target.node, target.status, target.reason)}`;
+  }
+  return text;
+};
 
 /** Writes the output from the nodes, and then a list of what may be missing. */
 const writeOutput = async (
@@ -47,7 +52,7 @@ const writeOutput = async (
   write: Write,
 ): Promise<void> => {
   const gaps: string[] = [];
-  const complete = new Set<string>();
+  const completeTitles = new Set<string>();
   let decoder = new TextDecoder();
   try {
     const { outputs, offlineNodes, incompleteNodes, runningNodes } = await readOutput(
@@ -63,22 +68,22 @@ const writeOutput = async (
         },
       },
     );
-    for (const output of outputs) if (output.isComplete) complete.add(outputTitle(output));
+    for (const output of outputs) if (output.isComplete) completeTitles.add(outputTitle(output));
     gaps.push(
       ...offlineNodes.map((node) => `${node} did not respond`),
       ...incompleteNodes.map((node) => `${node} no longer has all of its output`),
       ...runningNodes.map((node) => `${node} is still running`),
     );
   } catch (error) {
-    const known = httpErrorOf(error);
-    if (known === undefined) throw error;
-    gaps.push(`the output could not be read from the nodes: ${known.message}`);
+    const httpError = httpErrorOf(error);
+    if (httpError === undefined) throw error;
+    gaps.push(`the output could not be read from the nodes: ${httpError.message}`);
   }
-  // Where a node did not deliver all of its output, add the tail that the order's result has.
+  // Where a node did not deliver all of its output, fall back to the tail that is stored in the order's result.
   for (const { name: step, targets } of steps)
     for (const { node, attempt, output } of targets) {
       const title = outputTitle({ node, step, attempt });
-      if (output === undefined || complete.has(title)) continue;
+      if (output === undefined || completeTitles.has(title)) continue;
       const isCut = Buffer.byteLength(output.text) < output.bytes;
       await write(heading(isCut ? `${title} (only the end)` : title) + indented(output.text));
     }

@@ -1,5 +1,6 @@
 /**
- * The history's LevelDB. Ids sort by time, so each index is in the order of starts.
+ * The history's LevelDB. It stores entries, each the record of a plan run or a publication, and gaps: periods for which entries may be
+ * missing. Entry ids sort by start time, and so does each index. In key ranges, `~` sorts after any id.
  *
  * | Key | Value |
  * | --- | --- |
@@ -10,8 +11,6 @@
  * | `g/NAME`, `progress`, `format` | gaps, the position in the events, the version of this table |
  *
  * `output/store.ts` has the other keys. Two appear here: `q/ID` queues a run for the copying of its output, and `z/ID` has the outcome.
- *
- * An entry is the record of a run or a publication. A gap is a period for which entries may be missing. In ranges, `~` sorts after any id.
  */
 import { mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -59,13 +58,18 @@ interface Range {
   readonly before?: string | undefined;
 }
 
+interface IndexRow {
+  readonly id: string;
+  readonly indexValue: string;
+}
+
 interface Found {
   readonly summary: EntrySummary;
   /** The value of the key under which the entry was found, such as the node's outcome in `n/`. */
   readonly indexValue: string;
 }
 
-/** The type `Level` omits what browsers lack. */
+/** In Node.js, a `Level` also has `compactRange`. Its type omits the method, because browsers lack it. */
 type NativeLevel = Level & { compactRange(from: string, to: string): Promise<void> };
 
 const format = '1';
@@ -95,14 +99,21 @@ const openError = (directory: string, error: unknown): FuturestoreError => {
 
 const indexesOf = ({ plan, run, startedBy, triggeredBy, actions, bolt }: EntrySummary): readonly Index[] => {
   const people = [startedBy, triggeredBy, ...actions.map(({ by }) => by)].filter((by) => by !== undefined);
-  return [
-    `p/${plan}`,
-    ...(bolt === undefined ? [] : [`b/${bolt.process}` as const]),
-    ...(run === undefined ? [] : [`r/${run}` as const]),
-    ...[...new Set(people.flatMap((by) => [by, principalDisplayName(by)]))].map(
-      (name) => `u/${name}` as const,
-    ),
-  ];
+  const indexes: Index[] = [`p/${plan}`];
+  if (bolt !== undefined) indexes.push(`b/${bolt.process}`);
+  if (run !== undefined) indexes.push(`r/${run}`);
+  // A person can be found both as `realm:name` and by the name alone.
+  const names = new Set(people.flatMap((principal) => [principal, principalDisplayName(principal)]));
+  for (const name of names) indexes.push(`u/${name}`);
+  return indexes;
+};
+
+/** Every key that an entry may have. */
+const keysOfEntry = (summary: EntrySummary, details: EntryDetails | undefined): readonly string[] => {
+  const prefixes: string[] = ['s', 'd', 'o', 'q', 'z', ...indexesOf(summary)];
+  if (details !== undefined)
+    for (const node of worstOutcomeByNode(details).keys()) prefixes.push(`n/${node}`);
+  return prefixes.map((prefix) => `${prefix}/${summary.id}`);
 };
 
 const gapKey = ({ reason, fromMs = 0 }: Gap): string => `g/${timePrefix(fromMs)}${reason}`;
@@ -123,7 +134,7 @@ export class HistoryDatabase {
   #mustReopen = false;
   #isClosed = false;
   /** The latest attempt to reopen. It never rejects. */
-  #reopened: Promise<unknown> = Promise.resolve();
+  #lastReopen: Promise<unknown> = Promise.resolve();
   /** The latest write. It never rejects. */
   #lastWrite: Promise<unknown> = Promise.resolve();
   /** The names in the indexes of nodes, plans and people, for searches that ignore case. */
@@ -165,7 +176,7 @@ export class HistoryDatabase {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#reopened;
+    await this.#lastReopen;
     await this.#level.close();
   }
 
@@ -175,24 +186,28 @@ export class HistoryDatabase {
     await checkSpaceToReopen(this.#level.location);
     if (this.#isClosed) return;
     const reopening = this.#level.close().then(() => this.#level.open());
-    this.#reopened = reopening.catch(() => undefined);
+    this.#lastReopen = reopening.catch(() => undefined);
     await reopening.catch((error: unknown) => Promise.reject(openError(this.#level.location, error)));
     this.#mustReopen = false;
   }
 
   /** Runs a read, and repeats it if `recover` has interrupted it. */
   async reading<Result>(read: (level: Level) => Promise<Result>): Promise<Result> {
-    const reopened = this.#reopened;
-    await reopened;
+    const reopenBeforeRead = this.#lastReopen;
+    await reopenBeforeRead;
     try {
       return await read(this.#level);
     } catch (error) {
-      if (reopened === this.#reopened) throw error;
+      const wasReopenedMeanwhile = this.#lastReopen !== reopenBeforeRead;
+      if (!wasReopenedMeanwhile) throw error;
       return this.reading(read);
     }
   }
 
-  /** Writes run one at a time, so that none follows a torn one, and so that what `fill` reads stays current. */
+  /**
+   * Writes the batch that `fill` builds. Commits run one at a time, so that no write starts after a failed one, and so that the data that
+   * `fill` reads cannot change before its batch is written.
+   */
   commit(options: { readonly sync: boolean }, fill: (batch: Batch) => Promise<void> | void): Promise<void> {
     const writing = this.#lastWrite.then(async () => {
       if (this.#mustReopen) throw new Error('the history must be reopened after a failed write');
@@ -265,85 +280,94 @@ export class HistoryDatabase {
     { from = '', before = '~' }: Range = {},
   ): AsyncGenerator<readonly Found[]> {
     let end = before;
-    for (let limit = firstReadEntries; ; limit = Math.min(4 * limit, readEntriesMax)) {
-      const byId = new Map<string, string>();
-      for (const index of indexes) {
-        const range = {
-          gte: `${index}/${from}`,
-          lt: `${index}/${end}`,
-          reverse: true,
-          limit,
-          highWaterMarkBytes: readBytesMax,
-        };
-        for (const [key, value] of await this.reading((level) => level.iterator(range).all()))
-          byId.set(key.slice(index.length + 1), value);
-      }
-      const rows = [...byId].sort(([one], [other]) => (one < other ? 1 : -1)).slice(0, limit);
+    let limit = firstReadEntries;
+    for (;;) {
+      const rows = await this.#newestRows(indexes, { from, before: end, limit });
       // The values of `s` are the summaries themselves. Other indexes need a second read.
       const summaries: readonly (string | undefined)[] =
         indexes[0] === 's'
-          ? rows.map(([, value]) => value)
-          : await this.reading((level) => level.getMany(rows.map(([id]) => `s/${id}`)));
-      yield rows.flatMap(([, indexValue], place) => {
-        const json = summaries[place];
+          ? rows.map(({ indexValue }) => indexValue)
+          : await this.reading((level) => level.getMany(rows.map(({ id }) => `s/${id}`)));
+      yield rows.flatMap(({ indexValue }, position) => {
+        const json = summaries[position];
         return json === undefined ? [] : [{ summary: JSON.parse(json) as EntrySummary, indexValue }];
       });
-      const last = rows.at(-1);
-      if (last === undefined || rows.length < limit) return;
-      [end] = last;
+      const oldest = rows.at(-1);
+      if (oldest === undefined || rows.length < limit) return;
+      end = oldest.id;
+      limit = Math.min(4 * limit, readEntriesMax);
     }
   }
 
-  /** All or nothing, and durable. An entry never loses a node or a person, so no index key has to be deleted. */
+  /** Merges the indexes, and returns their newest `limit` rows in the range, with each id once. */
+  async #newestRows(
+    indexes: readonly Index[],
+    { from, before, limit }: { readonly from: string; readonly before: string; readonly limit: number },
+  ): Promise<readonly IndexRow[]> {
+    const rowsById = new Map<string, IndexRow>();
+    for (const index of indexes) {
+      const prefix = `${index}/`;
+      const range = {
+        gte: prefix + from,
+        lt: prefix + before,
+        reverse: true,
+        limit,
+        highWaterMarkBytes: readBytesMax,
+      };
+      const records = await this.reading((level) => level.iterator(range).all());
+      for (const [key, indexValue] of records) {
+        const id = key.slice(prefix.length);
+        rowsById.set(id, { id, indexValue });
+      }
+    }
+    const newestFirst = [...rowsById.values()].sort((one, other) => (one.id < other.id ? 1 : -1));
+    return newestFirst.slice(0, limit);
+  }
+
+  /** Writes the update atomically and durably. */
   write({ entries = [], finished = [], gaps = [], progress }: Update): Promise<void> {
     return this.commit({ sync: true }, (batch) => {
-      for (const { summary, details } of entries) {
-        const { id, status } = summary;
-        batch.put(`s/${id}`, JSON.stringify(summary));
-        for (const index of indexesOf(summary)) {
-          batch.put(`${index}/${id}`, '');
-          const isPlanOrPerson = /^[pu]/.test(index);
-          if (isPlanOrPerson) this.#spellings.add(index);
-        }
-        if (status === 'running') batch.put(`o/${id}`, '');
-        else batch.del(`o/${id}`);
-        if (details === undefined) continue;
-        batch.put(`d/${id}`, JSON.stringify(details));
-        for (const [node, worst] of worstOutcomeByNode(details)) {
-          batch.put(`n/${node}/${id}`, worst.status ?? '');
-          this.#spellings.add(`n/${node}`);
-        }
-      }
+      for (const entry of entries) this.#putEntry(batch, entry);
       for (const id of finished) batch.put(`q/${id}`, '');
       for (const gap of gaps) batch.put(gapKey(gap), JSON.stringify(gap));
       if (progress !== undefined) batch.put('progress', JSON.stringify(progress));
     });
   }
 
-  /** Deletes some of the entries that started before this time. Returns false when none are left. */
+  /** Adds or updates an entry. An update never removes a node or a person, so their old index keys stay valid. */
+  #putEntry(batch: Batch, { summary, details }: StoredEntry): void {
+    const { id, status } = summary;
+    batch.put(`s/${id}`, JSON.stringify(summary));
+    for (const index of indexesOf(summary)) {
+      batch.put(`${index}/${id}`, '');
+      const isPlanOrPerson = index.startsWith('p/') || index.startsWith('u/');
+      if (isPlanOrPerson) this.#spellings.add(index);
+    }
+    if (status === 'running') batch.put(`o/${id}`, '');
+    else batch.del(`o/${id}`);
+    if (details === undefined) return;
+    batch.put(`d/${id}`, JSON.stringify(details));
+    for (const [node, worst] of worstOutcomeByNode(details)) {
+      batch.put(`n/${node}/${id}`, worst.status ?? '');
+      this.#spellings.add(`n/${node}`);
+    }
+  }
+
+  /** Deletes some of the entries that started before this time, and records that period as a gap. Returns whether more may be left. */
   async prune(beforeMs: number): Promise<boolean> {
     const range = { gt: 's/', lt: `s/${timePrefix(beforeMs)}`, limit: prunedAtOnce };
     const summaries = (await this.#level.values(range).all()).map((json) => JSON.parse(json) as EntrySummary);
     const gaps = await this.gaps();
-    const keys = gaps.filter(({ untilMs }) => untilMs < beforeMs).map(gapKey);
+    const obsoleteKeys = gaps.filter(({ untilMs }) => untilMs < beforeMs).map(gapKey);
     for (const summary of summaries) {
       const details = await this.details(summary.id);
-      const nodes = details === undefined ? [] : [...worstOutcomeByNode(details).keys()];
-      for (const index of [
-        's',
-        'd',
-        'o',
-        'q',
-        'z',
-        ...indexesOf(summary),
-        ...nodes.map((node) => `n/${node}`),
-      ])
-        keys.push(`${index}/${summary.id}`);
+      for (const key of keysOfEntry(summary, details)) obsoleteKeys.push(key);
     }
+    // A gap without `fromMs` covers all times before its end. If the retention was raised, such a gap may already reach past `beforeMs`.
+    const isGapRecorded = gaps.some(({ fromMs, untilMs }) => fromMs === undefined && untilMs >= beforeMs);
     await this.commit({ sync: false }, (batch) => {
-      for (const key of keys) batch.del(key);
-      // A gap without a start covers all earlier times. Its end never moves back, even if the retention is raised.
-      if (!gaps.some(({ fromMs, untilMs }) => fromMs === undefined && untilMs >= beforeMs)) {
+      for (const key of obsoleteKeys) batch.del(key);
+      if (!isGapRecorded) {
         const gap: Gap = { reason: 'retention', untilMs: beforeMs };
         batch.put(gapKey(gap), JSON.stringify(gap));
       }

@@ -34,7 +34,16 @@ interface IdentitySource {
 
 type Write = (operation: Operation) => Promise<{ readonly state: string }>;
 
-/** Writes the node record after the start, whenever it has changed, and once a day. Ends only with the signal. */
+interface RefreshOptions {
+  readonly timers?: Timers;
+  /** The first delay after a failed write. */
+  readonly againAfterMs?: number;
+  readonly renewAfterMs?: number;
+  /** Each notifies when there may be something else to write. */
+  readonly changeNotifiers?: readonly Notifier[];
+}
+
+/** Writes the node record after the start, whenever it has changed, and once a day. Runs until `signal` aborts. */
 export const maintainNodeRecord = (
   uplink: IdentitySource,
   write: Write,
@@ -57,15 +66,6 @@ export const maintainCertificate = (
 ): Promise<never> =>
   keepWritten(uplink, write, (identity) => certificateOf(identity, read()), signal, { timers });
 
-interface RefreshOptions {
-  readonly timers?: Timers;
-  /** The first delay after a failed write. */
-  readonly againAfterMs?: number;
-  readonly renewAfterMs?: number;
-  /** Each notifies when there may be something else to write. */
-  readonly changeNotifiers?: readonly Notifier[];
-}
-
 /** How soon a renewed certificate is noticed. */
 const pollMs = 60_000;
 
@@ -82,12 +82,14 @@ const keepWritten = async (
     timers = systemTimers,
   }: RefreshOptions,
 ): Promise<never> => {
-  // Resetting it to '' forces the next write.
-  let lastWrittenJson = '';
+  let lastWrittenJson: string | undefined;
+  const forceRewrite = (): void => {
+    lastWrittenJson = undefined;
+  };
   let pauseMs = againAfterMs;
   const timerFired = new Notifier();
   const stopRenewing = timers.every(renewAfterMs, () => {
-    lastWrittenJson = '';
+    forceRewrite();
     timerFired.notify();
   });
   const stopPolling = timers.every(pollMs, () => timerFired.notify());
@@ -95,15 +97,19 @@ const keepWritten = async (
     stopRenewing();
     stopPolling();
   });
-  const next = (): Operation | undefined => {
+  const dueOperation = (): Operation | undefined => {
     const { connected } = uplink;
-    // `acl revoke` deletes the certificate from the store. When the relay is accepted again, it has to come back.
-    if (uplink.refusal !== undefined) lastWrittenJson = '';
-    const operation = connected && build(connected);
-    return operation === undefined || JSON.stringify(operation) === lastWrittenJson ? undefined : operation;
+    // `acl revoke` deletes the certificate from the store. So a refused relay writes again once it is accepted.
+    if (uplink.refusal !== undefined) forceRewrite();
+    if (connected === undefined) return undefined;
+    const operation = build(connected);
+    if (operation === undefined) return undefined;
+    const isAlreadyWritten = JSON.stringify(operation) === lastWrittenJson;
+    return isAlreadyWritten ? undefined : operation;
   };
   for (;;) {
-    const operation = await until([uplink.changed, timerFired, ...changeNotifiers], next, signal);
+    // `until` calls `dueOperation` again after each notification, until it returns a value.
+    const operation = await until([uplink.changed, timerFired, ...changeNotifiers], dueOperation, signal);
     const { state } = await write(operation);
     if (state === 'failed') {
       await timers.sleep(pauseMs, signal);
@@ -118,23 +124,23 @@ const keepWritten = async (
 
 /**
  * Declares the future that says whether the relay of this node is connected. It is tied to the session, so the servers reject it when
- * the session expires. Each new session declares it again. Ends only with the signal.
+ * the session expires. Each new session declares it again. Runs until `signal` aborts.
  */
 export const maintainConnectionStatus = async (
   uplink: Pick<Uplink, 'connected' | 'session' | 'changed'>,
-  write: (operation: Operation) => Promise<{ readonly state: string }>,
+  write: Write,
   signal: AbortSignal,
   { againAfterMs = retryMs, timers = systemTimers }: Pick<RefreshOptions, 'againAfterMs' | 'timers'> = {},
 ): Promise<never> => {
   let pauseMs = againAfterMs;
   let declaredInSession: string | undefined;
-  const next = (): { readonly session: string; readonly principal: string } | undefined => {
+  const newSession = (): { readonly session: string; readonly principal: string } | undefined => {
     const { session, connected } = uplink;
     if (session === undefined || session === declaredInSession || connected === undefined) return undefined;
     return { session, principal: connected.principal };
   };
   for (;;) {
-    const { session, principal } = await until([uplink.changed], next, signal);
+    const { session, principal } = await until([uplink.changed], newSession, signal);
     const { state } = await write(declareOperation(connectionKey(nodeOf(principal)), { renew: true }));
     if (state === 'failed') {
       await timers.sleep(pauseMs, signal);

@@ -10,6 +10,7 @@ import { toGateway, toServer, type Item } from './items.ts';
 
 export class RemoteServer implements Pick<GatewayPort, 'submit' | 'notify'> {
   readonly #channel: Channel;
+  /** Until the server confirms a cancel, it may still send events for the request, whose number the client may already have reused. */
   readonly #cancelled = new CancelledRequests();
 
   constructor(thread: ThreadPort) {
@@ -19,9 +20,16 @@ export class RemoteServer implements Pick<GatewayPort, 'submit' | 'notify'> {
   /** `onOtherItem` receives the items that are not events. Call this once, when the receivers are ready. */
   listen(deliver: (events: readonly GatewayEvent[]) => void, onOtherItem: (item: Item) => void): void {
     this.#channel.listen((item) => {
-      if (item[0] === toGateway.events) this.#deliver(item[1] as readonly GatewayEvent[], deliver);
-      else if (item[0] === toGateway.cancelled) this.#cancelled.confirmed(Number(item[1]), Number(item[2]));
-      else onOtherItem(item);
+      const tag = item[0];
+      if (tag === toGateway.events) {
+        this.#deliver(item[1] as readonly GatewayEvent[], deliver);
+      } else if (tag === toGateway.cancelled) {
+        const connection = Number(item[1]);
+        const request = Number(item[2]);
+        this.#cancelled.confirmed(connection, request);
+      } else {
+        onOtherItem(item);
+      }
     });
   }
 
@@ -34,7 +42,7 @@ export class RemoteServer implements Pick<GatewayPort, 'submit' | 'notify'> {
     this.send([toServer.notices, notices]);
   }
 
-  /** An item that is neither a request nor a notice. */
+  /** Sends any item. For requests and notices, callers use `submit` and `notify` instead. */
   send(item: Item): void {
     this.#channel.send(item);
   }

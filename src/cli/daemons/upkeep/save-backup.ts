@@ -18,7 +18,8 @@ const reserveBytes = 256 * 2 ** 20;
 
 const requireFreeSpace = async (directory: string, savedBytes: number): Promise<void> => {
   const { bavail, bsize } = await statfs(directory);
-  const [free, needed] = [bavail * bsize, reserveBytes + savedBytes];
+  const free = bavail * bsize;
+  const needed = reserveBytes + savedBytes;
   if (free < needed)
     throw new Error(
       `only ${amountOfBytes(free)} free, but the server's data needs a reserve of ${amountOfBytes(needed)}: ` +
@@ -35,21 +36,24 @@ export const saveBackup = async (client: Pick<InProcessClient, 'ask'>, job: Back
   const sharesDisk = (await stat(directory)).dev === (await stat(dataDirectory)).dev;
   // Checked before the server opens a snapshot view, which it would keep for a minute.
   if (sharesDisk) await requireFreeSpace(directory, 0);
-  // A snapshot is read in numbered parts (`part.part`). Reading part 0 opens it, and returns the id (`snapshot`) for the later reads.
+  // A snapshot is read in numbered parts. Reading part 0 opens it, and returns the id (`snapshot`) for the later reads.
   let { part } = await client.ask({ kind: 'snapshot_read', part: 0 }, 'snapshot_part');
   const { snapshot, clusterId, epoch, revision, index, term } = part;
   const info = { clusterId, epoch, revision, index, term, savedAtMs };
   const writer = await SnapshotFileWriter.create(file, info, publicKeys);
   try {
-    for (let savedBytes = 0; ;) {
+    let savedBytes = 0;
+    for (;;) {
       savedBytes += part.records.length;
       if (sharesDisk) await requireFreeSpace(directory, savedBytes);
-      await writer.add({ ...part, number: part.part });
+      const partNumber = part.part;
+      await writer.add({ ...part, number: partNumber });
       if (part.last) break;
-      ({ part } = await client.ask(
-        { kind: 'snapshot_read', snapshot, part: part.part + 1 },
+      const answer = await client.ask(
+        { kind: 'snapshot_read', snapshot, part: partNumber + 1 },
         'snapshot_part',
-      ));
+      );
+      part = answer.part;
     }
     await writer.finish();
     await verifySnapshotFile(file);

@@ -16,7 +16,7 @@ export interface Rights {
   readonly name: string;
   /** The viewer as `realm:name`. */
   readonly principal?: string;
-  /** `on`: a key, or '' for a cluster verb. */
+  /** `on` is the key. It is omitted for verbs that concern the whole cluster, such as `cluster.status`. */
   readonly may: (verb: Verb, on?: string) => boolean;
   /** Whether the viewer may read every key, and the status of the servers. */
   readonly mayReadEverything?: boolean;
@@ -35,6 +35,23 @@ export const noRights: Rights = { name: '', may: () => false, revoked: new Set()
 const readVerbs = ['get', 'await', 'list', 'subscribe'] as const;
 const timeoutMs = 10_000;
 
+/** The scope is what the policies allow the viewer. While it is unknown, nothing is allowed. */
+const isAllowed = (scope: Scope | undefined, verb: Verb, on = ''): boolean =>
+  scope?.explain(verb, on).allowed ?? false;
+
+const rightsOf = (principal: string, scope: Scope | undefined, revoked: readonly string[]): Rights => ({
+  name: principalDisplayName(principal),
+  principal,
+  may: (verb, on) => isAllowed(scope, verb, on),
+  mayReadEverything:
+    isAllowed(scope, 'cluster.status') &&
+    readVerbs.every((verb) => scope?.allowsPattern(verb, '**') === true),
+  plans: scope?.followedPlans() ?? [],
+  mayStart: (plan) => scope?.mayStart(plan) ?? false,
+  ...(scope && { allowed: (verb: KeyVerb) => scope.patternsOf(verb).allow }),
+  revoked: new Set(revoked),
+});
+
 /** Asks the servers what the viewer may do. */
 export class RightsReader {
   readonly #client: Pick<Client, 'rights' | 'access'>;
@@ -50,25 +67,12 @@ export class RightsReader {
   async read(principal: string): Promise<Rights> {
     const { document } = await this.#ownAccess();
     const scope = scopeIn(document, principal);
-    const may: Rights['may'] = (verb, on = '') => scope?.explain(verb, on).allowed ?? false;
-    const mayStart = (plan: string): boolean => scope?.mayStart(plan) ?? false;
-    const plans = scope?.followedPlans() ?? [];
-    const readsAll =
-      may('cluster.status') && readVerbs.every((verb) => scope?.allowsPattern(verb, '**') === true);
-    const revoked = may('acl.get') ? revokedIn(await this.#client.access({ timeoutMs })) : [];
+    const revoked = isAllowed(scope, 'acl.get') ? revokedIn(await this.#client.access({ timeoutMs })) : [];
     const fingerprint = JSON.stringify([principal, Buffer.from(document).toString(), revoked]);
-    if (fingerprint !== this.#fingerprint)
-      this.#rights = {
-        name: principalDisplayName(principal),
-        principal,
-        may,
-        mayReadEverything: readsAll,
-        plans,
-        mayStart,
-        ...(scope && { allowed: (verb: KeyVerb) => scope.patternsOf(verb).allow }),
-        revoked: new Set(revoked),
-      };
-    this.#fingerprint = fingerprint;
+    if (fingerprint !== this.#fingerprint) {
+      this.#rights = rightsOf(principal, scope, revoked);
+      this.#fingerprint = fingerprint;
+    }
     return this.#rights;
   }
 

@@ -20,54 +20,79 @@ interface FailedTarget {
 
 const failedStatuses = new Set<TargetView['status']>(['failed', 'timed_out', 'lost', 'cancelled', 'stuck']);
 
+/** `sleeping` is the pause between two attempts. */
+const isRetrying = ({ status, attempt }: TargetView): boolean =>
+  status === 'sleeping' || (attempt > 1 && ['ordered', 'working'].includes(status));
+
+/** The failure that a retrying target had in its last finished attempt. */
+const failureBeforeRetry = (facts: RunFacts, step: string, target: TargetView): FailedTarget | undefined => {
+  const { node, attempt, sinceMs = facts.startedAtMs } = target;
+  // If the current attempt has no result yet, look at the previous one.
+  for (const attemptNumber of [attempt, attempt - 1]) {
+    const order = facts.orders.get(orderKey(node, facts.id, `${step}.${attemptNumber}`));
+    if (order?.result === undefined) continue;
+    const { cause, outcome } = order.result;
+    // If the work succeeded, only its health check is being retried, which is the normal way to wait for a service.
+    if (isOk(outcome)) return undefined;
+    return {
+      node,
+      cause: outcomeText(cause, outcome),
+      sinceMs: order.endedAtMs ?? sinceMs,
+      isLost: outcome === 'lost',
+    };
+  }
+  return undefined;
+};
+
 /** The failed targets of a step in progress. A node that is retrying counts as failed until an attempt succeeds. */
 export const failedTargets = (facts: RunFacts, { name, targets }: StepView): readonly FailedTarget[] =>
-  targets.flatMap((target) => {
-    const { node, status, reason = '', attempt, sinceMs = facts.startedAtMs } = target;
-    if (failedStatuses.has(status)) return [{ node, cause: reason, sinceMs, isLost: status === 'lost' }];
-    // `sleeping` is the pause between two attempts.
-    const isRetrying = status === 'sleeping' || (attempt > 1 && ['ordered', 'working'].includes(status));
-    if (!isRetrying) return [];
-    const lastFinishedOrder = [attempt, attempt - 1]
-      .map((attemptNumber) => facts.orders.get(orderKey(node, facts.id, `${name}.${attemptNumber}`)))
-      .find((order) => order?.result !== undefined);
-    // If the work succeeded, only its check is being retried, which is the normal way to wait for a service.
-    if (lastFinishedOrder?.result === undefined || isOk(lastFinishedOrder.result.outcome)) return [];
-    const { cause, outcome } = lastFinishedOrder.result;
-    const isLost = outcome === 'lost';
-    return [
-      { node, cause: outcomeText(cause, outcome), sinceMs: lastFinishedOrder.endedAtMs ?? sinceMs, isLost },
-    ];
-  });
+  targets
+    .map((target): FailedTarget | undefined => {
+      const { node, status, reason = '', sinceMs = facts.startedAtMs } = target;
+      if (failedStatuses.has(status)) return { node, cause: reason, sinceMs, isLost: status === 'lost' };
+      return isRetrying(target) ? failureBeforeRetry(facts, name, target) : undefined;
+    })
+    .filter((failure) => failure !== undefined);
+
+const happenedDuring = ({ changedAtMs }: NodeRun, { startedAtMs, endedAtMs = Infinity }: RunFacts): boolean =>
+  startedAtMs <= changedAtMs && changedAtMs <= endedAtMs;
+
+/** Whether the Puppet run was part of the target's work in this plan run. */
+const belongsToTarget = (puppetRun: NodeRun, target: TargetView, facts: RunFacts): boolean => {
+  if (!happenedDuring(puppetRun, facts)) return false;
+  // Orders are deleted some time after a plan run finishes. The ids of its Puppet runs are then unknown, so the time has to suffice.
+  const areOrdersDeleted = facts.result !== undefined && facts.orders.size === 0;
+  return areOrdersDeleted || target.runs.includes(puppetRun.id);
+};
 
 /**
- * The nodes whose failed Puppet run needs no incident of its own, because it was part of a plan run that reports the failure or has
- * retried it. `failedPuppetRuns` is keyed by node. `reportedPlanRuns` are the finished runs that have an incident.
+ * The dashboard lists each failure as an incident. Returns the nodes whose failed Puppet run needs no incident of its own, because it was
+ * part of a plan run that reports the failure or has retried it.
+ *
+ * `failedPuppetRuns` is keyed by node. A plan run reports its failures while it is in progress, and afterwards only if it is in
+ * `reportedPlanRuns`.
  */
 export const nodesCoveredByPlans = (
   failedPuppetRuns: ReadonlyMap<string, NodeRun>,
   nodes: ReadonlyMap<string, NodeState>,
-  runs: readonly RunState[],
+  planRuns: readonly RunState[],
   reportedPlanRuns: readonly RunState[],
 ): ReadonlySet<string> => {
   const covered = new Set<string>();
-  for (const planRun of runs) {
-    const { startedAtMs, endedAtMs = Infinity, result, orders } = planRun.facts;
-    const isDuring = ({ changedAtMs }: { readonly changedAtMs: number }): boolean =>
-      startedAtMs <= changedAtMs && changedAtMs <= endedAtMs;
-    if (![...failedPuppetRuns.values()].some(isDuring)) continue;
-    const reportsFailures = result === undefined || reportedPlanRuns.includes(planRun);
-    for (const { targets } of planRun.view().steps)
-      for (const target of targets) {
-        const puppetRun = failedPuppetRuns.get(target.node);
-        if (puppetRun === undefined || !isDuring(puppetRun)) continue;
-        // After a finished run's orders are deleted, only the time links a Puppet run to it.
-        const belongsToPlan =
-          target.runs.includes(puppetRun.id) || (orders.size === 0 && result !== undefined);
-        const hasNewerPuppetRun = nodes.get(target.node)?.runs[0] !== puppetRun;
-        const hasSucceeded = ['changed', 'unchanged'].includes(target.status);
-        if (belongsToPlan && (reportsFailures || hasNewerPuppetRun || hasSucceeded)) covered.add(target.node);
-      }
+  for (const planRun of planRuns) {
+    const { facts } = planRun;
+    // Avoid computing the view of a plan run during which no Puppet run failed.
+    if (![...failedPuppetRuns.values()].some((puppetRun) => happenedDuring(puppetRun, facts))) continue;
+    const isInProgress = facts.result === undefined;
+    const reportsFailures = isInProgress || reportedPlanRuns.includes(planRun);
+    for (const target of planRun.view().steps.flatMap((step) => step.targets)) {
+      const puppetRun = failedPuppetRuns.get(target.node);
+      if (puppetRun === undefined || !belongsToTarget(puppetRun, target, facts)) continue;
+      const latestPuppetRun = nodes.get(target.node)?.runs[0];
+      const hasSucceeded = ['changed', 'unchanged'].includes(target.status);
+      const wasRetried = latestPuppetRun !== puppetRun || hasSucceeded;
+      if (reportsFailures || wasRetried) covered.add(target.node);
+    }
   }
   return covered;
 };

@@ -14,7 +14,7 @@ import type { WaitFacts } from '../facts/facts.ts';
 export interface WaitCause {
   /** The root cause: an awaited key that has no value. */
   readonly missing: MissingKey;
-  /** The direct waiters, then the indirect ones. Causes can share these objects. */
+  /** Two groups: the direct waiters, then the indirect ones. Several causes can share the same object for the second group. */
   readonly waiters: readonly Waiters[];
 }
 
@@ -51,15 +51,20 @@ class WaiterSearch {
   causeOf(missing: MissingKey): WaitCause {
     const isDeadlock = missing.cause === 'circle';
     const direct = withNames(missing.waiters.filter((waiter) => isBlocked(waiter, isDeadlock)));
-    const keys = new Set(direct.list.flatMap((waiter) => this.#keysBlockedBy(waiter)));
-    const id = `${isDeadlock} ${[...keys].join(' ')}`;
-    const indirect = this.#indirectCache.get(id) ?? withNames(this.#transitiveWaitersFor(keys, isDeadlock));
-    this.#indirectCache.set(id, indirect);
+    const blockedKeys = new Set(direct.list.flatMap((waiter) => this.#keysBlockedBy(waiter)));
+    const cacheKey = `${isDeadlock} ${[...blockedKeys].join(' ')}`;
+    let indirect = this.#indirectCache.get(cacheKey);
+    if (indirect === undefined) {
+      indirect = withNames(this.#transitiveWaitersFor(blockedKeys, isDeadlock));
+      this.#indirectCache.set(cacheKey, indirect);
+    }
     return { missing, waiters: [direct, indirect] };
   }
 
-  /** All waiters for these keys, transitively. `keys` grows during the iteration. */
-  #transitiveWaitersFor(keys: Set<string>, isDeadlock: boolean): readonly JudgedWaiter[] {
+  /** The waiters for these keys, then the waiters for the keys that those owe, and so on. */
+  #transitiveWaitersFor(firstKeys: ReadonlySet<string>, isDeadlock: boolean): readonly JudgedWaiter[] {
+    // The loop also visits the keys that it adds to this set.
+    const keys = new Set(firstKeys);
     const found = new Map<string, JudgedWaiter>();
     for (const key of keys)
       for (const waiter of this.#byKey.get(key)?.waiters ?? []) {
@@ -72,11 +77,11 @@ class WaiterSearch {
   }
 
   /** The keys that the waiter can publish only after this wait. */
-  #keysBlockedBy({ record, index, principal }: JudgedWaiter): readonly string[] {
-    const owes = this.#facts.records.get(record)?.stored.record.owes ?? [];
+  #keysBlockedBy({ record: recordKey, index: waitIndex, principal }: JudgedWaiter): readonly string[] {
+    const owes = this.#facts.records.get(recordKey)?.stored.record.owes ?? [];
     return owes.flatMap(({ key, after }) => {
       // `after` has the indexes of the waits that the key depends on. Without it, the key depends on all of them.
-      if (after !== undefined && !after.includes(index)) return [];
+      if (after !== undefined && !after.includes(waitIndex)) return [];
       const future = this.#facts.states.get(key);
       // Believe the record only if this client has really declared the key, and not settled it yet.
       return future?.state === 'pending' && future.producer === principal ? [key] : [];
@@ -85,7 +90,7 @@ class WaiterSearch {
 }
 
 /** A deadlock blocks only the waiters that have no alternative (`isStuck`). Any other cause blocks all of its waiters. */
-const isBlocked = ({ isStuck }: JudgedWaiter, isDeadlock: boolean): boolean => isStuck || !isDeadlock;
+const isBlocked = ({ isStuck }: JudgedWaiter, isDeadlock: boolean): boolean => (isDeadlock ? isStuck : true);
 
 const withNames = (list: readonly JudgedWaiter[]): Waiters => ({
   list,

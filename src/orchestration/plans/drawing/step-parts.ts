@@ -1,12 +1,9 @@
 /**
  * Building blocks for one step's part of the Petri net: its places, its targets' transitions, and the outputs that report outcomes.
  *
- * Later steps test an outcome with yes/no questions, such as `ok` or `changed`, about the whole step or one target. A question is asked if
- * some later step reads its answer, and only then does a transition output tokens for it. `left out` means that the step's condition is
- * false.
- *
- * The step's `StepReport` has a fact for each asked question: the part of the net that carries its answer. `Tokens` is a place's id with a
- * number of tokens.
+ * The net records only as much of an outcome as later steps test. For example, if a later step requires `deploy` to succeed, it asks the
+ * yes/no question `ok` about `deploy`. The transitions that finish `deploy` then output a token for the answer. A question concerns either
+ * the whole step or one target.
  */
 import { approvalRuleOf, ruleText } from '../approvals/rule.ts';
 import { isOk } from '../orders/order.ts';
@@ -17,14 +14,21 @@ import type { Output, NetBuilder, PlannedTransition, Tokens } from './net-builde
 import { allQuestions, answerTo, approvalPlaceholderTarget, targetsOf } from './step-report.ts';
 import type { Question, StepReport } from './step-report.ts';
 
-/** A target's outcome. `ok` is used where no later step distinguishes `changed` from `unchanged`. */
+/**
+ * A target's outcome. `ok` is used where no later step distinguishes `changed` from `unchanged`. `left out` means that the step's condition
+ * is false.
+ */
 export type TargetOutcome = Exclude<TargetEvent['what'], 'begins'>;
 
 /** Converts an outcome of the net into the engine's form. */
-const toStepEnd = (outcome: TargetOutcome): StepEnd => ({
-  outcome: outcome === 'ok' ? 'changed' : outcome === 'left out' ? 'skipped' : outcome,
-  isExcluded: outcome === 'left out',
-});
+const toStepEnd = (outcome: TargetOutcome): StepEnd => {
+  if (outcome === 'left out') return { outcome: 'skipped', isExcluded: true };
+  // The engine has no plain `ok`. Either successful outcome would do, since no later step tells them apart.
+  if (outcome === 'ok') return { outcome: 'changed', isExcluded: false };
+  return { outcome, isExcluded: false };
+};
+
+const oneTokenIn = (place: string): Tokens => [place, 1];
 
 export const isSuccess = (outcome: TargetOutcome): boolean => isOk(toStepEnd(outcome).outcome);
 
@@ -33,8 +37,9 @@ export class StepParts {
   readonly step: Step;
   /** An approval step has one placeholder target. */
   readonly targets: readonly string[];
-  /** With more failures the step has failed. */
+  /** How many targets may fail without failing the step. */
   readonly failuresMax: number;
+  /** Has a "fact" for each question that later steps ask: the places that hold its answer. */
   readonly #report: StepReport;
 
   constructor(builder: NetBuilder, report: StepReport) {
@@ -58,14 +63,9 @@ export class StepParts {
   /** The token that marks a target as running. */
   runningToken(node: string): Tokens {
     const subject = this.#labelOf(node);
-    const rule = approvalRuleOf(this.step);
-    return [
-      this.builder.place(
-        this.id(node, 'working'),
-        `${subject}: ${rule === undefined ? 'at work' : ruleText(rule)}`,
-      ),
-      1,
-    ];
+    const approvalRule = approvalRuleOf(this.step);
+    const activity = approvalRule === undefined ? 'at work' : ruleText(approvalRule);
+    return oneTokenIn(this.builder.place(this.id(node, 'working'), `${subject}: ${activity}`));
   }
 
   #labelOf(node: string): string {
@@ -76,36 +76,35 @@ export class StepParts {
   targetTransition(
     node: string,
     what: TargetEvent['what'],
-    rest: Pick<PlannedTransition, 'inputs' | 'outputs' | 'needs'>,
+    arcs: Pick<PlannedTransition, 'inputs' | 'outputs' | 'needs'>,
     skips: readonly string[] = [],
   ): PlannedTransition {
     const step = this.step.name;
     const event: Event = { kind: 'target', what, step, node, ...(skips.length > 0 && { skips }) };
-    return { id: this.id(node, what), name: `${this.#labelOf(node)} ${what}`, event, ...rest };
+    return { id: this.id(node, what), name: `${this.#labelOf(node)} ${what}`, event, ...arcs };
   }
 
+  /** Whether a later step reads the answer for this target or, without `node`, for the whole step. */
   isAsked(question: Question, node?: string): boolean {
     return this.#report.factIfAsked(question, node)?.isRead === true;
   }
 
   /** The outputs that report this target's outcome to later steps. */
   targetOutcomeOutputs(node: string, outcome: TargetOutcome): readonly Output[] {
-    return node === approvalPlaceholderTarget
-      ? []
-      : this.#outputsFor(node, (question) => answerTo(question, toStepEnd(outcome)));
+    if (node === approvalPlaceholderTarget) return [];
+    return this.#outputsFor((question) => answerTo(question, toStepEnd(outcome)), node);
   }
 
   /** The outputs that report the whole step's outcome, if all its targets have this one. */
   stepOutcomeOutputs(outcome: TargetOutcome): readonly Output[] {
-    // If `max_failures` covers all targets, the step is ok even though they have failed.
-    const isTolerated =
-      outcome !== 'left out' && !isSuccess(outcome) && this.targets.length <= this.failuresMax;
-    return [
-      ...this.#outputsFor(undefined, (question) =>
-        question === 'ok' && isTolerated ? 'yes' : answerTo(question, toStepEnd(outcome)),
-      ),
-      ...this.planEndTokens,
-    ];
+    const hasFailed = outcome !== 'left out' && !isSuccess(outcome);
+    const mayAllTargetsFail = this.targets.length <= this.failuresMax;
+    const answer = (question: Question): string => {
+      // A step whose failures are all tolerated is still ok.
+      if (question === 'ok' && hasFailed && mayAllTargetsFail) return 'yes';
+      return answerTo(question, toStepEnd(outcome));
+    };
+    return [...this.#outputsFor(answer), ...this.planEndTokens];
   }
 
   /** The output that answers one question about the whole step. */
@@ -115,18 +114,22 @@ export class StepParts {
   }
 
   /** The outputs that answer all asked questions about one target or, without `node`, about the whole step. */
-  #outputsFor(node: string | undefined, answer: (question: Question) => string): readonly Output[] {
+  #outputsFor(answer: (question: Question) => string, node?: string): readonly Output[] {
     return allQuestions.flatMap((question) => {
       const fact = this.#report.factIfAsked(question, node);
       return fact === undefined ? [] : [fact.output(answer(question))];
     });
   }
 
-  /** If no later step tests this step's outcome, the plan's end waits for this token instead. */
+  /** The token that makes the plan's end wait for this step. None is needed if a later step already waits for this step's outcome. */
   get planEndTokens(): readonly Tokens[] {
-    const isAsked =
-      allQuestions.some((question) => this.isAsked(question)) ||
-      (this.targets.length === 1 && allQuestions.some((question) => this.isAsked(question, this.targets[0])));
-    return isAsked ? [] : [[this.place('over'), 1]];
+    if (this.#isAnyQuestionAsked()) return [];
+    // Waiting for the only target amounts to waiting for the whole step.
+    if (this.targets.length === 1 && this.#isAnyQuestionAsked(this.targets[0])) return [];
+    return [oneTokenIn(this.place('over'))];
+  }
+
+  #isAnyQuestionAsked(node?: string): boolean {
+    return allQuestions.some((question) => this.isAsked(question, node));
   }
 }

@@ -2,46 +2,75 @@
  * Transitive reduction of a step's needs (its dependencies on earlier steps). The compiler omits implied needs, so that a long
  * plan stays small and its drawing readable.
  *
- * A target normally advances on its own: if it is in both steps, it waits only for its own outcome in the earlier one. So "C needs B, and B
- * needs A" implies "C needs A" only if B waits for everything in A that C would wait for.
+ * "C needs B, and B needs A" does not always imply "C needs A", because a target that is in two steps normally waits only for its own
+ * outcome in the earlier one. For example, A runs on web1 and web2, B on web1, and C on db1. Then B waits only for A on web1, so C has to
+ * keep its own need for A in order to wait for web2.
  */
 import type { Step } from '../plan.ts';
 import { advancesPerTarget, limitsOf, needsOf, type Need } from './rules.ts';
 
-/** By step name: whether that earlier step must have succeeded, or merely have finished. */
-export type Needs = ReadonlyMap<string, 'ok' | 'ended'>;
+/** Whether an earlier step must have succeeded (`ok`), or merely have finished (`ended`). */
+type NeedKind = 'ok' | 'ended';
 
-/** The needs that are necessarily met once `needs` are. `earlier` holds all preceding steps, in plan order. */
-const impliedBy = (
-  needs: Needs,
-  step: Pick<Step, 'targets' | 'waitForAll'>,
-  earlier: ReadonlyMap<string, Step>,
-): Needs => {
-  // The targets that advance on their own. There are none if the step waits for all.
-  const targets = advancesPerTarget(step) ? step.targets : [];
-  const implied = new Map<string, 'ok' | 'ended'>();
-  /**
-   * For each implied need, the chain of steps through which it is implied (the Bs above). A step is omitted if it advances per target and
-   * has all targets of `step`, because it then passes each target's wait on unchanged.
-   */
-  const chains = new Map<string, readonly Step[]>();
-  // Walk backwards through the steps that must have succeeded, and collect their own needs.
+/** By the name of the earlier step. */
+export type Needs = ReadonlyMap<string, NeedKind>;
+
+type Targeting = Pick<Step, 'targets' | 'waitForAll'>;
+
+/** Whether `step` has targets, and all of them are also targets of `other`. */
+const targetsAreWithin = ({ targets }: Targeting, other: Targeting): boolean => {
+  if (targets.length === 0 || targets.length > other.targets.length) return false;
+  const otherTargets = new Set(other.targets);
+  return targets.every((target) => otherTargets.has(target));
+};
+
+/** Whether each target of `step` has to go through `intermediate` on its own, and so has already waited there for that step's needs. */
+const eachTargetPassesThrough = (step: Targeting, intermediate: Step): boolean =>
+  advancesPerTarget(step) && advancesPerTarget(intermediate) && targetsAreWithin(step, intermediate);
+
+const toleratesFailures = (step: Step): boolean => limitsOf(step).failuresMaxToSucceed > 0;
+
+/** Whether the success of `step` proves that `dependency` has finished on all of its targets, with no tolerated failure. */
+const waitsForAllOf = (step: Step, dependency: Step): boolean => {
+  if (toleratesFailures(step) || toleratesFailures(dependency)) return false;
+  if (!advancesPerTarget(step)) return true;
+  // As with B and A in the example above, nothing in `step` waits for the targets that only `dependency` has.
+  const hasOnlySomeTargets =
+    step.targets.length < dependency.targets.length && targetsAreWithin(step, dependency);
+  return !hasOnlySomeTargets;
+};
+
+/** A resumed run may repeat `dependency` but treat `intermediate` as done. In that case, `intermediate` does not wait for it again. */
+const isBypassedOnResume = (intermediate: Step, dependency: Step): boolean =>
+  dependency.repeatOnResume === true && intermediate.repeatOnResume !== true;
+
+/**
+ * The needs that are necessarily met once the `needs` of `step` are. `earlier` holds all preceding steps, in plan order.
+ *
+ * Walks backwards along the paths `step` → … → `intermediate` → `dependency`. The need for `dependency` is implied if every step in between
+ * is safe: either each target of `step` passes through it, or it waits for all of `dependency`. Checking only `intermediate` is not enough,
+ * because an operator can skip it, and the next step on the path then waits for `dependency` with its own targets.
+ */
+const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, Step>): Needs => {
+  const implied = new Map<string, NeedKind>();
+  /** For each step that the walk has reached: the steps on the path to it that are safe only if they wait for all of a dependency. */
+  const stepsToCheckByName = new Map<string, readonly Step[]>();
   for (const intermediate of [...earlier.values()].toReversed()) {
-    if (implied.get(intermediate.name) !== 'ok' && needs.get(intermediate.name) !== 'ok') continue;
-    const inherited = chains.get(intermediate.name) ?? [];
-    const chain =
-      advancesPerTarget(intermediate) && hasAllTargets(intermediate, targets)
-        ? inherited
-        : [...inherited, intermediate];
+    const mustSucceed = needs.get(intermediate.name) === 'ok' || implied.get(intermediate.name) === 'ok';
+    if (!mustSucceed) continue;
+
+    const stepsToCheck = [...(stepsToCheckByName.get(intermediate.name) ?? [])];
+    if (!eachTargetPassesThrough(step, intermediate)) stepsToCheck.push(intermediate);
+
     for (const { step: name, ok } of needsOf(intermediate)) {
       const dependency = earlier.get(name);
-      if (dependency === undefined || implied.get(name) === 'ok') continue;
-      // Not implied: a resumed run repeats `dependency`, while `intermediate` is done from the start and so waits for nothing.
-      if (dependency.repeatOnResume === true && intermediate.repeatOnResume !== true) continue;
-      // If a step in the chain is skipped, its successor inherits its needs, but only for the successor's targets. So check every link.
-      if (!chain.every((link) => waitsForAllOf(link, dependency))) continue;
+      const isAlreadyImplied = implied.get(name) === 'ok';
+      if (dependency === undefined || isAlreadyImplied) continue;
+      if (isBypassedOnResume(intermediate, dependency)) continue;
+      const isPathSafe = stepsToCheck.every((between) => waitsForAllOf(between, dependency));
+      if (!isPathSafe) continue;
       implied.set(name, ok ? 'ok' : 'ended');
-      if (ok) chains.set(name, chain);
+      if (ok) stepsToCheckByName.set(name, stepsToCheck);
     }
   }
   return implied;
@@ -57,40 +86,23 @@ export const minimalNeeds = (
   // the steps in between are done.
   const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
   const implied = impliedBy(needs, step, earlier);
-  const remainingNeeds = (need: 'ok' | 'ended'): readonly string[] =>
-    [...earlier.keys()].filter(
-      (name) =>
-        needs.get(name) === need &&
-        // An implied 'ok' also covers a need for 'ended'.
-        (valueSources.has(name) || ![need, 'ok'].includes(implied.get(name) ?? '')),
-    );
+  const isRedundant = (name: string, kind: NeedKind): boolean => {
+    if (valueSources.has(name)) return false;
+    // An implied 'ok' also covers a need for 'ended'.
+    return implied.get(name) === kind || implied.get(name) === 'ok';
+  };
+  const remainingNeeds = (kind: NeedKind): readonly string[] =>
+    [...earlier.keys()].filter((name) => needs.get(name) === kind && !isRedundant(name, kind));
   return { require: remainingNeeds('ok'), after: remainingNeeds('ended') };
 };
 
 /** The reverse of `minimalNeeds`: the implied needs of a compiled step, which it no longer lists. */
 export const impliedNeedsOf = (step: Step, earlier: ReadonlyMap<string, Step>): readonly Need[] => {
-  // Reversed, so that `require` overrides `after` if both name a step.
-  const needs: Needs = new Map(
-    needsOf(step)
-      .toReversed()
-      .map(({ step: name, ok }) => [name, ok ? 'ok' : 'ended']),
-  );
-  return [...impliedBy(needs, step, earlier)].map(([name, need]) => ({ step: name, ok: need === 'ok' }));
-};
-
-const hasAllTargets = (step: Step, targets: readonly string[]): boolean => {
-  if (targets.length === 0 || targets.length > step.targets.length) return false;
-  const stepTargets = new Set(step.targets);
-  return targets.every((target) => stepTargets.has(target));
-};
-
-/** Whether the success of `step` implies that `earlier`, which it needs, has finished on all targets with no tolerated failure. */
-const waitsForAllOf = (step: Step, earlier: Step): boolean => {
-  if (limitsOf(step).failuresMaxToSucceed > 0 || limitsOf(earlier).failuresMaxToSucceed > 0) return false;
-  // It misses some only if its targets each wait for themselves, and are a proper subset of those of `earlier`.
-  return (
-    !advancesPerTarget(step) ||
-    step.targets.length >= earlier.targets.length ||
-    !hasAllTargets(earlier, step.targets)
-  );
+  const needs = new Map<string, NeedKind>();
+  // If a step is needed in both ways, 'ok' wins.
+  for (const { step: name, ok } of needsOf(step)) {
+    if (ok) needs.set(name, 'ok');
+    else if (!needs.has(name)) needs.set(name, 'ended');
+  }
+  return [...impliedBy(needs, step, earlier)].map(([name, kind]) => ({ step: name, ok: kind === 'ok' }));
 };

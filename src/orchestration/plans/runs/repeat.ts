@@ -1,13 +1,14 @@
 /**
- * Finds the work that nodes did in finished runs, so that they can repeat it. A user with some permissions on plans can write a
- * record that looks like a run, and work is repeated with the repeating user's permissions. So only work that the orchestrator
- * carried out is considered.
+ * Finds the work that nodes did in finished runs, so that a user can have them repeat it.
+ *
+ * The work is repeated with that user's permissions. A less privileged user could exploit this by forging the record of a run. So only work
+ * that the orchestrator really carried out is considered.
  */
 import type { Future } from '../../../protocol/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { orderKey } from '../../../protocol/keys/index.ts';
 import type { RunFacts } from '../engine/facts.ts';
-import type { Step } from '../plan.ts';
+import type { Step, StepResult } from '../plan.ts';
 import { autoRerunPlanName } from './auto-rerun.ts';
 
 export interface EndedRun {
@@ -23,24 +24,32 @@ export interface EndedRun {
 export const isUnmodifiedSinceFinish = (run: Future, result: Future | undefined): boolean =>
   result !== undefined && result.state !== 'pending' && run.revision < result.revision;
 
-/** The last step that the node worked on, with the node as its only target. */
-export const lastStepOf = ({ facts, run, result, orders }: EndedRun, node: string): Step | undefined => {
-  const { id, run: planRun, result: planResult } = facts;
-  if (planRun.plan.name === autoRerunPlanName) return undefined;
-  // Trust only a result that the orchestrator has declared, which it does after checking the starting user's permissions.
-  if (result?.producer !== orchestratorName || !isUnmodifiedSinceFinish(run, result)) return undefined;
-  const hasOrder = (step: string): boolean =>
-    orders.get(orderKey(node, id, `${step}.1`))?.order?.producer === orchestratorName;
-  const lastStepResult = planResult?.steps.findLast(({ name, done, leftOut: unsuccessfulTargets }) => {
-    if (planRun.skip.includes(name)) return false;
-    if (done.includes(node)) return true;
-    const outcome = Object.hasOwn(unsuccessfulTargets, node) ? unsuccessfulTargets[node]?.outcome : 'skipped';
+/** The orchestrator declares a run's result only after it has checked the permissions of the user who started the run. */
+const isAuthentic = ({ run, result }: EndedRun): boolean =>
+  result?.producer === orchestratorName && isUnmodifiedSinceFinish(run, result);
+
+const hasWorkedOn = (node: string, step: StepResult, { facts, orders }: EndedRun): boolean => {
+  const { name, done: successfulTargets, leftOut: unsuccessfulTargets } = step;
+  if (facts.run.skip.includes(name)) return false;
+  if (successfulTargets.includes(node)) return true;
+  if (!Object.hasOwn(unsuccessfulTargets, node)) return false;
+  const outcome = unsuccessfulTargets[node]?.outcome;
+  if (outcome === 'cancelled') {
     // A run that was refused also lists its nodes as cancelled, so look for an actual order.
-    return outcome === 'cancelled' ? hasOrder(name) : outcome !== 'skipped';
-  });
-  const step = planRun.plan.steps.find(({ name }) => name === lastStepResult?.name);
-  if (step?.targets.includes(node) !== true) return undefined;
+    const firstAttempt = orders.get(orderKey(node, facts.id, `${name}.1`));
+    return firstAttempt?.order?.producer === orchestratorName;
+  }
+  return outcome !== 'skipped';
+};
+
+/** The last step that the node worked on, with the node as its only target. Automatic reruns of Puppet are ignored. */
+export const lastStepOf = (endedRun: EndedRun, node: string): Step | undefined => {
+  const { run, result } = endedRun.facts;
+  if (run.plan.name === autoRerunPlanName || !isAuthentic(endedRun)) return undefined;
+  const lastStepResult = result?.steps.findLast((stepResult) => hasWorkedOn(node, stepResult, endedRun));
+  const step = run.plan.steps.find(({ name }) => name === lastStepResult?.name);
+  if (step === undefined || !step.targets.includes(node)) return undefined;
   // Drop the plan's signature, which is valid only in a run of that plan.
   const { signedPlan: _, ...unsigned } = step;
-  return { ...unsigned, targets: [node], noop: step.noop || planRun.noop };
+  return { ...unsigned, targets: [node], noop: step.noop || run.noop };
 };

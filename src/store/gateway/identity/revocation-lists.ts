@@ -10,7 +10,7 @@ import type {
 import { errorMessage } from '../../../lib/values/index.ts';
 
 interface VerifiedList extends RevokedSerials {
-  /** Milliseconds since 1970. */
+  /** When the list was issued, in milliseconds since 1970. */
   readonly fromMs: number;
 }
 
@@ -30,8 +30,12 @@ const charactersMax = 4 * 1024 * 1024;
 /** A few milliseconds of work, after which the server gets to answer requests. */
 const serialsPerSlice = 4096;
 
+/** These two extensions are harmless. Any other critical one may mean that the list has only some of the CA's revocations. */
 const crlNumberOid = '2.5.29.20';
 const authorityKeyIdentifierOid = '2.5.29.35';
+
+const isNewerThan = (fromMs: number, other: VerifiedList | undefined): boolean =>
+  fromMs > (other?.fromMs ?? -Infinity);
 
 /**
  * Reads a file with one or several lists. Rejects with an Error if any of them cannot be used. Lists from other CAs than `authorities`
@@ -55,17 +59,18 @@ export const readRevocationLists = async ({
       new Error(`${source}: the list from ${JSON.stringify(list.issuer)} ${problem}`);
     const signer = possibleSigners.find(({ certificate }) => list.isSignedBy(certificate) === true);
     if (signer === undefined) throw unusable("was not signed by the realm's CA of that name");
-    const unknown = list.extensions.find(
+    const unsupported = list.extensions.find(
       ({ oid, critical }) => critical && oid !== crlNumberOid && oid !== authorityKeyIdentifierOid,
     );
-    if (unknown !== undefined) throw unusable(`is a partial list (critical extension ${unknown.oid})`);
+    if (unsupported !== undefined)
+      throw unusable(`is a partial list (critical extension ${unsupported.oid})`);
     const { fromMs, untilMs } = list;
     if (untilMs === undefined) throw unusable('has no next update date');
     if (fromMs > wallMs + allowedClockSkewMs)
       throw unusable(`is dated ${new Date(fromMs).toISOString()}, in the future: check the clocks`);
     if (untilMs <= wallMs) throw unusable(`expired at ${new Date(untilMs).toISOString()}`);
     // Keep the newest list of each CA.
-    if (fromMs > (lists.get(signer.fingerprint)?.fromMs ?? -Infinity))
+    if (isNewerThan(fromMs, lists.get(signer.fingerprint)))
       lists.set(signer.fingerprint, { serials: await serialsOf(list, source), fromMs, untilMs });
   }
   if (lists.size === 0) throw new Error(`${source} has no list from any of the realm's CAs`);
@@ -92,8 +97,10 @@ const parseLists = (text: string, source: string): readonly RevocationList[] => 
 const serialsOf = async (list: RevocationList, source: string): Promise<ReadonlySet<string>> => {
   const serials = new Set<string>();
   try {
-    for (const serial of list.serials())
-      if (serials.add(serial).size % serialsPerSlice === 0) await setImmediate();
+    for (const serial of list.serials()) {
+      serials.add(serial);
+      if (serials.size % serialsPerSlice === 0) await setImmediate();
+    }
   } catch (error) {
     throw damaged(source, error);
   }
@@ -101,11 +108,14 @@ const serialsOf = async (list: RevocationList, source: string): Promise<Readonly
 };
 
 /** Takes the newer list of each authority: an old file that was put back must not make revoked certificates valid. */
-export const newerOfEach = (read: RevocationLists, before: RevocationLists | undefined): RevocationLists => {
-  const kept = [...(before ?? [])].filter(
-    ([fingerprint, { fromMs }]) => fromMs > (read.get(fingerprint)?.fromMs ?? -Infinity),
-  );
-  return new Map([...read, ...kept]);
+export const newerOfEach = (
+  fromFile: RevocationLists,
+  inUse: RevocationLists | undefined,
+): RevocationLists => {
+  const newest = new Map(fromFile);
+  for (const [fingerprint, list] of inUse ?? [])
+    if (isNewerThan(list.fromMs, fromFile.get(fingerprint))) newest.set(fingerprint, list);
+  return newest;
 };
 
 /** Returns a function that looks up a CA's list, for certificate chain validation (`pathProblems`). */

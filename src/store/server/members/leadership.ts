@@ -33,6 +33,12 @@ interface TransferRequest {
   retryAtMs: number;
 }
 
+interface PeerProgress {
+  readonly id: MemberId;
+  /** The last log index that the peer is known to have. */
+  readonly match: number;
+}
+
 export interface LeadershipOptions {
   readonly self: number;
   readonly raft: Raft;
@@ -98,21 +104,19 @@ export class Leadership {
   #advanceRequests(nowMs: number): void {
     const { soft, answer } = this.#options;
     const { leader } = soft();
-    this.#requests = this.#requests.filter((transfer) => {
-      if (transfer.inFlight.isFinished) return false;
+    const stillOpen: TransferRequest[] = [];
+    for (const transfer of this.#requests) {
+      if (transfer.inFlight.isFinished) continue;
       if (leader !== undefined && hasSucceeded(transfer, leader)) {
         answer(transfer.inFlight, { kind: 'leader_transferred', member: leader });
-        return false;
+      } else if (nowMs >= transfer.untilMs) {
+        answer(transfer.inFlight, timeoutAnswer(transfer));
+      } else {
+        if (nowMs >= transfer.retryAtMs) this.#startTransfer(transfer, nowMs);
+        stillOpen.push(transfer);
       }
-      if (nowMs >= transfer.untilMs) {
-        const targetName = transfer.target === undefined ? 'another member' : `member ${transfer.target}`;
-        const message = `leadership did not move to ${targetName} within ${electionTimeoutsMax} election timeouts: it may be behind or unreachable`;
-        answer(transfer.inFlight, { kind: 'failed', failure: { code: 'UNAVAILABLE', message } });
-        return false;
-      }
-      if (nowMs >= transfer.retryAtMs) this.#startTransfer(transfer, nowMs);
-      return true;
-    });
+    }
+    this.#requests = stillOpen;
   }
 
   /** A leader starts the transfer, and a follower asks the leader. If that is not possible now, the next tick tries again. */
@@ -126,37 +130,15 @@ export class Leadership {
     if (role === 'leader') {
       raft.step({ kind: 'transfer_leader', target: asMemberId(target) });
       schedule();
-    } else if (!outgoing.transferTo(target)) return;
+    } else {
+      const isSentToLeader = outgoing.transferTo(target);
+      if (!isSentToLeader) return;
+    }
     transfer.retryAtMs = nowMs + electionTimeoutMs;
   }
 
   get isIdle(): boolean {
     return this.#requests.length === 0;
-  }
-
-  /** A follower does not know the others' logs, so it compares the applied indexes that they have reported. */
-  #bestCandidateKnownToFollower(): number | undefined {
-    const { soft, statuses, self } = this.#options;
-    const applied = (id: number): number =>
-      id === self ? this.#options.raft.status().applied : statuses.appliedIndexOf(id);
-    const [best] = this.#candidates()
-      .filter((id) => id !== soft().leader)
-      .sort((a, b) => this.#drainPenalty(a) - this.#drainPenalty(b) || applied(b) - applied(a));
-    return best;
-  }
-
-  /** The reachable voters that are not being removed. */
-  #candidates(): number[] {
-    const { membership } = this.#options;
-    const { desiredMembers } = membership;
-    return allVoters(membership.configuration).filter(
-      (id) => desiredMembers.voters.some((voter) => voter === id) && membership.isReachable(id),
-    );
-  }
-
-  /** A sort key that puts drained members last. */
-  #drainPenalty(member: number): number {
-    return this.#options.isDraining(member) ? 1 : 0;
   }
 
   // ---- without a request ----
@@ -186,8 +168,9 @@ export class Leadership {
   ): void {
     const { electionTimeoutMs, soft, raft, logger } = this.#options;
     this.#advanceRequests(nowMs);
-    if (soft().role !== 'leader' || Math.max(lateMs, diskBusyMs) <= electionTimeoutMs / 2) return;
-    // This leader is too slow. The others would not replace it while its heartbeats arrive, so it hands over, once per cooldown.
+    const isTooSlow = Math.max(lateMs, diskBusyMs) > electionTimeoutMs / 2;
+    if (soft().role !== 'leader' || !isTooSlow) return;
+    // The others would not replace a slow leader while its heartbeats arrive, so it hands over, once per cooldown.
     if (nowMs - this.#slowTransferAtMs < cooldownElections * electionTimeoutMs) return;
     const target = this.#mostUpToDateVoter()?.id;
     if (target === undefined) return;
@@ -220,28 +203,67 @@ export class Leadership {
       raft.step({ kind: 'transfer_leader', target });
       schedule();
     });
-    // Stays for a moment to answer the new leader's first messages, so that it does not wait for them.
+    // Stays for a moment to answer the new leader's first messages, so that the new leader is not kept waiting.
     await new Promise<void>((resolve) => {
       environment.setTimer(heartbeatIntervalMs, resolve);
     });
   }
 
-  /** The responsive voter with the longest log (`match`) that is not being removed. A drained one is chosen only if there is no other. */
-  #mostUpToDateVoter(): { readonly id: MemberId; readonly match: number } | undefined {
-    const voters = allVoters(this.#options.membership.configuration);
-    const { voters: wanted } = this.#options.membership.desiredMembers;
-    let best: { readonly id: MemberId; readonly match: number } | undefined;
-    for (const peer of this.#options.raft.status().progress) {
-      if (!peer.recentlyActive || !voters.includes(peer.id) || !wanted.includes(peer.id)) continue;
-      const drainAdvantage =
-        best === undefined ? 1 : this.#drainPenalty(best.id) - this.#drainPenalty(peer.id);
-      if (best === undefined || drainAdvantage > 0 || (drainAdvantage === 0 && peer.match > best.match))
-        best = peer;
+  // ---- choosing the next leader ----
+
+  /** The leader's choice: the best of the responsive voters that are not being removed. */
+  #mostUpToDateVoter(): PeerProgress | undefined {
+    const { membership, raft } = this.#options;
+    const voters = allVoters(membership.configuration);
+    const desiredVoters = membership.desiredMembers.voters;
+    let best: PeerProgress | undefined;
+    for (const peer of raft.status().progress) {
+      const isEligible = peer.recentlyActive && voters.includes(peer.id) && desiredVoters.includes(peer.id);
+      if (isEligible && (best === undefined || this.#isBetterLeader(peer, best))) best = peer;
     }
     return best;
+  }
+
+  /** An undrained member beats a drained one. Otherwise the longer log wins. */
+  #isBetterLeader(peer: PeerProgress, rival: PeerProgress): boolean {
+    const isRivalDrained = this.#options.isDraining(rival.id);
+    const isPeerDrained = this.#options.isDraining(peer.id);
+    if (isPeerDrained === isRivalDrained) return peer.match > rival.match;
+    return isRivalDrained;
+  }
+
+  /** A follower does not know the others' logs, so it compares the applied indexes that they have reported. */
+  #bestCandidateKnownToFollower(): number | undefined {
+    const { soft, statuses, self } = this.#options;
+    const applied = (id: number): number =>
+      id === self ? this.#options.raft.status().applied : statuses.appliedIndexOf(id);
+    const [best] = this.#candidates()
+      .filter((id) => id !== soft().leader)
+      .sort((a, b) => this.#drainPenalty(a) - this.#drainPenalty(b) || applied(b) - applied(a));
+    return best;
+  }
+
+  /** The reachable voters that are not being removed. */
+  #candidates(): number[] {
+    const { membership } = this.#options;
+    const { desiredMembers } = membership;
+    return allVoters(membership.configuration).filter(
+      (id) => desiredMembers.voters.some((voter) => voter === id) && membership.isReachable(id),
+    );
+  }
+
+  /** A sort key that puts drained members last. */
+  #drainPenalty(member: number): number {
+    return this.#options.isDraining(member) ? 1 : 0;
   }
 }
 
 /** Whether the requested member leads or, if none was named, the leader has changed. */
 const hasSucceeded = ({ target, oldLeader }: TransferRequest, leader: number): boolean =>
   target === undefined ? leader !== oldLeader : leader === target;
+
+const timeoutAnswer = ({ target }: TransferRequest): AnswerBody => {
+  const targetName = target === undefined ? 'another member' : `member ${target}`;
+  const message = `leadership did not move to ${targetName} within ${electionTimeoutsMax} election timeouts: it may be behind or unreachable`;
+  return { kind: 'failed', failure: { code: 'UNAVAILABLE', message } };
+};

@@ -10,20 +10,24 @@ const probesMax = 64;
 /** Slot markers. They cannot collide with hashes, which are always negative. */
 const free = 0;
 const deleted = 1;
+const isOccupied = (hashOrMarker: number): boolean => hashOrMarker < 0;
+const signBit = 0x8000_0000;
 
 const hashOf = (key: string): number => {
   let hash = key.length;
   for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0;
   // Every bit must depend on all characters, because the lowest ones choose the slot.
   hash = Math.imul(hash ^ (hash >>> 16), 0x45d9f3b);
-  return (hash ^ (hash >>> 16)) | 0x8000_0000;
+  return (hash ^ (hash >>> 16)) | signBit;
 };
 
 export class RowTable {
+  /** Knows the key of each row, for comparisons. */
   readonly #keys: RowKeys;
+  /** By slot: the key's hash, or a marker. `#rows` has the slot's row at the same index. */
   #hashes = new Int32Array(slotsMin);
   #rows = new Uint32Array(slotsMin);
-  /** How many slots are not free. */
+  /** How many slots have a row or are marked as deleted. */
   #used = 0;
   /** How many slots have a row. */
   #live = 0;
@@ -47,7 +51,7 @@ export class RowTable {
   add(key: string, row: number): void {
     // Keep the load factor at or below 5/8.
     if ((this.#used + 1) * 8 > this.#hashes.length * 5) this.#rehash();
-    if (!this.#put(row, hashOf(key))) this.#overflow.set(key, row);
+    if (!this.#tryPut(row, hashOf(key))) this.#overflow.set(key, row);
   }
 
   /** Returns the row, or -1 if the key was not there. */
@@ -65,7 +69,7 @@ export class RowTable {
 
   /** In no particular order. No key may be added during the walk, since a table that grows gives its rows other places. */
   *rows(): Generator<number, void, undefined> {
-    for (const [slot, hash] of this.#hashes.entries()) if (hash < 0) yield this.#rowAt(slot);
+    for (const [slot, hash] of this.#hashes.entries()) if (isOccupied(hash)) yield this.#rowAt(slot);
     yield* this.#overflow.values();
   }
 
@@ -88,13 +92,13 @@ export class RowTable {
   }
 
   /** Returns false if there is no slot near enough. */
-  #put(row: number, hash: number): boolean {
+  #tryPut(row: number, hash: number): boolean {
     const hashes = this.#hashes;
     const slotMask = hashes.length - 1;
     for (let probe = 0; probe < probesMax; probe += 1) {
       const slot = (hash + probe) & slotMask;
       const found = hashes[slot] ?? free;
-      if (found < 0) continue;
+      if (isOccupied(found)) continue;
       if (found === free) this.#used += 1;
       hashes[slot] = hash;
       this.#rows[slot] = row;
@@ -115,7 +119,7 @@ export class RowTable {
     this.#live = 0;
     for (const [slot, hash] of hashes.entries()) {
       const row = rows[slot] ?? -1;
-      if (hash < 0 && !this.#put(row, hash)) this.#overflow.set(this.#keys.keyOf(row), row);
+      if (isOccupied(hash) && !this.#tryPut(row, hash)) this.#overflow.set(this.#keys.keyOf(row), row);
     }
   }
 }

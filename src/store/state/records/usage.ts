@@ -12,9 +12,10 @@ interface Amounts {
   storedBytes: number;
 }
 
-/** A key's future, and its payer: the principal whose quota the value is charged to. `undefined` means the producer. */
 interface ChargedFuture {
+  /** Undefined if the key does not exist. */
   readonly future: Future | undefined;
+  /** Set if another principal than the producer has settled the future, and is charged for its bytes. */
   readonly payer: string | undefined;
 }
 
@@ -38,31 +39,39 @@ export class Usage {
 
   /** Charges a new key and its value to its producer. */
   addKey(producer: string, isPending: boolean, storedBytes: number): void {
-    this.#add(producer, 1, isPending ? 1 : 0, 1, storedBytes);
+    const amounts = this.#getOrAddAmounts(producer);
+    amounts.keys += 1;
+    if (isPending) amounts.pending += 1;
+    amounts.storedBytes += storedBytes;
+    this.#checkAndPrune(producer, amounts);
   }
 
+  /** Adds the future to the usage (`sign` 1), or subtracts it (-1). */
   #charge({ future, payer }: ChargedFuture, sign: 1 | -1): void {
     if (future === undefined) return;
-    const storedBytes = storedBytesOf(future);
-    const pending = pendingOf(future);
-    if (payer === undefined) {
-      this.#add(future.producer, sign, pending, 1, storedBytes);
-      return;
+    const bytesChange = sign * storedBytesOf(future);
+    const producerAmounts = this.#getOrAddAmounts(future.producer);
+    producerAmounts.keys += sign;
+    producerAmounts.pending += sign * pendingOf(future);
+    if (payer === undefined) producerAmounts.storedBytes += bytesChange;
+    this.#checkAndPrune(future.producer, producerAmounts);
+    if (payer !== undefined) {
+      const payerAmounts = this.#getOrAddAmounts(payer);
+      payerAmounts.storedBytes += bytesChange;
+      this.#checkAndPrune(payer, payerAmounts);
     }
-    // The key counts for the producer, and its bytes for the payer.
-    this.#add(future.producer, sign, pending, 1, 0);
-    this.#add(payer, sign, 0, 0, storedBytes);
   }
 
-  #add(principal: string, sign: 1 | -1, pending: number, keys: number, storedBytes: number): void {
+  #getOrAddAmounts(principal: string): Amounts {
     let amounts = this.#byPrincipal.get(principal);
     if (amounts === undefined) {
       amounts = { pending: 0, keys: 0, storedBytes: 0 };
       this.#byPrincipal.set(principal, amounts);
     }
-    amounts.pending += sign * pending;
-    amounts.keys += sign * keys;
-    amounts.storedBytes += sign * storedBytes;
+    return amounts;
+  }
+
+  #checkAndPrune(principal: string, amounts: Amounts): void {
     assert(
       amounts.pending >= 0 && amounts.keys >= 0 && amounts.storedBytes >= 0,
       'the usage of a principal is negative',
@@ -79,8 +88,9 @@ export class Usage {
 export class QuotaCheck {
   readonly #principal: string;
   readonly #limits: ScopeLimits;
-  /** Whether a principal beyond its stored bytes is also barred from replacing a value by a declaration. */
+  /** False while the cluster still applies the first release's more lenient rule for stored bytes. */
   readonly #strict: boolean;
+  /** The principal's totals, including the operations that have been checked so far. */
   #pending: number;
   #keys: number;
   #storedBytes: number;
@@ -94,18 +104,12 @@ export class QuotaCheck {
     this.#storedBytes = used.storedBytes;
   }
 
-  /**
-   * Counts the operation's effect. Returns why it is refused, or `undefined` if it is allowed.
-   *
-   * Always allowed: what does not increase the usage, and settling a future that the principal declared itself. Otherwise other clients
-   * would be stuck because of a quota. That can take a principal beyond its stored bytes. So it may then declare nothing more, or the
-   * limit would have no effect. If quotas are not strict, it may still replace a value by a declaration, as in the first release.
-   */
+  /** Adds the operation's effect to the totals. Returns a failure if it increases a total beyond its quota, and otherwise `undefined`. */
   admit(operation: Operation, before: ChargedFuture, after: ChargedFuture): Failure | undefined {
     // By how much the operation changes each of the principal's amounts.
-    const pending = this.#produced(after, pendingOf) - this.#produced(before, pendingOf);
-    const keys = this.#produced(after, keysOf) - this.#produced(before, keysOf);
-    const storedBytes = this.#paidFor(after) - this.#paidFor(before);
+    const pending = this.#amountIfProducer(after, pendingOf) - this.#amountIfProducer(before, pendingOf);
+    const keys = this.#amountIfProducer(after, keysOf) - this.#amountIfProducer(before, keysOf);
+    const storedBytes = this.#bytesIfPayer(after) - this.#bytesIfPayer(before);
     this.#pending += pending;
     this.#keys += keys;
     this.#storedBytes += storedBytes;
@@ -113,14 +117,13 @@ export class QuotaCheck {
       before.future?.state === 'pending' &&
       before.future.producer === this.#principal &&
       (operation.kind === 'resolve' || operation.kind === 'reject');
+    // A principal may always settle a future that it has declared. Otherwise its quota would leave the waiting clients stuck.
     if (settlesOwn) return undefined;
     if (pending > 0 && this.#pending > this.#limits.pending)
       return this.#exceeded('pending futures', this.#limits.pending, 'settle or delete some of them');
     if (keys > 0 && this.#keys > this.#limits.keys)
       return this.#exceeded('keys', this.#limits.keys, 'delete some of them');
-    // Without strict quotas the two differences are added, so the bytes that a declaration frees outweigh its new pending future.
-    const increasesUsage = this.#strict ? pending > 0 || storedBytes > 0 : pending + storedBytes > 0;
-    if (increasesUsage && this.#storedBytes > this.#limits.storedBytes)
+    if (this.#isSubjectToByteQuota(pending, storedBytes) && this.#storedBytes > this.#limits.storedBytes)
       return this.#exceeded(
         'stored bytes',
         this.#limits.storedBytes,
@@ -129,11 +132,18 @@ export class QuotaCheck {
     return undefined;
   }
 
-  #produced({ future }: ChargedFuture, amountOf: (future: Future | undefined) => number): number {
+  /** The byte quota also applies to a new pending future, because settling that future later will add bytes without any check. */
+  #isSubjectToByteQuota(pendingChange: number, bytesChange: number): boolean {
+    if (this.#strict) return pendingChange > 0 || bytesChange > 0;
+    // The first release adds the two changes. So a declaration that replaces a value passes: the freed bytes outweigh the pending future.
+    return pendingChange + bytesChange > 0;
+  }
+
+  #amountIfProducer({ future }: ChargedFuture, amountOf: (future: Future | undefined) => number): number {
     return future?.producer === this.#principal ? amountOf(future) : 0;
   }
 
-  #paidFor({ future, payer }: ChargedFuture): number {
+  #bytesIfPayer({ future, payer }: ChargedFuture): number {
     return (payer ?? future?.producer) === this.#principal ? storedBytesOf(future) : 0;
   }
 
