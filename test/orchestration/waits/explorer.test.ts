@@ -1,11 +1,13 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { WaitGraph, type Evidence } from '../../../src/orchestration/waits/index.ts';
+import type { Wait } from '../../../src/protocol/waiting/index.ts';
 import { runs } from './support/runs.ts';
 import {
   beginning,
   endOf,
   futureOf,
+  hasPendingFailure,
   keysOf,
   nextStates,
   recordKeyOf,
@@ -82,6 +84,8 @@ class Explorer {
     const graph = graphOf(system, state);
     // While a run can go on, nobody knows for what it will wait, or whether it will fail.
     const allWait = next.every(({ runs }) => runs === state.runs);
+    // A real client may still publish a key after a failure, so a deadlock that depends on its rejection is found only afterwards.
+    const isDecidable = allWait && !hasPendingFailure(system, state);
     let anyStuck = false;
     for (const [index, run] of state.runs.entries()) {
       if (!run.waits) continue;
@@ -90,7 +94,7 @@ class Explorer {
           anyStuck = true;
           this.stuck += 1;
           expect(met & bitOf(index, number), 'a false alarm').toBe(0);
-        } else if (allWait) expect(ended & bitOf(index, number), 'a missed wait').not.toBe(0);
+        } else if (isDecidable) expect(ended & bitOf(index, number), 'a missed wait').not.toBe(0);
       }
     }
     const verdicts = graph.verdicts();
@@ -132,4 +136,26 @@ test('in every state, exactly the waits that can never end are stuck, and verdic
     runs(50),
   );
   expect(stuck).toBeGreaterThan(100);
+});
+
+test('a deadlock that depends on a later rejection is resolved once that key is rejected', () => {
+  const awaiting = (...keys: readonly string[]): Wait => ({
+    kind: 'sets',
+    sets: keys.map((key) => [key]),
+    atLeast: 1,
+  });
+  const system: System = {
+    runs: [
+      [{ key: 'run0/0', requires: [], wait: awaiting('run0/0') }],
+      [
+        { key: 'run1/0', requires: [], wait: awaiting('strangers/unannounced') },
+        { key: 'run1/1', requires: [0], wait: awaiting('run0/0') },
+      ],
+      [{ key: 'run2/0', requires: [], wait: awaiting('run2/0', 'run1/1') }],
+    ],
+    revisions: [3, 2, 1],
+  };
+  const explorer = new Explorer(system);
+  explorer.explore(beginning(system));
+  expect(explorer.stuck).toBeGreaterThan(0);
 });

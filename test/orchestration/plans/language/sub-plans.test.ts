@@ -255,6 +255,21 @@ describe('a plan', () => {
     ]);
   });
 
+  test.each([[[]], [['tidy']]])(
+    'passes a caught step once a failure has ruled it out (skipped: %j)',
+    (skip) => {
+      const main = [
+        step('slow', 'c'),
+        step('broken', 'b', 'require: []'),
+        step('join', 'c'),
+        step('tidy', 'b', caught),
+        step('last', 'c', 'require: tidy'),
+      ];
+      const run = { ...runOf(filesWith({ main })), skip };
+      expect(trace(run, 'broken@b failed')).toEqual(['slow@c,broken@b', 'last@c']);
+    },
+  );
+
   test('keeps the order when it is resumed and a step in between is done', () => {
     const run = runOf(filesWith({ main: [step('install', 'a'), step('other', 'b'), step('smoke', 'a')] }));
     const resumed = { ...run, resumes: { run: 'r0', done: { other: ['b'] } } };

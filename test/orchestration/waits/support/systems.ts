@@ -102,6 +102,17 @@ const outcome = (system: System, state: State, index: number, number: number): S
   return end === undefined ? undefined : end === 'met' ? 'done' : 'failed';
 };
 
+/** Whether a resource that has not been applied yet is bound to fail. */
+export const hasPendingFailure = (system: System, state: State): boolean =>
+  state.runs.some(({ resources: statuses }, index) =>
+    system.runs[index]?.some(
+      ({ requires, wait }, number) =>
+        statuses[number] === 'todo' &&
+        (requires.some((required) => statuses[required] === 'failed') ||
+          (wait !== undefined && endOf(system, state, wait) === 'failed')),
+    ),
+  );
+
 /** All states that can come next, unless a wait is made to fail. */
 export const nextStates = (system: System, state: State): readonly State[] => {
   const next: State[] = [];

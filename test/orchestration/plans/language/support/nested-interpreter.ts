@@ -118,7 +118,10 @@ export const interpret = (
     if (takesPart === false || history.skip.includes(name)) {
       const status = { action, end: 'omitted', nodes, isRepair } as const;
       steps.set(name, status);
-      return { steps: [status], canFail: true, hasFailed: false, gate };
+      // After a failed requirement, an omitted step may end as early as it would have if it had taken part.
+      const inherited: Gate = (node, anyEnd) =>
+        (skips === 'early' && anyEnd && gate(node, false) === false) || gate(node, anyEnd);
+      return { steps: [status], canFail: true, hasFailed: false, gate: inherited };
     }
     const ready: string[] = [];
     const waiting: string[] = [];
