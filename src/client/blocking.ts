@@ -1,9 +1,6 @@
 /**
  * Blocking awaits: the program settles nothing until they finish, and reports that in a waiting record. The cluster uses the
  * records to detect deadlocks, and fails the await that completed the cycle.
- *
- * To announce a wait is to publish its record. The record also lists the keys that the client "owes": those that it can settle only after
- * the await. A verdict is the cluster's finding that the await can never finish.
  */
 import { recordLimits } from '../protocol/waiting/index.ts';
 import type { WaitLocation, Wait, WaitingRecord } from '../protocol/waiting/index.ts';
@@ -15,12 +12,12 @@ import { CircularWaitError } from './errors.ts';
 import type { RequestOptions } from './requests.ts';
 
 export interface BlockingOptions extends WaitLocation {
-  /** The keys that are settled only after the await. Default: the newest 4,096 that this client has declared and not settled. */
+  /** The keys that this client settles only after the await. Default: the newest 4,096 that it has declared and not settled. */
   readonly owes?: readonly string[];
 }
 
 /** Most awaits finish quickly. Only a longer one is worth the writes for a record. */
-const announceAfterMs = 100;
+const publishAfterMs = 100;
 /** How long a finished await waits for its record to be deleted. The deletion then continues in the background. */
 const withdrawalTimeoutMs = 5000;
 
@@ -36,6 +33,16 @@ const lostSessionCodes: ReadonlySet<string> = new Set([
   'OUTCOME_UNKNOWN',
   'STALE_REQUEST',
 ]);
+
+/** The result of an attempt to publish a waiting record. */
+type Publication =
+  | { readonly kind: 'published'; readonly handle: AnnouncedWait }
+  | { readonly kind: 'retry' }
+  /** The await continues without deadlock detection. */
+  | { readonly kind: 'refused' };
+
+const withdrawIfPublished = (publication: Publication): Promise<void> | undefined =>
+  publication.kind === 'published' ? publication.handle.withdraw() : undefined;
 
 export interface BlockingAwaitsOptions {
   readonly client: AnnouncingClient;
@@ -58,7 +65,7 @@ export class BlockingAwaits {
 
   /** Call it for each new connection. Checks whether the records were lost with the session. */
   connected(): void {
-    for (const announced of this.#publishedRecords) announced.lookAgain();
+    for (const handle of this.#publishedRecords) handle.lookAgain();
   }
 
   /** Call it after each successful write, to keep track of the unsettled keys. */
@@ -86,7 +93,7 @@ export class BlockingAwaits {
     const answer = send(
       signal === undefined ? cancellation.signal : AbortSignal.any([signal, cancellation.signal]),
     );
-    const answered = answer.then(
+    const awaitFinished = answer.then(
       () => undefined,
       () => undefined,
     );
@@ -94,61 +101,66 @@ export class BlockingAwaits {
       waits: [{ ...wait, ...sourceLocation }],
       owes: [...(owes ?? this.#unsettledKeys)].map((key) => ({ key })),
     };
-    const verdict = await this.#announceUntilAnswered(record, answered);
+    const verdict = await this.#watchForDeadlock(record, awaitFinished);
     if (verdict === undefined) return answer;
     cancellation.abort();
-    await answered;
+    await awaitFinished;
     throw new CircularWaitError(verdict.message);
   }
 
-  /** Keeps the record published until the await is answered, or the cluster finds that it can never finish (the returned verdict). */
-  async #announceUntilAnswered(
+  /**
+   * Keeps the record published while the await is open. Returns the cluster's verdict if the await can never finish. Returns undefined once
+   * the await has finished, or if the record is refused.
+   */
+  async #watchForDeadlock(
     record: WaitingRecord,
-    answered: Promise<void>,
+    awaitFinished: Promise<undefined>,
   ): Promise<WaitVerdict | undefined> {
     for (;;) {
-      if (await this.#settlesWithin(announceAfterMs, answered)) return undefined;
+      if (await this.#settlesWithin(publishAfterMs, awaitFinished)) return undefined;
       const name = this.#options.name();
       // The client is disconnected, so no server has the await either. Try again later.
       if (name === undefined) continue;
-      const announcing = this.#announce(name, record);
-      const announced = await Promise.race([announcing, answered]);
-      if (announced === undefined) {
-        // The await finished before the record's write was acknowledged. Delete the record if it was written.
-        const withdrawn = announcing.then((late) => (typeof late === 'string' ? undefined : late.withdraw()));
-        await this.#settlesWithin(withdrawalTimeoutMs, withdrawn);
+
+      const publishing = this.#publish(name, record);
+      const publication = await Promise.race([publishing, awaitFinished]);
+      const awaitFinishedFirst = publication === undefined;
+      if (awaitFinishedFirst) {
+        await this.#settlesWithin(withdrawalTimeoutMs, publishing.then(withdrawIfPublished));
         return undefined;
       }
-      if (announced === 'refused') return undefined;
-      if (announced === 'again') continue;
-      this.#publishedRecords.add(announced);
-      const verdict = await Promise.race([answered, announced.verdict]);
-      this.#publishedRecords.delete(announced);
+      if (publication.kind === 'refused') return undefined;
+      if (publication.kind === 'retry') continue;
+
+      const { handle } = publication;
+      this.#publishedRecords.add(handle);
+      // `handle.verdict` resolves to undefined if the record is lost with the session.
+      const verdict = await Promise.race([awaitFinished, handle.verdict]);
+      this.#publishedRecords.delete(handle);
       // Wait for the deletion before the caller continues: while the record exists, it promises that this client settles nothing.
-      await this.#settlesWithin(withdrawalTimeoutMs, announced.withdraw());
+      await this.#settlesWithin(withdrawalTimeoutMs, handle.withdraw());
       if (verdict !== undefined) return verdict;
-      // Either the await is answered, or the record was lost with the session, and another one follows.
+      // The next iteration returns at once if the await has finished, and otherwise publishes the lost record again.
     }
   }
 
-  /** Publishes the record. 'again': a retry may succeed. 'refused': the await continues without deadlock detection. */
-  async #announce(name: string, record: WaitingRecord): Promise<AnnouncedWait | 'refused' | 'again'> {
+  async #publish(name: string, record: WaitingRecord): Promise<Publication> {
     const { client, environment, logger } = this.#options;
     const id = Buffer.from(environment.randomBytes(8)).toString('hex');
     try {
-      return await announceWait(client, name, id, record);
+      return { kind: 'published', handle: await announceWait(client, name, id, record) };
     } catch (error) {
       if (error instanceof FuturestoreError && (error.retryable || lostSessionCodes.has(error.code)))
-        return 'again';
+        return { kind: 'retry' };
       // The client was closed, so the warning about policies below does not apply.
-      if (error instanceof FuturestoreError && error.code === 'CONNECTION_CLOSED') return 'refused';
+      if (error instanceof FuturestoreError && error.code === 'CONNECTION_CLOSED') return { kind: 'refused' };
       if (!this.#warned)
         logger?.warn(
           { err: error },
           `the cluster cannot detect deadlocks that involve this await: check that a policy allows ${name} to declare, resolve and delete nodes/${name}/waiting/**`,
         );
       this.#warned = true;
-      return 'refused';
+      return { kind: 'refused' };
     }
   }
 

@@ -27,7 +27,7 @@ export interface Machine {
   isFree(address: HostAndPort): Promise<boolean>;
   /** Resolves after this time, or when the signal is aborted. */
   pause(ms: number, signal: AbortSignal): Promise<void>;
-  /** Serves the dashboard as the owner of this profile. */
+  /** Serves the dashboard as the owner of this profile. `advice` is a sentence that tells a visitor how to get a new link. */
   openDashboard(profile: string, advice: string): Promise<OpenedDashboard>;
   /** The last non-empty line of a file; undefined if there is none. */
   lastLine(file: string): string | undefined;

@@ -2,41 +2,35 @@
  * The commands member list, add, promote, remove and replace, and transfer-leader.
  *
  * A member's `standing` is its current role, such as learner or voter, and `wanted` is the role that it is to have.
- *
- * `Provisioning` says who creates a new server's configuration and certificates: this command, in the cluster's `directory`; the `puppet`
- * module; or the user, `elsewhere`.
  */
-import { dirname, join, resolve } from 'node:path';
+import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { errorMessage } from '../../lib/values/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { Member, MemberList } from '../../protocol/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import {
-  clientCommand,
-  failure,
-  timeoutOf,
-  wholeNumber,
-  withClient,
-  writeJson,
-} from '../command/command-options.ts';
+import { clientCommand, failure, timeoutOf, withClient, writeJson } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
-import { UsageError } from '../command/exit-codes.ts';
 import { Deadline, memberByIdOrName, serverLabel, waitForMembers } from './member-changes.ts';
 import type { AddedServer, JoinRequest, Provisioning } from './member-join.ts';
 import { writeMembers } from '../command/output.ts';
 import type { Progress } from '../command/progress.ts';
 import { withProgress } from '../command/progress.ts';
 import { locateProfile } from '../command/profile-location.ts';
-import { moduleAddresses, hasModuleAddresses, isPuppetSite, serversInHiera } from './puppet-site.ts';
-import { basePortMax } from './cluster-directory.ts';
-import { checkedHost } from './cluster-commands.ts';
+import { isPuppetSite, serversInHiera } from './puppet-site.ts';
 import { joinServer } from './member-join.ts';
+import {
+  preferPuppetProvisioning,
+  provisioningOf,
+  withProvisioningClient,
+  withProvisioningOptions,
+} from './member-provisioning.ts';
+import type { ProvisioningOptions } from './member-provisioning.ts';
 import { removeAdminEndpoint } from './server-directory.ts';
 import { obsoleteDirectoryOf } from './cluster-files.ts';
 import { findReplacedMember } from './interrupted-replace.ts';
 
-const list = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
+const listMembers = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   await withClient(environment, options, async (client) => {
     const answer = await client.members({ timeoutMs });
@@ -48,72 +42,10 @@ const list = async (environment: CommandEnvironment, options: ClientOptions): Pr
   });
 };
 
-interface ProvisioningOptions extends ClientOptions {
-  readonly dir?: string;
-  readonly host?: string;
-  readonly port?: string;
-  readonly peers?: string;
-  readonly agents?: string;
-}
-
 interface ChangeOptions extends ClientOptions {
   /** false: `--no-wait`. */
   readonly wait: boolean;
 }
-
-const provisioningOf = (environment: CommandEnvironment, options: ProvisioningOptions): Provisioning => {
-  const { peers, agents, dir, host, port } = options;
-  if (peers === undefined && agents === undefined) {
-    return {
-      kind: 'directory',
-      // init puts the administrator's profile into the cluster's directory.
-      directory:
-        dir === undefined
-          ? dirname(locateProfile(options.profile, environment))
-          : resolve(environment.workingDirectory, dir),
-      ...(host === undefined ? {} : { host: checkedHost(host) }),
-      ...(port === undefined ? {} : { port: wholeNumber('--port', port, 1, basePortMax) }),
-    };
-  }
-  if (peers === undefined || agents === undefined || (dir ?? host ?? port) !== undefined) {
-    throw new UsageError(
-      "use --dir (with --host and --port) to generate the server's files, or --peers and --agents if you create them yourself",
-    );
-  }
-  return { kind: 'elsewhere', peersAddress: peers, agentsUrl: agents };
-};
-
-/** Uses the administrator's profile in the cluster's directory, if there is one. */
-const withClientOf = (
-  environment: CommandEnvironment,
-  options: ClientOptions,
-  provisioning: Provisioning,
-  use: (client: CommandClient) => Promise<void>,
-): Promise<void> =>
-  withClient(
-    environment,
-    options,
-    use,
-    provisioning.kind === 'directory' ? join(provisioning.directory, 'admin.yaml') : undefined,
-  );
-
-/** On a Puppet site the module creates the server's files, unless the options ask for something that the module would not do. */
-const preferPuppetProvisioning = async (
-  environment: CommandEnvironment,
-  client: CommandClient,
-  options: ProvisioningOptions,
-  { name, place: provisioning, list, timeoutMs }: Omit<JoinRequest, 'replaced'>,
-): Promise<Provisioning> => {
-  const { dir, host, port } = options;
-  const fitsPuppetModule =
-    provisioning.kind === 'directory'
-      ? (dir ?? host ?? port) === undefined
-      : hasModuleAddresses({ ...provisioning, name });
-  if (!fitsPuppetModule) return provisioning;
-  const profile = locateProfile(options.profile, environment);
-  const isManagedByPuppet = await isPuppetSite(client, { members: list.members, profile, timeoutMs });
-  return isManagedByPuppet ? { kind: 'puppet', ...moduleAddresses(name) } : provisioning;
-};
 
 const addedServerAsJson = ({ member, name, peersAddress, agentsUrl, directory }: AddedServer) => ({
   member,
@@ -122,6 +54,8 @@ const addedServerAsJson = ({ member, name, peersAddress, agentsUrl, directory }:
   agentsUrl,
   directory: directory ?? null,
 });
+
+const addedServerLabel = ({ member, name }: AddedServer): string => serverLabel({ id: member, name });
 
 const writeInstructions = (environment: CommandEnvironment, { instructions }: AddedServer): void => {
   environment.stdout.write(instructions.map((line) => `${line}\n`).join(''));
@@ -133,24 +67,28 @@ const add = async (
   options: ProvisioningOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const provisioning = provisioningOf(environment, options);
-  await withClientOf(environment, options, provisioning, async (client) => {
+  const requestedProvisioning = provisioningOf(environment, options);
+  await withProvisioningClient(environment, options, requestedProvisioning, async (client) => {
     const membersBefore = await client.members({ timeoutMs });
-    const request = { name, place: provisioning, replaced: undefined, list: membersBefore, timeoutMs };
-    const joined = await joinServer(environment, client, {
-      ...request,
-      place: await preferPuppetProvisioning(environment, client, options, request),
-    });
+    const request: JoinRequest = {
+      name,
+      place: requestedProvisioning,
+      replaced: undefined,
+      list: membersBefore,
+      timeoutMs,
+    };
+    const provisioning = await preferPuppetProvisioning(environment, client, options, request);
+    const newServer = await joinServer(environment, client, { ...request, place: provisioning });
     if (options.json === true) {
-      await writeJson(environment, addedServerAsJson(joined));
+      await writeJson(environment, addedServerAsJson(newServer));
       return;
     }
     environment.stdout.write(
-      `${serverLabel({ id: joined.member, name })} was added as a learner: it replicates all data, but does not vote\n`,
+      `${addedServerLabel(newServer)} was added as a learner: it replicates all data, but does not vote\n`,
     );
-    writeInstructions(environment, joined);
+    writeInstructions(environment, newServer);
     environment.stdout.write(
-      `once it is running, promote it to a voter:\n  futurestore member promote ${joined.member}\n`,
+      `once it is running, promote it to a voter:\n  futurestore member promote ${newServer.member}\n`,
     );
   });
 };
@@ -178,12 +116,18 @@ const writeDone = async (
   else environment.stdout.write(`${text}\n`);
 };
 
-/** Tries again while the server is still starting or catching up. */
+const isCatchingUp = (current: MemberList, member: number): boolean => {
+  const found = current.members.find(({ id }) => id === member);
+  if (found?.standing === 'learner') return !found.reachable || found.lag > 0;
+  return found?.standing === 'joining';
+};
+
+/** With `wait`, retries a refused promotion while the server is still starting or catching up. */
 const promoteWhenReady = async (
   client: CommandClient,
   member: number,
   deadline: Deadline,
-  wait: boolean,
+  { wait }: ChangeOptions,
   progress: Progress,
 ): Promise<void> => {
   for (;;) {
@@ -191,13 +135,10 @@ const promoteWhenReady = async (
       await client.promoteMember(member, deadline.remainingTimeout);
       return;
     } catch (error) {
-      if (!wait || !hasErrorCode(error, 'MEMBERSHIP_REFUSED') || deadline.hasPassed) throw error;
+      const mayRetry = wait && hasErrorCode(error, 'MEMBERSHIP_REFUSED') && !deadline.hasPassed;
+      if (!mayRetry) throw error;
       const current = await client.members(deadline.remainingTimeout);
-      const found = current.members.find(({ id }) => id === member);
-      const isCatchingUp =
-        found?.standing === 'joining' ||
-        (found?.standing === 'learner' && (!found.reachable || found.lag > 0));
-      if (!isCatchingUp) throw error;
+      if (!isCatchingUp(current, member)) throw error;
       progress.show(() => describeMember(current, member));
     }
     await deadline.pauseBeforeNextPoll();
@@ -213,7 +154,7 @@ const promote = async (
   await withClient(environment, options, async (client) => {
     const target = memberByIdOrName(await client.members(deadline.remainingTimeout), idOrName);
     await withProgress(environment, (progress) =>
-      promoteWhenReady(client, target.id, deadline, options.wait, progress),
+      promoteWhenReady(client, target.id, deadline, options, progress),
     );
     if (options.wait) {
       await waitForMembers(
@@ -261,6 +202,7 @@ const remove = async (
       ...deadline.remainingTimeout,
     });
     await removeIdempotently(client, target.id, deadline);
+    const lines: string[] = [];
     if (options.wait) {
       await waitForMembers(
         environment,
@@ -269,42 +211,44 @@ const remove = async (
         (current) => isGone(current, target.id),
         (current) => describeMember(current, target.id),
       );
+      lines.push(
+        `${serverLabel(target)} is no longer a member, and its process exits automatically`,
+        `never start it again${obsoleteDirectoryHint(dirname(profile), target.id)}`,
+      );
+      const profileProblem = await tryRemoveEndpoint(profile, target, membersBefore);
+      if (profileProblem !== undefined) lines.push(profileProblem);
+    } else {
+      lines.push(`${serverLabel(target)} will be removed`);
     }
-    const directoryHint = obsoleteDirectoryHint(dirname(profile), target.id);
-    const endpointHint = options.wait ? await removeEndpoint(profile, target, membersBefore) : '';
-    const others = membersBefore.members.filter(({ id, wanted }) => id !== target.id && wanted !== 'removed');
-    const hiera = isManagedByPuppet
-      ? `\nPuppet manages this cluster. Set this in Hiera:\n${serversInHiera(others)}`
-      : '';
-    const text = options.wait
-      ? `${serverLabel(target)} is no longer a member, and its process exits automatically\n` +
-        `never start it again${directoryHint}${endpointHint}${hiera}`
-      : `${serverLabel(target)} will be removed${hiera}`;
+    if (isManagedByPuppet) {
+      const others = membersBefore.members.filter(
+        ({ id, wanted }) => id !== target.id && wanted !== 'removed',
+      );
+      lines.push('Puppet manages this cluster. Set this in Hiera:', serversInHiera(others));
+    }
+    const text = lines.join('\n');
     await writeDone(environment, options, { member: target.id, name: target.name, done: options.wait }, text);
   });
 };
 
-/**
- * Removes the endpoint of a server that has left from the administrator's profile. Returns a hint for the user if the profile
- * could not be changed, otherwise ''.
- */
-const removeEndpoint = async (
+/** Removes a former member's endpoint from the administrator's profile. If that fails, returns a message for the user. */
+const tryRemoveEndpoint = async (
   profile: string,
   { id, agentsUrl }: Member,
   list: MemberList,
-): Promise<string> => {
+): Promise<string | undefined> => {
   // A server that replaces this one may have the same address. Then the endpoint stays.
-  if (list.members.some((other) => other.id !== id && other.agentsUrl === agentsUrl)) return '';
+  if (list.members.some((other) => other.id !== id && other.agentsUrl === agentsUrl)) return undefined;
   try {
     await removeAdminEndpoint(profile, agentsUrl);
-    return '';
+    return undefined;
   } catch (error) {
     const why = errorMessage(error);
-    return `\nremove ${agentsUrl} from the endpoints in ${profile}, which could not be updated: ${why}`;
+    return `remove ${agentsUrl} from the endpoints in ${profile}, which could not be updated: ${why}`;
   }
 };
 
-/** The end of the line that reports a server's departure: which directory the user can remove. '' if there is none. */
+/** A suffix for "never start it again" that names the former member's directory. Empty if there is no directory to remove. */
 const obsoleteDirectoryHint = (directory: string, member: number): string => {
   const path = obsoleteDirectoryOf(directory, member);
   return path === undefined ? '' : `: ${path} is no longer used, remove it`;
@@ -313,16 +257,17 @@ const obsoleteDirectoryHint = (directory: string, member: number): string => {
 const writeReplaced = (
   environment: CommandEnvironment,
   target: Member,
-  joined: AddedServer,
-  directoryHint: string,
+  newServer: AddedServer,
+  provisioning: Provisioning,
 ): void => {
+  const directoryHint =
+    provisioning.kind === 'directory' ? obsoleteDirectoryHint(provisioning.directory, target.id) : '';
   const { stdout } = environment;
-  stdout.write(`${serverLabel({ id: joined.member, name: joined.name })} replaces ${serverLabel(target)}\n`);
-  writeInstructions(environment, joined);
+  stdout.write(`${addedServerLabel(newServer)} replaces ${serverLabel(target)}\n`);
+  writeInstructions(environment, newServer);
   stdout.write(`never start ${serverLabel(target)} again${directoryHint}\n`);
 };
 
-/** If the command is repeated, the name already belongs to the new server, which must not be replaced by accident. */
 const notStartedMessage = (target: Member): string =>
   `${serverLabel(target)} was added, perhaps by an earlier replace, and has not started yet: start it; ` +
   `if it is lost too, replace it by its id with futurestore member replace ${target.id}`;
@@ -334,49 +279,48 @@ const replace = async (
   options: ProvisioningOptions & ChangeOptions,
 ): Promise<void> => {
   const deadline = new Deadline(environment, await timeoutOf(options));
-  const provisioning = provisioningOf(environment, options);
-  await withClientOf(environment, options, provisioning, async (client) => {
+  const requestedProvisioning = provisioningOf(environment, options);
+  await withProvisioningClient(environment, options, requestedProvisioning, async (client) => {
     const membersBefore = await client.members(deadline.remainingTimeout);
     // An interrupted run of this command may have replaced the member already. Then that replacement is continued.
     const alreadyReplaced =
-      provisioning.kind === 'directory'
-        ? await findReplacedMember(provisioning.directory, membersBefore, idOrName, newName)
+      requestedProvisioning.kind === 'directory'
+        ? await findReplacedMember(requestedProvisioning.directory, membersBefore, idOrName, newName)
         : undefined;
     const target = alreadyReplaced ?? memberByIdOrName(membersBefore, idOrName);
+    // After a successful `member replace NAME`, the name belongs to the new server. Repeating the command must not replace that one too.
     const hasNeverStarted = !target.joined;
     const isChosenByName = idOrName !== String(target.id);
     if (hasNeverStarted && isChosenByName)
       throw await failure('MEMBERSHIP_REFUSED', notStartedMessage(target));
-    const request = {
+    const request: JoinRequest = {
       name: newName ?? target.name,
-      place: provisioning,
+      place: requestedProvisioning,
       replaced: target,
       list: membersBefore,
       ...deadline.remainingTimeout,
     };
-    const siteProvisioning = await preferPuppetProvisioning(environment, client, options, request);
-    const joined = await joinServer(environment, client, { ...request, place: siteProvisioning });
-    if (options.json !== true) {
-      const directoryHint =
-        siteProvisioning.kind === 'directory'
-          ? obsoleteDirectoryHint(siteProvisioning.directory, target.id)
-          : '';
-      writeReplaced(environment, target, joined, directoryHint);
-    }
+    const provisioning = await preferPuppetProvisioning(environment, client, options, request);
+    const newServer = await joinServer(environment, client, { ...request, place: provisioning });
+    if (options.json !== true) writeReplaced(environment, target, newServer, provisioning);
     if (options.wait) {
       await waitForMembers(
         environment,
         client,
         deadline,
-        (current) => isVoter(current, joined.member) && isGone(current, target.id),
-        (current) => `${describeMember(current, joined.member)}, ${describeMember(current, target.id)}`,
+        (current) => isVoter(current, newServer.member) && isGone(current, target.id),
+        (current) => `${describeMember(current, newServer.member)}, ${describeMember(current, target.id)}`,
       );
     }
     if (options.json === true) {
-      await writeJson(environment, { ...addedServerAsJson(joined), replaces: target.id, done: options.wait });
+      await writeJson(environment, {
+        ...addedServerAsJson(newServer),
+        replaces: target.id,
+        done: options.wait,
+      });
     } else if (options.wait) {
       environment.stdout.write(
-        `${serverLabel({ id: joined.member, name: joined.name })} is now a voter, and ${serverLabel(target)} is no longer a member\n`,
+        `${addedServerLabel(newServer)} is now a voter, and ${serverLabel(target)} is no longer a member\n`,
       );
     }
   });
@@ -391,8 +335,8 @@ const transferLeader = async (
   await withClient(environment, options, async (client) => {
     const membersBefore = await client.members(deadline.remainingTimeout);
     const target = idOrName === undefined ? undefined : memberByIdOrName(membersBefore, idOrName);
-    const isLeading = target !== undefined && membersBefore.leader === target.id;
-    const leader = isLeading
+    const isAlreadyLeader = target !== undefined && membersBefore.leader === target.id;
+    const leader = isAlreadyLeader
       ? target.id
       : await client.transferLeader({
           ...deadline.remainingTimeout,
@@ -402,26 +346,12 @@ const transferLeader = async (
     if (options.json === true) await writeJson(environment, { leader, name });
     else
       environment.stdout.write(
-        `${serverLabel({ id: leader, name })} is ${isLeading ? 'already' : 'now'} the leader\n`,
+        `${serverLabel({ id: leader, name })} is ${isAlreadyLeader ? 'already' : 'now'} the leader\n`,
       );
   });
 };
 
 const whoHelp = 'the server: its id or its name';
-
-const withProvisioningOptions = (command: Command): Command =>
-  command
-    .option('--dir <dir>', "the cluster directory, with ca/servers.key (default: the profile's directory)")
-    .option('--host <name>', 'the name or address of the new server')
-    .option('--port <n>', 'its client port; the peer port is 10 higher, the admin port 20')
-    .option(
-      '--peers <address>',
-      'peer address as host:port, if you create the files yourself instead of using --dir',
-    )
-    .option(
-      '--agents <url>',
-      'client URL as wss://host:port, if you create the files yourself instead of using --dir',
-    );
 
 const withWait = (command: Command): Command =>
   command.option('--no-wait', 'do not wait for the change to complete');
@@ -430,7 +360,7 @@ export const addMemberCommands = (program: Command, environment: CommandEnvironm
   const member = program.command('member').description("list, add, remove and replace the cluster's servers");
   clientCommand(member, 'list')
     .description('list the servers and their membership status')
-    .action((options: ClientOptions) => list(environment, options));
+    .action((options: ClientOptions) => listMembers(environment, options));
   withProvisioningOptions(clientCommand(member, 'add'))
     .description('add a server as a learner, and create its directory')
     .argument('<name>', 'the name of the new server, which is the CN of its peer certificate')

@@ -6,7 +6,7 @@ import type { Member, MemberList } from '../../protocol/index.ts';
 import { isAgentsUrl, isMemberName, isPeersAddress } from '../../protocol/index.ts';
 import { anyAddressFor, readEndpoints, serversMax } from './cluster-directory.ts';
 import { serverDirectoryOf } from './cluster-files.ts';
-import type { ServerCertificates, ServerDirectory } from './server-directory.ts';
+import type { ServerCertificates } from './server-directory.ts';
 import {
   issueServerCertificates,
   readServersAuthority,
@@ -15,7 +15,8 @@ import {
   writeServerDirectory,
 } from './server-directory.ts';
 import { advertisedHosts, findSettings } from './copied-settings.ts';
-import type { PlannedMember } from './yaml-text.ts';
+import type { SettingsSource } from './copied-settings.ts';
+import type { PlannedMember, PlannedServer } from './yaml-text.ts';
 import { memberLine } from './yaml-text.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
@@ -46,6 +47,7 @@ export interface JoinRequest {
 }
 
 export interface AddedServer {
+  /** The id that the cluster has assigned. */
   readonly member: number;
   readonly name: string;
   readonly peersAddress: string;
@@ -56,8 +58,8 @@ export interface AddedServer {
   readonly instructions: readonly string[];
 }
 
-const checkName = (name: string): string => {
-  if (isMemberName(name)) return name;
+const checkName = (name: string): void => {
+  if (isMemberName(name)) return;
   throw new UsageError(
     `${JSON.stringify(name)} is not a valid server name: use 1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit`,
   );
@@ -81,14 +83,18 @@ const refuseIfFull = (others: readonly Member[]): void => {
   );
 };
 
-/** Adds the server to the cluster, and makes the files with which it can be started. */
+/**
+ * Adds the server to the cluster, and makes the files with which it can be started.
+ *
+ * If an interrupted command has added the server already, adding it again returns the same id. The server is then among the existing
+ * members, and is filtered out wherever it would count twice.
+ */
 export const joinServer = async (
   environment: CommandEnvironment,
   client: CommandClient,
   request: JoinRequest,
 ): Promise<AddedServer> => {
   checkName(request.name);
-  // An interrupted command may have added the server already, so do not count it.
   refuseIfFull(remainingMembers(request.list, request.replaced).filter(({ name }) => name !== request.name));
   return request.place.kind === 'directory'
     ? joinAndCreateFiles(environment, client, request, request.place)
@@ -116,141 +122,137 @@ const joinWithoutCreatingFiles = async (
   if (!isAgentsUrl(agentsUrl))
     throw new UsageError(`--agents ${JSON.stringify(agentsUrl)} is not an address: use wss://host:port`);
   const { name } = request;
-  const member = await addMember(client, request, place);
-  const members = [
-    ...remainingMembers(request.list, request.replaced)
-      .filter(({ id }) => id !== member)
-      .map(toPlannedMember),
-    { id: member, name, peers: peersAddress, agentsUrl },
-  ];
-  const lines = members.map((one) => memberLine(one).trimEnd());
-  return {
-    member,
-    name,
-    peersAddress,
-    agentsUrl,
-    directory: undefined,
-    instructions:
-      place.kind === 'puppet'
-        ? puppetSteps(members, name, request.replaced)
-        : [
-            `create its certificates (the peer certificate needs the CN ${name}) and a server.yaml like those of the other servers, with`,
-            'cluster:',
-            '  members:',
-            ...lines,
-            `member: ${member}`,
-            'join: true',
-            'then start it on an empty data directory:',
-            '  futurestore server --config server.yaml --join',
-          ],
-  };
+  const memberId = await addMember(client, request, place);
+  const others = remainingMembers(request.list, request.replaced).filter(({ id }) => id !== memberId);
+  const self = { id: memberId, name, peers: peersAddress, agentsUrl };
+  const members = [...others.map(toPlannedMember), self];
+  const instructions =
+    place.kind === 'puppet' ? puppetSteps(members, name, request.replaced) : manualSteps(members, self);
+  return { member: memberId, name, peersAddress, agentsUrl, directory: undefined, instructions };
 };
 
-/** The server, if an interrupted command has already added it. Adding it again returns the same id. */
-const alreadyAdded = (members: readonly Member[], name: string): Member | undefined =>
-  members.find((member) => member.name === name && member.wanted !== 'removed');
+const manualSteps = (members: readonly PlannedMember[], self: PlannedMember): readonly string[] => [
+  `create its certificates (the peer certificate needs the CN ${self.name}) and a server.yaml like those of the other servers, with`,
+  'cluster:',
+  '  members:',
+  ...members.map((member) => memberLine(member).trimEnd()),
+  `member: ${self.id}`,
+  'join: true',
+  'then start it on an empty data directory:',
+  '  futurestore server --config server.yaml --join',
+];
+
+type DirectoryProvisioning = Extract<Provisioning, { readonly kind: 'directory' }>;
+
+/** A server that the cluster has added, with all that is needed to create its files. */
+interface NewServer {
+  readonly id: number;
+  readonly name: string;
+  readonly addresses: ServerAddresses;
+  readonly certificates: ServerCertificates;
+  readonly clusterId: string;
+  readonly clusterDirectory: string;
+  readonly otherMembers: readonly Member[];
+  readonly replaced: Member | undefined;
+  /** The server.yaml of an existing server, whose settings the new one copies. Undefined if none was found. */
+  readonly template: SettingsSource | undefined;
+}
 
 const joinAndCreateFiles = async (
   environment: CommandEnvironment,
   client: CommandClient,
   request: JoinRequest,
-  place: Extract<Provisioning, { readonly kind: 'directory' }>,
+  place: DirectoryProvisioning,
 ): Promise<AddedServer> => {
-  const { name, replaced, list, timeoutMs } = request;
-  const { directory, host, port } = place;
-  const others = remainingMembers(list, replaced);
-  // The existing member whose addresses the new server should get, if possible.
-  const takenOver = alreadyAdded(others, name) ?? replaced;
-  const addresses = addressesFor(list.members, {
-    ...(host === undefined ? {} : { host }),
-    ...(port === undefined ? {} : { port }),
-    ...(takenOver === undefined ? {} : { takenOver }),
-  });
+  const { name, replaced, timeoutMs } = request;
+  const clusterDirectory = place.directory;
+  const members = remainingMembers(request.list, replaced);
+
+  // Prepare as much as possible before adding the member, so that a failure does not leave a member without files.
+  const addresses = chooseAddresses(request, place);
   const { clusterId } = await client.status({ timeoutMs });
-  // The steps that can fail come first, so that no server gets an id but no directory.
-  const authority = await readServersAuthority(directory, clusterId);
-  const otherIds = others.map(({ id }) => id);
+  const authority = await readServersAuthority(clusterDirectory, clusterId);
   // The new server copies the settings and certificate names of an existing one, preferably the one that it replaces.
-  const settings = await findSettings(
-    directory,
-    replaced === undefined ? otherIds : [replaced.id, ...otherIds],
-  );
-  const names = settings === undefined ? [] : [...settings.names, ...advertisedHosts(settings)];
-  const certificates = await issueServerCertificates(
-    authority,
+  const templateIds = members.map(({ id }) => id);
+  if (replaced !== undefined) templateIds.unshift(replaced.id);
+  const template = await findSettings(clusterDirectory, templateIds);
+  const hostNames = [addresses.host];
+  if (template !== undefined) hostNames.push(...template.names, ...advertisedHosts(template));
+  const certificates = await issueServerCertificates(authority, name, hostNames, environment.now());
+
+  const memberId = await addMember(client, request, addresses);
+  const otherMembers = members.filter(({ id }) => id !== memberId);
+  const server: NewServer = {
+    id: memberId,
     name,
-    [addresses.host, ...names],
-    environment.now(),
-  );
-  const member = await addMember(client, request, addresses);
-  const samePlace =
-    replaced !== undefined &&
-    replaced.agentsUrl === addresses.agentsUrl &&
-    replaced.peersAddress === addresses.peersAddress;
+    addresses,
+    certificates,
+    clusterId,
+    clusterDirectory,
+    otherMembers,
+    replaced,
+    template,
+  };
   try {
-    const path = await writeDirectory({
-      directory,
-      clusterId,
-      certificates,
-      member,
-      name,
-      addresses,
-      others,
-      replaced,
-      copiedSettings: settings && { from: settings, samePlace },
-    });
-    return {
-      member,
-      name,
-      peersAddress: addresses.peersAddress,
-      agentsUrl: addresses.agentsUrl,
-      directory: path,
-      instructions: [
-        ...(settings === undefined ? [] : [`its other settings are copied from ${settings.file}`]),
-        ...startInstructions(directory, path, addresses.host, member, samePlace ? replaced?.id : undefined),
-      ],
-    };
+    const path = await writeFiles(server);
+    const instructions = startInstructions(server, path);
+    if (template !== undefined) instructions.unshift(`its other settings are copied from ${template.file}`);
+    const { peersAddress, agentsUrl } = addresses;
+    return { member: memberId, name, peersAddress, agentsUrl, directory: path, instructions };
   } catch (error) {
     const why = errorMessage(error);
     const retryAdvice =
-      replaced === undefined ? 'run the command again' : `replace it: futurestore member replace ${member}`;
+      replaced === undefined ? 'run the command again' : `replace it: futurestore member replace ${memberId}`;
     throw new Error(
-      `${serverLabel({ id: member, name })} was added, but its directory could not be created (${why}): fix the problem, then ${retryAdvice}`,
+      `${serverLabel(server)} was added, but its directory could not be created (${why}): fix the problem, then ${retryAdvice}`,
       { cause: error },
     );
   }
 };
 
-const writeDirectory = async (server: {
-  readonly directory: string;
-  readonly clusterId: string;
-  readonly certificates: ServerCertificates;
-  readonly member: number;
-  readonly name: string;
-  readonly addresses: ServerAddresses;
-  readonly others: readonly Member[];
-  readonly replaced: Member | undefined;
-  /** The existing server whose settings the new one copies, if any. */
-  readonly copiedSettings: ServerDirectory['taken'];
-}): Promise<string> => {
-  const { directory, clusterId, certificates, member, name, addresses, copiedSettings } = server;
-  const path = serverDirectoryOf(directory, member);
-  refuseIfUsed(path);
-  const others = server.others.filter(({ id }) => id !== member);
+/** By default, the server takes over the addresses that an interrupted command gave it, or else those of the server that it replaces. */
+const chooseAddresses = (
+  { name, list, replaced }: JoinRequest,
+  { host, port }: DirectoryProvisioning,
+): ServerAddresses => {
+  const alreadyAdded = remainingMembers(list, replaced).find((member) => member.name === name);
+  const takenOver = alreadyAdded ?? replaced;
+  return addressesFor(list.members, {
+    ...(host !== undefined && { host }),
+    ...(port !== undefined && { port }),
+    ...(takenOver !== undefined && { takenOver }),
+  });
+};
+
+const hasAddresses = (member: Member, { agentsUrl, peersAddress }: ServerAddresses): boolean =>
+  member.agentsUrl === agentsUrl && member.peersAddress === peersAddress;
+
+const listenAddress = (host: string, port: number): string =>
+  host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+
+const toPlannedServer = ({ id, name, addresses }: NewServer): PlannedServer => {
   // A server on a loopback address listens only there, any other on all addresses.
   const listenHost = isLoopback(addresses.host) ? addresses.host : anyAddressFor(addresses.host);
-  const listen = (host: string, port: number): string =>
-    host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
-  const self = {
-    id: member,
+  return {
+    id,
     name,
     peers: addresses.peersAddress,
     agentsUrl: addresses.agentsUrl,
-    agentsListen: listen(listenHost, addresses.agentsPort),
-    peersListen: listen(listenHost, addresses.peersPort),
-    adminListen: listen('127.0.0.1', addresses.adminPort),
+    agentsListen: listenAddress(listenHost, addresses.agentsPort),
+    peersListen: listenAddress(listenHost, addresses.peersPort),
+    adminListen: listenAddress('127.0.0.1', addresses.adminPort),
   };
-  const members = [...others.map(toPlannedMember), self];
+};
+
+/** Creates the server's directory, and adds the server to the administrator's profile. Returns the directory's path. */
+const writeFiles = async (server: NewServer): Promise<string> => {
+  const { clusterDirectory, clusterId, certificates, addresses, replaced, template } = server;
+  const path = serverDirectoryOf(clusterDirectory, server.id);
+  refuseIfUsed(path);
+  const self = toPlannedServer(server);
+  const members = [...server.otherMembers.map(toPlannedMember), self];
+  const samePlace = replaced !== undefined && hasAddresses(replaced, addresses);
+  const copiedSettings = template === undefined ? undefined : { from: template, samePlace };
   await writeServerDirectory({
     path,
     clusterId,
@@ -260,12 +262,14 @@ const writeDirectory = async (server: {
     join: true,
     taken: copiedSettings,
   });
-  const endpoints = members.map(({ agentsUrl }) => agentsUrl);
-  // Update the administrator's profile only if it lists servers directly. Otherwise it names a load balancer, which must stay, because
-  // `cert` copies these endpoints into agents' profiles.
-  const profileEndpoints = await readEndpoints(directory).catch(() => []);
-  if (profileEndpoints.some((url) => endpoints.includes(url) || url === server.replaced?.agentsUrl))
-    await updateAdminEndpoints(directory, endpoints);
+
+  const serverUrls = members.map(({ agentsUrl }) => agentsUrl);
+  const profileUrls = await readEndpoints(clusterDirectory).catch(() => []);
+  const profileListsServers = profileUrls.some(
+    (url) => serverUrls.includes(url) || url === replaced?.agentsUrl,
+  );
+  // A profile that names a load balancer instead must keep it, because `futurestore cert` copies its endpoints into agents' profiles.
+  if (profileListsServers) await updateAdminEndpoints(clusterDirectory, serverUrls);
   return path;
 };
 
@@ -275,27 +279,24 @@ const sharedFiles = (directory: string): string => {
   return [...certificates.sort().map((name) => `ca/${name}`), 'policy.yaml'].join('  ');
 };
 
-/** `inPlaceOf`: the id of the server whose addresses this one has. */
 const startInstructions = (
-  directory: string,
+  { id, addresses, clusterDirectory, replaced }: NewServer,
   path: string,
-  host: string,
-  member: number,
-  inPlaceOf: number | undefined,
 ): string[] => {
+  const { host } = addresses;
   if (isLoopback(host))
     return ['start it:', `  futurestore server --config ${join(path, 'server.yaml')} --join`];
-  if (inPlaceOf !== undefined) {
+  if (replaced !== undefined && hasAddresses(replaced, addresses)) {
     return [
-      `copy the files in ${path} to ${host}, overwriting those of server ${inPlaceOf}, and start it the same way as that server`,
+      `copy the files in ${path} to ${host}, overwriting those of server ${replaced.id}, and start it the same way as that server`,
       'a new machine also needs these files in the parent directory:',
-      `  ${sharedFiles(directory)}`,
+      `  ${sharedFiles(clusterDirectory)}`,
     ];
   }
   return [
-    `copy these from ${directory} to ${host}, into one directory:`,
-    `  server-${member}/  ${sharedFiles(directory)}`,
+    `copy these from ${clusterDirectory} to ${host}, into one directory:`,
+    `  server-${id}/  ${sharedFiles(clusterDirectory)}`,
     'and start it there:',
-    `  futurestore server --config server-${member}/server.yaml --join`,
+    `  futurestore server --config server-${id}/server.yaml --join`,
   ];
 };

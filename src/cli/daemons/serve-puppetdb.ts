@@ -29,7 +29,7 @@ export interface ServePuppetDbOptions {
   readonly tls: TlsFiles;
   readonly nodes: string;
   readonly intervalMs: number;
-  /** The file from --reruns-secret. Without it, the PuppetDB queries of compilations (questions) are not repeated for reruns. */
+  /** The file from --reruns-secret. Without it, `QuestionService` does not run. */
   readonly secretFile: string | undefined;
   readonly queriesPerMinute: number;
   readonly recheckMs: number;
@@ -38,18 +38,21 @@ export interface ServePuppetDbOptions {
 }
 
 const secretLengthMin = 32;
-/** A monitoring server can collect 100,000 resources. */
+/** PuppetDB's answers can be large: a monitoring server's catalog can collect 100,000 exported resources. */
 const answerBytesMax = 128 * 1024 * 1024;
 
 const readSecret = (file: string): QuestionSecret => {
-  let problem = `it must be text with at least ${secretLengthMin} characters`;
   try {
     const secret = decodeTextFile(readFileSync(file))?.trim() ?? '';
-    if (secret.length >= secretLengthMin) return new QuestionSecret(secret);
+    if (secret.length < secretLengthMin)
+      throw new Error(`it must be text with at least ${secretLengthMin} characters`);
+    return new QuestionSecret(secret);
   } catch (error) {
-    problem = errorMessage(error);
+    throw new FuturestoreError(
+      'INVALID_ARGUMENT',
+      `cannot use --reruns-secret ${file}: ${errorMessage(error)}`,
+    );
   }
-  throw new FuturestoreError('INVALID_ARGUMENT', `cannot use --reruns-secret ${file}: ${problem}`);
 };
 
 /** Rejects if a setting is wrong, or if the servers refuse what the bridge needs. */

@@ -33,7 +33,7 @@ export const blockingOf = async (
   return { what, owes: owes ?? (await ownPendingKeys(client)) };
 };
 
-/** The keys of its own node that this identity has declared and not settled. */
+/** The default for --owes: the keys below the client's own node that it has declared and not settled. */
 const ownPendingKeys = async (client: FuturesClient): Promise<readonly string[]> => {
   if (client.clock === undefined)
     throw await failure(
@@ -43,11 +43,12 @@ const ownPendingKeys = async (client: FuturesClient): Promise<readonly string[]>
   // Wait for a connection, from which the client learns its principal.
   await client.clock({ timeoutMs });
   const principal = client.state.server?.principal ?? '';
-  const name = principal.slice(principal.indexOf(':') + 1);
+  // A node's principal is `realm:nodeName`.
+  const nodeName = principal.slice(principal.indexOf(':') + 1);
   const keys: string[] = [];
   let after: string | undefined;
   do {
-    const page = await client.list(nodeKeysPattern(name), {
+    const page = await client.list(nodeKeysPattern(nodeName), {
       timeoutMs,
       limit: 1000,
       ...(after !== undefined && { after }),

@@ -32,6 +32,8 @@ export const windowText = ({ untilMs }: Pick<PlanRun, 'untilMs'>, nowMs: number)
 /** Minimum heights, so that neither list crowds out the other. */
 const nodeLinesMin = 5;
 const stepLinesMin = 2;
+/** The title, and an empty line and a heading above each of the two lists. */
+const fixedLines = 5;
 
 /** Truncates a line without splitting a surrogate pair. */
 const truncate = (line: string, columns: number): string =>
@@ -41,10 +43,9 @@ const truncate = (line: string, columns: number): string =>
 
 /** Columns as wide as their widest cell. The last one is not padded. */
 const aligned = (rows: readonly (readonly string[])[]): readonly string[] => {
-  const widths = rows.reduce<readonly number[]>(
-    (widest, row) => row.map((cell, column) => Math.max(widest[column] ?? 0, cell.length)),
-    [],
-  );
+  const widths: number[] = [];
+  for (const row of rows)
+    for (const [column, cell] of row.entries()) widths[column] = Math.max(widths[column] ?? 0, cell.length);
   return rows.map((row) =>
     row
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))
@@ -53,23 +54,25 @@ const aligned = (rows: readonly (readonly string[])[]): readonly string[] => {
   );
 };
 
-/** The steps that fit: those that work or have failed first, then the next ones, then the last ones that are done. */
+/** How many items of a list can be shown. If not all fit, one line is reserved for "and N more". */
+const fittingCount = (itemCount: number, linesMax: number): number =>
+  itemCount <= linesMax ? itemCount : Math.max(linesMax - 1, 0);
+
+const isWaiting = ({ status }: StepView): boolean => status === 'waiting';
+const isDone = ({ status }: StepView): boolean =>
+  status === 'changed' || status === 'unchanged' || status === 'skipped';
+
+/** The most important steps, in plan order. */
 const stepsThatFit = (steps: readonly StepView[], linesMax: number): readonly StepView[] => {
-  if (steps.length <= linesMax) return steps;
-  const isDone = ({ status }: StepView): boolean =>
-    status === 'changed' || status === 'unchanged' || status === 'skipped';
-  const ranks = { runningOrFailed: 0, waiting: 1, done: 2 };
-  const rank = (step: StepView): number =>
-    step.status === 'waiting' ? ranks.waiting : isDone(step) ? ranks.done : ranks.runningOrFailed;
-  // One line is reserved for "and N more steps".
-  const chosen = steps
-    .map((step, index) => ({ step, index, rank: rank(step) }))
-    .sort((a, b) => a.rank - b.rank || (a.rank === ranks.done ? b.index - a.index : a.index - b.index))
-    .slice(0, Math.max(linesMax - 1, 0));
-  const kept = new Set(chosen.map(({ step }) => step));
-  return steps.filter((step) => kept.has(step));
+  const runningOrFailed = steps.filter((step) => !isWaiting(step) && !isDone(step));
+  const waiting = steps.filter(isWaiting);
+  const doneLastFirst = steps.filter(isDone).toReversed();
+  const byImportance = [...runningOrFailed, ...waiting, ...doneLastFirst];
+  const fitting = new Set(byImportance.slice(0, fittingCount(steps.length, linesMax)));
+  return steps.filter((step) => fitting.has(step));
 };
 
+/** A heading, and at most `linesMax` lines below it. */
 const stepLines = ({ view: { steps }, run }: LiveTable, linesMax: number): readonly string[] => {
   const fitting = stepsThatFit(steps, linesMax);
   const lines = aligned([
@@ -96,9 +99,10 @@ const nodeCells = (
   ];
 };
 
+/** A heading, and at most `linesMax` lines below it. Empty if there are no nodes. */
 const nodeLines = (nodeRows: readonly NodeRow[], linesMax: number, table: LiveTable): readonly string[] => {
   if (nodeRows.length === 0) return [];
-  const fitting = nodeRows.length <= linesMax ? nodeRows : nodeRows.slice(0, Math.max(linesMax - 1, 0));
+  const fitting = nodeRows.slice(0, fittingCount(nodeRows.length, linesMax));
   const hidden = nodeRows.slice(fitting.length);
   const lines = aligned([
     ['NODE', 'STEP', 'STATUS', 'SINCE', 'DETAIL'],
@@ -115,12 +119,17 @@ const nodeLines = (nodeRows: readonly NodeRow[], linesMax: number, table: LiveTa
 export const liveTable = (table: LiveTable): readonly string[] => {
   const { view, title, columns, rows } = table;
   const nodeRows = nodeRowsOf(view);
-  // The title, two empty lines and two lines of headings.
-  const availableRows = Math.max(rows - 5, stepLinesMin);
-  const linesForNodes = Math.min(nodeRows.length, Math.max(nodeLinesMin, availableRows - view.steps.length));
-  const steps = stepLines(table, Math.max(availableRows - linesForNodes, stepLinesMin));
-  const nodes = nodeLines(nodeRows, Math.max(availableRows - (steps.length - 1), 1), table);
-  return [title, '', ...steps, ...(nodes.length === 0 ? [] : ['', ...nodes])]
-    .slice(0, rows)
-    .map((line) => truncate(line, columns));
+  const availableLines = Math.max(rows - fixedLines, stepLinesMin);
+
+  // The steps may use all lines except a few that are reserved for nodes.
+  const reservedForNodes = Math.min(nodeRows.length, nodeLinesMin);
+  const stepList = stepLines(table, Math.max(availableLines - reservedForNodes, stepLinesMin));
+
+  // The nodes get the rest. The steps' heading is already counted in `fixedLines`.
+  const usedBySteps = stepList.length - 1;
+  const nodeList = nodeLines(nodeRows, Math.max(availableLines - usedBySteps, 1), table);
+
+  const lines = [title, '', ...stepList];
+  if (nodeList.length > 0) lines.push('', ...nodeList);
+  return lines.slice(0, rows).map((line) => truncate(line, columns));
 };

@@ -10,13 +10,18 @@ import { runHeading, type ShownRun } from './shown-run.ts';
 const refreshEveryMs = 100;
 /** The table is redrawn this often even without changes, because it shows elapsed seconds. */
 const refreshAnywayMs = 1_000;
-
+/** Replaces `refreshAnywayMs` while progress bars are shown. */
 const refreshBarsMs = 200;
 
 const defaultColumns = 80;
 const defaultRows = 24;
 
-/** A block of lines that is written over. */
+const wrappingOff = '\u001b[?7l';
+const wrappingOn = '\u001b[?7h';
+const eraseToEndOfScreen = '\u001b[J';
+const cursorUp = (lines: number): string => `\u001b[${lines}A`;
+
+/** A block of terminal lines that each write replaces. */
 class RedrawnBlock {
   readonly #output: OutputStream;
   #lines = 0;
@@ -25,10 +30,10 @@ class RedrawnBlock {
     this.#output = output;
   }
 
-  /** Turns off line wrapping (`?7l`) while it writes: characters can be wider than they are counted. */
+  /** Turns off wrapping while it writes. A line with wide characters could otherwise use two rows, and too few would be erased. */
   write(lines: readonly string[]): void {
     const text = lines.map((line) => `${line}\n`).join('');
-    this.#output.write(`${this.#eraseSequence()}\u001b[?7l${text}\u001b[?7h`);
+    this.#output.write(`${this.#eraseSequence()}${wrappingOff}${text}${wrappingOn}`);
     this.#lines = lines.length;
   }
 
@@ -38,7 +43,7 @@ class RedrawnBlock {
   }
 
   #eraseSequence(): string {
-    return this.#lines === 0 ? '' : `\u001b[${this.#lines}A\r\u001b[J`;
+    return this.#lines === 0 ? '' : `${cursorUp(this.#lines)}\r${eraseToEndOfScreen}`;
   }
 }
 
@@ -91,16 +96,22 @@ export class RunDisplay {
 
   #refresh(): void {
     const nowMs = this.#clusterTime();
-    const isRedrawDue =
-      this.#block !== undefined &&
-      nowMs - this.#shownAtMs >= (this.#progressBars().length > 0 ? refreshBarsMs : refreshAnywayMs);
-    if (this.#changeCountShown === this.#run.changeCount && !isRedrawDue) return;
+    const isRedrawDue = this.#isRedrawDue(nowMs);
+    const hasChanged = this.#changeCountShown !== this.#run.changeCount;
+    if (!hasChanged && !isRedrawDue) return;
     this.#changeCountShown = this.#run.changeCount;
     this.#shownAtMs = nowMs;
     if (this.#block === undefined) this.#writeLines();
     else this.#writeTable(this.#block, nowMs);
   }
 
+  #isRedrawDue(nowMs: number): boolean {
+    if (this.#block === undefined) return false;
+    const intervalMs = this.#progressBars().length > 0 ? refreshBarsMs : refreshAnywayMs;
+    return nowMs - this.#shownAtMs >= intervalMs;
+  }
+
+  /** Prints what has changed since the last call. */
   #writeLines(): void {
     const { view } = this.#run;
     if (view === undefined) return;
@@ -130,12 +141,13 @@ export class RunDisplay {
     ]);
   }
 
-  #title({ run: planned, startedAtMs }: RunFacts, nowMs: number): string {
+  #title({ run, startedAtMs }: RunFacts, nowMs: number): string {
     const { kind, lastError } = this.#client.state;
     const isDisconnected = kind !== 'connected' && lastError !== undefined;
     const connection = isDisconnected
       ? `; no connection to the servers: ${escapeForTerminal(lastError.message)}`
       : '';
-    return `${runHeading(this.#run.address, runTitle(planned.plan))} running for ${roughDuration(nowMs - startedAtMs)}${windowText(planned, nowMs)}${connection}`;
+    const heading = runHeading(this.#run.address, runTitle(run.plan));
+    return `${heading} running for ${roughDuration(nowMs - startedAtMs)}${windowText(run, nowMs)}${connection}`;
   }
 }

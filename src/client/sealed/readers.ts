@@ -19,26 +19,40 @@ export interface CertificateSource {
   list(pattern: string): Promise<readonly Future[]>;
 }
 
-/** A node name, or a required certificate extension such as `role=web`. */
-type ReaderSelector =
-  { readonly name: string } | { readonly text: string; readonly oid: string; readonly value: string };
+/** Selects the nodes whose certificate has an extension with this value. */
+interface ExtensionSelector {
+  readonly kind: 'extension';
+  /** As the user wrote it, such as `role=web`. */
+  readonly text: string;
+  readonly oid: string;
+  readonly value: string;
+}
+
+type ReaderSelector = { readonly kind: 'node'; readonly name: string } | ExtensionSelector;
 
 const invalid = (message: string): FuturestoreError => new FuturestoreError('INVALID_ARGUMENT', message);
+
+/** The OID of a certificate extension, given as `pp_role`, as its short form `role`, or as an OID. */
+const oidOf = (name: string): string | undefined => {
+  // Policy variables can refer to the same extensions, so try each form in their syntax.
+  for (const candidate of [`extension:${name}`, `extension:pp_${name}`, `oid:${name}`]) {
+    const source = parseVariableSource(candidate);
+    if (source?.kind === 'extension') return source.oid;
+  }
+  return undefined;
+};
 
 const parseSelector = (text: string): ReaderSelector => {
   const at = text.indexOf('=');
   if (at < 0) {
-    if (isSegment(text)) return { name: text };
+    if (isSegment(text)) return { kind: 'node', name: text };
     throw invalid(
       `${JSON.stringify(text)} is not a valid reader: use a node name, or a certificate extension such as role=web`,
     );
   }
-  const [name, value] = [text.slice(0, at), text.slice(at + 1)];
-  // Look up the OID with the parser for policy variables. The name may be `pp_role`, its short form `role`, or an OID.
-  const source = [`extension:${name}`, `extension:pp_${name}`, `oid:${name}`]
-    .map(parseVariableSource)
-    .find((one) => one?.kind === 'extension');
-  if (source?.kind === 'extension' && value !== '') return { text, oid: source.oid, value };
+  const oid = oidOf(text.slice(0, at));
+  const value = text.slice(at + 1);
+  if (oid !== undefined && value !== '') return { kind: 'extension', text, oid, value };
   throw invalid(
     `${JSON.stringify(text)} is not a valid reader selector: use the name or OID of a Puppet certificate extension, such as role=web`,
   );
@@ -47,7 +61,8 @@ const parseSelector = (text: string): ReaderSelector => {
 /** A prefilter on the raw bytes. Parsing is twenty times slower, and a large site has thousands of certificates that do not match. */
 const mightContain = ({ value }: Future, text: string): boolean => {
   const pem = Buffer.from(value ?? []).toString('latin1');
-  return Buffer.from(pem.replaceAll(/-----[^-]+-----/g, ''), 'base64').includes(text);
+  const beginAndEndLines = /-----[^-]+-----/g;
+  return Buffer.from(pem.replaceAll(beginAndEndLines, ''), 'base64').includes(text);
 };
 
 interface NodeCertificate {
@@ -83,19 +98,71 @@ const problemOf = ({ name, certificate }: NodeCertificate, trust: Trust): string
 const problemsMax = 5;
 
 /** Nodes with the same problem are named together. */
-const problemsText = (published: readonly NodeCertificate[], trust: Trust): string => {
-  const names = new Map<string, string[]>();
-  for (const found of published) {
-    const problem = problemOf(found, trust) ?? '';
-    names.set(problem, [...(names.get(problem) ?? []), found.name]);
+const problemsText = (invalidNodes: readonly NodeCertificate[], trust: Trust): string => {
+  const namesByProblem = new Map<string, string[]>();
+  for (const node of invalidNodes) {
+    const problem = problemOf(node, trust) ?? '';
+    const names = namesByProblem.get(problem) ?? [];
+    names.push(node.name);
+    namesByProblem.set(problem, names);
   }
-  return [...names]
+  return [...namesByProblem]
     .slice(0, problemsMax)
     .map(([problem, nodes]) => `the certificate of ${readersText(nodes)} ${problem}`)
     .join('; ');
 };
 
 const readerOf = ({ name, certificate }: NodeCertificate): Reader => ({ name, key: certificate.publicKey });
+
+/** Collects distinct readers, and the problems of all selectors. */
+class ReaderCollector {
+  readonly #trust: Trust;
+  readonly #readers = new Map<string, Reader>();
+  readonly #problems: string[] = [];
+  readonly #nodesWithoutCertificate: string[] = [];
+
+  constructor(trust: Trust) {
+    this.#trust = trust;
+  }
+
+  addNode(name: string, certificateFuture: Future | undefined): void {
+    const node = certificateFuture && certificateIn(certificateFuture);
+    if (node === undefined) {
+      this.#nodesWithoutCertificate.push(name);
+      return;
+    }
+    const problem = problemOf(node, this.#trust);
+    if (problem === undefined) this.#readers.set(name, readerOf(node));
+    else this.#problems.push(`the certificate of ${name} ${problem}`);
+  }
+
+  addMatchingNodes({ text, oid, value }: ExtensionSelector, allCertificates: readonly Future[]): void {
+    const matching = allCertificates
+      .filter((future) => mightContain(future, value))
+      .flatMap((future) => certificateIn(future) ?? [])
+      .filter(({ certificate }) => extensionIn(certificate, oid) === value);
+    if (matching.length === 0) {
+      this.#problems.push(`no certificate in the store matches ${text}`);
+      return;
+    }
+    // An expired or revoked certificate belongs to a node that is gone. It must not prevent sealing for the others.
+    const valid = matching.filter((node) => problemOf(node, this.#trust) === undefined);
+    for (const node of valid) this.#readers.set(node.name, readerOf(node));
+    if (valid.length === 0)
+      this.#problems.push(`no valid certificate matches ${text}: ${problemsText(matching, this.#trust)}`);
+  }
+
+  /** Returns the readers, sorted by name. Throws SEALED if there was any problem. */
+  finish(): readonly Reader[] {
+    if (this.#nodesWithoutCertificate.length > 0)
+      this.#problems.push(
+        `the certificate of ${readersText(this.#nodesWithoutCertificate)} is not in the store: the node's relay must be running, and at least as new as this program (older policies need futurestore acl upgrade)`,
+      );
+    if (this.#problems.length > 0)
+      throw new FuturestoreError('SEALED', `nothing was sealed: ${this.#problems.join('; ')}`);
+    return [...this.#readers.values()].sort((one, other) => (one.name < other.name ? -1 : 1));
+  }
+}
 
 /** Resolves names and selectors to distinct readers. A named reader without a valid certificate is an error. */
 export const findReaders = async (
@@ -110,42 +177,16 @@ export const findReaders = async (
       'CONFIGURATION_INVALID',
       "this producer has no copy of the CA that signs its readers' certificates: set readers_ca in the profile",
     );
-  const readers = new Map<string, Reader>();
-  const problems: string[] = [];
-  const missing: string[] = [];
-  // First the readers that are named directly.
-  const nodeNames = selectors.flatMap((one) => ('name' in one ? one.name : []));
-  const futures = await Promise.all(nodeNames.map((name) => source.get(certificateKey(name))));
-  for (const [at, name] of nodeNames.entries()) {
-    const future = futures[at];
-    const found = future && certificateIn(future);
-    const problem = found && problemOf(found, trust);
-    if (found === undefined) missing.push(name);
-    else if (problem === undefined) readers.set(name, readerOf(found));
-    else problems.push(`the certificate of ${name} ${problem}`);
+  const collector = new ReaderCollector(trust);
+
+  const nodeSelectors = selectors.filter((selector) => selector.kind === 'node');
+  const futures = await Promise.all(nodeSelectors.map(({ name }) => source.get(certificateKey(name))));
+  for (const [index, { name }] of nodeSelectors.entries()) collector.addNode(name, futures[index]);
+
+  const extensionSelectors = selectors.filter((selector) => selector.kind === 'extension');
+  if (extensionSelectors.length > 0) {
+    const allCertificates = await source.list(certificateKey('*'));
+    for (const selector of extensionSelectors) collector.addMatchingNodes(selector, allCertificates);
   }
-  // Then those that are selected by an extension, among the certificates of all nodes.
-  const extensionSelectors = selectors.flatMap((one) => ('name' in one ? [] : one));
-  const published = extensionSelectors.length === 0 ? [] : await source.list(certificateKey('*'));
-  for (const { text, oid, value } of extensionSelectors) {
-    const matching = published
-      .filter((future) => mightContain(future, value))
-      .flatMap((future) => certificateIn(future) ?? [])
-      .filter(({ certificate }) => extensionIn(certificate, oid) === value);
-    // An expired or revoked certificate belongs to a node that is gone. It must not prevent sealing for the others.
-    const valid = matching.filter((found) => problemOf(found, trust) === undefined);
-    for (const found of valid) readers.set(found.name, readerOf(found));
-    if (valid.length === 0)
-      problems.push(
-        matching.length === 0
-          ? `no certificate in the store matches ${text}`
-          : `no valid certificate matches ${text}: ${problemsText(matching, trust)}`,
-      );
-  }
-  if (missing.length > 0)
-    problems.push(
-      `the certificate of ${readersText(missing)} is not in the store: the node's relay must be running, and at least as new as this program (older policies need futurestore acl upgrade)`,
-    );
-  if (problems.length > 0) throw new FuturestoreError('SEALED', `nothing was sealed: ${problems.join('; ')}`);
-  return [...readers.values()].sort((one, other) => (one.name < other.name ? -1 : 1));
+  return collector.finish();
 };

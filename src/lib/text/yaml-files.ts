@@ -3,8 +3,8 @@
  *
  * A place is the path of a setting as a string, such as `cluster.members[1].name`.
  */
-import { isAlias, isCollection, isMap, isPair, isScalar, LineCounter, parseDocument, visit } from 'yaml';
-import type { Document, Node, YAMLError } from 'yaml';
+import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter, parseDocument, visit } from 'yaml';
+import type { Document, Node, Scalar, YAMLError } from 'yaml';
 import { placeOfPath } from './text-files.ts';
 
 /** Guards against a wrong path that names a huge file. */
@@ -18,7 +18,7 @@ export interface YamlFile {
    * replaces the path in the result.
    */
   readonly located: (place: string, shown?: string) => string;
-  /** Only the line number. Undefined if the file is empty. */
+  /** Only the line number. Undefined if the file has neither the setting nor any of its parents. */
   readonly lineOf: (place: string) => number | undefined;
 }
 
@@ -33,14 +33,19 @@ export class YamlError extends Error {
   }
 }
 
+/** A whole text inside a Markdown code fence, such as ```yaml. */
+const fencedText = /^(?<leadingSpace>\s*)```[a-z]*\n(?<body>[^]*)\n```\s*$/i;
+
 /**
- * YAML that was copied from a page or a chat. Other kinds of spaces become plain ones, and a Markdown fence around the whole
+ * Repairs YAML that was copied from a page or a chat. Other kinds of spaces become plain ones, and a Markdown fence around the whole
  * text is removed. Line numbers stay the same.
  */
 const cleanYaml = (text: string): string => {
   const spaced = text.replaceAll(/\p{Zs}/gu, ' ');
-  const fenced = /^(\s*)```[a-z]*\n([^]*)\n```\s*$/i.exec(spaced);
-  return fenced === null ? spaced : `${fenced[1] ?? ''}\n${fenced[2] ?? ''}\n`;
+  const fenced = fencedText.exec(spaced)?.groups;
+  if (fenced === undefined) return spaced;
+  const { leadingSpace = '', body = '' } = fenced;
+  return `${leadingSpace}\n${body}\n`;
 };
 
 /**
@@ -48,6 +53,9 @@ const cleanYaml = (text: string): string => {
  * the value to use.
  */
 export type ReadUnquoted = (value: unknown, written: string) => unknown;
+
+/** Converts an offset in the text to a line number. */
+type LineAt = (offset: number) => number;
 
 /** Throws a YamlError. */
 export const parseYaml = (source: string, readUnquoted?: ReadUnquoted): YamlFile => {
@@ -70,13 +78,7 @@ export const parseYaml = (source: string, readUnquoted?: ReadUnquoted): YamlFile
   const lineAt = (offset: number): number => lines.linePos(offset).line;
   const unsafe = firstUnsafeNodeProblem(document, text, lineAt);
   if (unsafe !== undefined) throw new YamlError([unsafe]);
-  if (readUnquoted !== undefined)
-    visit(document, {
-      Scalar: (role, node) => {
-        const isUnquoted = role !== 'key' && node.type === 'PLAIN' && node.tag === undefined;
-        if (isUnquoted) node.value = readUnquoted(node.value, node.source ?? '');
-      },
-    });
+  if (readUnquoted !== undefined) replaceUnquotedValues(document, readUnquoted);
   let places: ReadonlyMap<string, number> | undefined;
   const lineOf = (place: string): number | undefined => {
     places ??= linesOfPlaces(document.contents, lineAt);
@@ -87,9 +89,19 @@ export const parseYaml = (source: string, readUnquoted?: ReadUnquoted): YamlFile
     lineOf,
     located: (place, shown = place) => {
       const line = lineOf(place);
-      return line === undefined ? shown : `line ${line}${shown === '' ? '' : `, ${shown}`}`;
+      if (line === undefined) return shown;
+      return shown === '' ? `line ${line}` : `line ${line}, ${shown}`;
     },
   };
+};
+
+const replaceUnquotedValues = (document: Document.Parsed, readUnquoted: ReadUnquoted): void => {
+  visit(document, {
+    Scalar: (role, node) => {
+      const isUnquoted = role !== 'key' && node.type === 'PLAIN' && node.tag === undefined;
+      if (isUnquoted) node.value = readUnquoted(node.value, node.source ?? '');
+    },
+  });
 };
 
 /** Only the first fault of each line: the others follow from it. */
@@ -110,69 +122,79 @@ const firstLine = (message: string): string => (message.split('\n', 1)[0] ?? mes
 
 /** A typographic quote at the start of a value. Inside real quotes, it is assumed to be intended. */
 const typographicQuote = /^[\u2018-\u201f\u00ab\u00bb\u2039\u203a]/;
-/**
- * Matches formatting characters, such as a zero-width space. The two joiners (U+200C, U+200D) belong in emoji and in some scripts, so they
- * match only at the start or after a Latin character.
- */
-const invisibleCharacter = /[^\P{Cf}\u200c\u200d]|(?<![^\0-\u024f])[\u200c\u200d]/u;
+/** Any formatting character (Unicode category Cf), such as a zero-width space, except the joiners U+200C and U+200D. */
+const formattingCharacter = /(?![\u200c\u200d])\p{Cf}/u;
+/** Joiners belong in emoji and in some scripts, so they are wrong only at the start, or after a Latin character (up to U+024F). */
+const misplacedJoiner = /(?<=^|[\0-\u024f])[\u200c\u200d]/u;
+const invisibleCharacter = new RegExp(`${formattingCharacter.source}|${misplacedJoiner.source}`, 'u');
+
+/** Such as `U+200B`. */
+const codePointText = (character: string): string =>
+  `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
 
 /** Finds what YAML accepts although it was not meant, or could do harm. */
 const firstUnsafeNodeProblem = (
   document: Document.Parsed,
   text: string,
-  lineOf: (offset: number) => number,
+  lineAt: LineAt,
 ): string | undefined => {
   let problem: string | undefined;
   visit(document, (_key, node) => {
-    if (isAlias(node))
-      // A small file could expand to a huge one.
-      problem = `line ${lineOf(node.range?.[0] ?? 0)} has the alias *${node.source}: aliases are not supported, so repeat the value instead`;
-    else if (isPair(node) && isScalar(node.key) && node.key.value === '__proto__')
-      problem = `line ${lineOf(node.key.range?.[0] ?? 0)} has a setting named __proto__: remove it`;
-    else if (isScalar(node) && node.range) {
-      const [start, end] = node.range;
-      const written = text.slice(start, end);
-      const hidden = invisibleCharacter.exec(written);
-      const code = (character: string): string =>
-        `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
-      if (hidden !== null)
-        problem = `line ${lineOf(start + hidden.index)} has an invisible character (${code(hidden[0])}): retype the line`;
-      // YAML drops the `!`, which would invert a command such as `! pgrep apt`.
-      else if (node.tag === '!' && node.type === 'PLAIN')
-        problem = `line ${lineOf(start)} has a value that starts with !: put the whole value in quotation marks`;
-      else if (typographicQuote.test(written))
-        problem = `line ${lineOf(start)} has a typographic quotation mark (${written.slice(0, 1)}): use ' or "`;
-    }
+    problem = nodeProblem(node, text, lineAt);
     return problem === undefined ? undefined : visit.BREAK;
   });
   return problem;
 };
 
+const nodeProblem = (node: unknown, text: string, lineAt: LineAt): string | undefined => {
+  // With aliases, a small file could expand to a huge one.
+  if (isAlias(node))
+    return `line ${lineAt(node.range?.[0] ?? 0)} has the alias *${node.source}: aliases are not supported, so repeat the value instead`;
+  if (isPair(node) && isScalar(node.key) && node.key.value === '__proto__')
+    return `line ${lineAt(node.key.range?.[0] ?? 0)} has a setting named __proto__: remove it`;
+  return isScalar(node) ? scalarProblem(node, text, lineAt) : undefined;
+};
+
+const scalarProblem = (node: Scalar, text: string, lineAt: LineAt): string | undefined => {
+  if (!node.range) return undefined;
+  const [start, end] = node.range;
+  const written = text.slice(start, end);
+  const invisible = invisibleCharacter.exec(written);
+  if (invisible !== null)
+    return `line ${lineAt(start + invisible.index)} has an invisible character (${codePointText(invisible[0])}): retype the line`;
+  // YAML drops the `!`, which would invert a command such as `! pgrep apt`.
+  if (node.tag === '!' && node.type === 'PLAIN')
+    return `line ${lineAt(start)} has a value that starts with !: put the whole value in quotation marks`;
+  if (typographicQuote.test(written))
+    return `line ${lineAt(start)} has a typographic quotation mark (${written.slice(0, 1)}): use ' or "`;
+  return undefined;
+};
+
 /** The line of each setting and list item, by its place. */
-const linesOfPlaces = (
-  contents: unknown,
-  lineOf: (offset: number) => number,
-): ReadonlyMap<string, number> => {
-  const found = new Map<string, number>();
-  const note = (path: readonly (string | number)[], node: unknown): void => {
+const linesOfPlaces = (contents: unknown, lineAt: LineAt): ReadonlyMap<string, number> => {
+  const lineByPlace = new Map<string, number>();
+  const recordLine = (node: unknown, path: readonly (string | number)[]): void => {
     const { range } = node as Partial<Node>;
-    if (range) found.set(placeOfPath(path), lineOf(range[0]));
+    if (range) lineByPlace.set(placeOfPath(path), lineAt(range[0]));
   };
   const walk = (node: unknown, path: readonly (string | number)[]): void => {
-    if (!isCollection(node)) return;
-    node.items.forEach((item, index) => {
-      if (!isMap(node)) {
-        note([...path, index], item);
-        walk(item, [...path, index]);
-      } else if (isPair(item) && isScalar(item.key)) {
-        const inner = [...path, String(item.key.value)];
-        note(inner, item.key);
-        walk(item.value, inner);
+    if (isSeq(node)) {
+      for (const [index, item] of node.items.entries()) {
+        const itemPath = [...path, index];
+        recordLine(item, itemPath);
+        walk(item, itemPath);
       }
-    });
+    } else if (isMap(node)) {
+      for (const { key, value } of node.items) {
+        if (!isScalar(key)) continue;
+        const settingPath = [...path, String(key.value)];
+        recordLine(key, settingPath);
+        walk(value, settingPath);
+      }
+    }
   };
   walk(contents, []);
-  return found;
+  return lineByPlace;
 };
 
 const nearestLine = (places: ReadonlyMap<string, number>, place: string): number | undefined => {
@@ -183,6 +205,7 @@ const nearestLine = (places: ReadonlyMap<string, number>, place: string): number
   return undefined;
 };
 
+/** `a.b[1]` gives `a.b`, `a.b` gives `a`, and `a` gives the empty string. */
 const parentOf = (place: string): string =>
   place.endsWith(']')
     ? place.slice(0, place.lastIndexOf('['))

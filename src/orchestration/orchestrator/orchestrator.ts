@@ -56,18 +56,28 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
       create: (driverAndStore) => create({ ...sharedContext, ...driverAndStore }),
     });
 
-  // The current instances of the two jobs that others call. `startJob` assigns them at once, and again after each restart.
+  // Other jobs call these two. A restart creates a new instance, so callers read the variable each time.
   let deadlocksJob: DeadlocksJob;
   let runsJob: RunsJob;
-  // Called whenever a run changes. Starts the search for waits whose producer has finished its planned work without declaring the key.
-  const watchStalledWaits = ({ driver, store }: JobContext): void =>
-    driver.spawnUnlessRunning(
-      'stalled waits',
-      failStalledWaits({ store, deadlocks: () => deadlocksJob, runs: () => runsJob.inProgress() }),
-    );
+  const createDeadlocksJob = (context: JobContext): Job => {
+    deadlocksJob = new DeadlocksJob(context);
+    return deadlocksJob;
+  };
+  const createRunsJob = (context: JobContext): Job => {
+    const { driver, store } = context;
+    // A change in a run can stall a wait: the producer may have finished its planned work without declaring the awaited key.
+    const onRunChanged = (): void =>
+      driver.spawnUnlessRunning(
+        'stalled waits',
+        failStalledWaits({ store, deadlocks: () => deadlocksJob, runs: () => runsJob.inProgress() }),
+      );
+    runsJob = new RunsJob(context, onRunChanged);
+    return runsJob;
+  };
+  // `startJob` creates the first instance at once, so both variables are set before the other jobs start.
   const jobs = [
-    startJob('waits', (context) => (deadlocksJob = new DeadlocksJob(context))),
-    startJob('plans', (context) => (runsJob = new RunsJob(context, () => watchStalledWaits(context)))),
+    startJob('waits', createDeadlocksJob),
+    startJob('plans', createRunsJob),
     startJob('schedules', (context) => new SchedulesJob(context)),
     startJob('requests', (context) => new RequestsJob(context)),
     startJob('turns', (context) => new TurnsJob(context, (runId) => runsJob.actorOfRun(runId))),

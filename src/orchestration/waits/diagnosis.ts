@@ -2,9 +2,6 @@
  * Diagnoses a missing key: follows the chain of waiting producers to the root cause.
  *
  * Each link of the chain is a `Delay`: a producer, and what it awaits before it can publish.
- *
- * A node's `Activity` says whether anything there, such as a Puppet run, is working on the value (`worker`), or since when nothing has been
- * (`idleSinceMs`, 0 if unknown). A turn is a cluster-wide semaphore for which nodes queue.
  */
 import type { Future } from '../../protocol/index.ts';
 import { nodeOfKey, parseTurnKey } from '../../protocol/keys/index.ts';
@@ -39,12 +36,17 @@ export interface WaitContext {
 }
 
 /** The principal (`realm:name`) that declared or published the value, and the node that must produce the next one. */
-interface Produced {
+interface Producer {
   readonly producer: string;
   readonly node: string;
 }
 
-/** The state of the last key in the chain. The `kind` strings are public: they appear as `cause` in JSON output. */
+/**
+ * The state of the last key in the chain. The `kind` strings are public: they appear as `cause` in JSON output.
+ *
+ * `Activity` adds what is working on the value, such as a Puppet run (`worker`), or since when nothing has been
+ * (`idleSinceMs`, 0 if unknown).
+ */
 export type RootCause =
   /** The key is not declared. `node` is the node that owns it, if any; `awaySinceMs` is set if that node is offline. */
   | (Activity & {
@@ -56,18 +58,18 @@ export type RootCause =
   /** The key is declared, and its producer is working and not known to be waiting. */
   | { readonly kind: 'announced'; readonly producer: string; readonly worker: Worker }
   /** The key is declared and its producer is connected, but nothing is working on it any more. */
-  | (Produced & { readonly kind: 'abandoned'; readonly idleSinceMs: number })
+  | (Producer & { readonly kind: 'abandoned'; readonly idleSinceMs: number })
   /** The producer is offline. If it stays so, the future is rejected with PRODUCER_LOST. */
   | { readonly kind: 'gone'; readonly producer: string; readonly sinceMs: number; readonly lostAtMs: number }
-  | (Activity & Produced & { readonly kind: 'expired'; readonly atMs: number })
+  | (Activity & Producer & { readonly kind: 'expired'; readonly atMs: number })
   | (Activity &
-      Produced & {
+      Producer & {
         readonly kind: 'rejected';
         readonly atMs: number;
         readonly code: string;
         readonly message: string;
       })
-  /** The node is queued for a turn. If an idle holder blocks the queue, `node` and `idleSinceMs` describe that holder. */
+  /** The node is queued for a turn, a cluster-wide semaphore. If an idle holder blocks the queue, `node` and `idleSinceMs` describe it. */
   | {
       readonly kind: 'turn';
       /** The waiting node's entry in the queue. */
@@ -79,7 +81,7 @@ export type RootCause =
   | { readonly kind: 'resolved'; readonly producer: string }
   /** It is settled, but in an earlier generation than the awaited one. */
   | (Activity &
-      Produced & {
+      Producer & {
         readonly kind: 'earlier';
         readonly atMs: number;
         readonly generation: number;
@@ -100,43 +102,58 @@ export interface Diagnosis {
   readonly rootCause: RootCause;
 }
 
+/** The current path of a depth-first search. A producer may wait for several things, so each link has alternatives. */
+class Chain {
+  readonly #links: { readonly delay: Delay; readonly alternatives: Iterator<Delay> }[] = [];
+
+  delays(): readonly Delay[] {
+    return this.#links.map(({ delay }) => delay);
+  }
+
+  /** Appends the next of the alternatives, and returns it. Undefined if none is left. */
+  extend(alternatives: Iterator<Delay>): Delay | undefined {
+    const next = alternatives.next();
+    if (next.done === true) return undefined;
+    this.#links.push({ delay: next.value, alternatives });
+    return next.value;
+  }
+
+  /** Removes links from the end until one can be replaced by an alternative, and returns that. Undefined if all have been tried. */
+  backtrack(): Delay | undefined {
+    for (let link = this.#links.pop(); link !== undefined; link = this.#links.pop()) {
+      const alternative = this.extend(link.alternatives);
+      if (alternative !== undefined) return alternative;
+    }
+    return undefined;
+  }
+}
+
 /**
  * Follows the waiting producers depth first, and returns the first chain that ends at a pattern, or at a key whose producer is not waiting.
  * If every chain leads back to a visited key, it returns the first of these deadlocks.
  */
 export function diagnoseKey(key: string, context: WaitContext, leastGeneration = 0): Diagnosis {
-  const delays: Delay[] = [];
-  /** The stack of a depth-first search: for each delay, the other things that the same producer waits for. */
-  const alternatives: Iterator<Delay>[] = [];
-  const visited = new Set<string>();
-  let deadlock: Diagnosis | undefined;
-  let awaits: Delay['awaits'] = { kind: 'key', key, leastGeneration };
-  for (;;) {
-    if (awaits.kind === 'pattern') return { key, delays, rootCause: awaits };
-    if (visited.has(awaits.key)) deadlock ??= { key, delays: [...delays], rootCause: { kind: 'circle' } };
-    else {
-      visited.add(awaits.key);
-      const choices = context.graph.delaysOf(awaits.key);
-      const first = choices.next();
-      if (first.done === true)
-        return { key, delays, rootCause: rootCauseOf(awaits.key, awaits.leastGeneration, context) };
-      alternatives.push(choices);
-      delays.push(first.value);
-      ({ awaits } = first.value);
-      continue;
+  const chain = new Chain();
+  const endingIn = (rootCause: RootCause): Diagnosis => ({ key, delays: chain.delays(), rootCause });
+  const visitedKeys = new Set<string>();
+  let firstDeadlock: Diagnosis | undefined;
+  let awaited: Delay['awaits'] = { kind: 'key', key, leastGeneration };
+  while (awaited.kind === 'key') {
+    if (visitedKeys.has(awaited.key)) {
+      // A cycle is a deadlock only if no alternative leads out of it.
+      firstDeadlock ??= endingIn({ kind: 'circle' });
+      const alternative = chain.backtrack();
+      if (alternative === undefined) return firstDeadlock;
+      awaited = alternative.awaits;
+    } else {
+      visitedKeys.add(awaited.key);
+      const delay: Delay | undefined = chain.extend(context.graph.delaysOf(awaited.key));
+      if (delay === undefined) return endingIn(rootCauseOf(awaited.key, awaited.leastGeneration, context));
+      awaited = delay.awaits;
     }
-    // Backtrack. A cycle is a deadlock only if no alternative leads out of it.
-    let next: IteratorResult<Delay> | undefined;
-    while (next?.done !== false) {
-      const choices = alternatives.at(-1);
-      if (choices === undefined) return deadlock;
-      delays.pop();
-      next = choices.next();
-      if (next.done === true) alternatives.pop();
-    }
-    delays.push(next.value);
-    ({ awaits } = next.value);
   }
+  // The last producer awaits a pattern, which is a root cause itself.
+  return endingIn(awaited);
 }
 
 /**
@@ -145,8 +162,9 @@ export function diagnoseKey(key: string, context: WaitContext, leastGeneration =
  */
 export function rootKeyOf(diagnosis: Diagnosis): string {
   const awaits = diagnosis.delays.at(-1)?.awaits;
-  const last = awaits?.kind === 'key' ? awaits.key : diagnosis.key;
-  return deadlockWaits(diagnosis).reduce((first, { key }) => (key < first ? key : first), last);
+  let rootKey = awaits?.kind === 'key' ? awaits.key : diagnosis.key;
+  for (const { key } of deadlockWaits(diagnosis)) if (key < rootKey) rootKey = key;
+  return rootKey;
 }
 
 /** The waits that form the deadlock at the end of the chain. Empty if there is none. */
@@ -159,10 +177,11 @@ export function deadlockWaits({
   const waits = delays.flatMap(({ principal, awaits }) =>
     awaits.kind === 'key' ? [{ principal, key: awaits.key }] : [],
   );
-  const last = waits.at(-1)?.key;
-  // The cycle starts after the earlier occurrence of the last key.
-  const start = last === key ? 0 : waits.findIndex((wait) => wait.key === last) + 1;
-  return waits.slice(start);
+  const repeatedKey = waits.at(-1)?.key;
+  if (repeatedKey === key) return waits;
+  // The first waits only lead to the cycle. For a → b → c → b, the waits are for b, c and b, and the last two form the cycle.
+  const firstOccurrence = waits.findIndex((wait) => wait.key === repeatedKey);
+  return waits.slice(firstOccurrence + 1);
 }
 
 function rootCauseOf(key: string, leastGeneration: number, context: WaitContext): RootCause {
@@ -180,29 +199,51 @@ export function rootCauseOfFuture(
   leastGeneration: number,
   { nodes, queueOfTurn }: Pick<WaitContext, 'nodes' | 'queueOfTurn'>,
 ): RootCause {
-  const { state, generation, producer, changedAtMs, producerGoneSinceMs, producerLostAtMs } = future;
-  // A node that is queued for a turn awaits its own `granted` key.
-  const turn = state === 'pending' ? parseTurnKey(key) : undefined;
-  const queue = turn?.kind === 'granted' ? (queueOfTurn?.(turn.turn) ?? []) : [];
-  const seeker = queue.find((participant) => participant.node === turn?.node);
-  if (seeker !== undefined) {
-    const holder = blockingHolder(queue);
-    // The holder is idle since its program exited (`atWork`) or, without a program, since it got the turn.
-    const { changedAtMs: idleSinceMs = 0 } = holder?.atWork ?? holder?.granted ?? {};
-    return { kind: 'turn', seeker, queue, ...(holder !== undefined && { node: holder.node, idleSinceMs }) };
-  }
+  if (future.state === 'pending') return turnCause(key, queueOfTurn) ?? pendingCause(key, future, nodes);
+  return settledCause(key, future, leastGeneration, nodes);
+}
+
+/** A node that is queued for a turn awaits its own `granted` key. Undefined for any other key. */
+function turnCause(key: string, queueOfTurn: WaitContext['queueOfTurn']): RootCause | undefined {
+  const turnKey = parseTurnKey(key);
+  if (turnKey?.kind !== 'granted') return undefined;
+  const queue = queueOfTurn?.(turnKey.turn) ?? [];
+  const seeker = queue.find((participant) => participant.node === turnKey.node);
+  if (seeker === undefined) return undefined;
+  const holder = blockingHolder(queue);
+  if (holder === undefined) return { kind: 'turn', seeker, queue };
+  // The holder has been idle since its program exited, which settled its `atWork` future. Without a program, since it got the turn.
+  const idleSinceMs = holder.atWork?.changedAtMs ?? holder.granted.changedAtMs;
+  return { kind: 'turn', seeker, queue, node: holder.node, idleSinceMs };
+}
+
+/** The node from which the next value is expected. If a user has written the key on a node's behalf, it is the node that owns the key. */
+function responsibleNode(key: string, producer: string, nodes: KnownNodes): string {
   const producerName = principalDisplayName(producer);
-  // A user may have published the value on the node's behalf, but the next one is expected from the node.
-  const node = nodes.stateOf(producerName) === undefined ? (nodeOfKey(key) ?? producerName) : producerName;
-  if (state === 'pending') {
-    const hasReconnected = nodes.stateOf(producerName)?.connection.kind === 'connected';
-    if (producerGoneSinceMs !== undefined && producerLostAtMs !== undefined && !hasReconnected)
-      return { kind: 'gone', producer, sinceMs: producerGoneSinceMs, lostAtMs: producerLostAtMs };
-    const { worker, idleSinceMs } = activityOn(node, nodes, changedAtMs, producerGoneSinceMs);
-    return worker === undefined
-      ? { kind: 'abandoned', producer, node, idleSinceMs }
-      : { kind: 'announced', producer, worker };
-  }
+  const isNode = nodes.stateOf(producerName) !== undefined;
+  if (isNode) return producerName;
+  return nodeOfKey(key) ?? producerName;
+}
+
+function pendingCause(key: string, future: ShownFuture, nodes: KnownNodes): RootCause {
+  const { producer, changedAtMs: declaredAtMs, producerGoneSinceMs, producerLostAtMs } = future;
+  const node = responsibleNode(key, producer, nodes);
+  const hasReconnected = nodes.stateOf(principalDisplayName(producer))?.connection.kind === 'connected';
+  if (producerGoneSinceMs !== undefined && producerLostAtMs !== undefined && !hasReconnected)
+    return { kind: 'gone', producer, sinceMs: producerGoneSinceMs, lostAtMs: producerLostAtMs };
+  const { worker, idleSinceMs } = activityOn(node, nodes, declaredAtMs, producerGoneSinceMs);
+  if (worker === undefined) return { kind: 'abandoned', producer, node, idleSinceMs };
+  return { kind: 'announced', producer, worker };
+}
+
+function settledCause(
+  key: string,
+  future: ShownFuture,
+  leastGeneration: number,
+  nodes: KnownNodes,
+): RootCause {
+  const { state, generation, producer, changedAtMs } = future;
+  const node = responsibleNode(key, producer, nodes);
   if (state === 'resolved' && generation >= leastGeneration) return { kind: 'resolved', producer };
   // The future is settled but unusable, so the wait depends on whoever produces its next generation.
   const nextProducer = { ...activityOn(node, nodes), producer, node };
@@ -225,16 +266,17 @@ const undeclaredCause = (key: string, nodes: KnownNodes, nearest: string | undef
   const node = nodeOfKey(key);
   const common = { kind: 'unannounced', ...(nearest !== undefined && { nearest }) } as const;
   if (node === undefined) return { ...common, idleSinceMs: 0 };
-  const { connection, runs: [latestRun] = [] } = nodes.stateOf(node) ?? {};
-  const activity = activityOn(node, nodes);
+  const nodeState = nodes.stateOf(node);
+  let activity = activityOn(node, nodes);
   // A Puppet run declares all its keys when it starts. If it declared a similar key instead, it does not count as working on this one.
   const isMisspelt = activity.worker?.kind === 'run' && nearest !== undefined && nodeOfKey(nearest) === node;
-  return {
-    ...common,
-    ...(isMisspelt ? { idleSinceMs: latestRun?.changedAtMs ?? 0 } : activity),
-    node,
-    ...(connection?.kind === 'away' && { awaySinceMs: connection.sinceMs }),
-  };
+  if (isMisspelt) {
+    const latestRun = nodeState?.runs[0];
+    activity = { idleSinceMs: latestRun?.changedAtMs ?? 0 };
+  }
+  const cause = { ...common, ...activity, node };
+  const connection = nodeState?.connection;
+  return connection?.kind === 'away' ? { ...cause, awaySinceMs: connection.sinceMs } : cause;
 };
 
 /** Diagnoses every missing key of a wait. */

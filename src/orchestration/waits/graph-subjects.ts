@@ -1,9 +1,9 @@
 /**
  * The keys and waiting records in the wait graph, which is used to detect deadlocks.
  *
- * In a waiting record, a client lists its waits and the keys that it owes (has yet to publish). Each key and each wait is a node of the
- * graph. "Node" here always means such a vertex, identified by a number, and never a machine. A node is live if it can still be satisfied.
- * An owed key's gate is the node for the waits that must finish before the client publishes it.
+ * In a waiting record, a client lists its waits and the keys that it owes (has yet to publish). Each key and each wait is a vertex of the
+ * graph, identified by a number. An owed key also gets a gate: the vertex that stands for all waits that must finish before the client
+ * publishes the key. If a client awaits a and b before it publishes c, then c depends on its gate, and the gate on both waits.
  */
 import type { Future } from '../../protocol/index.ts';
 import { Places } from './places.ts';
@@ -21,43 +21,48 @@ export interface StoredRecord {
   readonly value?: Uint8Array;
 }
 
-/** A key that some record names. */
+/** No vertex has the number 0. */
+const noGate = 0;
+
+/** A key that some record awaits or owes. */
 export class NamedKey {
   readonly name: string;
+  /** The key's vertex in the graph. */
   readonly node: number;
   /** The revision at which the state below was read; 0 if it is unknown. */
   revision = 0;
   state: Future['state'] | 'absent' = 'absent';
   generation = 0;
   producer = '';
-  /** One gate for each record that owes this key. To save memory, a single gate is stored without an array, and 0 means none. */
-  gates: number | readonly number[] = 0;
+  /** The compact form of `allGates`. To save memory, it is an array only if there are two or more. */
+  gates: number | readonly number[] = noGate;
 
-  constructor(name: string, node: number) {
+  constructor(name: string, vertex: number) {
     this.name = name;
-    this.node = node;
+    this.node = vertex;
   }
 
+  /** One gate for each record that owes this key. */
   get allGates(): readonly number[] {
     if (typeof this.gates !== 'number') return this.gates;
-    return this.gates === 0 ? [] : [this.gates];
+    return this.gates === noGate ? [] : [this.gates];
   }
 
   set allGates(gates: readonly number[]) {
-    this.gates = gates.length > 1 ? gates : (gates[0] ?? 0);
+    this.gates = gates.length > 1 ? gates : (gates[0] ?? noGate);
   }
 }
 
-/** A waiting record that has been added to the graph, with its nodes. */
+/** A waiting record that has been added to the graph, with its vertices. */
 export class KnownRecord {
   readonly key: string;
   readonly revision: number;
   readonly principal: string;
-  /** Where in the client's code each wait and then each owed key is, for messages. */
+  /** The source locations of the waits, followed by those of the owed keys. Used in messages. */
   readonly places: Places;
-  /** The graph node of each wait, in record order. */
+  /** The vertex of each wait, in record order. */
   waitNodes: readonly number[] = [];
-  /** The graph nodes for sets of keys and for combinations of waits. */
+  /** The vertices for sets of keys and for combinations of waits. */
   innerNodes: number[] = [];
   owedKeys: NamedKey[] = [];
   /** The gate of each entry in `owedKeys`. */

@@ -45,32 +45,34 @@ export class OutputWriter {
 
   write(bytes: Uint8Array): void {
     this.repair();
-    const [start = 0] = this.#fileOffsets.slice(-1);
-    if (this.#file === undefined || this.size - start >= fileBytesMax) this.#startNextFile();
-    if (this.#file === undefined) return;
-    for (let at = 0; at < bytes.length;) at += writeSync(this.#file, bytes, at);
+    const isFull = this.size - this.#currentFileOffset >= fileBytesMax;
+    const file = this.#file === undefined || isFull ? this.#startNextFile() : this.#file;
+    let writtenBytes = 0;
+    while (writtenBytes < bytes.length) writtenBytes += writeSync(file, bytes, writtenBytes);
     this.size += bytes.length;
   }
 
   /**
-   * Restoring the state directory from a copy replaces or truncates the open file, and readers would see nothing after that point. This
-   * rewrites the file from the descriptor. Bytes that are lost remain as a gap, which readers report.
+   * Keeps the output readable if the relay's state directory is restored from a copy while the order runs. A restore either replaces the
+   * open file or truncates it.
    */
   repair(): void {
     if (this.#file === undefined) return;
-    const [start = 0] = this.#fileOffsets.slice(-1);
-    const path = join(this.#directory, String(start));
-    const open = fstatSync(this.#file);
-    const isReplaced = statSync(path, { throwIfNoEntry: false })?.ino !== open.ino;
+    const path = join(this.#directory, String(this.#currentFileOffset));
+    const openFile = fstatSync(this.#file);
+    const isReplaced = statSync(path, { throwIfNoEntry: false })?.ino !== openFile.ino;
     if (isReplaced) {
       if (!existsSync(this.#directory)) return;
-      const content = Buffer.alloc(open.size);
+      // The open descriptor still refers to the original file. Copy its content to the path that readers use.
+      const content = Buffer.alloc(openFile.size);
       readSync(this.#file, content, 0, content.length, 0);
       this.close();
       this.#file = openSync(path, 'w+', 0o600);
       writeFileSync(this.#file, content);
     }
-    if (start + open.size < this.size) this.#startNextFile();
+    // Truncated bytes are lost. Continuing in a new file keeps later offsets correct, and leaves a gap that readers report.
+    const isTruncated = this.#currentFileOffset + openFile.size < this.size;
+    if (isTruncated) this.#startNextFile();
   }
 
   close(): void {
@@ -78,12 +80,18 @@ export class OutputWriter {
     this.#file = undefined;
   }
 
-  #startNextFile(): void {
+  get #currentFileOffset(): number {
+    return this.#fileOffsets.at(-1) ?? 0;
+  }
+
+  /** Returns the new file's descriptor. Deletes the oldest file if there are too many. */
+  #startNextFile(): number {
     this.close();
     this.#file = openSync(join(this.#directory, String(this.size)), 'w+', 0o600);
     this.#fileOffsets.push(this.size);
     if (this.#fileOffsets.length > filesMax)
       rmSync(join(this.#directory, String(this.#fileOffsets.shift())), { force: true });
+    return this.#file;
   }
 }
 
@@ -108,28 +116,33 @@ export const readOutput = (
   bytesMax: number,
   files: Files = systemFiles,
 ): OutputPart | undefined => {
-  const starts = files
+  const fileOffsets = files
     .list(directory)
     .map(Number)
     .toSorted((a, b) => a - b);
-  const [first] = starts;
-  if (first === undefined) return undefined;
-  const at = Math.max(from, first);
-  const start = starts.findLast((offset) => offset <= at) ?? first;
-  const part = files.readPart(join(directory, String(start)), at - start, bytesMax);
-  // The order has printed so much meanwhile that this file is gone.
+  const [oldestOffset] = fileOffsets;
+  if (oldestOffset === undefined) return undefined;
+  const at = Math.max(from, oldestOffset);
+  const fileOffset = fileOffsets.findLast((offset) => offset <= at) ?? oldestOffset;
+  const positionInFile = at - fileOffset;
+  const part = files.readPart(join(directory, String(fileOffset)), positionInFile, bytesMax);
+  // The writer has deleted this file since it was listed, to make room for newer output.
   if (part === undefined) return { at, bytes: new Uint8Array(), isLast: false };
-  const isEnd = at - start + part.bytes.length >= part.size;
-  const next = starts.find((offset) => offset > start);
-  const isGap = isEnd && part.bytes.length === 0 && next !== undefined;
-  return isGap
-    ? readOutput(directory, next, bytesMax, files)
-    : { at, bytes: part.bytes, isLast: isEnd && next === undefined };
+
+  const { bytes, size: fileSize } = part;
+  const reachesEndOfFile = positionInFile + bytes.length >= fileSize;
+  const nextFileOffset = fileOffsets.find((offset) => offset > fileOffset);
+  if (nextFileOffset === undefined) return { at, bytes, isLast: reachesEndOfFile };
+  // A truncated file ends before the next one starts. Skip the gap between them.
+  const isInGap = reachesEndOfFile && bytes.length === 0;
+  if (isInGap) return readOutput(directory, nextFileOffset, bytesMax, files);
+  return { at, bytes, isLast: false };
 };
 
-const halfCharacter = /^\uFFFD+/;
+/** If text is cut in the middle of a UTF-8 character, its first bytes decode as U+FFFD. */
+const leadingPartialCharacter = /^\uFFFD+/;
 
-/** The last bytes as text, from a whole character on. */
+/** The last `bytesMax` bytes of an output of `size` bytes, as text that starts with a whole character. */
 export const endOfOutput = (directory: string, size: number, bytesMax: number): string => {
   const parts: Uint8Array[] = [];
   for (let at = Math.max(0, size - bytesMax); at < size;) {
@@ -139,5 +152,5 @@ export const endOfOutput = (directory: string, size: number, bytesMax: number): 
     at = part.at + part.bytes.length;
   }
   const text = Buffer.concat(parts).toString();
-  return size > bytesMax ? text.replace(halfCharacter, '') : text;
+  return size > bytesMax ? text.replace(leadingPartialCharacter, '') : text;
 };

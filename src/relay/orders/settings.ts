@@ -29,11 +29,11 @@ export interface OrderSettings {
   /** Programs: a path, or a name that is found in PATH. */
   readonly puppet: string;
   readonly systemctl: string;
-  /** Who has the classes and compiles them. Absent: the node itself. */
+  /** Whether the node or the Puppet server has the Puppet classes and compiles them. Absent: the node. */
   readonly classes?: ClassSource;
   /** The module path for catalogs and for classes that the node compiles. Absent: that of Puppet's environment. */
   readonly modulepath?: string;
-  /** Whether Puppet sends the reports of classes, catalogs and runs with tags. Absent: no. */
+  /** Whether Puppet sends reports for partial runs: those that apply only some classes, a given catalog, or tags. Absent: no. */
   readonly sendPartialReports?: boolean;
   /** This node's name. Absent: the names in its certificate. */
   readonly node?: string;
@@ -59,117 +59,194 @@ const settingNames = [
   'send_partial_reports',
 ] as const;
 
-/** Undefined: the relay takes no orders. Throws CONFIGURATION_INVALID with all problems at once. */
-export const readOrderSettings = (profile: string): OrderSettings | undefined => {
-  const section = sectionOfProfile(profile, 'orders');
-  if (section === undefined) return undefined;
-  const problems: string[] = [];
-  const report = (name: string, problem: string): void => {
-    problems.push(`${section.located(name === '' ? 'orders' : `orders.${name}`)} ${problem}`);
-  };
-  const configured = membersOf(section.value) ?? new Map<string, unknown>();
-  if (configured.size === 0) report('', `must have settings: ${settingNames.join(', ')}`);
-  for (const name of configured.keys())
-    if (!settingNames.some((known) => known === name))
-      report(name, `is unknown: valid settings are ${settingNames.join(', ')}`);
+type SettingName = (typeof settingNames)[number];
 
-  const program = (name: 'puppet' | 'systemctl'): string => {
-    const value = configured.get(name) ?? name;
-    if (typeof value === 'string' && value !== '') return value.includes('/') ? section.pathOf(value) : value;
-    report(name, 'must be the name or path of a program');
-    return name;
-  };
-  const list = (
-    name: 'take' | 'services' | 'commands' | 'env_vars' | 'tasks' | 'directories' | 'signed',
-  ): readonly string[] => {
-    const value = configured.get(name) ?? [];
-    if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
-    report(name, 'must be a list of names');
+/** Reads the values of the `orders` section. An invalid value is reported and replaced with a default, so that all problems are found. */
+class SectionReader {
+  readonly section: ProfileSection;
+  readonly values: ReadonlyMap<string, unknown>;
+  readonly problems: string[] = [];
+
+  constructor(section: ProfileSection) {
+    this.section = section;
+    this.values = membersOf(section.value) ?? new Map<string, unknown>();
+  }
+
+  has(name: SettingName): boolean {
+    return this.values.has(name);
+  }
+
+  report(name: string, problem: string): void {
+    this.problems.push(`${this.section.located(`orders.${name}`)} ${problem}`);
+  }
+
+  reportOnSection(problem: string): void {
+    this.problems.push(`${this.section.located('orders')} ${problem}`);
+  }
+
+  /** Undefined if the setting is absent or invalid. */
+  optional<Value>(
+    name: SettingName,
+    isValid: (value: unknown) => value is Value,
+    problem: string,
+  ): Value | undefined {
+    const value = this.values.get(name);
+    if (isValid(value)) return value;
+    if (value !== undefined) this.report(name, problem);
+    return undefined;
+  }
+
+  flag(name: SettingName): boolean {
+    const value = this.values.get(name) ?? false;
+    if (typeof value === 'boolean') return value;
+    this.report(name, 'must be true or false');
+    return false;
+  }
+
+  list(name: SettingName): readonly string[] {
+    const value = this.values.get(name) ?? [];
+    if (Array.isArray(value) && value.every(isString)) return value;
+    this.report(name, 'must be a list of names');
     return [];
-  };
-  const acceptedKinds = list('take');
-  const unknownKind = acceptedKinds.find((kind) => !workKinds.some((known) => known === kind));
-  if (unknownKind !== undefined || (acceptedKinds.length === 0 && configured.has('take')))
-    report('take', `must be a list of order kinds: ${workKinds.join(', ')}`);
-  else if (!configured.has('take') && configured.size > 0)
-    report('', 'must specify which orders to accept, such as take: [apply]');
-  if (acceptedKinds.includes('update') && !configured.has('keys'))
-    report('keys', 'must list the operators who may sign updates, each with a public key file');
-  const signed = workKinds.filter((kind) => list('signed').includes(kind));
-  if (signed.length < list('signed').length)
-    report('signed', `must be a list of order kinds: ${workKinds.join(', ')}`);
-  if (signed.length > 0 && !configured.has('keys'))
-    report('keys', 'must list the operators whose signatures are accepted, each with a public key file');
-  if (configured.has('env_vars') && !configured.has('commands'))
-    report('env_vars', 'has no effect without commands, because any command can set variables itself');
-  const directories = list('directories');
-  if (!directories.every(isNodePath) || configured.get('directories') === null)
-    report('directories', 'must be a list of absolute paths without . or ..');
-  if (configured.has('directories') && !acceptedKinds.includes('file'))
-    report('directories', 'has no effect without file in take');
-  const parallelMax = configured.get('parallel_max');
-  const isCount = typeof parallelMax === 'number' && Number.isSafeInteger(parallelMax) && parallelMax >= 0;
-  if (parallelMax !== undefined && !isCount) report('parallel_max', 'must be a whole number, such as 16');
-  const modulepath = configured.get('modulepath');
-  if (modulepath !== undefined && typeof modulepath !== 'string')
-    report('modulepath', 'must be a string, as in puppet.conf');
-  const classes = classSources.find((source) => source === (configured.get('classes') ?? 'node'));
-  if (classes === undefined) report('classes', `must be ${classSources.join(' or ')}`);
-  if (classes === 'server' && signed.includes('apply'))
-    report(
-      'signed',
-      'cannot contain apply together with classes: server, because the Puppet server reads the class from the store',
-    );
-  const node = configured.get('node');
-  if (node !== undefined && (typeof node !== 'string' || node === ''))
-    report('node', 'must be the name of this node');
-  const sendPartialReports = configured.get('send_partial_reports') ?? false;
-  if (typeof sendPartialReports !== 'boolean') report('send_partial_reports', 'must be true or false');
+  }
 
-  const settings = {
-    take: workKinds.filter((kind) => acceptedKinds.includes(kind)),
-    services: list('services'),
-    ...(configured.has('commands') && { commands: list('commands') }),
-    ...(configured.has('env_vars') && { envVars: list('env_vars') }),
-    ...(configured.has('tasks') && { tasks: list('tasks') }),
-    ...(configured.has('directories') && { directories }),
-    ...(isCount && { parallelMax }),
-    ...(signed.length > 0 && { signed }),
-    keys: keysOf(configured.get('keys'), section, report),
-    puppet: program('puppet'),
-    systemctl: program('systemctl'),
-    ...(classes === 'server' && { classes }),
-    ...(typeof modulepath === 'string' && { modulepath }),
-    ...(typeof node === 'string' && { node }),
-    ...(sendPartialReports === true && { sendPartialReports }),
-  };
-  if (problems.length > 0) throw section.invalid(problems);
-  return settings;
-};
+  /** The default program has the same name as the setting. */
+  program(name: 'puppet' | 'systemctl'): string {
+    const value = this.values.get(name) ?? name;
+    if (isNonEmptyString(value)) return value.includes('/') ? this.section.pathOf(value) : value;
+    this.report(name, 'must be the name or path of a program');
+    return name;
+  }
+}
 
 const membersOf = (value: unknown): ReadonlyMap<string, unknown> | undefined =>
   isObject(value) ? new Map(Object.entries(value)) : undefined;
 
-/** Reads the files now: a key that can't be read must not be noticed only when it is needed. */
-const keysOf = (
-  value: unknown,
-  { pathOf }: ProfileSection,
-  report: (name: string, problem: string) => void,
-): Readonly<Record<string, string>> => {
+const isString = (value: unknown): value is string => typeof value === 'string';
+const isNonEmptyString = (value: unknown): value is string => isString(value) && value !== '';
+const isCount = (value: unknown): value is number =>
+  typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+
+/** Undefined if the relay accepts no orders. Throws CONFIGURATION_INVALID with all problems at once. */
+export const readOrderSettings = (profile: string): OrderSettings | undefined => {
+  const section = sectionOfProfile(profile, 'orders');
+  if (section === undefined) return undefined;
+  const reader = new SectionReader(section);
+  checkSettingNames(reader);
+  const acceptedKinds = readAcceptedKinds(reader);
+  const signedKinds = readSignedKinds(reader);
+  if (reader.has('env_vars') && !reader.has('commands'))
+    reader.report('env_vars', 'has no effect without commands, because any command can set variables itself');
+  const directories = readDirectories(reader, acceptedKinds);
+  const parallelMax = reader.optional('parallel_max', isCount, 'must be a whole number, such as 16');
+  const modulepath = reader.optional('modulepath', isString, 'must be a string, as in puppet.conf');
+  const classes = readClassSource(reader, signedKinds);
+  const node = reader.optional('node', isNonEmptyString, 'must be the name of this node');
+  const sendPartialReports = reader.flag('send_partial_reports');
+
+  const settings: OrderSettings = {
+    take: acceptedKinds,
+    services: reader.list('services'),
+    ...(reader.has('commands') && { commands: reader.list('commands') }),
+    ...(reader.has('env_vars') && { envVars: reader.list('env_vars') }),
+    ...(reader.has('tasks') && { tasks: reader.list('tasks') }),
+    ...(reader.has('directories') && { directories }),
+    ...(parallelMax !== undefined && { parallelMax }),
+    ...(signedKinds.length > 0 && { signed: signedKinds }),
+    keys: readOperatorKeys(reader),
+    puppet: reader.program('puppet'),
+    systemctl: reader.program('systemctl'),
+    ...(classes === 'server' && { classes }),
+    ...(modulepath !== undefined && { modulepath }),
+    ...(node !== undefined && { node }),
+    ...(sendPartialReports && { sendPartialReports }),
+  };
+  if (reader.problems.length > 0) throw section.invalid(reader.problems);
+  return settings;
+};
+
+const checkSettingNames = (reader: SectionReader): void => {
+  const validNames = settingNames.join(', ');
+  if (reader.values.size === 0) {
+    reader.reportOnSection(`must have settings: ${validNames}`);
+    return;
+  }
+  for (const name of reader.values.keys()) {
+    if (settingNames.some((validName) => validName === name)) continue;
+    const problem = `is unknown: valid settings are ${validNames}`;
+    if (name === '') reader.reportOnSection(problem);
+    else reader.report(name, problem);
+  }
+  if (!reader.has('take'))
+    reader.reportOnSection('must specify which orders to accept, such as take: [apply]');
+};
+
+const readAcceptedKinds = (reader: SectionReader): readonly WorkKind[] => {
+  if (!reader.has('take')) return [];
+  const names = reader.list('take');
+  const areAllKinds = names.every((name) => workKinds.some((kind) => kind === name));
+  if (names.length === 0 || !areAllKinds)
+    reader.report('take', `must be a list of order kinds: ${workKinds.join(', ')}`);
+  if (names.includes('update') && !reader.has('keys'))
+    reader.report('keys', 'must list the operators who may sign updates, each with a public key file');
+  return workKinds.filter((kind) => names.includes(kind));
+};
+
+const readSignedKinds = (reader: SectionReader): readonly WorkKind[] => {
+  const kinds = workKinds.filter((kind) => reader.list('signed').includes(kind));
+  const hasUnknownOrRepeatedName = kinds.length < reader.list('signed').length;
+  if (hasUnknownOrRepeatedName)
+    reader.report('signed', `must be a list of order kinds: ${workKinds.join(', ')}`);
+  if (kinds.length > 0 && !reader.has('keys'))
+    reader.report(
+      'keys',
+      'must list the operators whose signatures are accepted, each with a public key file',
+    );
+  return kinds;
+};
+
+const readDirectories = (reader: SectionReader, acceptedKinds: readonly WorkKind[]): readonly string[] => {
+  const directories = reader.list('directories');
+  const isLeftBlank = reader.values.get('directories') === null;
+  if (isLeftBlank || !directories.every(isNodePath))
+    reader.report('directories', 'must be a list of absolute paths without . or ..');
+  if (reader.has('directories') && !acceptedKinds.includes('file'))
+    reader.report('directories', 'has no effect without file in take');
+  return directories;
+};
+
+const readClassSource = (
+  reader: SectionReader,
+  signedKinds: readonly WorkKind[],
+): ClassSource | undefined => {
+  const value = reader.values.get('classes') ?? 'node';
+  const source = classSources.find((one) => one === value);
+  if (source === undefined) reader.report('classes', `must be ${classSources.join(' or ')}`);
+  if (source === 'server' && signedKinds.includes('apply'))
+    reader.report(
+      'signed',
+      'cannot contain apply together with classes: server, because the Puppet server reads the class from the store',
+    );
+  return source;
+};
+
+/** Reads the key files now, so that an unusable one is reported at startup, and not when a signed order arrives. */
+const readOperatorKeys = (reader: SectionReader): Readonly<Record<string, string>> => {
+  const value = reader.values.get('keys');
   if (value === undefined) return {};
   const files = membersOf(value);
   if (files === undefined) {
-    report('keys', 'must map each operator to a public key file, such as { ops: ops.pub }');
+    reader.report('keys', 'must map each operator to a public key file, such as { ops: ops.pub }');
     return {};
   }
   const keys: [string, string][] = [];
   for (const [name, file] of files) {
     try {
-      const key = readFileSync(pathOf(String(file)), 'utf8');
+      const key = readFileSync(reader.section.pathOf(String(file)), 'utf8');
       checkOperatorKey(key);
       keys.push([name, key]);
     } catch (error) {
-      report(`keys.${name}`, `cannot be used: ${errorMessage(error)}`);
+      reader.report(`keys.${name}`, `cannot be used: ${errorMessage(error)}`);
     }
   }
   return Object.fromEntries(keys);

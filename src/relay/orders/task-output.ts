@@ -7,10 +7,11 @@
  */
 import { jsonText, LongNumber, readTaskJson } from '../../orchestration/plans/index.ts';
 import type { OrderResult, ParameterValue } from '../../orchestration/plans/index.ts';
+import { SensitiveTextFilter } from './sensitive-text-filter.ts';
 import { isObject, taskError, resultWithError } from './task-result.ts';
 import type { TaskExit, TaskResult } from './task-result.ts';
 
-/** A result is held in memory. */
+/** Limits the stdout that becomes a result, because it is held in memory. */
 const resultBytesMax = 64 * 1024 * 1024;
 /** How much of the result is stored with the outcome, where later steps can use it. */
 const dataBytesMax = 16 * 1024;
@@ -18,16 +19,13 @@ const dataBytesMax = 16 * 1024;
 const dataDepthMax = 60;
 
 const errorName = Buffer.from('"_error"');
-const sensitiveName = Buffer.from('"_sensitive"');
-const withheldNotice = Buffer.from(
-  '\n(the remaining output is withheld, because it contains "_sensitive" and is not a JSON object)\n',
-);
 
+/** `data` has the result's members that fit into the store. If that is not the exact result, the node keeps the whole one. */
 export interface TaskEnding extends Pick<
   OrderResult,
   'data' | 'isDataPartial' | 'isResultOnNode' | 'hasSensitive'
 > {
-  /** The whole result if it stays on the node, unless it is too large. */
+  /** The whole result, for the node to keep. Absent if `data` is exact, or if stdout was too large to become a result. */
   readonly json?: string;
   /** The value of `_sensitive`. */
   readonly sensitiveJson?: string;
@@ -40,125 +38,125 @@ export interface TaskEnding extends Pick<
 export class TaskOutput {
   readonly #emit: (bytes: Uint8Array) => void;
   readonly #bytesMax: number;
-  /** Stdout so far, while it could be a JSON object. */
-  #possibleJson: Uint8Array[] | undefined = [];
-  /** A copy of the emitted text, which becomes `_output`. Undefined once stdout exceeds `#bytesMax`. */
-  #emittedText: Uint8Array[] | undefined = [];
-  #bytes = 0;
-  /** The first character that is not a space. */
-  #firstCharacter: string | undefined;
-  /** The last bytes seen, to find `errorName` across two chunks. */
-  #tail: Uint8Array = new Uint8Array();
-  #mentionsError = false;
+  /** Stdout is buffered while it could be a JSON object within `#bytesMax`. Once it cannot, it is streamed as text. */
+  #mode: 'buffering' | 'streaming' = 'buffering';
+  #bufferedChunks: Uint8Array[] = [];
+  /** A copy of the streamed text, which becomes `_output`. Discarded if stdout is too large. */
+  #streamedChunks: Uint8Array[] = [];
+  readonly #textFilter = new SensitiveTextFilter((bytes) => this.#emitText(bytes));
+  #sensitiveJson: string | undefined;
+
+  // The remaining fields describe all of stdout so far, in either mode. `#inspect` updates them.
+  #byteCount = 0;
   readonly #decoder = new TextDecoder('utf-8', { fatal: true });
   #isUtf8 = true;
-  #sensitiveJson: string | undefined;
-  /** Text that is held back because it could be the start of `sensitiveName`. Undefined once that name has appeared. */
-  #partialMatch: Uint8Array | undefined = new Uint8Array();
+  #firstNonSpace: string | undefined;
+  #mentionsError = false;
+  /** The last bytes seen, to find `errorName` across two chunks. */
+  #tail: Uint8Array = new Uint8Array();
 
+  /** `emit` receives the output that may be shown to users. */
   constructor(emit: (bytes: Uint8Array) => void, bytesMax = resultBytesMax) {
     this.#emit = emit;
     this.#bytesMax = bytesMax;
   }
 
   write(bytes: Uint8Array): void {
-    this.#bytes += bytes.length;
-    this.#checkUtf8(bytes);
-    const recent = Buffer.concat([this.#tail, bytes]);
-    this.#mentionsError ||= recent.includes(errorName);
-    this.#tail = recent.subarray(-errorName.length);
-    this.#firstCharacter ??= /\S/.exec(recent.toString('latin1'))?.[0];
-    if (this.#bytes > this.#bytesMax) this.#emittedText = undefined;
-    if (this.#possibleJson === undefined) {
-      this.#filterText(bytes);
+    this.#inspect(bytes);
+    if (this.#isTooLarge) this.#streamedChunks = [];
+    if (this.#mode === 'streaming') {
+      this.#textFilter.write(bytes);
       return;
     }
-    this.#possibleJson.push(bytes);
-    if (!this.#canBeObject || this.#emittedText === undefined) this.#switchToText();
+    this.#bufferedChunks.push(bytes);
+    const canBeObject = this.#firstNonSpace === undefined || this.#firstNonSpace === '{';
+    if (!canBeObject || this.#isTooLarge) this.#switchToStreaming();
   }
 
-  /** Builds the task's result. `data` has the members that fit into the store. If that is not the exact result, the node keeps it. */
+  /** Emits the remaining output, and builds the task's result. */
   end({ exitCode, stderr }: Omit<TaskExit, 'hasStdout'>): TaskEnding {
-    this.#checkUtf8(undefined);
-    const printed = this.#finishResult();
-    if (printed === undefined) return { isDataPartial: true, isResultOnNode: true };
-    const { result, error } = resultWithError(printed, { exitCode, stderr, hasStdout: this.#bytes > 0 });
+    // Flush the decoder, in case stdout ends in the middle of a character.
+    this.#checkUtf8(new Uint8Array(), { stream: false });
+    const object = this.#parseBufferedObject();
+    const stdoutResult = object === undefined ? this.#finishAsText() : this.#finishAsObject(object);
+    if (stdoutResult === 'too_large') return { isDataPartial: true, isResultOnNode: true };
+
+    const { result, error } = resultWithError(stdoutResult, {
+      exitCode,
+      stderr,
+      hasStdout: this.#byteCount > 0,
+    });
     const json = jsonText(result);
-    const data = smallestMembers(result);
+    const data = storableMembers(result);
+    const isDataPartial = Object.keys(data).length < Object.keys(result).length;
+    const isDataExact = jsonText(data) === json;
     return {
       data,
-      ...(Object.keys(data).length < Object.keys(result).length && { isDataPartial: true }),
-      ...(jsonText(data) !== json && { isResultOnNode: true, json }),
+      ...(isDataPartial && { isDataPartial: true }),
+      ...(!isDataExact && { isResultOnNode: true, json }),
       ...(this.#sensitiveJson !== undefined && { hasSensitive: true, sensitiveJson: this.#sensitiveJson }),
       ...(error !== undefined && { error }),
       ...(result['_changed'] === false && { isUnchanged: true }),
     };
   }
 
-  get #canBeObject(): boolean {
-    return this.#firstCharacter === undefined || this.#firstCharacter === '{';
+  get #isTooLarge(): boolean {
+    return this.#byteCount > this.#bytesMax;
   }
 
-  /** `bytes`: undefined at the end. */
-  #checkUtf8(bytes: Uint8Array | undefined): void {
+  #inspect(bytes: Uint8Array): void {
+    this.#byteCount += bytes.length;
+    this.#checkUtf8(bytes, { stream: true });
+    const recent = Buffer.concat([this.#tail, bytes]);
+    this.#firstNonSpace ??= /\S/.exec(recent.toString('latin1'))?.[0];
+    this.#mentionsError ||= recent.includes(errorName);
+    this.#tail = recent.subarray(-errorName.length);
+  }
+
+  #checkUtf8(bytes: Uint8Array, options: { readonly stream: boolean }): void {
     try {
-      if (this.#isUtf8) this.#decoder.decode(bytes, { stream: bytes !== undefined });
+      if (this.#isUtf8) this.#decoder.decode(bytes, options);
     } catch {
       this.#isUtf8 = false;
     }
   }
 
-  /** Emits the remaining output, and returns stdout as a result. Undefined if it was too large. */
-  #finishResult(): TaskResult | undefined {
-    const json =
-      this.#possibleJson && this.#isUtf8
-        ? readTaskJson(Buffer.concat(this.#possibleJson).toString())
-        : undefined;
-    if (isObject(json)) {
-      const { _sensitive: sensitive, ...nonSensitive } = json;
-      if (sensitive !== undefined) this.#sensitiveJson = jsonText(sensitive);
-      const { _output: text, _error: error } = nonSensitive;
-      const shown = typeof text === 'string' && error === undefined ? text : jsonText(nonSensitive);
-      this.#emit(Buffer.from(shown.endsWith('\n') ? shown : `${shown}\n`));
-      return nonSensitive;
-    }
-    this.#switchToText();
-    if (this.#partialMatch !== undefined) this.#keepAndEmit(this.#partialMatch);
-    if (!this.#isUtf8) return { _error: taskError('The task result contained invalid UTF-8 on stdout') };
-    if (this.#emittedText !== undefined) return { _output: Buffer.concat(this.#emittedText).toString() };
-    // Stdout was too large to parse. If it looks like an object with `_error`, the task must still fail.
-    if (this.#firstCharacter !== '{' || !this.#mentionsError) return undefined;
-    return {
-      _error: taskError(`The task result contains _error, and exceeds ${this.#bytesMax} bytes`),
-    };
+  #switchToStreaming(): void {
+    for (const bytes of this.#bufferedChunks) this.#textFilter.write(bytes);
+    this.#bufferedChunks = [];
+    this.#mode = 'streaming';
   }
 
-  /** Stdout will not be parsed as an object, so emits what was held back as text. */
-  #switchToText(): void {
-    for (const bytes of this.#possibleJson ?? []) this.#filterText(bytes);
-    this.#possibleJson = undefined;
-  }
-
-  #keepAndEmit(bytes: Uint8Array): void {
-    this.#emittedText?.push(bytes);
+  #emitText(bytes: Uint8Array): void {
+    if (!this.#isTooLarge) this.#streamedChunks.push(bytes);
     this.#emit(bytes);
   }
 
-  /** Emits text up to the first `sensitiveName`, even if that spans two chunks, and nothing after it. */
-  #filterText(bytes: Uint8Array): void {
-    if (this.#partialMatch === undefined) return;
-    const text = Buffer.concat([this.#partialMatch, bytes]);
-    const sensitiveAt = text.indexOf(sensitiveName);
-    if (sensitiveAt >= 0) {
-      this.#keepAndEmit(Buffer.concat([text.subarray(0, sensitiveAt), withheldNotice]));
-      this.#partialMatch = undefined;
-      return;
-    }
-    const quoteAt = text.lastIndexOf('"');
-    const rest = text.subarray(quoteAt);
-    const isPartialMatch = quoteAt >= 0 && rest.equals(sensitiveName.subarray(0, rest.length));
-    this.#keepAndEmit(isPartialMatch ? text.subarray(0, quoteAt) : text);
-    this.#partialMatch = isPartialMatch ? rest : new Uint8Array();
+  #parseBufferedObject(): TaskResult | undefined {
+    if (this.#mode === 'streaming' || !this.#isUtf8) return undefined;
+    const json = readTaskJson(Buffer.concat(this.#bufferedChunks).toString());
+    return isObject(json) ? json : undefined;
+  }
+
+  /** Sets `_sensitive` aside, and returns the other members. Emits them as JSON, or only `_output` if there is no `_error`. */
+  #finishAsObject({ _sensitive: sensitive, ...nonSensitive }: TaskResult): TaskResult {
+    if (sensitive !== undefined) this.#sensitiveJson = jsonText(sensitive);
+    const { _output: text, _error: error } = nonSensitive;
+    const shown = typeof text === 'string' && error === undefined ? text : jsonText(nonSensitive);
+    this.#emit(Buffer.from(shown.endsWith('\n') ? shown : `${shown}\n`));
+    return nonSensitive;
+  }
+
+  /** Emits the remaining text, and returns the whole text as `_output`. */
+  #finishAsText(): TaskResult | 'too_large' {
+    this.#switchToStreaming();
+    this.#textFilter.end();
+    if (!this.#isUtf8) return { _error: taskError('The task result contained invalid UTF-8 on stdout') };
+    if (!this.#isTooLarge) return { _output: Buffer.concat(this.#streamedChunks).toString() };
+    // Stdout was too large to parse. If it looks like an object with `_error`, the task must still fail.
+    if (this.#firstNonSpace === '{' && this.#mentionsError)
+      return { _error: taskError(`The task result contains _error, and exceeds ${this.#bytesMax} bytes`) };
+    return 'too_large';
   }
 }
 
@@ -167,17 +165,18 @@ const isList = (value: ParameterValue): value is readonly ParameterValue[] => Ar
 const depthOf = (value: ParameterValue): number =>
   isObject(value) || isList(value) ? 1 + Math.max(0, ...Object.values(value).map(depthOf)) : 0;
 
-/** As many members as fit into the outcome, each one whole. */
-const smallestMembers = (result: TaskResult): TaskResult => {
+/** As many whole members as fit into the outcome. The smallest are chosen first, and keep their original order. */
+const storableMembers = (result: TaskResult): TaskResult => {
   const members = Object.entries(result);
-  // A member's size includes the comma or brace after it. The total starts at 1 for the opening brace.
+  // The opening brace is counted once. A member's size includes the comma or closing brace after it.
+  const openingBraceBytes = 1;
   const sized = members.map(([name, value]) => ({
     name,
     value,
-    bytes: Buffer.byteLength(jsonText({ [name]: value })) - 1,
+    bytes: Buffer.byteLength(jsonText({ [name]: value })) - openingBraceBytes,
   }));
   const kept = new Set<string>();
-  let total = 1;
+  let total = openingBraceBytes;
   for (const { name, value, bytes } of sized.toSorted((a, b) => a.bytes - b.bytes)) {
     total += bytes;
     if (total > dataBytesMax) break;

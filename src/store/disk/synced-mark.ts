@@ -15,9 +15,8 @@ const fileName = 'synced';
 const recordBytes = recordChecksumBytes + 8;
 
 /**
- * The time between two writes of the mark. Each write is a trip to another thread. With one in 10 ms, they took a
- * seventh of the main thread's time. The price: if a server is killed and its disk then loses writes that were synced
- * less than this time before, that is not noticed.
+ * How long a write of the mark is delayed, so that one write covers many batches. At 10 ms, the writes used a seventh of the main thread's
+ * time. The drawback: if a server is killed, recovery cannot detect the loss of batches that were synced within this last interval.
  */
 const intervalMs = 100;
 
@@ -31,8 +30,8 @@ export class SyncedMark {
   readonly #whenIdle: (() => void)[] = [];
   #file: number | undefined;
   #latestNumber = 0;
-  /** The number in the last write that has begun. */
-  #writtenNumber = 0;
+  /** The number in the most recent write, which may still be in progress. */
+  #lastStartedNumber = 0;
   #isWriting = false;
   #timer: NodeJS.Timeout | undefined;
   #failure: Error | undefined;
@@ -52,8 +51,8 @@ export class SyncedMark {
   }
 
   /**
-   * Writes the number soon, on another thread. The kernel blocks a writer while it writes the same page to disk, 0.4 ms
-   * on average under load. Only the newest number stays queued.
+   * Schedules a write of the number, which replaces any number that is still waiting. The write is asynchronous, because the kernel blocks
+   * it while flushing the same page to disk: 0.4 ms on average under load.
    */
   write(batchNumber: number): void {
     if (this.#failure !== undefined) throw this.#failure;
@@ -64,29 +63,31 @@ export class SyncedMark {
 
   readonly #onTimer = (): void => {
     this.#timer = undefined;
-    if (this.#file !== undefined) this.#startWrite(this.#file);
+    if (this.#file !== undefined) this.#startWriteIfBehind(this.#file);
   };
 
   /** The first write is synced, because lost writes go unnoticed if the file is missing. */
   #writeFirst(): void {
     this.#file = openSync(join(this.#directory, fileName), this.numberAtStartup === undefined ? 'w' : 'r+');
+    this.#lastStartedNumber = this.#latestNumber;
     writeSync(this.#file, this.#encodeLatest(), 0, recordBytes, 0);
     this.#syncFile(this.#file);
   }
 
-  #startWrite(file: number): void {
-    if (this.#isWriting || this.#latestNumber === this.#writtenNumber) return;
+  #startWriteIfBehind(file: number): void {
+    if (this.#isWriting || this.#latestNumber === this.#lastStartedNumber) return;
     this.#isWriting = true;
+    this.#lastStartedNumber = this.#latestNumber;
     write(file, this.#encodeLatest(), 0, recordBytes, 0, (error) => {
       this.#isWriting = false;
-      if (error === null) this.#startWrite(file);
+      // If a newer number has arrived meanwhile, this starts another write and sets `#isWriting` again.
+      if (error === null) this.#startWriteIfBehind(file);
       else this.#failure = error;
       if (!this.#isWriting) for (const resolve of this.#whenIdle.splice(0)) resolve();
     });
   }
 
   #encodeLatest(): Buffer {
-    this.#writtenNumber = this.#latestNumber;
     writeSafeInteger(this.#record, this.#latestNumber, recordChecksumBytes);
     writeChecksum(fileName, this.#record);
     return this.#record;
@@ -102,7 +103,7 @@ export class SyncedMark {
   async close(): Promise<void> {
     const file = this.#file;
     if (file === undefined) return;
-    this.#startWrite(file);
+    this.#startWriteIfBehind(file);
     if (this.#isWriting) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     clearTimeout(this.#timer);
     this.#file = undefined;

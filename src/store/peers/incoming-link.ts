@@ -1,6 +1,7 @@
 /**
  * The receiving end of a connection between servers. The first frame, the hello, identifies the peer and what the link carries:
- * messages, stream packets, or one snapshot (`bulk`). An empty frame is a ping or an acknowledgement.
+ * messages, stream packets, or one snapshot (`bulk`). An empty frame from the peer is a ping. This server sends an empty frame to answer a
+ * ping (a pong), to accept the hello, and to acknowledge a complete snapshot.
  */
 import type { TLSSocket } from 'node:tls';
 import { errorMessage } from '../../lib/values/index.ts';
@@ -11,9 +12,10 @@ import { decodeFrame, encodeFrame, isProtocolError, protocolError } from './peer
 import type { PeerFrame, PeerHello } from './peer-codec.ts';
 import type { PeerAddress, PeerBatch, PeerEvents, SnapshotStreamPart } from './types.ts';
 
-/** How long a refused peer has to read the reason before its socket is destroyed. */
-const refusalReadMs = 1_000;
+/** How long the peer has to read the last frame, such as a refusal, before its socket is destroyed. */
+const lastFrameReadMs = 1_000;
 
+/** A peer pings every two seconds. If this many bytes of pongs are still queued, it is not reading at all. */
 const unreadPongBytesMax = helloBytesMax * 16;
 
 export interface IncomingLinkOwner {
@@ -24,7 +26,7 @@ export interface IncomingLinkOwner {
   warn(fields: object, message: string): void;
 }
 
-/** A link that a peer has opened, and on which only the peer speaks. Its certificate has already been verified. */
+/** A link that a peer has opened, and on which only the peer sends data. Its certificate has already been verified. */
 export class IncomingLink {
   readonly #options: LinkOptions;
   readonly #times: PeerTimes;
@@ -97,8 +99,9 @@ export class IncomingLink {
         const frame = decodeFrame(bytes);
         if (this.#hello === undefined || this.#peer === undefined) this.#handleHello(frame);
         else this.#handleFrame(frame, this.#hello, this.#peer);
-        // The frame may have changed who is a member, and so closed this link.
+        // Handling the frame may have closed this link: by refusing the hello, or by changing the membership.
         if (this.#isClosing || this.#socket.destroyed) return;
+        // After an accepted hello, a snapshot's link is read by `#receiveSnapshot` instead.
         if (this.bulk && this.#peer !== undefined) return this.#startSnapshot(this.#peer);
       }
     } catch (error) {
@@ -128,6 +131,7 @@ export class IncomingLink {
     }
   }
 
+  /** Replaces the deadline. Incoming data restarts it. */
   #failAfterSilence(silenceMs: number): void {
     clearTimeout(this.#deadline);
     this.#deadline = setTimeout(
@@ -156,14 +160,13 @@ export class IncomingLink {
       this.#events.received(peer.id, incarnation, frame.batch);
     } else if (frame.kind === 'empty') {
       this.#socket.write(encodeFrame({ kind: 'empty' }));
-      // A peer pings every two seconds. If this many answers are unread, it does not read at all.
       if (this.#socket.writableLength > unreadPongBytesMax) throw protocolError('the peer is not reading');
     } else {
       throw protocolError(`unexpected frame of kind ${frame.kind}`);
     }
   }
 
-  /** Answers pings in advance, because on a slow link a ping can queue behind stream data until its sender times out. */
+  /** Sends pongs unasked while stream data arrives. On a slow link, the ping could queue behind that data until the peer times out. */
   #sendEarlyPong(): void {
     const nowMs = performance.now();
     if (nowMs - this.#lastEarlyPongAtMs < this.#times.pingEvery / 2) return;
@@ -188,47 +191,48 @@ export class IncomingLink {
     this.#receiveSnapshot(peer).catch((error: unknown) => this.#fail(error));
   }
 
-  /** Takes one part at a time. What is not read yet fills the socket, so the sender has to wait. */
+  /** Delivers one part at a time. Meanwhile, unread data fills the socket's buffer, so the sender has to wait. */
   async #receiveSnapshot(peer: PeerAddress): Promise<void> {
     const socket = this.#socket;
-    let progress = await this.#deliverParts(peer);
-    if (progress !== 'more') return;
+    // Some parts may have arrived together with the hello.
+    let progress = await this.#deliverBufferedParts(peer);
+    if (progress === 'closed') return;
     for await (const chunk of socket.iterator({ destroyOnReturn: false })) {
       this.#deadline.refresh();
       this.#frames.push(chunk as Buffer);
-      progress = await this.#deliverParts(peer);
-      if (progress !== 'more') return;
+      progress = await this.#deliverBufferedParts(peer);
+      if (progress === 'closed') return;
     }
   }
 
-  /** Takes every frame that has arrived completely. 'over' means that the stream has ended, whether complete or not. */
-  async #deliverParts(peer: PeerAddress): Promise<'more' | 'over'> {
+  /** Delivers every part that has arrived completely. The link closes after the last part, a refusal or a lost connection. */
+  async #deliverBufferedParts(peer: PeerAddress): Promise<'needs_data' | 'closed'> {
     for (let bytes = this.#frames.next(); bytes !== undefined; bytes = this.#frames.next()) {
       const frame = decodeFrame(bytes);
       if (frame.kind !== 'chunk') throw protocolError(`unexpected frame of kind ${frame.kind} in a snapshot`);
-      const { stream } = frame;
+      const snapshotPart = frame.stream;
       // The time that this server's own disk needs must not count as the sender's silence.
       clearTimeout(this.#deadline);
-      const refusal = await this.#deliverPart(stream, peer);
-      if (this.#socket.destroyed) return 'over';
+      const refusal = await this.#deliverPart(snapshotPart, peer);
+      if (this.#socket.destroyed) return 'closed';
       this.#failAfterSilence(this.#times.snapshotStallMax);
       if (refusal !== undefined) {
-        this.#closeWith({ kind: 'snapshot_refused', point: stream.point, reason: refusal });
+        this.#closeWith({ kind: 'snapshot_refused', point: snapshotPart.point, reason: refusal });
         this.#warn(refusal, 'refused a snapshot');
-        return 'over';
+        return 'closed';
       }
-      if (stream.part.last) {
+      if (snapshotPart.part.last) {
         this.#closeWith({ kind: 'empty' });
-        return 'over';
+        return 'closed';
       }
     }
-    return 'more';
+    return 'needs_data';
   }
 
   /** Returns why the server refuses the part, or undefined if it has taken the part. */
-  async #deliverPart(stream: SnapshotStreamPart, peer: PeerAddress): Promise<string | undefined> {
+  async #deliverPart(snapshotPart: SnapshotStreamPart, peer: PeerAddress): Promise<string | undefined> {
     try {
-      await this.#events.snapshotPart(peer.id, stream);
+      await this.#events.snapshotPart(peer.id, snapshotPart);
       return undefined;
     } catch (error) {
       return errorMessage(error);
@@ -243,7 +247,7 @@ export class IncomingLink {
     const socket = this.#socket;
     this.#isClosing = true;
     clearTimeout(this.#deadline);
-    this.#deadline = setTimeout(() => socket.destroy(), refusalReadMs);
+    this.#deadline = setTimeout(() => socket.destroy(), lastFrameReadMs);
     socket.end(encodeFrame(frame));
     socket.on('data', () => undefined);
     socket.resume();

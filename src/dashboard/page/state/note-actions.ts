@@ -2,7 +2,7 @@
 import type { Action, IncidentRow } from '../../models/index.ts';
 
 const hourMs = 3600 * 1000;
-const spans = [
+const snoozeDurations = [
   { text: '1 hour', ms: hourMs },
   { text: '8 hours', ms: 8 * hourMs },
   { text: '3 days', ms: 72 * hourMs },
@@ -16,21 +16,22 @@ export const repliesTo = (
   const isOnIt = viewerNote?.isOnIt === true;
   // Claims and snoozes are both stored as the viewer's note. The dialog fills in `text` and the snooze duration, `forMs`.
   const request = { name: 'note', incident, text: viewerNote?.text ?? '', forMs: 0 } as const;
-  const text = { label: 'Note (optional)', isNeeded: false };
+  const textField = { label: 'Note (optional)', isNeeded: false };
   const claim: Action = {
     request: { ...request, isOnIt: true },
+    // A claim replaces the viewer's note, so it carries over an earlier snooze.
     ...(viewerNote?.snoozedUntilMs !== undefined && { snoozedUntilMs: viewerNote.snoozedUntilMs }),
     label: 'I’m on it',
     question: 'Everyone who views this cluster will see that you are handling this incident.',
-    text,
+    text: textField,
     isFinal: false,
   };
   const snooze: Action = {
     request: { ...request, isOnIt },
     label: 'Snooze',
     question: 'While snoozed, the incident moves to the end of the list and is not counted, for all viewers.',
-    text,
-    spans,
+    text: textField,
+    spans: snoozeDurations,
     isFinal: false,
   };
   const removeNote: Action = {
@@ -39,5 +40,7 @@ export const repliesTo = (
     question: 'This removes your note, your claim and your snooze from the incident.',
     isFinal: false,
   };
-  return [...(isOnIt ? [] : [claim]), snooze, ...(viewerNote === undefined ? [] : [removeNote])];
+  const actions = isOnIt ? [snooze] : [claim, snooze];
+  if (viewerNote !== undefined) actions.push(removeNote);
+  return actions;
 };

@@ -1,8 +1,4 @@
-/**
- * The Incidents page: current incidents, when they started, which nodes they block, and what to do.
- *
- * In the view, `calm` counts what is healthy or in progress, and `unseen` lists the data that could not be read.
- */
+/** The Incidents page: current incidents, when they started, which nodes they block, and what to do. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { IncidentRow, NowView } from '../../models/index.ts';
@@ -22,25 +18,23 @@ export function ActiveIncidentsPage(): JSX.Element {
   const [visibleRows, onWindowChange] = useState(initialRowRange);
   const shown = useTopic({ kind: 'now', window: visibleRows });
   const { serverConnection, clusterConnection } = useConnections();
-  const { approvals: pendingApprovals = 0, areas = [] } = useViewer() ?? {};
-  // Approvals normally appear on the home page. Show them here only if that page is not among the `areas` that the viewer may open.
-  const approvals = areas.includes('home') ? 0 : pendingApprovals;
+  const viewer = useViewer();
+  // Approvals normally appear on the home page. They are shown here only to a viewer who may not open that page.
+  const showsApprovals = viewer !== undefined && !viewer.areas.includes('home');
+  const approvalCount = showsApprovals ? viewer.approvals : 0;
   // The data is current only if the browser reaches the dashboard's server, and that server reaches the cluster.
   const isLive = serverConnection.kind !== 'away' && clusterConnection.kind === 'live';
   return (
     <WhenLoaded shown={shown} title="Incidents">
-      {({ incidents, snoozed: snoozedCount, past, calm, unseen }) => (
+      {({ incidents, snoozed: snoozedCount, past, calm: healthyCounts, unseen }) => (
         <>
-          {(incidents.total === snoozedCount && approvals === 0) || !isLive ? (
-            <AllClear calm={calm} isLive={isLive} />
-          ) : (
-            <header class="summary">
-              <Heading title={countText(incidents.total - snoozedCount)}>
-                {countText(incidents.total - snoozedCount)}
-              </Heading>
-              {snoozedCount > 0 && <p class="note">{snoozedCount} more snoozed, at the end of the list</p>}
-            </header>
-          )}
+          <Banner
+            isLive={isLive}
+            attentionCount={incidents.total - snoozedCount}
+            snoozedCount={snoozedCount}
+            approvalCount={approvalCount}
+            healthyCounts={healthyCounts}
+          />
           <MissingDataNotice reasons={unseen} />
           {incidents.total > 0 && (
             <>
@@ -53,15 +47,15 @@ export function ActiveIncidentsPage(): JSX.Element {
               />
               {isLive && (
                 <p class="rest">
-                  <HealthySummary calm={calm} />
+                  <HealthySummary counts={healthyCounts} />
                 </p>
               )}
             </>
           )}
-          {approvals > 0 && (
+          {approvalCount > 0 && (
             <section>
               <h2>Waiting for your approval</h2>
-              <OwnApprovals count={approvals} />
+              <OwnApprovals count={approvalCount} />
             </section>
           )}
           {past.length > 0 && (
@@ -80,36 +74,75 @@ export function ActiveIncidentsPage(): JSX.Element {
   );
 }
 
-const countText = (count: number): string =>
-  count === 1
-    ? '1 incident needs attention'
-    : `${count === 0 ? 'No' : count.toLocaleString('en')} incidents need attention`;
+/** How many nodes and servers are healthy, and how many runs and waits are in progress. */
+type HealthyCounts = NowView['calm'];
 
-/** The banner when no incident needs attention. While disconnected (`isLive` is false), it reports the status as unknown. */
-const AllClear = ({ calm, isLive }: Pick<NowView, 'calm'> & { readonly isLive: boolean }): JSX.Element => (
-  <div class="calm">
-    <StatusIcon sign={isLive ? 'good' : 'caution'} />
-    <Heading title={isLive ? 'Nothing needs attention' : 'Status unknown'}>
-      {isLive ? 'Nothing needs attention' : 'The current status is unknown'}
-    </Heading>
-    {isLive && (
-      <p>
-        <HealthySummary calm={calm} />
-      </p>
-    )}
-  </div>
-);
+interface BannerProps {
+  readonly isLive: boolean;
+  /** The active incidents that are not snoozed. */
+  readonly attentionCount: number;
+  readonly snoozedCount: number;
+  readonly approvalCount: number;
+  readonly healthyCounts: HealthyCounts;
+}
 
-/** '3 nodes and 1 server healthy.', or no sentence if all counts are zero. */
-const countsText = (counts: Readonly<Record<string, number>>, status: string): readonly string[] => {
-  const parts = Object.entries(counts).flatMap(([noun, count]) => (count > 0 ? [plural(count, noun)] : []));
-  return parts.length === 0 ? [] : [`${listText(parts)} ${status}.`];
+const Banner = ({
+  isLive,
+  attentionCount,
+  snoozedCount,
+  approvalCount,
+  healthyCounts,
+}: BannerProps): JSX.Element => {
+  if (!isLive)
+    return (
+      <div class="calm">
+        <StatusIcon sign="caution" />
+        <Heading title="Status unknown">The current status is unknown</Heading>
+      </div>
+    );
+  if (attentionCount === 0 && approvalCount === 0)
+    return (
+      <div class="calm">
+        <StatusIcon sign="good" />
+        <Heading title="Nothing needs attention">Nothing needs attention</Heading>
+        <p>
+          <HealthySummary counts={healthyCounts} />
+        </p>
+      </div>
+    );
+  const title = attentionText(attentionCount);
+  return (
+    <header class="summary">
+      <Heading title={title}>{title}</Heading>
+      {snoozedCount > 0 && <p class="note">{snoozedCount} more snoozed, at the end of the list</p>}
+    </header>
+  );
 };
 
-const HealthySummary = ({ calm }: Pick<NowView, 'calm'>): JSX.Element | null => {
+const attentionText = (count: number): string => {
+  if (count === 0) return 'No incidents need attention';
+  if (count === 1) return '1 incident needs attention';
+  return `${count.toLocaleString('en')} incidents need attention`;
+};
+
+/** Such as '3 nodes and 1 server healthy.' Undefined if all counts are zero. */
+const countsSentence = (
+  countByNoun: Readonly<Record<string, number>>,
+  status: string,
+): string | undefined => {
+  const parts = Object.entries(countByNoun)
+    .filter(([, count]) => count > 0)
+    .map(([noun, count]) => plural(count, noun));
+  return parts.length === 0 ? undefined : `${listText(parts)} ${status}.`;
+};
+
+const HealthySummary = ({ counts }: { readonly counts: HealthyCounts }): JSX.Element | null => {
   const sentences = [
-    ...countsText({ node: calm.nodes, server: calm.servers }, 'healthy'),
-    ...countsText({ 'Puppet run': calm.runs, 'plan run': calm.plans, wait: calm.waits }, 'in progress'),
-  ];
+    countsSentence({ node: counts.nodes, server: counts.servers }, 'healthy'),
+    countsSentence(
+      { 'Puppet run': counts.runs, 'plan run': counts.plans, wait: counts.waits },
+      'in progress',
+    ),
+  ].filter((sentence) => sentence !== undefined);
   return sentences.length === 0 ? null : <>{sentences.join(' ')}</>;
 };

@@ -11,7 +11,7 @@ import type { StoreClient } from '../runtime/store-client.ts';
 /** A relay that is connected answers within a second, unless it has to ask its Puppet server. */
 const answerWithinMs = 10_000;
 const pollEachMs = 100;
-/** For each task. An offline node delays the run by `answerWithinMs`. */
+/** How many nodes are tried for each task. Each offline one delays the run by `answerWithinMs`. */
 const nodesAskedMax = 3;
 
 /** Asks the first targets of each task in the plan, until one answers. Tasks without an answer are omitted. */
@@ -38,16 +38,18 @@ export function* currentTasks(
 
 /** Declaring the key is the question, and the node resolves it. Undefined if the node does not describe the task in time. */
 function* askNode(store: StoreClient, actor: Actor, key: string): Coroutine<TaskDescription | undefined> {
-  const asked = yield* store.write(actor, [
+  const declaration = yield* store.write(actor, [
     { kind: 'declare', key, preconditions: {}, renew: true, deadlineMs: answerWithinMs, tied: false },
   ]);
-  if (asked.kind !== 'written') return undefined;
+  if (declaration.kind !== 'written') return undefined;
   let [answer] = yield* store.list(key);
+  // The loop ends at the future's deadline at the latest, when the store rejects it.
   while (answer?.state === 'pending') {
     yield* sleep(pollEachMs);
     [answer] = yield* store.list(key);
   }
   yield* store.write(actor, [{ kind: 'delete', key, preconditions: {} }]);
-  const read = answer?.value === undefined ? undefined : readTaskAnswer(answer.value);
-  return read?.ok === true ? read.value.task : undefined;
+  if (answer?.value === undefined) return undefined;
+  const parsed = readTaskAnswer(answer.value);
+  return parsed.ok ? parsed.value.task : undefined;
 }

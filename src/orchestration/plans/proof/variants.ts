@@ -2,20 +2,22 @@
  * Checks a plan before it is published, for all parameter values that a requester (a user who starts it) could choose.
  *
  * The plan is first compiled with a placeholder for each such parameter, while hooks check how each step uses them. A check may need the
- * actual value of a parameter whose type lists its values, as an Enum does. It then names the parameter in `review.splitOn`, and the plan
+ * actual value of a parameter whose type lists its values, as an Enum does. The proof then splits on that parameter: the plan
  * is compiled again for each value. Each resulting compilation is a variant.
  */
 import { bypassProblem } from '../approvals/rule.ts';
 import { compilePlan } from '../language/compile.ts';
+import type { CompiledPlan } from '../language/compile.ts';
 import type { SelectedNodes, MissingSelectorData } from '../language/nodes.ts';
 import type { YamlPart } from '../language/parts.ts';
-import type { PlanSources } from '../language/plan-reader.ts';
+import type { PlanSources, ReaderHooks } from '../language/plan-reader.ts';
 import type { PlanProblem } from '../language/problems.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import type { Plan, Step } from '../plan.ts';
-import type { KnownTask } from '../tasks/tasks.ts';
-import { stepsStartableWithout } from './approval-paths.ts';
+import type { KnownTask, TaskParameter } from '../tasks/tasks.ts';
+import { unguardedStepMessage, withGuards } from './approval-guards.ts';
+import type { GuardedStep } from './approval-guards.ts';
 import { withDefaultApprovalRule } from './controls.ts';
 import type { Domain } from './domains.ts';
 import { reviewedStep } from './keyword-rules.ts';
@@ -36,7 +38,7 @@ export interface PlanToProve {
   readonly domains: ReadonlyMap<string, Domain>;
   /** Whether the publisher has restricted the nodes that the plan may use. */
   readonly limitsNodes: boolean;
-  /** The nodes that a step with these selectors has at most. */
+  /** All nodes that a step with these selectors could target. */
   readonly select: (selectors: readonly string[]) => SelectedNodes;
 }
 
@@ -63,161 +65,183 @@ export interface Variants {
   readonly uses: Map<string, Set<string>>;
 }
 
+/** The parameters that have an actual value in a variant, instead of a placeholder. */
+type ChosenValues = ReadonlyMap<string, ParameterValue>;
+
 const variantsMax = 1024;
 
 const noSecretsMessage =
   'a published plan cannot pass sensitive parameters, because it is stored unencrypted: have the task read a file on the node, or get the value of a future';
 
-/** Makes the task's parameters accept placeholders. Their types are checked later, when a request has the real values. */
-const acceptingPlaceholders = (task: KnownTask): KnownTask => {
-  if (task.facts.parameters === undefined) return task;
-  const parameters = [...task.facts.parameters].map(([name, parameter]) => {
-    const take = (value: ParameterValue): ParameterValue | undefined =>
-      hasPlaceholder(value) ? value : parameter.type.take(value);
-    return [name, { ...parameter, type: { ...parameter.type, take } }] as const;
-  });
-  return { ...task, facts: { ...task.facts, parameters: new Map(parameters) } };
-};
-
-/** Each step is compiled with a single dummy target, so any percentage would round down to 0. It is replaced with 1. */
-const withAbsoluteMaxFailures = (step: YamlPart): YamlPart => {
-  const tolerated = step.field('max_failures')?.value;
-  return typeof tolerated === 'string' && /^0*[1-9]\d? ?%$|^100 ?%$/.test(tolerated.trim())
-    ? step.copyWith({ value: { ...(step.value as object), max_failures: 1 } })
-    : step;
-};
-
-/** Returns the approvals that guard each step, and reports steps that can start without the approval above them. */
-const approvalsOf = (
-  steps: readonly Step[],
-  report: (step: Step, message: string) => void,
-): readonly (readonly string[])[] => {
-  const approvals = steps.filter(({ work }) => work.kind === 'approve');
-  const unguarded = new Map(approvals.map((approval) => [approval, stepsStartableWithout(approval, steps)]));
-  let latestApproval: Step | undefined;
-  return steps.map((step) => {
-    const guards = approvals.filter(
-      (approval) => approval !== step && unguarded.get(approval)?.has(step.name) === false,
-    );
-    if (step.work.kind === 'approve') latestApproval = step;
-    else if (latestApproval !== undefined && !guards.includes(latestApproval)) {
-      const fix =
-        latestApproval.when.length > 0 || latestApproval.catchErrors
-          ? 'remove when and catch_errors from the approval and its sub-plan'
-          : `add ${latestApproval.name.split('.')[0] ?? ''} to the step's require`;
-      report(
-        step,
-        `can run although ${latestApproval.name} was not approved: ${fix}, or move the step above the approval`,
-      );
+/** Compiles and checks every variant, starting with the one that has only placeholders. */
+export const variantsOf = (planToProve: PlanToProve): Variants => {
+  const results: Variants = { plans: [], problems: [], wanted: [], handovers: [], uses: new Map() };
+  const queue: ChosenValues[] = [new Map()];
+  let variantCount = 1;
+  // A split appends to the queue, and the loop also visits those entries.
+  for (const chosenValues of queue) {
+    const variant = new Variant(planToProve, chosenValues, results);
+    const compiled = variant.compile();
+    const splitParameter = variant.findings.splitOn;
+    if (splitParameter === undefined) {
+      variant.checkAndRecord(compiled);
+      continue;
     }
-    return guards.map(({ name }) => name);
-  });
+    // This variant is replaced by one for each choice.
+    const choices = planToProve.domains.get(splitParameter)?.choices ?? [];
+    variantCount += choices.length - 1;
+    // If the plan's own text looks like a placeholder, no chosen value replaces it, and the same split is requested again.
+    const wouldSplitForever = chosenValues.has(splitParameter);
+    if (variantCount > variantsMax || wouldSplitForever) {
+      const names = [...chosenValues.keys(), splitParameter].join(', ');
+      const message = `the parameters ${names} have more than ${variantsMax} combinations, which is too many to check: publish the plan with fixed values for some of them`;
+      results.problems.push({ file: planToProve.file, message });
+      break;
+    }
+    for (const choice of choices) queue.push(new Map([...chosenValues, [splitParameter, choice]]));
+  }
+  return results;
 };
 
 /**
- * Compiles one variant into `found`. If it depends on a parameter with listed values, returns that name so that the caller splits
- * on it.
+ * One compilation of the plan, which adds to the results of all variants.
+ *
+ * Each step is compiled with a dummy target of its own instead of its nodes. If steps shared targets, the compiler would drop some
+ * dependencies between them as redundant, and the check of approvals needs them all. The dummy target also identifies the compiled step.
  */
-const compileVariant = (
-  planToProve: PlanToProve,
-  chosenValues: ReadonlyMap<string, ParameterValue>,
-  found: Variants,
-): string | undefined => {
-  const { sources, domains } = planToProve;
-  const review = new ProofFindings(domains, planToProve.limitsNodes);
-  const selectionByDummyTarget = new Map<string, Selection>();
-  /** Each step's location in its file. */
-  const locationByDummyTarget = new Map<string, YamlPart>();
-  const placeholders = [...domains.keys()].map((name) => [name, placeholderOf(name)] as const);
-  const task: PlanSources['task'] = (name) => {
-    const known = sources.task?.(name) ?? `there is no task ${name}`;
-    return typeof known === 'string' ? known : acceptingPlaceholders(known);
-  };
-  const compiled = compilePlan({ ...sources, task }, planToProve.name, {
-    parameters: { ...Object.fromEntries([...placeholders, ...chosenValues]), ...planToProve.fixed },
-    nodes: [],
-    hooks: {
-      isUnknown: hasPlaceholder,
-      // Called with each step's YAML, before it is parsed.
-      step: (step) => {
-        for (const [keyword, { raw }] of step.fields())
-          for (const name of parametersIn(raw))
-            found.uses.set(name, (found.uses.get(name) ?? new Set()).add(keyword));
-        return withAbsoluteMaxFailures(reviewedStep(step, review));
-      },
-      // Called with each step after it is parsed.
-      draft: (step, draft) => {
-        locationByDummyTarget.set(draft.targets[0] ?? '', step);
-        checkWork(step, draft, review);
-      },
-      // Replace each step's nodes with a dummy target of its own. If steps shared targets, the compiler would drop some dependencies
-      // between them as redundant, and `approvalsOf` needs them all.
-      select: (selectors) => {
-        const selected = planToProve.select(selectors);
-        if (!selected.ok) return selected;
-        const target = `target${selectionByDummyTarget.size}`;
-        selectionByDummyTarget.set(target, { selectors, nodes: selected.nodes });
-        return { ...selected, nodes: [target] };
-      },
-    },
-  });
-  if (review.splitOn !== undefined) return review.splitOn;
-  const values = [...chosenValues].map(([name, value]) => `${name}=${jsonText(value)}`).join(', ');
-  /** Reports each problem once, with the values of the first variant that has it. */
-  const addProblem = (problem: PlanProblem): void => {
-    const message = withReadablePlaceholders(problem.message);
-    const isKnown = found.problems.some(
-      (reported) =>
-        reported.line === problem.line &&
-        reported.file === problem.file &&
-        reported.message.startsWith(message),
-    );
-    const example = values === '' || problem.isWarning === true ? '' : ` (with ${values})`;
-    if (!isKnown) found.problems.push({ ...problem, message: message + example });
-  };
-  for (const problem of compiled.ok ? compiled.warnings : compiled.problems) addProblem(problem);
-  if (!compiled.ok) {
-    found.wanted.push(...compiled.wanted);
-    return undefined;
+class Variant {
+  readonly findings: ProofFindings;
+  readonly #planToProve: PlanToProve;
+  readonly #chosenValues: ChosenValues;
+  readonly #results: Variants;
+  readonly #selectionByDummyTarget = new Map<string, Selection>();
+  readonly #yamlByDummyTarget = new Map<string, YamlPart>();
+
+  constructor(planToProve: PlanToProve, chosenValues: ChosenValues, results: Variants) {
+    this.findings = new ProofFindings(planToProve.domains, planToProve.limitsNodes);
+    this.#planToProve = planToProve;
+    this.#chosenValues = chosenValues;
+    this.#results = results;
   }
-  if (compiled.secrets.size > 0) addProblem({ file: planToProve.file, message: noSecretsMessage });
-  const plan = { ...compiled.plan, steps: compiled.plan.steps.map(withDefaultApprovalRule) };
-  const bypass = bypassProblem({ plan, skip: [] });
-  if (bypass !== undefined) addProblem({ file: planToProve.file, message: bypass });
-  const approvals = approvalsOf(plan.steps, ({ name, line, targets }, message) =>
-    addProblem({
-      file: locationByDummyTarget.get(targets[0] ?? '')?.file ?? planToProve.file,
-      line,
-      message: `step ${name}: ${message}`,
-    }),
-  );
-  const steps = plan.steps.map((step, at) => ({
-    step,
-    approvals: approvals[at] ?? [],
-    ...(selectionByDummyTarget.get(step.targets[0] ?? '') ?? { selectors: [], nodes: [] }),
-  }));
-  found.plans.push({ plan, steps });
-  found.handovers.push(...review.handovers);
-  return undefined;
+
+  compile(): CompiledPlan {
+    const { sources, domains, fixed } = this.#planToProve;
+    const placeholders = [...domains.keys()].map((name) => [name, placeholderOf(name)] as const);
+    // A chosen value overrides the parameter's placeholder.
+    const parameters = { ...Object.fromEntries([...placeholders, ...this.#chosenValues]), ...fixed };
+    const task: PlanSources['task'] = (name) => {
+      const taskOrProblem = sources.task?.(name) ?? `there is no task ${name}`;
+      return typeof taskOrProblem === 'string' ? taskOrProblem : acceptingPlaceholders(taskOrProblem);
+    };
+    const hooks: ReaderHooks = {
+      isUnknown: hasPlaceholder,
+      // Called before each step is parsed. Returns the YAML to parse instead.
+      step: (yaml) => {
+        this.#recordParameterUses(yaml);
+        return withAbsoluteMaxFailures(reviewedStep(yaml, this.findings));
+      },
+      // Called after each step is parsed.
+      draft: (yaml, parsedStep) => {
+        this.#yamlByDummyTarget.set(dummyTargetOf(parsedStep), yaml);
+        checkWork(yaml, parsedStep, this.findings);
+      },
+      select: (selectors) => this.#assignDummyTarget(selectors),
+    };
+    return compilePlan({ ...sources, task }, this.#planToProve.name, { parameters, nodes: [], hooks });
+  }
+
+  #recordParameterUses(step: YamlPart): void {
+    const { uses } = this.#results;
+    for (const [keyword, { raw }] of step.fields())
+      for (const parameter of parametersIn(raw)) {
+        const keywords = uses.get(parameter) ?? new Set<string>();
+        keywords.add(keyword);
+        uses.set(parameter, keywords);
+      }
+  }
+
+  #assignDummyTarget(selectors: readonly string[]): SelectedNodes {
+    const selected = this.#planToProve.select(selectors);
+    if (!selected.ok) return selected;
+    const target = `target${this.#selectionByDummyTarget.size}`;
+    this.#selectionByDummyTarget.set(target, { selectors, nodes: selected.nodes });
+    return { ...selected, nodes: [target] };
+  }
+
+  /** Checks the compiled plan's secrets and approvals, and adds the plan and its problems to the results. */
+  checkAndRecord(compiled: CompiledPlan): void {
+    if (!compiled.ok) {
+      for (const problem of compiled.problems) this.#report(problem);
+      this.#results.wanted.push(...compiled.wanted);
+      return;
+    }
+    const { file } = this.#planToProve;
+    for (const warning of compiled.warnings) this.#report(warning);
+    if (compiled.secrets.size > 0) this.#report({ file, message: noSecretsMessage });
+
+    const plan = { ...compiled.plan, steps: compiled.plan.steps.map(withDefaultApprovalRule) };
+    const bypass = bypassProblem({ plan, skip: [] });
+    if (bypass !== undefined) this.#report({ file, message: bypass });
+    // A step's guards are the approvals without which it cannot start.
+    const guardedSteps = withGuards(plan.steps);
+    this.#reportUnguardedSteps(guardedSteps);
+
+    const steps = guardedSteps.map(({ step, guards }): VariantStep => {
+      const selection = this.#selectionByDummyTarget.get(dummyTargetOf(step)) ?? { selectors: [], nodes: [] };
+      return { step, approvals: guards.map(({ name }) => name), ...selection };
+    });
+    this.#results.plans.push({ plan, steps });
+    this.#results.handovers.push(...this.findings.handovers);
+  }
+
+  /** Reports each step that can start without the nearest approval above it in the plan. */
+  #reportUnguardedSteps(steps: readonly GuardedStep[]): void {
+    let approvalAbove: Step | undefined;
+    for (const { step, guards } of steps) {
+      if (step.work.kind === 'approve') approvalAbove = step;
+      else if (approvalAbove !== undefined && !guards.includes(approvalAbove)) {
+        const file = this.#yamlByDummyTarget.get(dummyTargetOf(step))?.file ?? this.#planToProve.file;
+        this.#report({ file, line: step.line, message: unguardedStepMessage(step, approvalAbove) });
+      }
+    }
+  }
+
+  /** Reports each problem once. An error's message ends with the values of the first variant that has it, as in `(with size=2)`. */
+  #report(problem: PlanProblem): void {
+    const { problems } = this.#results;
+    const message = withReadablePlaceholders(problem.message);
+    const isDuplicate = problems.some(
+      (earlier) =>
+        earlier.line === problem.line && earlier.file === problem.file && earlier.message.startsWith(message),
+    );
+    if (isDuplicate) return;
+    const values = [...this.#chosenValues].map(([name, value]) => `${name}=${jsonText(value)}`);
+    const showsValues = values.length > 0 && problem.isWarning !== true;
+    problems.push({ ...problem, message: showsValues ? `${message} (with ${values.join(', ')})` : message });
+  }
+}
+
+/** Empty for a step without targets, such as an approval. */
+const dummyTargetOf = ({ targets }: Pick<Step, 'targets'>): string => targets[0] ?? '';
+
+/** Makes the task's parameters accept placeholders. Their types are checked later, when a request has the real values. */
+const acceptingPlaceholders = (task: KnownTask): KnownTask => {
+  if (task.facts.parameters === undefined) return task;
+  const parameters = new Map<string, TaskParameter>();
+  for (const [name, parameter] of task.facts.parameters) {
+    const convertUnlessPlaceholder = (value: ParameterValue): ParameterValue | undefined =>
+      hasPlaceholder(value) ? value : parameter.type.take(value);
+    parameters.set(name, { ...parameter, type: { ...parameter.type, take: convertUnlessPlaceholder } });
+  }
+  return { ...task, facts: { ...task.facts, parameters } };
 };
 
-export const variantsOf = (planToProve: PlanToProve): Variants => {
-  const found: Variants = { plans: [], problems: [], wanted: [], handovers: [], uses: new Map() };
-  const queue: ReadonlyMap<string, ParameterValue>[] = [new Map()];
-  let variantCount = 1;
-  for (const chosenValues of queue) {
-    const name = compileVariant(planToProve, chosenValues, found);
-    if (name === undefined) continue;
-    const choices = planToProve.domains.get(name)?.choices ?? [];
-    variantCount += choices.length - 1;
-    // The second test prevents an endless loop if the plan's own text looks like a placeholder, which no chosen value replaces.
-    if (variantCount > variantsMax || chosenValues.has(name)) {
-      const names = [...chosenValues.keys(), name].join(', ');
-      const message = `the parameters ${names} have more than ${variantsMax} combinations, which is too many to check: publish the plan with fixed values for some of them`;
-      found.problems.push({ file: planToProve.file, message });
-      break;
-    }
-    for (const choice of choices) queue.push(new Map([...chosenValues, [name, choice]]));
-  }
-  return found;
+/** From `1%` to `100%`. */
+const positivePercentage = /^0*[1-9]\d? ?%$|^100 ?%$/;
+
+/** Replaces a percentage in `max_failures` with 1. A percentage of the single dummy target would round down to 0, and tolerate nothing. */
+const withAbsoluteMaxFailures = (step: YamlPart): YamlPart => {
+  const maxFailures = step.field('max_failures')?.value;
+  const isPercentage = typeof maxFailures === 'string' && positivePercentage.test(maxFailures.trim());
+  return isPercentage ? step.copyWith({ value: { ...(step.value as object), max_failures: 1 } }) : step;
 };

@@ -1,7 +1,7 @@
 /**
  * Protects plan runs that use newer features from older servers.
  *
- * A server fails a run with an unknown field, and cancels its orders. A run that requires newer features is therefore stored in an
+ * A server fails any run that has an unknown field, and cancels its orders. A run that requires newer features is therefore stored in an
  * envelope: a run that every server can read, whose description is the real run and whose only step is an approval. A server that
  * lacks one of the features does not open the envelope, and so waits at that step until a newer server leads.
  */
@@ -9,6 +9,8 @@ import type { Plan, PlanRun, Step } from '../plan.ts';
 import { envelopeForms, featureForms, type EnvelopeForm, type Feature } from './features.ts';
 
 const stepName = 'newer_servers';
+/** Distinguishes the envelope's step from a user's step of the same name, because lines in a plan file start at 1. */
+const stepLine = 0;
 const advice = 'This run continues automatically when a newer server becomes leader. Do not answer.';
 /** Introduces the list of required features. It is part of the approval's text, because older servers would refuse a field for it. */
 const requiresLabel = ' It requires: ';
@@ -34,7 +36,7 @@ export const inEnvelope = (
   const newestForm = envelopeForms.findLast((form) => forms.has(form)) ?? 'no_space';
   const step: Step = {
     name: stepName,
-    line: 0,
+    line: stepLine,
     work: { kind: 'approve', text: advice + requiresLabel + requires.join(', ') },
     targets: [],
     require: [],
@@ -48,19 +50,25 @@ export const inEnvelope = (
     catchErrors: false,
   };
   const plan = { name, description: prefixes[newestForm] + runJson, steps: [step], timeoutMs };
-  // The envelope is never a noop run, whose approval would not wait.
+  // `noop` is false even if the real run has it, because a noop run does not wait for approvals.
   return { plan, noop: false, skip: [] };
 };
 
 /** The JSON of the real run. Undefined if the plan is not an envelope, or requires a feature that this version lacks. */
-export const openEnvelope = ({ description = '', steps: [step, ...others] }: Plan): string | undefined => {
-  // No step from a plan file has line 0.
-  if (step?.name !== stepName || step.line !== 0 || others.length > 0) return undefined;
-  if (!requiresOf(step).every((feature) => Object.hasOwn(featureForms, feature))) return undefined;
+export const openEnvelope = ({ description = '', steps }: Plan): string | undefined => {
+  const [step] = steps;
+  if (step === undefined) return undefined;
+  const isEnvelope = steps.length === 1 && step.name === stepName && step.line === stepLine;
+  if (!isEnvelope) return undefined;
+  const supportsAllFeatures = featuresListedIn(step).every((feature) => Object.hasOwn(featureForms, feature));
+  if (!supportsAllFeatures) return undefined;
   const prefix = Object.values(prefixes).find((one) => description.startsWith(`${one}{`));
   return prefix === undefined ? undefined : description.slice(prefix.length);
 };
 
-/** Envelopes of earlier releases have no list. */
-const requiresOf = ({ work }: Step): readonly string[] =>
-  work.kind === 'approve' ? (work.text.split(requiresLabel)[1]?.split(', ') ?? []) : [];
+/** The features that follow `requiresLabel` in the approval's text. Envelopes of earlier releases have no such list. */
+const featuresListedIn = ({ work }: Step): readonly string[] => {
+  if (work.kind !== 'approve') return [];
+  const [, list] = work.text.split(requiresLabel);
+  return list?.split(', ') ?? [];
+};

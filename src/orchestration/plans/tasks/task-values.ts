@@ -1,8 +1,7 @@
 /**
  * Parses the values of a Puppet task's parameters, applies defaults, and checks the types, as Bolt does.
  *
- * A parameter's `type` can test a value (`fits`), convert one (`take`, undefined if that fails), parse text (`ofText`) and describe itself
- * (`what`).
+ * A task may declare a type that cannot be fully checked here. The parameter's `unchecked` then has the reason.
  */
 import { nameSuggestion, forMessage } from '../language/problems.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
@@ -15,56 +14,81 @@ export interface TaskValues {
   /** About values whose type could not be checked. */
   readonly warnings: readonly string[];
   readonly parameters: Readonly<Record<string, ParameterValue>>;
-  /** What only the nodes may read. */
+  /** The values of sensitive parameters, which only the nodes may read. They are not in `parameters`. */
   readonly secrets: Readonly<Record<string, ParameterValue>>;
 }
 
-/** `name=text` on a command line is JSON, unless it is not valid JSON or does not fit the type. */
+/** Reads `name=text` from a command line as JSON or as a string, by type: `80` is 80 for an Integer, and '80' for a String. */
 export const valueOfText = (parameter: TaskParameter | undefined, text: string): ParameterValue => {
   const json = readTaskJson(text);
   if (json === undefined) return text;
   if (parameter === undefined) return json;
-  const { type, unchecked: whyUnchecked } = parameter;
-  // If the type is unknown, 644 could be a port or a file mode, so it stays a string if it can. `name:=644` passes a number.
-  if (whyUnchecked !== undefined) return /^[-\d]/.test(jsonText(json)) ? type.ofText(text) : json;
-  // If neither form fits, prefer the JSON, which may still be convertible, such as 4 to a Float.
-  return type.fits(json) || (!type.fits(text) && json !== null) ? json : text;
+  const { type } = parameter;
+  if (parameter.unchecked !== undefined) {
+    // 644 could be a port or a file mode. `ofText` keeps it a string if the type allows one. Users can force a number with `name:=644`.
+    const isNumber = /^[-\d]/.test(jsonText(json));
+    return isNumber ? type.ofText(text) : json;
+  }
+  if (type.fits(json)) return json;
+  if (type.fits(text)) return text;
+  // Neither form fits. JSON other than null may still be converted later, such as 4 to a Float.
+  return json ?? text;
+};
+
+/** A default also replaces an explicit null. */
+const valueOrDefault = (
+  { byDefault }: TaskParameter,
+  value: ParameterValue | undefined,
+): ParameterValue | undefined => {
+  if (byDefault === undefined) return value;
+  return value ?? byDefault;
+};
+
+/** Converts the value to the parameter's type. Undefined if it does not fit. */
+const convertToType = (parameter: TaskParameter, value: ParameterValue): ParameterValue | undefined => {
+  // A type that cannot be checked may be optional, so null is accepted.
+  if (value === null && parameter.unchecked !== undefined) return null;
+  return parameter.type.take(value);
 };
 
 /** `deferred` lists parameters that get their value from an earlier step when the plan runs. */
 export const taskValues = (
-  { name: task, parameters: declared }: TaskFacts,
-  given: Readonly<Record<string, ParameterValue>>,
+  { name: task, parameters: declarations }: TaskFacts,
+  inputs: Readonly<Record<string, ParameterValue>>,
   deferred: readonly string[] = [],
 ): TaskValues => {
   // A task that declares no parameters in its metadata accepts any.
-  if (declared === undefined) return { problems: [], warnings: [], parameters: given, secrets: {} };
+  if (declarations === undefined) return { problems: [], warnings: [], parameters: inputs, secrets: {} };
   const problems: string[] = [];
   const warnings: string[] = [];
   const parameters: Record<string, ParameterValue> = {};
   const secrets: Record<string, ParameterValue> = {};
-  for (const name of [...Object.keys(given), ...deferred])
-    if (!declared.has(name))
+  for (const name of [...Object.keys(inputs), ...deferred])
+    if (!declarations.has(name))
       problems.push(
-        `the task ${task} has no parameter ${forMessage(name)}: ${nameSuggestion(name, [...declared.keys()])}`,
+        `the task ${task} has no parameter ${forMessage(name)}: ${nameSuggestion(name, [...declarations.keys()])}`,
       );
-  for (const [name, { type, byDefault, isSensitive, unchecked: whyUnchecked }] of declared) {
+
+  for (const [name, parameter] of declarations) {
+    const { type, isSensitive, unchecked: whyUnchecked } = parameter;
     const subject = `the parameter ${name} of ${task}`;
-    const givenValue = Object.hasOwn(given, name) ? given[name] : undefined;
-    // A default also replaces an explicit null.
-    const supplied = byDefault === undefined ? givenValue : (givenValue ?? byDefault);
-    if (supplied === undefined) {
+    const input = Object.hasOwn(inputs, name) ? inputs[name] : undefined;
+    const hasInput = input !== undefined && input !== null;
+    if (hasInput && whyUnchecked !== undefined)
+      warnings.push(`${subject} is not fully checked: ${whyUnchecked}`);
+
+    const value = valueOrDefault(parameter, input);
+    if (value === undefined) {
+      if (type.isOptional || deferred.includes(name)) continue;
       const hint = whyUnchecked === undefined ? '' : ` (${whyUnchecked}; give null if it is optional)`;
-      if (!type.isOptional && !deferred.includes(name))
-        problems.push(`${subject} needs a value: ${type.what}${hint}`);
+      problems.push(`${subject} needs a value: ${type.what}${hint}`);
       continue;
     }
-    // A type that is not understood may be optional, so null is accepted.
-    const value = supplied === null && whyUnchecked !== undefined ? null : type.take(supplied);
-    if (value === undefined) problems.push(`${subject} must be ${type.what}`);
-    else (isSensitive ? secrets : parameters)[name] = value;
-    if (whyUnchecked !== undefined && givenValue !== undefined && givenValue !== null)
-      warnings.push(`${subject} is not fully checked: ${whyUnchecked}`);
+
+    const typedValue = convertToType(parameter, value);
+    if (typedValue === undefined) problems.push(`${subject} must be ${type.what}`);
+    else if (isSensitive) secrets[name] = typedValue;
+    else parameters[name] = typedValue;
   }
   return { problems, warnings, parameters, secrets };
 };

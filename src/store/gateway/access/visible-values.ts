@@ -5,9 +5,8 @@
  * - `get`, `await` and `subscribe` each give the values of the keys that they allow.
  * - `list` gives keys. A page has a key's value only if `get` is also allowed for that key.
  * - `snapshot.save` gives everything, and answers to writes have no values.
- * - A realm with the setting `capped`, such as that of a console's users, gets no sensitive values. Its scopes have `hidesSensitive`.
- * - A rule with `sensitive: false` gives a sensitive value only if it is sealed (encrypted for its readers). Scopes with such rules have
- *   `forSensitive`.
+ * - Some scopes restrict sensitive values further. A `get` or `await` of such a value fails. A subscription to a pattern gets the
+ *   change without the value.
  */
 import { encodeChange, sealedContentType } from '../../../protocol/index.ts';
 import type {
@@ -30,13 +29,22 @@ import {
   type Scope,
 } from '../../../protocol/scopes/index.ts';
 
+/** A realm with the setting `capped`, such as that of a console's users, gets no sensitive values, whatever its policies allow. */
+const isInCappedRealm = (scope: Scope): boolean => scope.hidesSensitive !== undefined;
+
+/** A policy rule with `sensitive: false` gives a sensitive value only if it is sealed (encrypted for its readers). */
+const hasNonSensitiveRules = (scope: Scope): boolean => scope.forSensitive !== undefined;
+
+const restrictsSensitiveValues = (scope: Scope): boolean =>
+  isInCappedRealm(scope) || hasNonSensitiveRules(scope);
+
 /**
- * Removes what the principal may not see from an answer. `requested` is undefined if the answer was filtered before, and only the
- * policies have changed since.
+ * Removes what the principal may not see from the answer to `request`. The request is omitted when an answer is filtered a second time,
+ * because the policies have changed.
  */
-export const withVisibleValues = (body: AnswerBody, scope: Scope, requested?: RequestBody): AnswerBody => {
+export const withVisibleValues = (body: AnswerBody, scope: Scope, request?: RequestBody): AnswerBody => {
   if (body.kind === 'waits') {
-    const pattern = requested?.kind === 'waits' ? requested.pattern : '**';
+    const pattern = request?.kind === 'waits' ? request.pattern : '**';
     return { ...body, page: withVisibleWaits(body.page, pattern, scope) };
   }
   const refusal = sensitiveAnswerRefusal(body, scope);
@@ -50,9 +58,6 @@ export const withVisibleValues = (body: AnswerBody, scope: Scope, requested?: Re
   };
 };
 
-const mayWithhold = (scope: Scope): boolean =>
-  scope.hidesSensitive !== undefined || scope.forSensitive !== undefined;
-
 /** The refusal for a sensitive value that the principal may not read. Undefined if nothing needs to be withheld. */
 const valueRefusal = (future: Future | undefined, verb: KeyVerb, scope: Scope): Refusal | undefined => {
   if (future?.sensitive !== true || future.value === undefined) return undefined;
@@ -63,7 +68,7 @@ const valueRefusal = (future: Future | undefined, verb: KeyVerb, scope: Scope): 
 
 /** The refusal that replaces an answer with a sensitive value which the principal may not read. */
 export const sensitiveAnswerRefusal = (body: AnswerBody, scope: Scope): Refusal | undefined => {
-  if (!mayWithhold(scope)) return undefined;
+  if (!restrictsSensitiveValues(scope)) return undefined;
   if (body.kind === 'got') return valueRefusal(body.future, 'get', scope);
   if (body.kind !== 'awaited') return undefined;
   return body.futures
@@ -81,7 +86,7 @@ export const sensitiveChangeRefusal = (
   isSubscribedByKey: (key: string) => boolean,
 ): Refusal | undefined => {
   // Capped realms have no relays, so their subscriptions can continue.
-  if (scope.hidesSensitive !== undefined) return undefined;
+  if (isInCappedRealm(scope)) return undefined;
   for (const { change } of changes) {
     if (change.kind === 'deleted') continue;
     const refusal = valueRefusal(change.future, 'subscribe', scope);
@@ -95,13 +100,11 @@ export const withVisibleChanges = <Push extends { readonly changes: readonly Sha
   push: Push,
   scope: Scope | undefined,
 ): Push => {
-  if (scope === undefined || !mayWithhold(scope)) return push;
+  if (scope === undefined || !restrictsSensitiveValues(scope)) return push;
   const changes = push.changes.map((shared) => {
-    if (
-      shared.change.kind === 'deleted' ||
-      valueRefusal(shared.change.future, 'subscribe', scope) === undefined
-    )
-      return shared;
+    if (shared.change.kind === 'deleted') return shared;
+    const isReadable = valueRefusal(shared.change.future, 'subscribe', scope) === undefined;
+    if (isReadable) return shared;
     const change = { ...shared.change, future: withoutValue(shared.change.future) };
     return { change, encoded: encodeChange(change) };
   });
@@ -112,27 +115,29 @@ const withoutValue = ({ value: _value, ...rest }: Future): Future => rest;
 
 /**
  * Filters a page of open awaits. Keys that the principal may not `list` are replaced by their count. An await is shown only if one of its
- * visible keys matches `requested`, because it would otherwise reveal that a hidden key matches.
+ * visible keys matches `requestedPattern`, because it would otherwise reveal that a hidden key matches.
  */
-const withVisibleWaits = (page: WaitsPage, requested: string, scope: Scope): WaitsPage => {
-  const parsed = parsePattern(requested);
+const withVisibleWaits = (page: WaitsPage, requestedPattern: string, scope: Scope): WaitsPage => {
+  const parsed = parsePattern(requestedPattern);
   if (!parsed.ok) return { ...page, awaits: [] };
   return { ...page, awaits: page.awaits.flatMap((open) => awaitIfVisible(open, parsed.pattern, scope)) };
 };
 
-const awaitIfVisible = (open: OpenAwait, requested: Pattern, scope: Scope): OpenAwait[] => {
+/** Empty if the await is hidden. An await is either for a pattern, or for one of several sets of keys (`alternatives`). */
+const awaitIfVisible = (open: OpenAwait, requestedPattern: Pattern, scope: Scope): OpenAwait[] => {
   if (open.pattern !== undefined) {
     const parsed = parsePattern(open.pattern);
     const isVisible =
-      parsed.ok && overlaps(parsed.pattern, requested) && scope.allowsPattern('list', open.pattern);
+      parsed.ok && overlaps(parsed.pattern, requestedPattern) && scope.allowsPattern('list', open.pattern);
     return isVisible ? [open] : [];
   }
   const alternatives = open.alternatives.map((set) => visibleKeys(set, scope));
-  const isVisible = alternatives.some(({ keys }) => keys.some((key) => matches(requested, key)));
+  const isVisible = alternatives.some(({ keys }) => keys.some((key) => matches(requestedPattern, key)));
   return isVisible ? [{ ...open, alternatives }] : [];
 };
 
 const visibleKeys = (set: AwaitedSet, scope: Scope): AwaitedSet => {
   const keys = set.keys.filter((key) => scope.allows('list', key));
-  return keys.length === set.keys.length ? set : { keys, hidden: set.hidden + set.keys.length - keys.length };
+  const removedCount = set.keys.length - keys.length;
+  return removedCount === 0 ? set : { keys, hidden: set.hidden + removedCount };
 };

@@ -5,14 +5,15 @@ import type { PrincipalMemory } from './principal-memory.ts';
 
 export interface Principals {
   /**
-   * Calls `onDecision`, at once or later, with whether one more connection is within `max`. If so, it counts until it
-   * leaves. If `max` is 1, the newest connection is always admitted. The caller then has to close an older one at
-   * this gateway; the other gateways are told.
+   * Admits a new connection if the principal has fewer than `max`, and counts it until `leave`. Calls `onDecision` at once or later.
+   *
+   * If `max` is 1, the new connection is always admitted, and replaces the old one. The caller must close an old connection at this
+   * gateway. Other gateways are notified, and close theirs.
    */
   enter(principal: string, max: number, onDecision: (admitted: boolean) => void): void;
   /**
-   * Policies have changed, and the principal may now have only one connection. The one here was admitted `ageMs` ago.
-   * Of all connections at the gateways, only the newest one stays.
+   * Call it when new policies limit the principal to one connection. Only its newest connection across all gateways stays open. `ageMs` is
+   * the age of its connection at this gateway.
    */
   keepOnlyNewest(principal: string, ageMs: number): void;
   /** A connection that was admitted has ended. */
@@ -39,7 +40,8 @@ export class LocalPrincipals implements Principals {
   }
 
   leave(principal: string): void {
-    if (this.#connections.add(principal, -1) <= 0) this.#memory.delete(principal);
+    const remaining = this.#connections.add(principal, -1);
+    if (remaining <= 0) this.#memory.delete(principal);
   }
 
   memoryOf(principal: string): PrincipalMemory {

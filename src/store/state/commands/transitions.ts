@@ -44,6 +44,9 @@ type Settlement = Extract<Operation, { kind: 'resolve' | 'reject' }>;
 
 const unchanged: Outcome = { kind: 'unchanged' };
 
+/** The `tied` of a future that does not depend on any session. This includes every settled future. */
+const noTiedSession = undefined;
+
 const failed = (code: ErrorCode, message: string): Outcome => ({
   kind: 'failed',
   failure: { code, message },
@@ -71,7 +74,7 @@ export const visibleAt = (future: Future, nowMs: number): Future => {
   return withoutContent(future, 'expired', future.revision, future.changedAtMs);
 };
 
-/** The state after the future's deadline or the end of its TTL. */
+/** The future after its time has run out. A pending one is rejected at its deadline, and a settled one expires at the end of its TTL. */
 export const expired = (future: Future, revision: number, nowMs: number): Future => {
   switch (future.state) {
     case 'pending':
@@ -141,7 +144,7 @@ const declare = (
   }
   const future = pendingFuture(operation.key, slot.lastGeneration + 1, context);
   if (operation.deadlineMs !== undefined) future.deadlineAtMs = context.nowMs + operation.deadlineMs;
-  return inNewGeneration(future, operation.tied ? context.session : undefined);
+  return inNewGeneration(future, operation.tied ? context.session : noTiedSession);
 };
 
 /** A producer that was started again takes over its pending future, with its new session and deadline. */
@@ -163,26 +166,18 @@ const redeclare = (
 
 const settle = (slot: KeyState, operation: Settlement, context: WriteContext): Outcome => {
   const present = slot.future;
-  if (present === undefined) {
-    return inNewGeneration(
-      settledFuture(operation, slot.lastGeneration + 1, context.principal, context),
-      undefined,
-    );
-  }
+  if (present === undefined) return settleInNewGeneration(slot, operation, context);
   const state = stateAt(present, context.nowMs);
   switch (state) {
     case 'pending': {
       const { generation, producer } = present;
       // The declaring principal remains the producer. With strict quotas, another principal that settles the future pays for its content.
       const payer = context.strictQuotas && producer !== context.principal ? context.principal : undefined;
-      return inSameGeneration(
-        slot,
-        settledFuture(operation, generation, producer, context),
-        undefined,
-        payer,
-      );
+      const future = settledFuture(operation, generation, producer, context);
+      return inSameGeneration(slot, future, noTiedSession, payer);
     }
     case 'resolved':
+      // Resolving with the same value again is allowed, and at most renews the TTL.
       if (operation.kind === 'resolve' && isSameValue(present, operation)) {
         return operation.ttlMs === undefined
           ? unchanged
@@ -194,17 +189,18 @@ const settle = (slot: KeyState, operation: Settlement, context: WriteContext): O
           `${operation.key} is resolved in generation ${present.generation}: supersede opens the next one`,
         );
       }
-      break;
+      return settleInNewGeneration(slot, operation, context);
     case 'rejected':
     case 'expired':
-      break;
+      return settleInNewGeneration(slot, operation, context);
     default:
       return unreachable(state, 'a state');
   }
-  return inNewGeneration(
-    settledFuture(operation, slot.lastGeneration + 1, context.principal, context),
-    undefined,
-  );
+};
+
+const settleInNewGeneration = (slot: KeyState, operation: Settlement, context: WriteContext): Outcome => {
+  const future = settledFuture(operation, slot.lastGeneration + 1, context.principal, context);
+  return inNewGeneration(future, noTiedSession);
 };
 
 const remove = (slot: KeyState, key: string): Outcome => {
@@ -219,14 +215,11 @@ const remove = (slot: KeyState, key: string): Outcome => {
 const touch = (slot: KeyState, key: string, ttlMs: number, context: WriteContext): Outcome => {
   const present = slot.future;
   if (present === undefined) return failed('NOT_FOUND', `there is no ${key} to touch`);
-  const state = stateAt(present, context.nowMs);
-  // Test the stored state for 'pending': past its deadline, `state` is 'rejected', but there is no stored rejection to keep yet.
-  if (present.state === 'pending' || state === 'expired') {
-    return failed(
-      'NO_VALUE',
-      `${key} is ${present.state === 'pending' ? 'pending' : state}: there is nothing to keep fresh`,
-    );
-  }
+  // This includes a pending future whose deadline has just passed, because its rejection is not stored yet.
+  if (present.state === 'pending')
+    return failed('NO_VALUE', `${key} is pending: there is nothing to keep fresh`);
+  if (stateAt(present, context.nowMs) === 'expired')
+    return failed('NO_VALUE', `${key} is expired: there is nothing to keep fresh`);
   return withNewTtl(slot, present, ttlMs, context);
 };
 
@@ -234,7 +227,7 @@ const withNewTtl = (slot: KeyState, present: Future, ttlMs: number, context: Wri
   const expiresAtMs = context.nowMs + ttlMs;
   if (present.expiresAtMs === expiresAtMs) return unchanged;
   const future = { ...present, expiresAtMs, revision: context.revision, changedAtMs: context.nowMs };
-  return inSameGeneration(slot, future, undefined, slot.payer);
+  return inSameGeneration(slot, future, noTiedSession, slot.payer);
 };
 
 const pendingFuture = (key: string, generation: number, context: WriteContext): MutableFuture => ({
@@ -249,8 +242,8 @@ const pendingFuture = (key: string, generation: number, context: WriteContext): 
 });
 
 /**
- * Builds a resolved or rejected future. The object is created with all its fields. Adding one later would take 32 bytes more for each
- * future.
+ * Builds a resolved or rejected future. Each state has its own object literal, because a field that is added later costs 32 bytes more per
+ * future. Only the optional expiry time and author are added that way.
  */
 const settledFuture = (
   operation: Settlement,
