@@ -1,9 +1,10 @@
 /**
- * A protobufjs reader that hides no errors. The library's own rounds numbers above 2^53, cuts 32-bit fields to their
+ * A protobufjs reader that hides no errors. The library's reader rounds numbers above 2^53, cuts 32-bit fields to their
  * low bits, and skips unknown fields. Here a number that is too large becomes Infinity, which every check of a field
  * refuses, and the first unknown field is remembered.
  *
- * It also limits the number of parts: the nested messages, strings and byte strings. Each starts with a length, so `size` counts them.
+ * It also limits the number of parts in a frame: the nested messages, strings and byte strings. The decoder calls `size` once per part,
+ * to read its length, so that method does the counting.
  */
 import { Reader } from './protobuf.ts';
 import type { ReaderType } from './protobuf.ts';
@@ -27,15 +28,14 @@ const varintBytesMax = 10;
 const uint32Max = 0xffff_ffff;
 
 /**
- * How many messages, texts and byte strings a client's frame may have. An empty one takes two bytes in the frame but a
- * hundred in memory, so the decoder stops half-way through a hostile frame. A frame full of the smallest useful
- * operations has fewer.
+ * How many parts a client's frame may have. An empty part uses two bytes in the frame but a hundred in memory, so the frame's size alone
+ * is too weak a limit. A legitimate frame stays below this, even if it is full of the smallest operations.
  */
 export const partsPerFrameMax = 2 ** 18;
 
 /**
- * For messages that servers have made: more parts than any message has bytes. Not Infinity, because V8 would allocate an
- * object each time it counts that down.
+ * A limit that no message can reach, for messages from servers. It is not Infinity, because V8 would then allocate a heap number for each
+ * decrement.
  */
 export const partsWithoutBound = 2 ** 30 - 1;
 
@@ -83,7 +83,7 @@ export class StrictReader extends Base {
     return super.skipType(wireType, depth, fieldNumber);
   }
 
-  /** At most 2^53-1, or Infinity. */
+  /** Reads a varint: 7 bits per byte, lowest first, with the top bit set if another byte follows. Returns Infinity above 2^53-1. */
   uint64(): number {
     const { buf, len } = this;
     let value = 0;
@@ -106,7 +106,7 @@ export class StrictReader extends Base {
     return value <= uint32Max ? value : Number.POSITIVE_INFINITY;
   }
 
-  /** Only enums are int32. */
+  /** Our messages use int32 only for enums, which are never negative. */
   int32(): number {
     return this.uint32();
   }
@@ -118,14 +118,19 @@ export class StrictReader extends Base {
     const end = from + length;
     if (end > this.len) throw new RangeError('it ends inside a byte string');
     this.pos = end;
-    let same = this.#lastHex.length === 2 * length;
-    for (let at = 0; same && at < length; at += 1)
-      same = this.#buffer[from + at] === this.#buffer[this.#lastHexOffset + at];
-    if (!same) {
+    if (!this.#repeatsLastHex(from, length)) {
       this.#lastHex = this.#buffer.toString('hex', from, end);
       this.#lastHexOffset = from;
     }
     return this.#lastHex;
+  }
+
+  #repeatsLastHex(from: number, length: number): boolean {
+    if (this.#lastHex.length !== 2 * length) return false;
+    for (let at = 0; at < length; at += 1) {
+      if (this.#buffer[from + at] !== this.#buffer[this.#lastHexOffset + at]) return false;
+    }
+    return true;
   }
 
   /** Whether two ranges of the input have the same bytes. */
@@ -141,20 +146,22 @@ export class StrictReader extends Base {
     const before = this.pos;
     const partsBefore = this.#partsLeft;
     const length = this.size();
-    const start = this.pos;
-    if (length === usual.length && start + length <= this.len) {
-      let at = 0;
-      for (; at < length; at += 1) {
-        const byte = this.#buffer[start + at] ?? 0;
-        if (byte > 127 || byte !== usual.charCodeAt(at)) break;
-      }
-      if (at === length) {
-        this.pos = start + length;
-        return usual;
-      }
+    if (length === usual.length && this.#continuesWithAscii(usual)) {
+      this.pos += length;
+      return usual;
     }
     this.rewind(before, partsBefore);
     return this.stringVerify();
+  }
+
+  #continuesWithAscii(text: string): boolean {
+    const start = this.pos;
+    if (start + text.length > this.len) return false;
+    for (let at = 0; at < text.length; at += 1) {
+      const byte = this.#buffer[start + at] ?? 0;
+      if (byte > 127 || byte !== text.charCodeAt(at)) return false;
+    }
+    return true;
   }
 
   /** Reads a string, and throws if it is not valid UTF-8. ASCII takes a faster path. */

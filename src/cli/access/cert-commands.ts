@@ -39,9 +39,12 @@ const issue = async (environment: CommandEnvironment, name: string, options: Iss
   }
 };
 
+/** An optional `*.`, then a name of up to 250 characters, such as `*.example.com`. */
+const hostNamePattern = /^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_.-]{0,248}[A-Za-z0-9])?$/;
+
 /** Validates a subject alternative name: an IP address, or a host name with an optional wildcard. */
 export const checkedAlternativeName = (name: string): string => {
-  if (/^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_.-]{0,248}[A-Za-z0-9])?$/.test(name) || isIP(name) !== 0) return name;
+  if (hostNamePattern.test(name) || isIP(name) !== 0) return name;
   throw new UsageError(
     `--san ${JSON.stringify(name)} is not a host name or IP address: use a name such as agents.example.com, without port or brackets`,
   );
@@ -52,6 +55,11 @@ interface DirectoryOptions {
   readonly json?: true;
 }
 
+interface RenewOptions extends DirectoryOptions {
+  readonly san?: string[];
+  readonly newKey?: true;
+}
+
 /** Commander gives shared options to the parent command `cert`, wherever they appear, so both sets are merged. */
 const optionsOf = (command: Command): IssueOptions & RenewOptions => ({
   ...command.parent?.opts(),
@@ -59,6 +67,7 @@ const optionsOf = (command: Command): IssueOptions & RenewOptions => ({
 });
 
 const isoTime = (ms: number): string => new Date(ms).toISOString();
+const isoDate = (ms: number): string => isoTime(ms).slice(0, 10);
 
 const stateCell = (state: ValidityState, { fromMs, untilMs }: FoundCredential, nowMs: number): string => {
   switch (state) {
@@ -110,8 +119,8 @@ const list = async (
   new Table(environment.stdout, ['ENDS', 'FROM', 'UNTIL', 'ROLE', 'NAME', 'FILE', 'NAMES']).write(
     found.map((one) => [
       stateCell(validityState(one, nowMs), one, nowMs),
-      isoTime(one.fromMs).slice(0, 10),
-      isoTime(one.untilMs).slice(0, 10),
+      isoDate(one.fromMs),
+      isoDate(one.untilMs),
       one.role,
       escapeForTerminal(one.name),
       filesCell(one.files, base),
@@ -120,24 +129,24 @@ const list = async (
   );
 };
 
-interface RenewOptions extends DirectoryOptions {
-  readonly san?: string[];
-  readonly newKey?: true;
-}
-
-/** Instructions for deploying the renewed files. */
-const nextSteps = (renewed: readonly RenewedFile[]): string => {
-  const has = (kind: RenewedFile['kind']): boolean => renewed.some((one) => one.kind === kind);
-  const steps = [
+/** Lists the renewed files, with instructions for deploying them. */
+const renewalLines = (renewed: readonly RenewedFile[]): readonly string[] => {
+  if (renewed.length === 0) return ['nothing needs renewal'];
+  const lines = ['renewed:'];
+  for (const { file, key: newKeyFile, untilMs } of renewed) {
+    const line = `  ${file}  until ${isoDate(untilMs)}`;
+    if (newKeyFile === undefined) lines.push(line);
+    else lines.push(`${line}, with a new key:`, `  ${newKeyFile}`);
+  }
+  lines.push(
     'Copy these files to the machines that use them. Running servers and relays reload them automatically.',
-    ...(has('authority')
-      ? [
-          'Servers and agents need the renewed CA before the old one expires; issued certificates stay valid. If policies',
-          'were applied to the whole cluster, apply them again with the renewed CA (futurestore acl apply).',
-        ]
-      : []),
-  ];
-  return steps.map((line) => `${line}\n`).join('');
+  );
+  if (renewed.some(({ kind }) => kind === 'authority'))
+    lines.push(
+      'Servers and agents need the renewed CA before the old one expires; issued certificates stay valid. If policies',
+      'were applied to the whole cluster, apply them again with the renewed CA (futurestore acl apply).',
+    );
+  return lines;
 };
 
 const renew = async (
@@ -148,7 +157,7 @@ const renew = async (
   const hosts = (options.san ?? []).map(checkedAlternativeName);
   if (subjects.length === 0 && (hosts.length > 0 || options.newKey === true))
     throw new UsageError('--san and --new-key require the names of the servers or agents to renew');
-  const { renewed, outside } = await renewCredentials({
+  const { renewed, outside: externallySigned } = await renewCredentials({
     directory: resolve(environment.workingDirectory, options.dir),
     workingDirectory: environment.workingDirectory,
     subjects,
@@ -163,24 +172,19 @@ const renew = async (
         key: key ?? null,
         until: isoTime(untilMs),
       })),
-      outside,
+      outside: externallySigned,
     });
     return;
   }
-  const lines = renewed.flatMap(({ file, key, untilMs }) => [
-    `  ${file}  until ${isoTime(untilMs).slice(0, 10)}${key === undefined ? '' : ', with a new key:'}\n`,
-    ...(key === undefined ? [] : [`  ${key}\n`]),
-  ]);
-  const externalLines = outside
-    .map((file) => `not renewed, because an external CA signed it: ${file}\n`)
-    .join('');
-  environment.stdout.write(
-    (renewed.length === 0 ? 'nothing needs renewal\n' : `renewed:\n${lines.join('')}${nextSteps(renewed)}`) +
-      externalLines,
-  );
+  const lines = [
+    ...renewalLines(renewed),
+    ...externallySigned.map((file) => `not renewed, because an external CA signed it: ${file}`),
+  ];
+  environment.stdout.write(`${lines.join('\n')}\n`);
 };
 
-const withDirectory = (command: Command): Command =>
+/** `--dir` has no default value here, because it would override the parent's value in `optionsOf`. */
+const withSharedOptions = (command: Command): Command =>
   command
     .option('--dir <dir>', `the cluster directory that init created (default: "${defaultDirectory}")`)
     .option('--json', 'print JSON');
@@ -195,16 +199,16 @@ export const addCertCommands = (program: Command, environment: CommandEnvironmen
     .option('--force-reissue', 'replace the existing certificate')
     .option('--json', 'print JSON')
     .action((name: string, options: IssueOptions) => issue(environment, name, options));
-  withDirectory(cert.command('issue'))
+  withSharedOptions(cert.command('issue'))
     .description('same as cert <name>, but also works for an agent named like a subcommand')
     .argument('<name>')
     .option('--force-reissue', 'replace the existing certificate')
     .action((name: string, _: unknown, command: Command) => issue(environment, name, optionsOf(command)));
-  withDirectory(cert.command('list'))
+  withSharedOptions(cert.command('list'))
     .description('list certificates and revocation lists, earliest expiry first')
     .argument('[path...]', 'directories, certificates or server.yaml files (default: the cluster directory)')
     .action((paths: string[], _: unknown, command: Command) => list(environment, paths, optionsOf(command)));
-  withDirectory(cert.command('renew'))
+  withSharedOptions(cert.command('renew'))
     .description('renew server and agent certificates, CAs and revocation lists')
     .argument(
       '[what...]',

@@ -80,21 +80,30 @@ const refuseUnlessEmpty = async (directory: string): Promise<void> => {
   );
 };
 
-/** Gives the new administrator access. The policies are computed once, so that all servers get the same state. */
-class AdministratorAdmission {
+/** The changes to the snapshot's data. `restoreSnapshotFile` calls the two hooks for each server, and the fields record what they did. */
+class SnapshotChanges {
   readonly #cluster: Omit<NewCluster, 'oldClusterId'>;
+  readonly #keepRunning: boolean;
   admitted: AdmittedAdministrator | undefined;
+  halted: HaltedWork = { cancelledRuns: [], pausedSchedules: [] };
 
-  constructor(cluster: Omit<NewCluster, 'oldClusterId'>) {
+  constructor(cluster: Omit<NewCluster, 'oldClusterId'>, keepRunning: boolean) {
     this.#cluster = cluster;
+    this.#keepRunning = keepRunning;
   }
 
-  readonly changePolicies: NonNullable<RestoreOptions['changePolicies']> = (kept, { clusterId }) => {
-    const revocations = kept.revocations.map(({ revocation }) => revocation);
-    const access = { document: kept.policies?.document, revocations };
-    this.admitted ??= admitAdministrator(access, { ...this.#cluster, oldClusterId: clusterId });
+  /** Gives the new administrator access. Returns the new policies, or undefined if the cluster uses a policy file. */
+  readonly changePolicies: NonNullable<RestoreOptions['changePolicies']> = (oldAccess, snapshot) => {
+    const revocations = oldAccess.revocations.map(({ revocation }) => revocation);
+    const access = { document: oldAccess.policies?.document, revocations };
+    // Computed only once, so that all servers get the same state.
+    this.admitted ??= admitAdministrator(access, { ...this.#cluster, oldClusterId: snapshot.clusterId });
     const { document } = this.admitted;
     return document === undefined ? undefined : Buffer.from(canonicalJson(document));
+  };
+
+  readonly changeFutures = (futures: RestoredFutures): void => {
+    this.halted = preventRepeatedWork(futures, this.#keepRunning);
   };
 }
 
@@ -111,33 +120,33 @@ export const restoreCluster = async (
   { keepAccess, keepRunning, secretKeys, onProgress }: RestoreSettings,
 ): Promise<RestoredCluster> => {
   const { directory, servers } = layout;
+  // Set only if the new cluster reuses the old cluster's CAs.
+  const oldDirectory = layout.authoritiesOf;
   await refuseUnlessEmpty(directory);
   await mkdir(dirname(directory), { recursive: true });
   const temporary = `${directory}.${process.pid}.partial`;
   try {
-    // `authoritiesOf` is the old cluster's directory, if its CAs are reused.
-    const oldNames = layout.authoritiesOf === undefined ? [] : await namesOfServers(layout.authoritiesOf);
+    // Create the certificates and settings of an empty cluster.
+    const oldNames = oldDirectory === undefined ? [] : await namesOfServers(oldDirectory);
     const furtherNames = [...(layout.furtherNames ?? []), ...oldNames];
     const { clusterId } = await initCluster({ ...layout, furtherNames, directory: temporary });
-    if (layout.authoritiesOf !== undefined) await copyAccessFiles(layout.authoritiesOf, temporary);
+    if (oldDirectory !== undefined) await copyAccessFiles(oldDirectory, temporary);
+
+    // Give each server the snapshot's data. The result is the same for all of them.
     const ids = Array.from({ length: servers }, (_, index) => index + 1);
     const credentials = {
       authority: await readFile(join(temporary, 'ca', 'agents.pem'), 'utf8'),
       administrator: await readFile(join(temporary, 'admin.pem'), 'utf8'),
     };
-    const admission = new AdministratorAdmission({ clusterId, ...credentials });
+    const changes = new SnapshotChanges({ clusterId, ...credentials }, keepRunning);
     let restored: Restored | undefined;
-    let halted: HaltedWork = { cancelledRuns: [], pausedSchedules: [] };
-    const changeFutures: RestoreOptions['changeFutures'] = (futures) => {
-      halted = preventRepeatedWork(futures, keepRunning);
-    };
     for (const member of ids) {
       restored = await restoreSnapshotFile({
         file,
         ...(secretKeys && { secretKeys }),
         keepAccess,
-        changePolicies: admission.changePolicies,
-        changeFutures,
+        changePolicies: changes.changePolicies,
+        changeFutures: changes.changeFutures,
         onRead: (share) => onProgress?.((member - 1 + share) / servers),
         directory: join(serverDirectoryOf(temporary, member), 'data'),
         identity: { clusterId, member },
@@ -148,14 +157,14 @@ export const restoreCluster = async (
       writeHasDataMarker(serverDirectoryOf(temporary, member), clusterId, member);
     }
     if (restored === undefined) throw new RangeError('a cluster has at least one server');
-    const agentsStay =
-      layout.authoritiesOf !== undefined && (await hasSameEndpoints(layout.authoritiesOf, temporary));
+
+    const agentsStay = oldDirectory !== undefined && (await hasSameEndpoints(oldDirectory, temporary));
     await rename(temporary, directory);
     return {
       ...restored,
-      ...halted,
+      ...changes.halted,
       agentsStay,
-      admitted: admission.admitted,
+      admitted: changes.admitted,
       clusterId,
       adminProfile: adminProfileOf(directory),
       serverConfigurations: ids.map((id) => join(serverDirectoryOf(directory, id), 'server.yaml')),

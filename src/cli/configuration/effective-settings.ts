@@ -17,24 +17,32 @@ export interface EffectiveSetting {
 const formatValue = (value: unknown): string =>
   Array.isArray(value) ? value.map(String).join(', ') : String(value);
 
-const walk = (schema: GenericSchema, given: unknown, path: string): EffectiveSetting[] => {
-  if (given === undefined || (Array.isArray(given) && given.length === 0)) {
-    return describeSettings(schema, path).map((setting) => ({
-      setting: setting.place.replace(/\[\]$/, ''),
-      value: setting.defaultValue ?? 'none',
-      isDefault: given === undefined,
-    }));
-  }
+/** The settings at and below `path`, with their default values. */
+const defaultsAt = (schema: GenericSchema, path: string): EffectiveSetting[] =>
+  describeSettings(schema, path).map(({ place, defaultValue = 'none' }) => ({
+    // A list of plain values is one setting: `hosts`, not `hosts[]`.
+    setting: place.replace(/\[\]$/, ''),
+    value: defaultValue,
+    isDefault: true,
+  }));
+
+/** The settings at and below `path`, where the file has `fileValue`. */
+const walk = (schema: GenericSchema, fileValue: unknown, path: string): EffectiveSetting[] => {
+  if (fileValue === undefined) return defaultsAt(schema, path);
+  // An empty list has no values to show. It is shown like an omitted one, but as set by the file.
+  if (Array.isArray(fileValue) && fileValue.length === 0)
+    return defaultsAt(schema, path).map((setting) => ({ ...setting, isDefault: false }));
   const settings = settingsOf(schema);
-  if (settings !== undefined && isObject(given)) {
+  if (settings !== undefined && isObject(fileValue)) {
     return Object.entries(settings).flatMap(([name, inner]) =>
-      walk(inner, given[name], path === '' ? name : placeOfPath([path, name])),
+      walk(inner, fileValue[name], path === '' ? name : placeOfPath([path, name])),
     );
   }
   const item = itemOf(schema);
-  if (item !== undefined && settingsOf(item) !== undefined && Array.isArray(given))
-    return given.flatMap((one: unknown, index) => walk(item, one, placeOfPath([path, index])));
-  return [{ setting: path, value: formatValue(given), isDefault: false }];
+  const isListOfGroups = item !== undefined && settingsOf(item) !== undefined;
+  if (isListOfGroups && Array.isArray(fileValue))
+    return fileValue.flatMap((one: unknown, index) => walk(item, one, placeOfPath([path, index])));
+  return [{ setting: path, value: formatValue(fileValue), isDefault: false }];
 };
 
 /** `data`: the parsed content of a valid server.yaml. */

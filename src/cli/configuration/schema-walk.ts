@@ -14,6 +14,7 @@ const isRecordSchema = (schema: Schema): schema is Schema & { readonly value: Sc
 const isWrapperSchema = (schema: Schema): schema is Schema & { readonly wrapped: Schema } =>
   'wrapped' in schema;
 
+/** Removes wrappers such as `v.optional`. */
 const unwrapped = (schema: Schema): Schema => (isWrapperSchema(schema) ? unwrapped(schema.wrapped) : schema);
 
 /** The settings of a group; undefined if the schema is of something else. */
@@ -40,7 +41,7 @@ export interface SettingProblem {
   /** Such as `cluster.members[1].name`; empty for the whole file. */
   readonly place: string;
   readonly problem: string;
-  /** The name in this place that is the problem. */
+  /** The unknown name, if that is the problem. */
   readonly name?: string;
 }
 
@@ -83,6 +84,17 @@ export interface DescribedSetting {
   readonly defaultValue: string | undefined;
 }
 
+/** Pass the schema with its wrapper, which holds the default. */
+const defaultOf = (schema: Schema): unknown => ('default' in schema ? schema.default : undefined);
+
+const defaultTextOf = (schema: Schema): string | undefined => {
+  const value = defaultOf(schema);
+  if (typeof value === 'string') return value;
+  if (typeof value === 'number' || typeof value === 'boolean' || Array.isArray(value))
+    return JSON.stringify(value);
+  return undefined;
+};
+
 /** All settings, in the order of the table. */
 export const describeSettings = (table: Schema, place = ''): DescribedSetting[] => {
   const schema = unwrapped(table);
@@ -93,21 +105,12 @@ export const describeSettings = (table: Schema, place = ''): DescribedSetting[] 
   }
   if (isListSchema(schema)) {
     const items = describeSettings(schema.item, `${place}[]`);
-    const mayBeEmpty = 'default' in table && Array.isArray(table.default);
-    return mayBeEmpty ? items.map((item) => ({ ...item, defaultValue: item.defaultValue ?? 'none' })) : items;
+    const isOptionalList = Array.isArray(defaultOf(table));
+    if (!isOptionalList) return items;
+    // The whole list can be omitted, so none of its settings is shown as required.
+    return items.map((item) => ({ ...item, defaultValue: item.defaultValue ?? 'none' }));
   }
-  const rawDefault: unknown = 'default' in table ? table.default : undefined;
-  const defaultValue =
-    typeof rawDefault === 'number' || typeof rawDefault === 'boolean' || Array.isArray(rawDefault)
-      ? JSON.stringify(rawDefault)
-      : rawDefault;
-  return [
-    {
-      place,
-      description: v.getDescription(table) ?? '',
-      defaultValue: typeof defaultValue === 'string' ? defaultValue : undefined,
-    },
-  ];
+  return [{ place, description: v.getDescription(table) ?? '', defaultValue: defaultTextOf(table) }];
 };
 
 /** The place of a problem, such as `cluster.members[1].name`. */

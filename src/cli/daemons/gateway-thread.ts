@@ -13,5 +13,5 @@ export interface GatewayWorkerData {
 
 if (parentPort === null) throw new Error('this file runs only in a server thread');
 const { gateway, log } = workerData as GatewayWorkerData;
-// Each thread has its own connection numbers, so log lines include the thread's index (`place`).
+// Each thread has its own connection numbers, so log lines include the thread's index.
 runGatewayThread(parentPort, gateway, createLogger(log).child({ thread: gateway.index }));

@@ -44,16 +44,19 @@ const writeData = (environment: CommandEnvironment, data: object): void =>
 const signatureTexts = ({ signature }: Pick<PublishedPlan, 'signature'>): readonly string[] =>
   signature === undefined ? [] : [`with the key ${signature.key}, until ${signature.until}`];
 
-const publishedLines = ({ plan, change, version = 0, proof, ...rest }: PublishOutcome): readonly string[] => {
+/** What `plan publish` prints for one plan. */
+const publishedLines = (outcome: PublishOutcome): readonly string[] => {
+  const { plan, change, version = 0, proof } = outcome;
   if (change === 'withdrawn') return [`${escapeForTerminal(plan)} was withdrawn`];
   if (change === 'unchanged') return [`${plan} is unchanged: version ${version}`];
   return [
     `${plan} was published as version ${version}`,
-    ...signatureTexts(rest).map((text) => `Signed ${escapeForTerminal(text)}`),
+    ...signatureTexts(outcome).map((text) => `Signed ${escapeForTerminal(text)}`),
     ...(proof === undefined ? [] : proofLines(proof)),
   ];
 };
 
+/** What `plan diff` prints for one plan. */
 const differenceLines = ({
   plan,
   change,
@@ -82,14 +85,15 @@ const planSignerOf = async (
   return { name, privateKey, ...(await optionalDuration('validForMs', '--valid-for', validFor)) };
 };
 
+/** `plan publish` or, with `dryRun`, `plan diff`. */
 const publish = async (
   environment: CommandEnvironment,
-  [plan, parameterArgs]: readonly [string, readonly string[]],
-  options: PublishOptions,
-  dryRun: boolean,
+  plan: string,
+  parameterArgs: readonly string[],
+  options: PublishOptions & { readonly dryRun: boolean },
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { nodes, commit, prune, force } = options;
+  const { nodes, commit, prune, force, dryRun } = options;
   const key = await planSignerOf(environment, options);
   const request = { plan, fixed: parametersOf(parameterArgs), nodes, commit, prune, force, key, dryRun };
   await withOperations(environment, options, timeoutMs, async (context) => {
@@ -100,8 +104,20 @@ const publish = async (
   });
 };
 
-const parameterText = ({ name, type, description, ...rest }: PublishedPlan['parameters'][number]): string =>
-  `${name}: ${type}${'default' in rest ? `, default ${jsonText(rest.default)}` : ''}${description === undefined ? '' : ` (${description})`}`;
+/** Such as `port: Integer, default 80 (the port to listen on)`. */
+const parameterText = (parameter: PublishedPlan['parameters'][number]): string => {
+  let text = `${parameter.name}: ${parameter.type}`;
+  if ('default' in parameter) text += `, default ${jsonText(parameter.default)}`;
+  if (parameter.description !== undefined) text += ` (${parameter.description})`;
+  return text;
+};
+
+/** Two columns, with one line per value. Only the first line has the label. */
+const labelledLines = (label: string, values: readonly string[]): readonly string[] =>
+  values.map((value, index) => {
+    const leftColumn = index === 0 ? label : '';
+    return leftColumn.padEnd(12) + onOneLine(value);
+  });
 
 const detailLines = (published: PublishedPlan): readonly string[] => {
   const { plan, description, version, by, publishedAt, commit, nodes, fixed, parameters } = published;
@@ -115,12 +131,13 @@ const detailLines = (published: PublishedPlan): readonly string[] => {
     ['fixed', Object.entries(fixed).map(([name, value]) => `${name}=${jsonText(value)}`)],
     ['parameters', parameters.map(parameterText)],
   ];
-  return rows.flatMap(([what, texts]) =>
-    texts.map((text, at) => `${(at === 0 ? what : '').padEnd(12)}${onOneLine(text)}`),
-  );
+  return rows.flatMap(([label, values]) => labelledLines(label, values));
 };
 
-const published = async (
+/** Cuts a full commit hash to 12 digits. Other ids stay as they are. */
+const shortCommit = (commit: string): string => commit.replace(/^([0-9a-f]{12})[0-9a-f]{28,}/, '$1');
+
+const showPublished = async (
   environment: CommandEnvironment,
   name: string | undefined,
   options: ClientOptions,
@@ -143,8 +160,7 @@ const published = async (
           plan,
           String(version),
           by,
-          // Abbreviate a full commit hash.
-          commit.replace(/^([0-9a-f]{12})[0-9a-f]{28,}/, '$1'),
+          shortCommit(commit),
           parameters.map((one) => one.name).join(', ') || '-',
           description,
         ].map((text) => escapeForTerminal(text)),
@@ -178,7 +194,8 @@ interface StartOptions extends ClientOptions {
 
 const start = async (
   environment: CommandEnvironment,
-  [plan, parameterArgs]: readonly [string, readonly string[]],
+  plan: string,
+  parameterArgs: readonly string[],
   options: StartOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
@@ -217,24 +234,24 @@ export const addPublishCommands = (plan: Command, environment: CommandEnvironmen
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
     .option('--no-wait', 'start the run, print its id and exit')
     .action((name: string, parameterArgs: string[], options: StartOptions) =>
-      start(environment, [name, parameterArgs], options),
+      start(environment, name, parameterArgs, options),
     );
   fileCommand(plan, 'publish')
     .description('store a plan on the servers, so that others can start it with your permissions')
     .option('--commit <id>', "the source commit (default: that of the plan's directory)")
     .option('--force', 'publish a new version even if nothing has changed')
     .action((planFile: string, parameterArgs: string[], options: PublishOptions) =>
-      publish(environment, [planFile, parameterArgs], options, /* dryRun */ false),
+      publish(environment, planFile, parameterArgs, { ...options, dryRun: false }),
     );
   fileCommand(plan, 'diff')
     .description('print what plan publish would change: exit code 7 if there is anything')
     .action((planFile: string, parameterArgs: string[], options: PublishOptions) =>
-      publish(environment, [planFile, parameterArgs], options, /* dryRun */ true),
+      publish(environment, planFile, parameterArgs, { ...options, dryRun: true }),
     );
   clientCommand(plan, 'published')
     .description('list the published plans, or describe one')
     .argument('[name]', nameHelp)
-    .action((name: string | undefined, options: ClientOptions) => published(environment, name, options));
+    .action((name: string | undefined, options: ClientOptions) => showPublished(environment, name, options));
   clientCommand(plan, 'withdraw')
     .description('withdraw a published plan, so that nobody can start it')
     .argument('<name>', nameHelp)

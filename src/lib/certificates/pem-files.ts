@@ -23,7 +23,8 @@ const adviceByLabel: readonly (readonly [RegExp, string])[] = [
   [/PUBLIC KEY$/, 'is a public key: use the private key'],
 ];
 
-const block = /-----BEGIN ([A-Z0-9 ]+)-----([^]*?)-----END \1-----/g;
+/** Captures a block's label, such as CERTIFICATE, and the content between its BEGIN and END lines. */
+const blockPattern = /-----BEGIN ([A-Z0-9 ]+)-----([^]*?)-----END \1-----/g;
 const lineLength = 64;
 
 /**
@@ -49,15 +50,17 @@ const binaryProblem: Readonly<Record<PemKind, string>> = {
 
 /** Like `readPem`, for a text that was decoded already. */
 export const readPemText = (text: string, kind: PemKind): string => {
-  const found = [...text.matchAll(block)].map(([, label = '', content = '']) => ({ label, content }));
+  const found = [...text.matchAll(blockPattern)].map(([, label = '', content = '']) => ({ label, content }));
   const wanted = found.filter(({ label }) => labelsOf[kind].test(label));
   if (wanted.length === 0) throw new Error(missingBlockProblem(text, kind, found[0]?.label));
-  // A lost list could leave revoked certificates valid. A lost certificate grants nothing, so the rest of its bundle stays usable.
+  // A truncated last block does not match the pattern, and so is skipped. That is safe for a certificate, which then grants nothing. But
+  // skipping a revocation list could leave revoked certificates valid.
   if (kind === 'revocation list') checkLastListIsWhole(text);
-  return wanted
-    .map(({ label, content }) => normalizedBlock(label.replace('X509 CERT', 'CERT'), content))
-    .join('');
+  return wanted.map(({ label, content }) => normalizedBlock(modernLabel(label), content)).join('');
 };
+
+/** X509 CERTIFICATE is an old name for CERTIFICATE. */
+const modernLabel = (label: string): string => label.replace('X509 CERT', 'CERT');
 
 const truncatedProblem = (line: number): string =>
   `is truncated: the block that starts on line ${line} has no -----END …----- line`;
@@ -72,15 +75,18 @@ const checkLastListIsWhole = (text: string): void => {
     throw new Error(truncatedProblem(text.slice(0, start).split('\n').length));
 };
 
-const missingBlockProblem = (text: string, kind: PemKind, other: string | undefined): string => {
+/** Explains why the text has no block of this kind. `otherLabel` is that of its first complete block, if it has one. */
+const missingBlockProblem = (text: string, kind: PemKind, otherLabel: string | undefined): string => {
   if (text.trim() === '') return 'is empty';
-  for (const [label, what] of adviceByLabel) if (other !== undefined && label.test(other)) return what;
-  if (other !== undefined)
-    return `has no ${kind}, but a ${other.toLowerCase()}: check whether two files were swapped`;
-  const line = text.split('\n').findIndex((one) => /BEGIN [A-Z0-9 ]+/.test(one));
-  if (line < 0) return `is not a PEM file: it has no -----BEGIN ${usualLabel[kind]}----- line`;
-  if (/-----BEGIN [A-Z0-9 ]+-----/.test(text)) return truncatedProblem(line + 1);
-  return `is damaged: line ${line + 1} must have five hyphens on each side of its text`;
+  if (otherLabel !== undefined) {
+    for (const [pattern, advice] of adviceByLabel) if (pattern.test(otherLabel)) return advice;
+    return `has no ${kind}, but a ${otherLabel.toLowerCase()}: check whether two files were swapped`;
+  }
+  const beginIndex = text.split('\n').findIndex((line) => /BEGIN [A-Z0-9 ]+/.test(line));
+  if (beginIndex < 0) return `is not a PEM file: it has no -----BEGIN ${usualLabel[kind]}----- line`;
+  const hasValidBeginLine = /-----BEGIN [A-Z0-9 ]+-----/.test(text);
+  if (hasValidBeginLine) return truncatedProblem(beginIndex + 1);
+  return `is damaged: line ${beginIndex + 1} must have five hyphens on each side of its text`;
 };
 
 const normalizedBlock = (label: string, content: string): string => {
@@ -89,6 +95,7 @@ const normalizedBlock = (label: string, content: string): string => {
     throw new Error(
       'is protected by a passphrase, which is not supported: remove it with openssl pkey -in FILE, and make the file readable only by its owner',
     );
+  // Remove whitespace, and line breaks that were escaped as a literal \n or \r.
   const base64 = content.replaceAll(/\\[nr]|\s/g, '');
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64))
     throw new Error(

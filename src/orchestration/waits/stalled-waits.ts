@@ -1,8 +1,11 @@
 /**
  * Finds stuck waits: waits for keys that are not declared and never will be. Reads the graph, and changes nothing.
  *
- * A client lists its waits in a waiting record. In the wait graph, a node is a number that stands for a key, a set of keys or a wait. Its
- * inputs are what it depends on, of which `needed[node]` must be satisfied. Its outputs are the nodes that depend on it.
+ * A client lists its waits in a waiting record. The wait graph has a numbered node for each key, set of keys and wait. Edges lead from a
+ * node's inputs to its outputs, in one of two shapes:
+ *
+ *   key -> wait
+ *   key -> set of keys -> wait
  */
 import { NamedKey } from './graph-subjects.ts';
 import type { WaitFacts } from './wait-facts.ts';
@@ -24,29 +27,41 @@ export function* stalledWaits(
   facts: WaitFacts,
   willNeverBeDeclared: WillNeverBeDeclared,
 ): Generator<StalledWait> {
-  const { graph } = facts;
   for (const key of facts.keys.values()) {
     if (!isAbsent(key)) continue;
-    for (const output of graph.outputsOf(key.node)) {
-      const { key: record, revision, waitNodes } = facts.recordOf(output);
-      if (!willNeverBeDeclared(key.name, record)) continue;
-      // The key is an input either of the wait itself, or of one of the wait's sets of keys.
-      const node = waitNodes.includes(output) ? output : (graph.outputsOf(output)[0] ?? 0);
-      const isMissing = (candidate: NamedKey): boolean =>
-        isAbsent(candidate) && willNeverBeDeclared(candidate.name, record);
-      if (!canBeMet(facts, node, isMissing))
-        yield { record, revision, wait: waitNodes.indexOf(node), key: key.name };
+    for (const waitOrSet of facts.graph.outputsOf(key.node)) {
+      const record = facts.recordOf(waitOrSet);
+      if (!willNeverBeDeclared(key.name, record.key)) continue;
+      const waitNode = waitNodeOf(facts, waitOrSet);
+      const neverArrives = (candidate: NamedKey): boolean =>
+        isAbsent(candidate) && willNeverBeDeclared(candidate.name, record.key);
+      // A wait with alternatives may not need this key.
+      if (canBeMet(facts, waitNode, neverArrives)) continue;
+      yield {
+        record: record.key,
+        revision: record.revision,
+        wait: record.waitNodes.indexOf(waitNode),
+        key: key.name,
+      };
     }
   }
 }
 
+const waitNodeOf = (facts: WaitFacts, waitOrSet: number): number => {
+  const isWait = facts.recordOf(waitOrSet).waitNodes.includes(waitOrSet);
+  if (isWait) return waitOrSet;
+  // A set has exactly one output: its wait.
+  return facts.graph.outputsOf(waitOrSet)[0] ?? 0;
+};
+
 /** Revision 0 means that the key has not been read yet, so it may exist. */
 const isAbsent = ({ state, revision }: NamedKey): boolean => state === 'absent' && revision > 0;
 
-const canBeMet = (facts: WaitFacts, node: number, isMissing: (key: NamedKey) => boolean): boolean => {
+/** A key can be met unless it never arrives. A set or a wait can be met if enough of its inputs can. */
+const canBeMet = (facts: WaitFacts, node: number, neverArrives: (key: NamedKey) => boolean): boolean => {
   const subject = facts.subjects[node];
-  if (subject instanceof NamedKey) return !isMissing(subject);
+  if (subject instanceof NamedKey) return !neverArrives(subject);
   let stillNeeded = facts.graph.needed[node] ?? 0;
-  for (const input of facts.graph.inputsOf(node)) if (canBeMet(facts, input, isMissing)) stillNeeded -= 1;
+  for (const input of facts.graph.inputsOf(node)) if (canBeMet(facts, input, neverArrives)) stillNeeded -= 1;
   return stillNeeded <= 0;
 };

@@ -2,16 +2,12 @@
  * Builds the commands that execute an order. Input from the order is passed in files, or as a validated name after a fixed
  * flag. No shell is involved.
  *
- * The runner is the separate process that executes the commands. `task` is its input, not a Puppet task. A section is one class or
- * catalog of an `apply` order. Puppet runs in one of three ways:
- * - `agentRun`: `puppet agent`, with the node's usual catalog.
- * - `serverCatalogRun`: `puppet agent`, with a catalog of one class, or only to compile.
- * - `localApplyRun`: `puppet apply`, with one class or a signed catalog.
+ * A separate process, the runner, executes the commands.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isProgramWork } from '../../orchestration/plans/index.ts';
-import type { CatalogSection, ClassSection, Order, Work } from '../../orchestration/plans/index.ts';
+import type { CatalogSection, Order, Work } from '../../orchestration/plans/index.ts';
 import { manifestOf, puppetPath } from '../../orchestration/work/index.ts';
 import { parseOrderKey } from '../../protocol/keys/index.ts';
 import { localReportRoutes } from './local-reports.ts';
@@ -24,6 +20,7 @@ import type { Command, PuppetRun, RunnerInput } from './task.ts';
 import { systemHost } from '../system-host.ts';
 
 export interface PreparedRunnerInput {
+  /** The content of the runner's task.json. */
   readonly task: RunnerInput;
   /** The contents of the files that the commands need, by name. */
   readonly files: Readonly<Record<string, string | Uint8Array>>;
@@ -55,88 +52,99 @@ interface ServiceRestart {
   readonly service: string;
 }
 
+type WorkOf<Kind> = Extract<Work, { readonly kind: Kind }>;
+
+const routesFileName = 'routes.yaml';
+
 export const runnerInputFor = (
   work: ProcessWork,
   order: Order,
   context: CommandContext,
 ): PreparedRunnerInput => {
-  const { task, files } = commandsFor(work, order, context);
-  const { startBeforeMs: endMs, site: agentSettings } = context;
+  const { task, files } = inputWithoutWindow(work, order, context);
+  const endMs = context.startBeforeMs;
   if (endMs === undefined) return { task, files };
-  // The order's process waits for the agent's lock first, because the agent itself would wait beyond the end of the window.
-  const agentLock = work.kind === 'agent' ? agentSettings?.agent_catalog_run_lockfile : undefined;
-  return { task: { ...task, window: { endMs, ...(agentLock !== undefined && { agentLock }) } }, files };
+  // The runner waits for the agent's lock first, because the agent itself would wait beyond the end of the window.
+  const agentLock = work.kind === 'agent' ? context.site?.agent_catalog_run_lockfile : undefined;
+  const window = agentLock === undefined ? { endMs } : { endMs, agentLock };
+  return { task: { ...task, window }, files };
 };
 
-const commandsFor = (work: ProcessWork, order: Order, context: CommandContext): PreparedRunnerInput => {
-  const { settings, site: agentSettings } = context;
-  const { noop, timeoutMs } = order;
-  if (work.kind === 'restart')
-    return { task: { commands: [systemctl(settings, work.service, noop)], timeoutMs }, files: {} };
-  if (work.kind === 'reboot')
-    return {
-      task: {
-        commands: [rebootCommand(work, order, settings.systemctl)],
-        timeoutMs,
-        // Waiting for the lock keeps the reboot from interrupting a Puppet run.
-        ...(agentSettings && !noop && { lock: agentSettings.agent_catalog_run_lockfile }),
-      },
-      files: {},
-    };
-  if (isProgramWork(work))
-    return programFor(work, order, { ...context, hasPuppet: agentSettings !== undefined });
-  // A Puppet routes file that keeps reports on this node. `puppetCommand` decides whether a run uses it.
-  const routes = { [routesFileName]: localReportRoutes(agentSettings?.route_file) };
-  if (work.kind === 'agent') {
-    const { onlyCompile, environment } = work;
-    const command =
-      onlyCompile === true
-        ? serverCatalogRun(
-            { title: 'agent', number: 1, environment },
-            { noop, timeoutMs, onlyCompile },
-            context,
-          )
-        : agentRun(work, order, context);
-    return { task: { commands: [command], timeoutMs }, files: routes };
+const inputWithoutWindow = (
+  work: ProcessWork,
+  order: Order,
+  context: CommandContext,
+): PreparedRunnerInput => {
+  if (work.kind === 'restart') {
+    const command = restartCommand(context.settings, work.service, order.noop);
+    return { task: { commands: [command], timeoutMs: order.timeoutMs }, files: {} };
   }
-  const sections = work.sections.map((section, index) =>
-    section.kind === 'class' && settings.classes === 'server'
-      ? {
-          command: serverCatalogRun(
-            { title: section.name, number: index + 1, isClass: true, environment: work.environment },
-            { noop, timeoutMs, onlyCompile: work.onlyCompile === true },
-            context,
-          ),
-        }
-      : localApplyRun(section, index + 1, { noop, environment: work.environment }, context),
-  );
-  return {
-    task: {
-      commands: sections.map(({ command }) => command),
-      timeoutMs,
-      // `puppet apply` checks neither lock itself.
-      ...(agentSettings && {
-        lock: agentSettings.agent_catalog_run_lockfile,
-        disabledLock: agentSettings.agent_disabled_lockfile,
-      }),
-    },
-    files: {
-      ...routes,
-      ...Object.fromEntries(
-        sections.flatMap((section) => ('file' in section ? [[section.file, section.text]] : [])),
-      ),
-    },
-  };
+  if (work.kind === 'reboot') return rebootInput(work, order, context);
+  if (isProgramWork(work))
+    return programFor(work, order, { ...context, hasPuppet: context.site !== undefined });
+  if (work.kind === 'agent') return agentInput(work, order, context);
+  return applyInput(work, order, context);
 };
 
+const rebootInput = (work: WorkOf<'reboot'>, order: Order, context: CommandContext): PreparedRunnerInput => {
+  const command = rebootCommand(work, order, context.settings.systemctl);
+  const task = { commands: [command], timeoutMs: order.timeoutMs };
+  if (order.noop || context.site === undefined) return { task, files: {} };
+  // Waiting for the lock keeps the reboot from interrupting a Puppet run.
+  return { task: { ...task, lock: context.site.agent_catalog_run_lockfile }, files: {} };
+};
+
+/** Every Puppet order gets a routes file that keeps reports on this node. `reportSetup` decides whether a run uses it. */
+const commonPuppetFiles = (context: CommandContext): Record<string, string> => ({
+  [routesFileName]: localReportRoutes(context.site?.route_file),
+});
+
+const agentInput = (work: WorkOf<'agent'>, order: Order, context: CommandContext): PreparedRunnerInput => {
+  const files = commonPuppetFiles(context);
+  const { environment, onlyCompile = false } = work;
+  const command = onlyCompile
+    ? serverCatalogRun({ position: 1, environment, onlyCompile }, order, context)
+    : agentRun(work, order, context);
+  return { task: { commands: [command], timeoutMs: order.timeoutMs }, files };
+};
+
+/** One Puppet run for each section of the order. A section is a class or a signed catalog. */
+const applyInput = (work: WorkOf<'apply'>, order: Order, context: CommandContext): PreparedRunnerInput => {
+  const files = commonPuppetFiles(context);
+  const { environment, onlyCompile = false } = work;
+  const commands: Command[] = [];
+  for (const [index, section] of work.sections.entries()) {
+    const position = index + 1;
+    if (section.kind === 'catalog') {
+      const file = `catalog-${position}.json`;
+      commands.push(localCatalogRun({ file, position }, order, context));
+      const catalog = context.contentOf(section);
+      files[file] = order.noop ? withoutNoopOverrides(catalog) : catalog;
+    } else if (context.settings.classes === 'server') {
+      const request = { className: section.name, position, environment, onlyCompile };
+      commands.push(serverCatalogRun(request, order, context));
+    } else {
+      const file = `class-${position}.pp`;
+      commands.push(localClassRun({ className: section.name, file, position, environment }, order, context));
+      files[file] = manifestOf(section);
+    }
+  }
+  // The runner checks both of the agent's locks, because `puppet apply` does not.
+  const locks = context.site && {
+    lock: context.site.agent_catalog_run_lockfile,
+    disabledLock: context.site.agent_disabled_lockfile,
+  };
+  return { task: { commands, timeoutMs: order.timeoutMs, ...locks }, files };
+};
+
+/** `puppet agent`, with the node's usual catalog. */
 const agentRun = (
-  { tags, environment }: Extract<Work, { readonly kind: 'agent' }>,
+  { tags, environment }: WorkOf<'agent'>,
   { noop, timeoutMs }: Order,
   context: CommandContext,
 ): Command => {
   const seconds = Math.ceil(timeoutMs / 1000);
   const flags = [
-    'agent',
     '--onetime',
     '--no-daemonize',
     // The agent takes its lock itself.
@@ -145,127 +153,146 @@ const agentRun = (
     `--runtimeout=${seconds}`,
     // An order gets a new catalog, even at sites whose agents normally reuse the cached one.
     '--no-use_cached_catalog',
-    // Otherwise the agent follows the server into another environment than the ordered one.
-    ...(environment === undefined ? [] : ['--strict_environment_mode']),
-    ...(tags.length > 0 ? [`--tags=${tags.join(',')}`] : []),
-    ...(environment === undefined ? [] : [`--environment=${environment}`]),
   ];
-  const isOrdinary = !noop && tags.length === 0 && environment === undefined;
-  const run = { noop, tags, ...(environment !== undefined && { environment }), exitCodeTells: true };
+  // Without strict mode, the server could switch the agent to another environment than the ordered one.
+  if (environment !== undefined) flags.push('--strict_environment_mode');
+  if (tags.length > 0) flags.push(`--tags=${tags.join(',')}`);
+  if (environment !== undefined) flags.push(`--environment=${environment}`);
   return puppetCommand(context, {
     title: 'agent',
-    number: 1,
-    isOrdinary,
+    position: 1,
+    isOrdinary: !noop && tags.length === 0 && environment === undefined,
     isPartial: tags.length > 0,
-    run,
+    run: { noop, tags, ...(environment !== undefined && { environment }), exitCodeTells: true },
+    subcommand: 'agent',
     flags,
   });
 };
 
-interface CatalogRequest {
-  readonly title: string;
-  readonly number: number;
-  /** True: the order's class at position `number`. Otherwise the node's ordinary catalog, which is only compiled. */
-  readonly isClass?: boolean;
-  readonly environment?: string | undefined;
+interface ServerCatalogRequest {
+  /** Absent: the node's usual catalog. */
+  readonly className?: string;
+  readonly position: number;
+  readonly environment: string | undefined;
+  /** Fetch the catalog, but do not apply it. */
+  readonly onlyCompile: boolean;
 }
 
 /**
- * `puppet agent` for one class that the Puppet server compiles, or to compile without applying. Our Puppet module learns which from the
- * `FUTURESTORE_*` variables (`puppet_x/futurestore/ordered_run.rb`).
- *
- * The agent gets separate state files, so that those of its ordinary runs stay unchanged. It also gets separate lock files, because the
- * runner of an `apply` order already holds the real lock.
+ * `puppet agent`, to apply one class that the Puppet server compiles, or to compile without applying. Our Puppet module adds both modes to
+ * the agent (`puppet_x/futurestore/ordered_run.rb`), and the `FUTURESTORE_*` variables select them.
  */
 const serverCatalogRun = (
-  { title, number, isClass = false, environment }: CatalogRequest,
-  { noop, timeoutMs, onlyCompile }: Pick<Order, 'noop' | 'timeoutMs'> & { readonly onlyCompile: boolean },
+  { className, position, environment, onlyCompile }: ServerCatalogRequest,
+  { noop, timeoutMs }: Order,
   context: CommandContext,
 ): Command => {
-  const { directory, site: agentSettings, keys } = context;
-  const dataDirectory = join(directory, `agent-${number}`);
+  const dataDirectory = join(context.directory, `agent-${position}`);
   const flags = [
-    'agent',
     '--onetime',
     '--no-daemonize',
     `--runtimeout=${Math.ceil(timeoutMs / 1000)}`,
     '--no-use_cached_catalog',
     '--no-usecacheonfailure',
-    // No resource has this tag. So nothing is applied unless the module sees that the catalog is the ordered one.
+    // A safeguard: this filter matches no resource. Our module removes it only if the server has sent the ordered catalog.
     '--tags=futurestore_order',
-    `--client_datadir=${dataDirectory}`,
-    ...['classfile', 'resourcefile', 'transactionstorefile'].map(
-      (file) => `--${file}=${dataDirectory}.${file}`,
-    ),
-    ...(agentSettings === undefined
-      ? []
-      : [
-          `--agent_catalog_run_lockfile=${dataDirectory}.lock`,
-          `--agent_disabled_lockfile=${dataDirectory}.disabled`,
-        ]),
-    ...(environment === undefined ? [] : ['--strict_environment_mode', `--environment=${environment}`]),
-    ...(onlyCompile
-      ? ['--no-noop', '--no-preprocess_deferred', '--prerun_command=', '--postrun_command=']
-      : []),
+    ...separateStateFlags(dataDirectory, context),
   ];
-  const run: PuppetCommandOptions['run'] = {
-    noop: noop && !onlyCompile,
-    exitCodeTells: true,
-    isFromServer: true,
-    ...(environment !== undefined && { environment }),
-  };
+  if (environment !== undefined) flags.push('--strict_environment_mode', `--environment=${environment}`);
+  if (onlyCompile)
+    flags.push('--no-noop', '--no-preprocess_deferred', '--prerun_command=', '--postrun_command=');
   const command = puppetCommand(context, {
-    title,
-    number,
+    title: className ?? 'agent',
+    position,
     isOrdinary: false,
-    isPartial: isClass,
-    run,
+    isPartial: className !== undefined,
+    run: {
+      noop: noop && !onlyCompile,
+      exitCodeTells: true,
+      isFromServer: true,
+      ...(environment !== undefined && { environment }),
+    },
+    subcommand: 'agent',
     flags,
   });
-  const orders = keys
-    .flatMap((key) => parseOrderKey(key) ?? [])
-    .map((order) => `${order.run}/${order.name}/${number}`);
-  return {
-    ...command,
-    environment: {
-      ...command.environment,
-      ...(isClass && { FUTURESTORE_CLASS: orders.join(' ') }),
-      ...(onlyCompile && { FUTURESTORE_ONLY_COMPILE: 'true' }),
-    },
-    ...(onlyCompile && { compilesInto: dataDirectory }),
-  };
+  const variables: Record<string, string> = { ...command.environment };
+  if (className !== undefined) variables['FUTURESTORE_CLASS'] = classReferences(context.keys, position);
+  if (onlyCompile) variables['FUTURESTORE_ONLY_COMPILE'] = 'true';
+  return { ...command, environment: variables, ...(onlyCompile && { compilesInto: dataDirectory }) };
 };
 
-/** `puppet apply` for one section, and the manifest or catalog file that it reads. `number` is the section's position, from 1. */
-const localApplyRun = (
-  section: ClassSection | CatalogSection,
-  number: number,
-  { noop, environment }: { readonly noop: boolean; readonly environment: string | undefined },
-  context: CommandContext,
-): { readonly command: Command; readonly file: string; readonly text: string } => {
-  const { directory, settings, contentOf } = context;
-  const isClass = section.kind === 'class';
-  const file = isClass ? `class-${number}.pp` : `catalog-${number}.json`;
-  const moduleFlags = settings.modulepath === undefined ? [] : [`--modulepath=${settings.modulepath}`];
-  const environmentFlags = environment === undefined ? [] : [`--environment=${environment}`];
+/** The Puppet server reads the class from the order itself, so it gets a reference: `RUN/ORDER/POSITION` for each order. */
+const classReferences = (orderKeys: readonly string[], position: number): string =>
+  orderKeys
+    .flatMap((key) => parseOrderKey(key) ?? [])
+    .map(({ run, name }) => `${run}/${name}/${position}`)
+    .join(' ');
+
+/** Gives the agent separate state files, so that those of its ordinary runs stay unchanged. */
+const separateStateFlags = (dataDirectory: string, context: CommandContext): readonly string[] => {
   const flags = [
-    'apply',
-    ...moduleFlags,
-    ...(isClass ? environmentFlags : ['--catalog']),
-    join(directory, file),
+    `--client_datadir=${dataDirectory}`,
+    `--classfile=${dataDirectory}.classfile`,
+    `--resourcefile=${dataDirectory}.resourcefile`,
+    `--transactionstorefile=${dataDirectory}.transactionstorefile`,
   ];
-  const command = puppetCommand(context, {
-    title: isClass ? section.name : `catalog ${number}`,
-    number,
+  // If Puppet's settings are known, the runner of an `apply` order already holds the real lock.
+  if (context.site !== undefined)
+    flags.push(
+      `--agent_catalog_run_lockfile=${dataDirectory}.lock`,
+      `--agent_disabled_lockfile=${dataDirectory}.disabled`,
+    );
+  return flags;
+};
+
+interface LocalRequest {
+  /** The manifest or catalog to apply, in the order's directory. */
+  readonly file: string;
+  readonly position: number;
+}
+
+interface LocalClassRequest extends LocalRequest {
+  readonly className: string;
+  readonly environment: string | undefined;
+}
+
+/** `puppet apply`, with a manifest that declares one class. */
+const localClassRun = (
+  { className, file, position, environment }: LocalClassRequest,
+  { noop }: Order,
+  context: CommandContext,
+): Command => {
+  const environmentFlags = environment === undefined ? [] : [`--environment=${environment}`];
+  return puppetCommand(context, {
+    title: className,
+    position,
     isOrdinary: false,
     isPartial: true,
-    // `puppet apply --catalog` always exits with 0, so its exit code does not tell the outcome.
-    run: { noop, exitCodeTells: isClass, ...(isClass && environment !== undefined && { environment }) },
-    flags,
+    run: { noop, exitCodeTells: true, ...(environment !== undefined && { environment }) },
+    subcommand: 'apply',
+    flags: [...moduleFlags(context.settings), ...environmentFlags, join(context.directory, file)],
   });
-  if (isClass) return { command, file, text: manifestOf(section) };
-  return { command, file, text: noop ? withoutNoopOverrides(contentOf(section)) : contentOf(section) };
 };
+
+/** `puppet apply`, with a signed catalog. */
+const localCatalogRun = (
+  { file, position }: LocalRequest,
+  { noop }: Order,
+  context: CommandContext,
+): Command =>
+  puppetCommand(context, {
+    title: `catalog ${position}`,
+    position,
+    isOrdinary: false,
+    isPartial: true,
+    // `puppet apply --catalog` always exits with 0, so its exit code does not show the outcome.
+    run: { noop, exitCodeTells: false },
+    subcommand: 'apply',
+    flags: [...moduleFlags(context.settings), '--catalog', join(context.directory, file)],
+  });
+
+const moduleFlags = ({ modulepath }: OrderSettings): readonly string[] =>
+  modulepath === undefined ? [] : [`--modulepath=${modulepath}`];
 
 /** Removes `noop: false` from resources. Puppet would change them even with --noop, but the signature may allow only a noop run. */
 const withoutNoopOverrides = (catalog: string): string => {
@@ -276,7 +303,7 @@ const withoutNoopOverrides = (catalog: string): string => {
     const parsed = JSON.parse(catalog) as Catalog;
     const changing = parsed.resources.filter(({ parameters }) => String(parameters?.noop) === 'false');
     for (const { parameters } of changing) delete parameters?.noop;
-    // Otherwise the text stays as it is: JSON.stringify would write 4.0 as 4.
+    // Keep the original text if possible, because JSON.stringify would write 4.0 as 4.
     return changing.length > 0 ? JSON.stringify(parsed) : catalog;
   } catch {
     // Puppet will report the invalid catalog.
@@ -287,67 +314,63 @@ const withoutNoopOverrides = (catalog: string): string => {
 interface PuppetCommandOptions {
   readonly title: string;
   /** The command's position in the order, from 1. It makes file names unique. */
-  readonly number: number;
+  readonly position: number;
   /** The run is equivalent to one of the agent's scheduled runs. */
   readonly isOrdinary: boolean;
   /** The run does not apply the node's whole catalog. */
   readonly isPartial: boolean;
   /** What the runner needs to derive the outcome from the report and the exit code. */
   readonly run: Omit<PuppetRun, 'report' | 'id'>;
-  /** The first one is Puppet's subcommand. */
+  readonly subcommand: 'agent' | 'apply';
   readonly flags: readonly string[];
 }
 
-const puppetCommand = (
-  {
-    settings,
-    directory,
-    socket,
-    site: agentSettings,
-    randomId = () => systemHost.randomId(),
-  }: CommandContext,
-  { title, number, isOrdinary, isPartial, run, flags: [subcommand = '', ...flags] }: PuppetCommandOptions,
-): Command => {
+/** Adds the flags and variables that every Puppet run needs. */
+const puppetCommand = (context: CommandContext, options: PuppetCommandOptions): Command => {
+  const { settings, socket, randomId = () => systemHost.randomId() } = context;
+  const { title, run, subcommand, flags } = options;
   const id = randomId();
-  const ownReport = join(directory, `report-${number}.yaml`);
-  // Monitoring reads Puppet's last-run files as the node's state, so only an ordinary run writes them, unless there are none yet.
-  const updatesLastRunFiles =
-    agentSettings !== undefined && (isOrdinary || !existsSync(agentSettings.lastrunfile));
-  const hasReports = agentSettings?.report !== 'false';
-  const report = updatesLastRunFiles && hasReports ? agentSettings.lastrunreport : ownReport;
-  // By default, a partial run sends no report: Foreman and PuppetDB would take it for the status of the whole node.
-  const sendsReport = hasReports && (!isPartial || settings.sendPartialReports === true);
+  const report = reportSetup(context, options);
+  const commonFlags = ['--detailed-exitcodes', '--color=false', '--no-splay', '--verbose'];
+  // Puppet's messages are read from the console. They still go to the site's own log destination too.
+  const logDestination = context.site?.logdest ?? '';
+  if (logDestination !== '') commonFlags.push(`--logdest=${logDestination},console`);
+  commonFlags.push(...report.flags);
+  // Pass on the agent's `noop` setting, which `puppet apply` does not read.
+  if (run.noop || context.site?.noop === 'true') commonFlags.push('--noop');
   return {
     title,
     program: settings.puppet,
-    arguments: [
-      subcommand,
-      '--detailed-exitcodes',
-      '--color=false',
-      '--no-splay',
-      // Puppet's messages are read from the console. They still go to the site's own log destination too.
-      '--verbose',
-      ...(agentSettings === undefined || agentSettings.logdest === ''
-        ? []
-        : [`--logdest=${agentSettings.logdest},console`]),
-      // The outcome is read from the report. If it is not to be sent, it is only written to a file.
-      '--report',
-      ...(sendsReport ? [] : [`--route_file=${join(directory, routesFileName)}`]),
-      ...(report === ownReport ? [`--lastrunreport=${report}`] : []),
-      ...(updatesLastRunFiles ? [] : [`--lastrunfile=${join(directory, `summary-${number}.yaml`)}`]),
-      // Pass on the agent's `noop` setting, which `puppet apply` does not read.
-      ...(run.noop || agentSettings?.noop === 'true' ? ['--noop'] : []),
-      ...flags,
-    ],
+    arguments: [subcommand, ...commonFlags, ...flags],
     environment: { FUTURESTORE_RUN: id, FUTURESTORE_SOCKET: socket, PATH: puppetPath() },
-    puppet: { ...run, report, id },
+    puppet: { ...run, report: report.file, id },
   };
 };
 
-const routesFileName = 'routes.yaml';
+/** Decides whether Puppet sends its report, and to which file it writes it. There is always a report, because it has the run's outcome. */
+const reportSetup = (
+  { settings, directory, site: agentSettings }: CommandContext,
+  { position, isOrdinary, isPartial }: PuppetCommandOptions,
+): { readonly file: string; readonly flags: readonly string[] } => {
+  const flags = ['--report'];
+  const isReportingEnabled = agentSettings?.report !== 'false';
+  // By default, a partial run sends no report: Foreman and PuppetDB would take it for the status of the whole node.
+  const sendsReport = isReportingEnabled && (!isPartial || settings.sendPartialReports === true);
+  if (!sendsReport) flags.push(`--route_file=${join(directory, routesFileName)}`);
+
+  // Monitoring reads Puppet's last-run files as the node's state. So they are written only by an ordinary run, or by the node's first run.
+  const updatesLastRunFiles =
+    agentSettings !== undefined && (isOrdinary || !existsSync(agentSettings.lastrunfile));
+  if (updatesLastRunFiles && isReportingEnabled) return { file: agentSettings.lastrunreport, flags };
+
+  const file = join(directory, `report-${position}.yaml`);
+  flags.push(`--lastrunreport=${file}`);
+  if (!updatesLastRunFiles) flags.push(`--lastrunfile=${join(directory, `summary-${position}.yaml`)}`);
+  return { file, flags };
+};
 
 /** A noop order runs `systemctl cat`, which only checks that the service exists. `restart` also starts a stopped service. */
-const systemctl = ({ systemctl: program }: OrderSettings, service: string, noop: boolean): Command => ({
+const restartCommand = ({ systemctl: program }: OrderSettings, service: string, noop: boolean): Command => ({
   title: service,
   program,
   arguments: [noop ? 'cat' : 'restart', '--', service],

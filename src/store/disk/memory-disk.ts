@@ -1,8 +1,10 @@
 /**
  * A simulated disk that can crash, lose writes and corrupt records.
  *
- * It stands in for LevelDB. A batch is first pending (under way), then in the write-ahead log, where a crash can lose it unless it is
- * synced, and finally durable.
+ * It stands in for LevelDB. A batch of writes passes through three stages:
+ * 1. Pending: the write has not completed yet. Only in manual mode.
+ * 2. In the write-ahead log: readers see the batch, but a crash can lose it unless it was written with `sync`.
+ * 3. Durable: merged into the rows that survive every crash.
  */
 import assert from 'node:assert/strict';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -10,6 +12,7 @@ import type { Cursor, Engine, EngineBatch, Row, View } from './engine.ts';
 import { rangeOf, type KeyRange } from './keyspaces.ts';
 import { packedRows } from './page-packer.ts';
 
+/** An undefined value deletes the key. */
 type Operations = readonly (readonly [key: string, value: Buffer | undefined])[];
 type Rows = Map<string, Buffer>;
 
@@ -18,9 +21,12 @@ interface Batch {
   readonly sync: boolean;
 }
 
-interface PendingBatch extends Batch {
-  /** Whether everything before it gets on disk, too. */
-  readonly flushes: boolean;
+interface Write extends Batch {
+  /** A flush also makes all earlier batches durable. */
+  readonly isFlush: boolean;
+}
+
+interface PendingWrite extends Write {
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
@@ -73,7 +79,7 @@ export class MemoryDisk {
   readonly name: string;
   /** What readers see. */
   #current: Rows = new Map();
-  /** What survives any crash, except for the recent batches. */
+  /** The rows without the changes in `#batchesInLog`. */
   readonly #durable: Rows = new Map();
   /** The batches that are only in LevelDB's log, oldest first. */
   #batchesInLog: Batch[] = [];
@@ -82,18 +88,20 @@ export class MemoryDisk {
   #inUse = false;
   /** Grows with each crash. Storages that were opened before the last crash are dead. */
   #crashCount = 0;
-  #pending: PendingBatch[] = [];
-  #failure: Error | undefined;
+  #pending: PendingWrite[] = [];
+  #nextWriteError: Error | undefined;
+  #writesToLose = 0;
   #manual = false;
 
   constructor(name = 'memory') {
     this.name = name;
   }
 
-  /** In manual mode writes stay under way until `completeNext` is called. Turning it off completes them all. */
+  /** In manual mode writes stay pending until `completeNext` is called. Turning it off completes them all. */
   set manual(manual: boolean) {
     this.#manual = manual;
-    if (!manual) while (this.completeNext());
+    if (manual) return;
+    while (this.#pending.length > 0) this.completeNext();
   }
 
   get manual(): boolean {
@@ -103,12 +111,12 @@ export class MemoryDisk {
   /** Called for each write that begins in manual mode, with its size. */
   onPending: ((bytes: number, sync: boolean) => void) | undefined;
 
-  /** The number of writes under way. Only in manual mode. */
+  /** The number of pending writes. Only in manual mode. */
   get pendingWrites(): number {
     return this.#pending.length;
   }
 
-  /** Completes the oldest write under way. Returns false if there is none. */
+  /** Completes the oldest pending write. Returns false if there is none. */
   completeNext(): boolean {
     const write = this.#pending.shift();
     if (write === undefined) return false;
@@ -118,40 +126,45 @@ export class MemoryDisk {
 
   /** Makes the next write fail. */
   failNextWrite(error = new Error('I/O error (simulated)')): void {
-    this.#failure = error;
+    this.#nextWriteError = error;
   }
 
   /**
    * A loss of power. Storages that are open on this disk are dead, and their promises are never settled. The next one
    * that is opened finds all synced batches.
    *
-   * With `random` (uniform in [0, 1)) it also finds some of the others, even of those under way. A batch survives only as a whole,
-   * because it is one record of LevelDB's log. But it may survive without those before it: they may be in another log, or in
-   * pages that were not written yet. Nothing follows a synced batch before that is on disk.
+   * With `random` (uniform in [0, 1)), some unsynced and pending batches survive too, each as a whole. A batch can survive although an
+   * earlier one is lost, because LevelDB may have had the earlier one in another log file, or in pages that were not written yet.
    */
   crash(random?: () => number): void {
+    // The chance is itself random, so that some crashes lose nearly everything, and others nearly nothing.
     const survivalChance = random?.() ?? 0;
     const survives = (): boolean => random !== undefined && random() < survivalChance;
     this.#batchesInLog = this.#batchesInLog.filter(({ sync }) => sync || survives());
     for (const batch of this.#pending) {
-      if (survives()) this.#batchesInLog.push(batch);
-      else if (batch.sync) break;
+      const isLost = !survives();
+      // Later writes wait for a sync to finish, so they are lost with it.
+      if (isLost && batch.sync) break;
+      if (!isLost) this.#batchesInLog.push(batch);
     }
-    this.#makeDurable();
+    this.#makeAllDurable();
     this.#pending = [];
-    this.#failure = undefined;
+    this.#nextWriteError = undefined;
     this.#current = new Map(this.#durable);
     this.#crashCount += 1;
     this.#inUse = false;
   }
 
-  /** Makes the oldest `count` recent batches durable. */
-  #makeDurable(count = this.#batchesInLog.length): void {
+  #makeAllDurable(): void {
+    this.#makeOldestDurable(this.#batchesInLog.length);
+  }
+
+  #makeOldestDurable(count: number): void {
     if (count <= 0) return;
     for (const { operations } of this.#batchesInLog.splice(0, count)) apply(this.#durable, operations);
   }
 
-  /** Returns another disk with everything up to the last synced batch, like a snapshot of a file system. It may be in use. */
+  /** Returns another disk with everything up to the last synced batch, like a snapshot of a file system. This disk may be open. */
   copy(name = this.name): MemoryDisk {
     const other = new MemoryDisk(name);
     apply(other.#durable, [...this.#durable]);
@@ -168,13 +181,13 @@ export class MemoryDisk {
    */
   forgetSince(copy: MemoryDisk): boolean {
     assert(!this.#inUse, `${this.name} is in use`);
-    const { size } = this.#durable;
-    const isSame = [...copy.#durable].every(([key, value]) => this.#durable.get(key) === value);
-    const losesData = size !== copy.#durable.size || !isSame;
+    const equalsCopy =
+      this.#durable.size === copy.#durable.size &&
+      [...copy.#durable].every(([key, value]) => this.#durable.get(key) === value);
     this.#durable.clear();
     for (const [key, value] of copy.#durable) this.#durable.set(key, value);
     this.#current = new Map(this.#durable);
-    return losesData;
+    return !equalsCopy;
   }
 
   /** Keys on the disk with this prefix, in order (see keyspaces.ts). */
@@ -187,7 +200,7 @@ export class MemoryDisk {
    * there is none.
    */
   flipBit(prefix: string, random: () => number): string | undefined {
-    this.#makeDurable();
+    this.#makeAllDurable();
     const keys = this.keys(prefix);
     const key = keys[Math.floor(random() * keys.length)];
     const value = key === undefined ? undefined : this.#current.get(key);
@@ -202,7 +215,7 @@ export class MemoryDisk {
 
   /** Removes a record. Returns whether there was one. */
   loseRecord(key: string): boolean {
-    this.#makeDurable();
+    this.#makeAllDurable();
     this.#durable.delete(key);
     return this.#current.delete(key);
   }
@@ -211,12 +224,11 @@ export class MemoryDisk {
   loseNextWrites(count: number): void {
     this.#writesToLose = count;
   }
-  #writesToLose = 0;
 
-  #complete({ operations, sync, flushes, resolve, reject }: PendingBatch): void {
-    if (this.#failure !== undefined) {
-      const failure = this.#failure;
-      this.#failure = undefined;
+  #complete({ operations, sync, isFlush, resolve, reject }: PendingWrite): void {
+    if (this.#nextWriteError !== undefined) {
+      const failure = this.#nextWriteError;
+      this.#nextWriteError = undefined;
       reject(failure);
       return;
     }
@@ -227,16 +239,14 @@ export class MemoryDisk {
     }
     apply(this.#current, operations);
     this.#batchesInLog.push({ operations, sync });
-    // A flush makes all batches durable. Otherwise only those that no longer fit into the log are.
-    this.#makeDurable(flushes ? undefined : this.#batchesInLog.length - batchesInLogMax);
+    if (isFlush) this.#makeAllDurable();
+    else this.#makeOldestDurable(this.#batchesInLog.length - batchesInLogMax);
     resolve();
   }
 
-  /** `crashCount`: its value when the engine was opened. After a crash, that engine's writes never complete. */
-  #write(crashCount: number, operations: Operations, sync: boolean, flushes = false): Promise<void> {
-    if (crashCount !== this.#crashCount) return neverSettled();
+  #write({ operations, sync, isFlush }: Write): Promise<void> {
     return new Promise((resolve, reject) => {
-      const write = { operations, sync, flushes, resolve, reject };
+      const write = { operations, sync, isFlush, resolve, reject };
       if (!this.#manual) return this.#complete(write);
       this.#pending.push(write);
       if (this.onPending === undefined) return;
@@ -252,15 +262,14 @@ export class MemoryDisk {
       throw new FuturestoreError('DATA_IN_USE', `The data directory ${this.name} is in use. Close it first.`);
     }
     this.#inUse = true;
-    // LevelDB writes what it finds in its logs to a table.
-    this.#makeDurable();
-    const crashCount = this.#crashCount;
-    const alive = (): boolean => crashCount === this.#crashCount;
-    const { name: where } = this;
-    const markAtOpen = this.#syncedMark;
+    // When LevelDB opens a database, it moves the content of its logs into durable files.
+    this.#makeAllDurable();
+    const crashCountAtOpen = this.#crashCount;
+    const alive = (): boolean => this.#crashCount === crashCountAtOpen;
+    const writeIfAlive = (write: Write): Promise<void> => (alive() ? this.#write(write) : neverSettled());
     return {
-      where,
-      syncedMark: markAtOpen,
+      where: this.name,
+      syncedMark: this.#syncedMark,
       batch: (): EngineBatch => {
         const operations: [string, Buffer | undefined][] = [];
         return {
@@ -269,19 +278,19 @@ export class MemoryDisk {
           },
           put: (key, value) => void operations.push([key, value]),
           remove: (key) => void operations.push([key, undefined]),
-          write: (sync) => this.#write(crashCount, operations, sync),
+          write: (sync) => writeIfAlive({ operations, sync, isFlush: false }),
         };
       },
       cursor: (range) => cursorOver(this.#current, range),
       lastKey: (range) => Promise.resolve(keysIn(this.#current, range).at(-1)),
       view: (): Promise<View> => {
-        const present = new Map(this.#current);
+        const snapshot = new Map(this.#current);
         return Promise.resolve({
-          rows: (prefix) => packedRows(cursorOver(present, rangeOf(prefix)), prefix.length),
+          rows: (prefix) => packedRows(cursorOver(snapshot, rangeOf(prefix)), prefix.length),
           close: () => Promise.resolve(),
         });
       },
-      flush: () => this.#write(crashCount, [], /* sync */ true, /* flushes */ true),
+      flush: () => writeIfAlive({ operations: [], sync: true, isFlush: true }),
       clear: (range) => {
         if (!alive()) return neverSettled();
         const operations = keysIn(this.#current, range).map((key) => [key, undefined] as const);

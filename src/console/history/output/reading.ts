@@ -51,22 +51,44 @@ const causes: Readonly<Record<Exclude<OrderProblem, 'private'>, string>> = {
   no_relay: 'the node has no relay. See its report in PuppetDB',
 };
 
-const noteOf = (output: ArchivedOutput, { setting, dueAtMs }: NodeOutput): string | undefined => {
-  const { text, omittedBytes, isLimited = false, problem } = output;
-  const beginning = `The first ${amountOfBytes(omittedBytes)}`;
-  if (problem === 'private') return privateNote;
-  if (problem === undefined) {
-    if (isLimited) return `${beginning} were not kept, as history.output.${setting} specifies.`;
-    return omittedBytes === 0 ? undefined : `${beginning} are missing: the node had discarded them.`;
-  }
-  const lacksOnlyBeginning = omittedBytes > 0 && output.printedBytes !== undefined;
-  const subjectAndVerb = lacksOnlyBeginning ? `${beginning} of the output are` : 'Part of the output may be';
-  const isRetried = dueAtMs !== undefined && problem !== 'pending' && needsFetch(output);
-  const retry = isRetried ? ' The console keeps trying until three days after the run.' : '';
-  return `${text === '' ? 'The output is' : subjectAndVerb} missing: ${causes[problem]}.${retry}`;
+/** The start of the note for output that could not be fetched completely. */
+const whatIsMissing = ({ text, omittedBytes, printedBytes }: ArchivedOutput): string => {
+  if (text === '') return 'The output is missing';
+  const isTotalSizeKnown = printedBytes !== undefined;
+  if (omittedBytes > 0 && isTotalSizeKnown)
+    return `The first ${amountOfBytes(omittedBytes)} of the output are missing`;
+  return 'Part of the output may be missing';
 };
 
-/** Why the entry has no output at all. */
+/** Explains what one order's output lacks. Undefined if it is complete. */
+const noteOf = (
+  output: ArchivedOutput,
+  { setting: limitName, dueAtMs: nextFetchAtMs }: NodeOutput,
+): string | undefined => {
+  const { omittedBytes, isLimited = false, problem } = output;
+  if (problem === 'private') return privateNote;
+  if (problem !== undefined) {
+    const note = `${whatIsMissing(output)}: ${causes[problem]}.`;
+    const hasTriedToFetch = problem !== 'pending';
+    const willRetry = hasTriedToFetch && needsFetch(output) && nextFetchAtMs !== undefined;
+    return willRetry ? `${note} The console keeps trying until three days after the run.` : note;
+  }
+  const amount = amountOfBytes(omittedBytes);
+  if (isLimited) return `The first ${amount} were not kept, as history.output.${limitName} specifies.`;
+  if (omittedBytes === 0) return undefined;
+  return `The first ${amount} are missing: the node had discarded them.`;
+};
+
+const shownOutput = (output: ArchivedOutput, archive: NodeOutput): ShownOutput => {
+  const { step, phase, attempt, omittedBytes } = output;
+  const text = printedLines(output.text)
+    .map((line) => `${line}\n`)
+    .join('');
+  const note = noteOf(output, archive);
+  return { step, ...(phase && { phase }), attempt, text, omittedBytes, ...(note !== undefined && { note }) };
+};
+
+/** Why the entry has no output at all. Undefined if its output was kept. */
 export const missingRunOutputNote = async (
   store: OutputStore,
   entry: HistoryEntry,
@@ -85,32 +107,18 @@ export const nodeOutput = async (
   entry: HistoryEntry,
   node: string,
 ): Promise<ShownNodeOutput> => {
-  const missing = await missingRunOutputNote(store, entry);
-  const kept = missing === undefined ? await store.node(entry.id, node) : undefined;
-  if (kept === undefined || kept.outputs.length === 0)
-    // The output may have been deleted between the two reads.
-    return {
-      outputs: [],
-      note: missing ?? (await missingRunOutputNote(store, entry)) ?? 'The node has no output of this run.',
-    };
-  const outputs = kept.outputs
+  const runNote = await missingRunOutputNote(store, entry);
+  if (runNote !== undefined) return { outputs: [], note: runNote };
+  const archive = await store.node(entry.id, node);
+  if (archive === undefined || archive.outputs.length === 0) {
+    // Check again, because the run's output may have been deleted in the meantime.
+    const deletionNote = await missingRunOutputNote(store, entry);
+    return { outputs: [], note: deletionNote ?? 'The node has no output of this run.' };
+  }
+  const outputs = archive.outputs
     .filter(({ order }) => reader.allows('get', orderResultKey(order)))
-    .map((output): ShownOutput => {
-      const { step, phase, attempt, omittedBytes } = output;
-      const text = printedLines(output.text)
-        .map((line) => `${line}\n`)
-        .join('');
-      const note = noteOf(output, kept);
-      return {
-        step,
-        ...(phase && { phase }),
-        attempt,
-        text,
-        omittedBytes,
-        ...(note !== undefined && { note }),
-      };
-    });
-  if (outputs.length === kept.outputs.length) return { outputs };
+    .map((output) => shownOutput(output, archive));
+  if (outputs.length === archive.outputs.length) return { outputs };
   return {
     outputs,
     note: `You lack permission to read ${outputs.length > 0 ? 'some of ' : ''}this node's output.`,

@@ -29,6 +29,8 @@ export const rethrowWithMessages =
     throw new Error(messages[error.reason] ?? `Nothing was done: ${error.message}.`, { cause: error });
   };
 
+const rethrowWithDefaultMessage = rethrowWithMessages({});
+
 const addressOf = ({ byRunId }: PlansSnapshot, run: string): RunAddress => {
   const state = byRunId.get(run);
   if (state === undefined) throw new Error(`Run ${run} no longer exists.`);
@@ -55,7 +57,7 @@ export const agentWork = { kind: 'agent', tags: [] } as const;
 export const runAction = async (context: OperationContext, nodes: readonly string[]): Promise<string> => {
   const request = { name: 'run', work: agentWork };
   const started = await startWork(context, await namedTargets(context, nodes), request).catch(
-    rethrowWithMessages({}),
+    rethrowWithDefaultMessage,
   );
   return `Started run ${started.run}, which runs Puppet on ${nameRangesText(nodes)}.`;
 };
@@ -65,7 +67,7 @@ export const cancelAction = async (
   plans: PlansSnapshot,
   run: string,
 ): Promise<string> => {
-  const { cancelled } = await cancelRun(context, addressOf(plans, run)).catch(rethrowWithMessages({}));
+  const { cancelled } = await cancelRun(context, addressOf(plans, run)).catch(rethrowWithDefaultMessage);
   if (!cancelled) throw new Error(`Run ${run} has already finished.`);
   return `Run ${run} was cancelled.`;
 };
@@ -84,6 +86,14 @@ export const resumeAction = async (
   return { text: `Resumed as run ${started.run}.`, opens: { plan: started.plan, run: started.run } };
 };
 
+const rethrowAnswerError = (error: unknown, step: string): never => {
+  const whoAnsweredSuffix = error instanceof NoQuestionError ? error.earlierAnswer : '';
+  const rethrow = rethrowWithMessages({
+    no_question: `Step ${step} is not waiting for approval${whoAnsweredSuffix}.`,
+  });
+  return rethrow(error);
+};
+
 export const answerAction = async (
   context: OperationContext,
   plans: PlansSnapshot,
@@ -91,24 +101,17 @@ export const answerAction = async (
 ): Promise<string> => {
   const { run, step } = request;
   const refusal = request.name === 'refuse' ? request.reason : undefined;
-  // The id of the question that the page showed. Only steps with an approval rule have one.
+  // A step with an approval rule asks a numbered question. This is the number of the one that the viewer has reviewed.
   const question = request.name === 'approve' ? request.question : undefined;
-  // Called only for a step with an approval rule. Its approval must name the question that the viewer reviewed.
+  // `answerStep` calls this only if the step has such a rule.
   const confirm = (): void => {
-    if (refusal === undefined && question === undefined)
-      throw new Error(`Step ${step} has a rule: review it again.`);
+    const isApproval = refusal === undefined;
+    if (isApproval && question === undefined) throw new Error(`Step ${step} has a rule: review it again.`);
   };
-  const { missing: missingApprovals } = await answerStep(context, addressOf(plans, run), {
-    step,
-    refusal,
-    question,
-    confirm,
-  }).catch((error: unknown) => {
-    const earlierAnswer = error instanceof NoQuestionError ? error.earlierAnswer : '';
-    return rethrowWithMessages({ no_question: `Step ${step} is not waiting for approval${earlierAnswer}.` })(
-      error,
-    );
-  });
+  const answer = { step, refusal, question, confirm };
+  const { missing: missingApprovals } = await answerStep(context, addressOf(plans, run), answer).catch(
+    (error: unknown) => rethrowAnswerError(error, step),
+  );
   if (missingApprovals > 0) return `Step ${step} has your approval, and needs ${missingApprovals} more.`;
   return `Step ${step} was ${refusal === undefined ? 'approved' : 'refused'}.`;
 };

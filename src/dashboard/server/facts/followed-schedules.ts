@@ -12,6 +12,7 @@ type Options = Pick<FollowedKeysOptions<Future>, 'client' | 'changed' | 'signal'
 
 export class FollowedSchedules {
   readonly #options: Options;
+  /** By key. Each schedule has one future for its definition, and one for its state. */
   readonly #futures = new Map<string, Future>();
   #isFollowing = false;
 
@@ -19,17 +20,21 @@ export class FollowedSchedules {
     this.#options = options;
   }
 
+  /** The schedules received so far, except those that this version cannot read. */
   get known(): readonly KnownSchedule[] {
     if (!this.#isFollowing) this.#follow();
-    return [...this.#futures].flatMap(([key, future]) =>
-      parseScheduleKey(key)?.kind === 'schedule'
-        ? (knownSchedule(future, this.#futures.get(stateKeyOfSchedule(key))) ?? [])
-        : [],
-    );
+    const schedules: KnownSchedule[] = [];
+    for (const [key, future] of this.#futures) {
+      if (parseScheduleKey(key)?.kind !== 'schedule') continue;
+      const schedule = knownSchedule(future, this.#futures.get(stateKeyOfSchedule(key)));
+      if (schedule !== undefined) schedules.push(schedule);
+    }
+    return schedules;
   }
 
   #follow(): void {
     this.#isFollowing = true;
+    // The constructor subscribes, and the subscription lasts until `signal` aborts.
     void new FollowedKeys<Future>({
       ...this.#options,
       patterns: [scheduleRecordsPattern],

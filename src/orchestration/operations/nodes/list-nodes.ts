@@ -28,8 +28,9 @@ export const listNodes = async (
   const nowMs = await clusterTime(context);
   const records = await waitingRecords(client, timeoutMs);
   const all = await nodeStates(client, '*', { timeoutMs, nowMs, records, outcomes: true });
-  const known = [...all.values()].map((state) => ({ name: state.node, ...state }));
-  const selected = selectors.length === 0 ? [...all.keys()] : await selectAmong(context, selectors, known);
+  const candidates = [...all.values()].map((state) => ({ name: state.node, ...state }));
+  const selected =
+    selectors.length === 0 ? [...all.keys()] : await selectAmong(context, selectors, candidates);
   const found = selected.flatMap((node) => all.get(node) ?? []);
   const latestRuns = found.flatMap(({ runs }) => runs.slice(0, 1));
   const stallExplanations = await explainStalledRuns(client, latestRuns, { timeoutMs, nowMs });
@@ -51,18 +52,21 @@ export interface NodeRunList {
   readonly replaced: ReadonlyMap<string, readonly ReplacedValue[]>;
 }
 
+/** Whether the selector is just a node's name, such as `web1.example.com`. */
+const isPlainName = (selector: string): boolean => /^[\w.~:-][\w.~:@-]*$/.test(selector);
+
 /** Without selectors: the runs of all nodes. */
 export const listNodeRuns = async (
   context: OperationContext,
   selectors: readonly string[],
 ): Promise<NodeRunList> => {
   const { client, timeoutMs } = context;
-  // Use plain names and * without looking up node records, because a node that is gone or has no relay can still have runs. An empty list
-  // means all nodes.
-  let nodes = selectors.includes('*') ? [] : selectors;
-  if (!nodes.every((selector) => /^[\w.~:-][\w.~:@-]*$/.test(selector)))
-    nodes = await selectAmongAll(context, selectors);
-  const found = await readPuppetRuns(client, timeoutMs, nodes.length === 0 ? undefined : nodes);
+  // An empty filter matches all nodes.
+  const filter = selectors.includes('*') ? [] : selectors;
+  // Plain names are not looked up in the node records, because a node that is gone or has no relay can still have runs.
+  const nodes = filter.every(isPlainName) ? filter : await selectAmongAll(context, selectors);
+  const isForAllNodes = nodes.length === 0;
+  const found = await readPuppetRuns(client, timeoutMs, isForAllNodes ? undefined : nodes);
   if (selectors.length > 0 && found.length === 0)
     throw new OrchestrationError(
       'not_found',

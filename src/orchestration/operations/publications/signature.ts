@@ -1,8 +1,9 @@
 /**
  * Signs a publication, so that nodes which demand signatures can take part in its runs.
  *
- * A publication is the stored form of a published plan, and its proof lists the nodes and selectors that it can use. The signed text is
- * stored apart from it, as an encrypted package. `place` has that package's digest, and the secret that decrypts it.
+ * A publication is the stored form of a published plan, and its proof lists the nodes and selectors that it can use. The signed plan is
+ * stored separately, as a package: encrypted bytes, split into numbered parts. The publication only gets a `PlanSignature`, whose `place`
+ * has the package's digest and the secret that decrypts it.
  */
 import { deleteOperation } from '../../../client/index.ts';
 import { noBytes } from '../../../lib/values/index.ts';
@@ -40,42 +41,54 @@ export interface PreparedSignature {
   readonly store: () => Promise<void>;
 }
 
+const cannotSignError = (plan: string, problem: string): OrchestrationError =>
+  new OrchestrationError('invalid_request', `${plan} cannot be signed: ${problem}`);
+
+/** Throws if the plan cannot be signed, and warns about the steps that a signature cannot cover. */
+const checkSignable = (
+  context: OperationContext,
+  plan: string,
+  proof: PlanProof,
+  validForMs: number,
+): void => {
+  checkPositive('validForMs', validForMs);
+  if (validForMs > validForMsMax)
+    throw cannotSignError(plan, 'a signature can be valid for at most 366 days');
+  if (proof.nodes.length === 0) throw cannotSignError(plan, 'it has no nodes');
+  for (const step of proof.steps) {
+    if (step.usesResults)
+      warn(
+        context,
+        `step ${step.name} of ${plan} uses the result of another step, so it cannot run on nodes that demand a signature for its work`,
+      );
+  }
+};
+
+/** A selection has the nodes that a list of selectors chose. This replaces their names by indexes into the list of all the plan's nodes. */
+const indexedSelections = ({ nodes, selections }: PlanProof): SignedPlan['selections'] => {
+  const nodeIndexes = new Map(nodes.map((node, index) => [node, index]));
+  return selections.map((selection) => ({
+    ...selection,
+    nodes: selection.nodes.flatMap((node) => nodeIndexes.get(node) ?? []),
+  }));
+};
+
 /** Signs the publication without writing anything. The validity period uses this machine's clock, so no server can extend it. */
 export const signPublication = (
   context: OperationContext,
-  { plan, files, tasks, fixed, nodes: allowed }: Publication,
-  { nodes, selections, hasOpenTargets, steps }: PlanProof,
+  publication: Publication,
+  proof: PlanProof,
   { name, privateKey, validForMs = defaultValidForMs }: PlanSigner,
 ): PreparedSignature => {
-  checkPositive('validForMs', validForMs);
-  const refuse = (problem: string): never => {
-    throw new OrchestrationError('invalid_request', `${plan} cannot be signed: ${problem}`);
-  };
-  if (validForMs > validForMsMax) refuse('a signature can be valid for at most 366 days');
-  if (nodes.length === 0) refuse('it has no nodes');
-  for (const step of steps.filter(({ usesResults }) => usesResults))
-    warn(
-      context,
-      `step ${step.name} of ${plan} uses the result of another step, so it cannot run on nodes that demand a signature for its work`,
-    );
-  // `nodes` are all that the plan can reach. Each selection (the nodes that a list of selectors chose) refers to them by index.
-  const nodeIndexes = new Map(nodes.map((node, index) => [node, index]));
-  // `fixed` has the parameters that requesters cannot set, and `allowed` is the publisher's restriction on nodes.
-  const id = checksumOfText(jsonText({ plan, files, tasks, fixed, allowed }));
+  const { plan, files, tasks, fixed } = publication;
+  const { nodes, hasOpenTargets } = proof;
+  checkSignable(context, plan, proof, validForMs);
+
+  // The id covers what the publisher has specified: the plan, its fixed parameters, and the selectors that restrict its nodes.
+  const id = checksumOfText(jsonText({ plan, files, tasks, fixed, allowed: publication.nodes }));
+  const selections = indexedSelections(proof);
   const signForPeriod = (signedAtMs: number, untilMs: number): SignedText => {
-    const content: SignedPlan = {
-      plan,
-      files,
-      tasks,
-      fixed,
-      signedAtMs,
-      selections: selections.map((selection) => ({
-        ...selection,
-        nodes: selection.nodes.flatMap((node) => nodeIndexes.get(node) ?? []),
-      })),
-      // Whether requesters may write their own selectors, and so choose any of `nodes`.
-      hasOpenTargets,
-    };
+    const content: SignedPlan = { plan, files, tasks, fixed, signedAtMs, selections, hasOpenTargets };
     return signWork({ kind: 'plan', nodes, untilMs, id, content: jsonText(content) }, name, privateKey);
   };
   const nowMs = Math.floor(context.now());
@@ -83,48 +96,57 @@ export const signPublication = (
   const signed = signForPeriod(nowMs, untilMs);
   // Read it back as a node would, which enforces the size limit.
   if (!readSignedWork(signed.text).ok)
-    refuse(`with its tasks and nodes it exceeds ${limits.valueBytesMax} bytes: publish it for fewer nodes`);
+    throw cannotSignError(
+      plan,
+      `with its tasks and nodes it exceeds ${limits.valueBytesMax} bytes: publish it for fewer nodes`,
+    );
   const { bytes, secret } = encryptSignedText(signed);
   const packed = packageOf(bytes);
-  // The fingerprint identifies the key and content, whatever the signing time. This works because Ed25519 is deterministic.
-  const fingerprint = checksumOfText(`${name} ${validForMs} ${signForPeriod(0, 0).signature}`);
+
+  // The fingerprint must be equal whenever the same key signs the same plan. Ed25519 is deterministic, so sign again with constant times.
+  const timelessSignature = signForPeriod(0, 0).signature;
+  const fingerprint = checksumOfText(`${name} ${validForMs} ${timelessSignature}`);
   return {
     signature: { key: name, untilMs, fingerprint, place: { ...packed.place, secret } },
     store: () => storePackage(context, packed, validForMs),
   };
 };
 
-/** Whether the earlier signature can stay: it covers the same, has half of its time left, and is still in the store. */
+/** Whether the earlier signature can stay: it has the same key and content, has over half of its time left, and is still in the store. */
 export const canKeepSignature = async (
   { client, timeoutMs, now }: OperationContext,
   earlier: PlanSignature,
   fresh: PlanSignature,
-): Promise<boolean> =>
-  earlier.fingerprint === fresh.fingerprint &&
-  2 * (earlier.untilMs - now()) > fresh.untilMs - now() &&
-  (await client.get(packagePartKey(earlier.place.digest, 0), { timeoutMs }))?.value !== undefined;
+): Promise<boolean> => {
+  if (earlier.fingerprint !== fresh.fingerprint) return false;
+  const remainingMs = earlier.untilMs - now();
+  const fullPeriodMs = fresh.untilMs - now();
+  if (remainingMs <= fullPeriodMs / 2) return false;
+  const firstPart = await client.get(packagePartKey(earlier.place.digest, 0), { timeoutMs });
+  return firstPart?.value !== undefined;
+};
+
+/** A run of a plan file with the same name has a similar key. But only a published plan's run has the plan's name in its run id. */
+const isRunOfPublishedPlan = (runKey: string, plan: string): boolean =>
+  planOfRunId(parsePlanKey(runKey)?.run ?? '') === plan;
 
 /** The digests of the signatures that the plan's runs use. A run keeps the signature with which it started. */
 const signaturesOfRuns = async (
-  context: OperationContext,
+  { client, timeoutMs }: OperationContext,
   plan: string,
-  isSigned: boolean,
-): Promise<readonly string[]> => {
-  const { client, timeoutMs } = context;
+): Promise<{ readonly digests: ReadonlySet<string>; readonly hasReadAllRuns: boolean }> => {
   const pattern = planRunKey(plan, '*');
+  // Test the permission separately, because `listAll` returns an empty list if it is denied.
   const mayList = (await ifAllowed(client.list(pattern, { timeoutMs, limit: 1 }))) !== undefined;
-  const runs = (await listAll(client, pattern, { timeoutMs, values: true }))
-    // Keep the runs of the published plan. Only their ids contain the plan's name.
-    .filter(({ key }) => planOfRunId(parsePlanKey(key)?.run ?? '') === plan)
+  const futures = await listAll(client, pattern, { timeoutMs, values: true });
+  const runs = futures
+    .filter(({ key }) => isRunOfPublishedPlan(key, plan))
     .map(({ value = noBytes }) => readPlanRun(value));
-  if (isSigned && !(mayList && runs.every(({ ok }) => ok)))
-    warn(
-      context,
-      `not all runs of ${plan} can be read, so those with an earlier signature may continue: cancel them`,
-    );
-  return runs
-    .flatMap((run) => (run.ok ? run.value.plan.steps : []))
-    .flatMap(({ signedPlan }) => signedPlan?.place.digest ?? []);
+  const steps = runs.flatMap((run) => (run.ok ? run.value.plan.steps : []));
+  return {
+    digests: new Set(steps.flatMap(({ signedPlan }) => signedPlan?.place.digest ?? [])),
+    hasReadAllRuns: mayList && runs.every(({ ok }) => ok),
+  };
 };
 
 /** Deletes the first part of the signature's package, without which nodes cannot read it. */
@@ -153,6 +175,11 @@ export const deleteSignatures = async (
   current: PlanSignature | undefined,
 ): Promise<void> => {
   if (current !== undefined) await deleteSignature(context, current.place.digest);
-  for (const digest of new Set(await signaturesOfRuns(context, plan, current !== undefined)))
-    if (digest !== current?.place.digest) await deleteSignature(context, digest);
+  const { digests, hasReadAllRuns } = await signaturesOfRuns(context, plan);
+  if (current !== undefined && !hasReadAllRuns)
+    warn(
+      context,
+      `not all runs of ${plan} can be read, so those with an earlier signature may continue: cancel them`,
+    );
+  for (const digest of digests) if (digest !== current?.place.digest) await deleteSignature(context, digest);
 };

@@ -31,6 +31,7 @@ export const signForNodes = async (
       nodes,
       ...(noop && { noop }),
       untilMs: nowMs + signatureValidForMs,
+      // A unique id in the format of a run id. The caller's key is appended, so that the signature covers it.
       id: signatureIdWith(runIdAt(nowMs, randomBytes(6)), callerKey),
       content,
     },
@@ -38,11 +39,11 @@ export const signForNodes = async (
     privateKey,
   );
 
-export const signedProgram = async <Work extends ProgramWork>(
-  work: Work,
+export const signedProgram = async <Program extends ProgramWork>(
+  work: Program,
   nodes: readonly string[],
   signer: Signer,
-): Promise<Work> => ({
+): Promise<Program> => ({
   ...work,
   signed: await signForNodes('program', canonicalWorkJson(work), nodes, signer),
 });

@@ -41,21 +41,20 @@ export function* progressToResume(
   schedule: Future,
 ): Coroutine<InheritedProgress | undefined> {
   const { id, record } = previous;
-  // Start afresh if the run is gone, is older than the schedule, or was overwritten after it finished.
-  if (
-    record === undefined ||
-    record.revision < schedule.revision ||
-    !isUnmodifiedSinceFinish(record, previous.result)
-  )
-    return undefined;
+  if (record === undefined) return undefined;
+  const hasScheduleChanged = schedule.revision > record.revision;
+  if (hasScheduleChanged || !isUnmodifiedSinceFinish(record, previous.result)) return undefined;
   const result = readPlanResult(previous.result?.value ?? noBytes);
   if (!result.ok || result.value.isUnfinished !== true) return undefined;
   const run = readPlanRun(record.value ?? noBytes);
   if (!run.ok) return undefined;
-  const { resumes } = resumedRun(run.value, id, result.value);
-  // Resume only after progress. Otherwise one dead node, or an approval that nobody gives, would keep all other nodes from their runs.
-  if (resumes === undefined || !hasProgressed(run.value.resumes, resumes)) return undefined;
-  return (yield* wasCompletedManually(store, previous)) ? undefined : resumes;
+  const progressAtStart = run.value.resumes;
+  const progressAtEnd = resumedRun(run.value, id, result.value).resumes;
+  // Resume only if the run has made progress. Otherwise the schedule would forever retry one dead node, or an approval that nobody gives,
+  // and skip all other nodes as done.
+  if (progressAtEnd === undefined || !hasProgressed(progressAtStart, progressAtEnd)) return undefined;
+  if (yield* wasCompletedManually(store, previous)) return undefined;
+  return progressAtEnd;
 }
 
 const hasProgressed = (before: InheritedProgress | undefined, after: InheritedProgress): boolean => {
@@ -71,12 +70,18 @@ function* wasCompletedManually(store: StoreClient, previous: PreviousRun): Corou
   const pattern = planRunKey(previous.plan, '*');
   const runs = yield* store.list(pattern);
   const results = yield* store.list(resultKeyOfRun(pattern));
+  const finishedAtRevision = previous.result?.revision ?? 0;
+  const laterRuns = runs
+    .filter(({ revision }) => revision > finishedAtRevision)
+    .toSorted((one, other) => one.revision - other.revision);
+  // The ids of the previous run, of the runs that resumed it, of those that resumed these, and so on.
   const resumeChain = new Set([previous.id]);
-  const laterRuns = runs.filter(({ revision }) => revision > (previous.result?.revision ?? 0));
-  for (const { key, value = noBytes } of laterRuns.toSorted((one, other) => one.revision - other.revision)) {
+  for (const { key, value = noBytes } of laterRuns) {
     const run = readPlanRun(value);
-    if (!run.ok || !resumeChain.has(run.value.resumes?.run ?? '')) continue;
-    const result = readPlanResult(results.find((one) => one.key === resultKeyOfRun(key))?.value ?? noBytes);
+    const continuesChain = run.ok && resumeChain.has(run.value.resumes?.run ?? '');
+    if (!continuesChain) continue;
+    const resultFuture = results.find((future) => future.key === resultKeyOfRun(key));
+    const result = readPlanResult(resultFuture?.value ?? noBytes);
     if (result.ok && result.value.outcome === 'ok') return true;
     resumeChain.add(parsePlanKey(key)?.run ?? '');
   }

@@ -1,9 +1,10 @@
 /**
  * Part of turning a plan into a Petri net: represents a step's outcome for the later steps whose conditions test it.
  *
- * To keep the net small, it does not hold the whole outcome, but only answers to the yes/no questions that those conditions need. A later
- * step calls `decide`, which creates a `Fact` for each such question: a value in the net that is set once. The step's own transitions find
- * these with `factIfAsked`, and set them to 'yes', 'no', or 'out' if the step's `when` condition has excluded it.
+ * To keep the net small, it does not hold the whole outcome, but only the answers to a few yes/no questions. Each answer is a `Fact`: a
+ * value in the net that is set once. For example, if the step `restart` runs only after `deploy` has succeeded:
+ * 1. The code that draws `restart` calls `decide` on the report of `deploy`. This creates one fact, `deploy/ok`.
+ * 2. The code that draws `deploy` finds that fact with `factIfAsked`, and adds the arcs that set it.
  */
 import { isOk, type Outcome } from '../orders/order.ts';
 import type { Step } from '../plan.ts';
@@ -17,8 +18,8 @@ export const targetsOf = ({ targets, work }: Step): readonly string[] =>
   work.kind === 'approve' ? [approvalPlaceholderTarget] : targets;
 
 /**
- * The yes/no tests on an outcome, with the labels of their answers. For a whole step, `ok` tests the step's outcome, and the others whether
- * any target matches.
+ * The questions about an outcome. `yes` and `no` label the answers in the drawing. For a whole step, `ok` tests the step's outcome, and the
+ * other questions test whether any target matches.
  */
 const questions = {
   ok: { isTrue: isOk, yes: 'ok', no: 'not ok' },
@@ -28,14 +29,19 @@ const questions = {
     yes: 'failed',
     no: 'not failed by itself',
   },
+  // For a later step that only waits for this one, whatever its outcome.
   ended: { isTrue: () => true, yes: 'ended', no: undefined },
 } as const;
 
 export type Question = keyof typeof questions;
 export const allQuestions = Object.keys(questions) as readonly Question[];
 
+/** A step that its `when` condition has excluded gives this answer to every question, instead of 'yes' or 'no'. */
+const excludedAnswer = 'out';
+const excludedEnd: StepEnd = { outcome: 'skipped', isExcluded: true };
+
 export const answerTo = (question: Question, { outcome, isExcluded }: StepEnd): string => {
-  if (isExcluded) return 'out';
+  if (isExcluded) return excludedAnswer;
   return questions[question].isTrue(outcome) ? 'yes' : 'no';
 };
 
@@ -48,11 +54,11 @@ export interface Decision<T> {
 
 /** All the ways to finish that a later step can tell apart. */
 const possibleEnds: readonly StepEnd[] = [
-  ...(['changed', 'unchanged', 'failed', 'skipped'] as const).map((outcome) => ({
-    outcome,
-    isExcluded: false,
-  })),
-  { outcome: 'skipped', isExcluded: true },
+  { outcome: 'changed', isExcluded: false },
+  { outcome: 'unchanged', isExcluded: false },
+  { outcome: 'failed', isExcluded: false },
+  { outcome: 'skipped', isExcluded: false },
+  excludedEnd,
 ];
 
 /** Smallest first. `decide` uses the first set that distinguishes all outcomes that matter. */
@@ -64,16 +70,26 @@ const questionSets: readonly (readonly Question[])[] = [
   ['ok', 'changed', 'failed itself'],
 ];
 
-/** An outcome that fits the answers. A question that was not asked counts as 'yes'. Undefined for an impossible combination. */
-const endFrom = (asked: readonly Question[], answers: readonly string[]): StepEnd | undefined => {
-  const isOut = answers.includes('out');
-  if (isOut)
-    return answers.every((answer) => answer === 'out') ? { outcome: 'skipped', isExcluded: true } : undefined;
-  const isAnsweredNo = (question: Question): boolean => answers[asked.indexOf(question)] === 'no';
-  const outcomeIfOk = isAnsweredNo('changed') ? 'unchanged' : 'changed';
-  const outcomeIfNotOk = isAnsweredNo('failed itself') ? 'skipped' : 'failed';
-  return { outcome: isAnsweredNo('ok') ? outcomeIfNotOk : outcomeIfOk, isExcluded: false };
+/**
+ * The reverse of `answerTo`: picks one way to finish that gives these answers, one per question. Undefined if they contradict each other.
+ * A question outside the set is treated as answered with 'yes'. For example, 'yes' to the single question `ok` gives 'changed'.
+ */
+const endFrom = (questionSet: readonly Question[], answers: readonly string[]): StepEnd | undefined => {
+  if (answers.includes(excludedAnswer))
+    return answers.every((answer) => answer === excludedAnswer) ? excludedEnd : undefined;
+  const answeredNo = new Set(questionSet.filter((_, index) => answers[index] === 'no'));
+  if (answeredNo.has('ok'))
+    return { outcome: answeredNo.has('failed itself') ? 'skipped' : 'failed', isExcluded: false };
+  return { outcome: answeredNo.has('changed') ? 'unchanged' : 'changed', isExcluded: false };
 };
+
+/** Whether the answers to these questions are enough to compute `valueOf`, however the step finishes. */
+const isSufficient = (questionSet: readonly Question[], valueOf: (end: StepEnd) => unknown): boolean =>
+  possibleEnds.every((end) => {
+    const answers = questionSet.map((question) => answerTo(question, end));
+    const reconstructed = endFrom(questionSet, answers);
+    return reconstructed !== undefined && valueOf(reconstructed) === valueOf(end);
+  });
 
 export class StepReport {
   readonly step: Step;
@@ -85,23 +101,15 @@ export class StepReport {
     this.step = step;
   }
 
-  /** Expresses a function of the step's outcome, or of one target's, through as few facts as possible. */
+  /** Creates the fewest facts from which the net can compute `valueOf`, for the outcome on `node` or else that of the whole step. */
   decide<T>(valueOf: (end: StepEnd) => T, node?: string): Decision<T> {
-    // A set suffices if, for every outcome, the one that is reconstructed from its answers gives the same value.
-    const asked = questionSets.find((set) =>
-      possibleEnds.every((end) => {
-        const reconstructed = endFrom(
-          set,
-          set.map((question) => answerTo(question, end)),
-        );
-        return reconstructed !== undefined && valueOf(reconstructed) === valueOf(end);
-      }),
-    );
-    if (asked === undefined) throw new Error(`${this.step.name} is asked for more than how it has ended`);
+    const questionSet = questionSets.find((candidate) => isSufficient(candidate, valueOf));
+    if (questionSet === undefined)
+      throw new Error(`${this.step.name} is asked for more than how it has ended`);
     return {
-      facts: asked.map((question) => this.#factFor(question, node)),
+      facts: questionSet.map((question) => this.#factFor(question, node)),
       from: (...answers) => {
-        const end = endFrom(asked, answers);
+        const end = endFrom(questionSet, answers);
         return end && valueOf(end);
       },
     };
@@ -111,21 +119,21 @@ export class StepReport {
   #factFor(question: Question, node: string | undefined): Fact {
     const { name, when } = this.step;
     const id = this.#idOf(question, node);
-    const known = this.#facts.get(id);
-    if (known !== undefined) return known;
+    const existing = this.#facts.get(id);
+    if (existing !== undefined) return existing;
     const subject = node === undefined ? name : `${name} on ${node}`;
     const { yes, no } = questions[question];
-    const fact = this.#builder.fact(id, {
-      yes: `${subject}: ${yes}`,
-      ...(no !== undefined && { no: `${subject}: ${no}` }),
-      ...(when.length > 0 && { out: `${subject}: left out` }),
-    });
+    const labels: Record<string, string> = { yes: `${subject}: ${yes}` };
+    if (no !== undefined) labels['no'] = `${subject}: ${no}`;
+    if (when.length > 0) labels[excludedAnswer] = `${subject}: left out`;
+    const fact = this.#builder.fact(id, labels);
     this.#facts.set(id, fact);
     return fact;
   }
 
   #idOf(question: Question, node: string | undefined): string {
-    return [this.step.name, ...(node === undefined ? [] : [node]), question].join('/');
+    const { name } = this.step;
+    return node === undefined ? `${name}/${question}` : `${name}/${node}/${question}`;
   }
 
   /** Undefined if no later step tests this. */

@@ -1,8 +1,9 @@
 /**
- * The values that a parameter's type allows. A type that is not known here allows anything.
+ * Computes a parameter's domain: a summary of the values that its Puppet type allows. The domain shows what the requester (the user who
+ * starts a published plan) can pass. A type that is not known here allows anything.
  *
- * This set, the domain, shows what the requester (the user who starts a published plan) can pass. In a parsed type, `given` holds the
- * arguments, such as the 1 and 10 of `Integer[1, 10]`.
+ * For example, `Integer[1, 3]` has the choices 1, 2 and 3. `Integer[0, 1000]` has too many values to list, so its domain only records that
+ * they are numbers, consist of digits, and are at most 1000.
  */
 import { typeSyntaxOf } from '../language/type-syntax.ts';
 import type { Syntax, TypeSyntax } from '../language/type-syntax.ts';
@@ -11,19 +12,23 @@ import type { ParameterValue } from '../parameters/parameter-values.ts';
 import { anyText, unionOfShapes, shapeOfPattern, shapeOfText } from './patterns.ts';
 import type { TextShape } from './patterns.ts';
 
+type ValueKind = 'null' | 'boolean' | 'number' | 'string' | 'collection';
+type Literal = string | boolean | null;
+
 export interface Domain {
-  /** All values, if there are few. The plan's author has written each of them. */
+  /** All values, or undefined if there are too many to list. */
   readonly choices: readonly ParameterValue[] | undefined;
-  /** Each string in a value is one that the author has written, as in `Array[Enum['a', 'b']]`. */
+  /** The type lists every string that a value can contain. `Array[Enum['a', 'b']]` does, although it has no `choices`. */
   readonly isListed: boolean;
   /** The characters that can occur in the value's strings, numbers and Booleans. */
   readonly text: TextShape;
-  readonly kinds: ReadonlySet<'null' | 'boolean' | 'number' | 'string' | 'collection'>;
+  /** The kinds of a value, and of everything nested in it. */
+  readonly kinds: ReadonlySet<ValueKind>;
   /** The keys of the maps in a value. Undefined: the requester chooses them. */
   readonly keys: readonly string[] | undefined;
   /** The maximum, if all values are integers. */
   readonly max: number | undefined;
-  /** It has a pattern that matches only a part of the string. */
+  /** The type has a pattern that matches only a part of the string. */
   readonly isUnanchored: boolean;
 }
 
@@ -37,75 +42,113 @@ export const anyValue: Domain = {
   isUnanchored: false,
 };
 
-const anyString: Domain = { ...anyValue, kinds: new Set(['string']), keys: [] };
+const scalarDefaults: Domain = { ...anyValue, keys: [] };
+const anyString: Domain = { ...scalarDefaults, kinds: new Set(['string']) };
 
 /** A range of integers up to this size counts as a list of choices. */
 const rangeMax = 16;
 
-const domainOfChoices = (choices: readonly (string | boolean | null)[]): Domain => ({
-  ...anyString,
-  choices,
-  isListed: true,
-  text: unionOfShapes(choices.flatMap((choice) => (choice === null ? [] : shapeOfText(String(choice))))),
-  kinds: new Set(
-    choices.map((choice) => (choice === null ? 'null' : typeof choice === 'string' ? 'string' : 'boolean')),
-  ),
+const kindOf = (literal: Literal): ValueKind => {
+  if (literal === null) return 'null';
+  return typeof literal === 'string' ? 'string' : 'boolean';
+};
+
+const domainOfChoices = (choices: readonly Literal[]): Domain => {
+  const texts = choices.filter((choice) => choice !== null).map(String);
+  return {
+    ...scalarDefaults,
+    choices,
+    isListed: true,
+    text: unionOfShapes(texts.map(shapeOfText)),
+    kinds: new Set(choices.map(kindOf)),
+  };
+};
+
+/** The distinct items of all lists. An undefined list is unlimited, and makes the union unlimited too. */
+const unionOfLists = <T>(lists: readonly (readonly T[] | undefined)[]): readonly T[] | undefined => {
+  const items = new Set<T>();
+  for (const list of lists) {
+    if (list === undefined) return undefined;
+    for (const item of list) items.add(item);
+  }
+  return [...items];
+};
+
+const highestMax = (domains: readonly Domain[]): number | undefined => {
+  let highest = -Infinity;
+  for (const { max } of domains) {
+    if (max === undefined) return undefined;
+    highest = Math.max(highest, max);
+  }
+  return highest;
+};
+
+const union = (domains: readonly Domain[]): Domain => ({
+  choices: unionOfLists(domains.map(({ choices }) => choices)),
+  isListed: domains.every(({ isListed }) => isListed),
+  text: unionOfShapes(domains.map(({ text }) => text)),
+  kinds: new Set(domains.flatMap(({ kinds }) => [...kinds])),
+  keys: unionOfLists(domains.map(({ keys }) => keys)),
+  max: highestMax(domains),
+  isUnanchored: domains.some(({ isUnanchored }) => isUnanchored),
 });
 
-const union = (domains: readonly Domain[]): Domain => {
-  const mergeIfAllDefined = <T>(
-    of: (domain: Domain) => readonly T[] | undefined,
-  ): readonly T[] | undefined =>
-    domains.every((domain) => of(domain) !== undefined)
-      ? [...new Set(domains.flatMap((domain) => of(domain) ?? []))]
-      : undefined;
-  const maxima = mergeIfAllDefined(({ max }) => (max === undefined ? undefined : [max]));
+const listDomain = (members: readonly Domain[]): Domain => {
+  // A type that names no members, such as a bare `Array`, can contain anything.
+  const member = union(members.length === 0 ? [anyValue] : members);
   return {
-    choices: mergeIfAllDefined(({ choices }) => choices),
-    isListed: domains.every(({ isListed }) => isListed),
-    text: unionOfShapes(domains.map(({ text }) => text)),
-    kinds: new Set(domains.flatMap(({ kinds }) => [...kinds])),
-    keys: mergeIfAllDefined(({ keys }) => keys),
-    max: maxima && Math.max(...maxima),
-    isUnanchored: domains.some(({ isUnanchored }) => isUnanchored),
-  };
-};
-
-/** A list or map with these members. `ownKeys` is empty for a list, and undefined for a map with arbitrary keys. */
-const collectionDomain = (members: readonly Domain[], ownKeys: readonly string[] | undefined): Domain => {
-  const inner = union(members.length === 0 ? [anyValue] : members);
-  return {
-    ...inner,
+    ...member,
     choices: undefined,
     max: undefined,
-    kinds: new Set([...inner.kinds, 'collection' as const]),
-    keys: inner.keys && ownKeys && [...inner.keys, ...ownKeys],
-    isListed: inner.isListed && ownKeys !== undefined,
+    kinds: new Set<ValueKind>([...member.kinds, 'collection']),
   };
 };
 
-const boundOf = (syntax: Syntax | undefined, unbounded: number): number =>
-  syntax?.kind === 'number' ? Number(syntax.value) : unbounded;
+/** A map has the domain of a list of its values, plus its own keys. */
+const mapDomain = (values: readonly Domain[], ownKeys: readonly string[] | 'any'): Domain => {
+  const list = listDomain(values);
+  if (ownKeys === 'any') return { ...list, keys: undefined, isListed: false };
+  if (list.keys === undefined) return list;
+  return { ...list, keys: [...list.keys, ...ownKeys] };
+};
 
-const numberDomain = ([from, to]: readonly Syntax[], isInteger: boolean): Domain => {
-  const [min, max] = [Math.ceil(boundOf(from, -Infinity)), Math.floor(boundOf(to, Infinity))];
-  // Even a positive Float can contain a minus sign, in its exponent.
-  const digits = [...'0123456789'.split(''), ...(boundOf(from, -Infinity) < 0 || !isInteger ? ['-'] : [])];
-  const hasIntegerMax = isInteger && Number.isSafeInteger(max);
-  const isSmallRange = hasIntegerMax && max - min < rangeMax;
+/** The bounds in a type such as `Integer[1, 10]`. */
+const rangeOf = ([from, to]: readonly Syntax[]): { readonly min: number; readonly max: number } => ({
+  min: from?.kind === 'number' ? Number(from.value) : -Infinity,
+  max: to?.kind === 'number' ? Number(to.value) : Infinity,
+});
+
+const digits = '0123456789';
+
+const digitsAndSign = (min: number): ReadonlySet<string> => new Set(min < 0 ? `${digits}-` : digits);
+
+const integerDomain = (args: readonly Syntax[]): Domain => {
+  const range = rangeOf(args);
+  const min = Math.ceil(range.min);
+  const max = Math.floor(range.max);
+  const hasMax = Number.isSafeInteger(max);
+  const isSmallRange = hasMax && max - min < rangeMax;
+  const characters = digitsAndSign(range.min);
   return {
-    ...anyString,
-    choices: isSmallRange ? Array.from({ length: max - min + 1 }, (_, at) => min + at) : undefined,
+    ...scalarDefaults,
+    choices: isSmallRange ? Array.from({ length: max - min + 1 }, (_, index) => min + index) : undefined,
     isListed: isSmallRange,
-    text: {
-      characters: new Set([...digits, ...(isInteger ? [] : ['.', 'e', 'E', '+'])]),
-      first: new Set(digits.filter((digit) => digit !== '-' || boundOf(from, -Infinity) < 0)),
-      canBeEmpty: false,
-    },
+    text: { characters, first: characters, canBeEmpty: false },
     kinds: new Set(['number']),
-    max: hasIntegerMax ? max : undefined,
+    max: hasMax ? max : undefined,
   };
 };
+
+const floatDomain = (args: readonly Syntax[]): Domain => ({
+  ...scalarDefaults,
+  text: {
+    // Even a positive Float can contain a minus sign, in its exponent.
+    characters: new Set(`${digits}-.eE+`),
+    first: digitsAndSign(rangeOf(args).min),
+    canBeEmpty: false,
+  },
+  kinds: new Set(['number']),
+});
 
 /** The text of a literal, also inside a type such as `Optional['name']`. */
 const textIn = (syntax: Syntax | undefined): string | undefined => {
@@ -113,12 +156,12 @@ const textIn = (syntax: Syntax | undefined): string | undefined => {
   return syntax !== undefined && 'text' in syntax ? syntax.text : undefined;
 };
 
-const enumDomain = (given: readonly Syntax[]): Domain => {
-  const last = given.at(-1);
+const enumDomain = (args: readonly Syntax[]): Domain => {
+  const last = args.at(-1);
   // An Enum whose last argument is `true` ignores case, so the requester has many more values than are listed.
-  if (last?.kind === 'word' && last.text === 'true' && given.some(({ kind }) => kind === 'string'))
+  if (last?.kind === 'word' && last.text === 'true' && args.some(({ kind }) => kind === 'string'))
     return anyString;
-  return domainOfChoices(given.map((one) => textIn(one) ?? ''));
+  return domainOfChoices(args.map((one) => textIn(one) ?? ''));
 };
 
 const patternDomain = (syntax: Syntax): Domain => {
@@ -132,46 +175,49 @@ const domainOfArgument = (syntax: Syntax | undefined): Domain => {
   return syntax.kind === 'type' ? domainOfSyntax(syntax) : enumDomain([syntax]);
 };
 
-const domainOfSyntax = ({ name, given }: TypeSyntax): Domain => {
-  const argumentDomains = (): readonly Domain[] =>
-    given.flatMap((one) => (one.kind === 'type' ? domainOfArgument(one) : []));
-  const [first] = given;
-  switch (name.toLowerCase()) {
+/** Skips the arguments that are not types, such as the sizes in `Array[String, 1, 5]`. */
+const domainsOfTypesIn = (args: readonly Syntax[]): readonly Domain[] =>
+  args.filter(({ kind }) => kind === 'type').map(domainOfArgument);
+
+const domainOfSyntax = (type: TypeSyntax): Domain => {
+  const args = type.given;
+  const [first] = args;
+  switch (type.name.toLowerCase()) {
     case 'boolean':
       return domainOfChoices([false, true]);
     case 'undef':
       return domainOfChoices([null]);
     case 'enum':
-      return enumDomain(given);
+      return enumDomain(args);
     case 'integer':
-      return numberDomain(given, /* isInteger */ true);
+      return integerDomain(args);
     case 'float':
     case 'numeric':
-      return numberDomain(given, /* isInteger */ false);
+      return floatDomain(args);
     case 'string':
       return anyString;
     case 'pattern':
-      return first === undefined ? anyString : union(given.map(patternDomain));
+      return first === undefined ? anyString : union(args.map(patternDomain));
     case 'optional':
       return union([domainOfChoices([null]), domainOfArgument(first)]);
     case 'notundef':
     case 'sensitive':
       return domainOfArgument(first);
     case 'variant':
-      return union(argumentDomains());
+      return union(domainsOfTypesIn(args));
     case 'array':
     case 'tuple':
-      return collectionDomain(argumentDomains(), []);
+      return listDomain(domainsOfTypesIn(args));
     case 'targetspec':
     case 'boltlib::targetspec':
-      return collectionDomain([anyString], []);
+      return listDomain([anyString]);
     case 'hash': {
-      const [keys = anyValue, values = anyValue] = argumentDomains();
-      return collectionDomain([values], keys.choices?.map(String));
+      const [keys = anyValue, values = anyValue] = domainsOfTypesIn(args);
+      return mapDomain([values], keys.choices?.map(String) ?? 'any');
     }
     case 'struct': {
       const entries = first?.kind === 'hash' ? first.entries : [];
-      return collectionDomain(
+      return mapDomain(
         entries.map(([, value]) => domainOfArgument(value)),
         entries.map(([key]) => textIn(key) ?? ''),
       );
@@ -183,9 +229,11 @@ const domainOfSyntax = ({ name, given }: TypeSyntax): Domain => {
 
 /** The domain of a type expression, as it is written in the plan. */
 export const domainOf = (type: string): Domain => {
-  const [parsed, syntax] = [parseType(type), typeSyntaxOf(type)];
+  const parsed = parseType(type);
+  const syntax = typeSyntaxOf(type);
   if (!parsed.ok || syntax === undefined) return anyValue;
   const domain = domainOfSyntax(syntax);
+  // The domain can be wider than the type: that of `NotUndef[Optional[Boolean]]` still has null.
   const choices = domain.choices?.filter((choice) => parsed.type.fits(choice));
   // The plan is analysed once per choice, so an empty list would skip the analysis. Assume any value instead.
   return choices?.length === 0 ? anyValue : { ...domain, choices };

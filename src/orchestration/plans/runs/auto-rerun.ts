@@ -9,5 +9,6 @@ export const autoRerunPlanName = 'auto-rerun';
 /** A relay that supports reruns lists this in its node record. An older one would let a rerun override Puppet's `use_cached_catalog`. */
 export const rerunsFeature = 'reruns';
 
+/** An order's purpose is `PLAN, step STEP`, and a rerun's only step has the same name as its plan. */
 export const isAutoRerunOrder = ({ work, purpose }: Order): boolean =>
   work.kind === 'agent' && purpose === `${autoRerunPlanName}, step ${autoRerunPlanName}`;

@@ -1,8 +1,8 @@
 /**
  * How a run is shown: a plan run by the plan's name, an ad hoc run by what it does, such as `uptime on web*`.
  *
- * These strings can contain a command line. Compute them from a run that the viewer has read, and never store or log them: results, orders and
- * incident records have other readers. They omit parameters, arguments and environment variables, which can be secret.
+ * A title can contain a command line, which only the run's readers may see. So never log a title, or store it in a result, an order or an
+ * incident record, which other users can read. Titles omit parameters, arguments and environment variables, which can be secret.
  */
 import { shortened } from '../engine/words.ts';
 import { lastPathSegment } from '../orders/file-work.ts';
@@ -29,23 +29,24 @@ const adHocNames: ReadonlySet<string> = new Set([
 
 export const isAdHocName = (name: string): boolean => adHocNames.has(name);
 
-/** For each half of a title, so that it fits in a table. */
+/** Limits each of WHAT and WHERE in the title `WHAT on WHERE`, so that it fits in a table. */
 const lengthMax = 48;
+const rerunReasonLengthMax = 3 * lengthMax;
 const nodesNamedMax = 3;
 
-/**
- * Whether an ad hoc command built the plan. A plan file can have the same name, so the steps decide: generated ones have the line number 0.
- * `rerun` copies steps from other plans, with their line numbers, so its steps are recognised by their names.
- */
-export const isAdHoc = ({ name, steps }: Plan): boolean =>
-  adHocNames.has(name) &&
-  steps.length > 0 &&
-  steps.every((step) => (name === 'rerun' ? /^rerun(-\d+)?$/.test(step.name) : step.line === 0));
+/** Whether an ad hoc command built the plan. The name is not enough, because a plan file can have the same name. */
+export const isAdHoc = ({ name, steps }: Plan): boolean => {
+  if (!adHocNames.has(name) || steps.length === 0) return false;
+  // The `rerun` command copies steps from other plans, and gives them names such as `rerun` and `rerun-2`.
+  if (name === 'rerun') return steps.every((step) => /^rerun(-\d+)?$/.test(step.name));
+  // Other commands generate their steps, which therefore have no line in a plan file.
+  return steps.every((step) => step.line === 0);
+};
 
 /** Records the selectors as the plan's description, because older servers refuse a run with a new field. */
 export const withSelectors = (plan: Plan, selectors: readonly string[] = []): Plan => {
-  const typed = selectors.join(', ');
-  return typed === '' || typed.length > lengthMax ? plan : { ...plan, description: `on ${typed}` };
+  const text = selectors.join(', ');
+  return text === '' || text.length > lengthMax ? plan : { ...plan, description: `on ${text}` };
 };
 
 const actionOf = (work: Step['work']): string => {
@@ -78,25 +79,29 @@ const actionOf = (work: Step['work']): string => {
 const whatOf = ({ name, steps: [step] }: Plan): string =>
   step === undefined || name === 'rerun' ? name : oneLine(actionOf(step.work));
 
-/** The selectors that `withSelectors` has recorded, or else the nodes. */
-const whereOf = ({ description, steps }: Plan): string => {
-  if (description?.startsWith('on ') === true) return oneLine(description.slice('on '.length));
+const nodesText = ({ steps }: Plan): string => {
   const nodes = steps.flatMap(({ targets }) => targets);
   return nodes.length > nodesNamedMax ? `${nodes.length} nodes` : nodes.join(', ');
+};
+
+/** The selectors that `withSelectors` has recorded, or else the nodes. */
+const whereOf = (plan: Plan): string => {
+  const { description = '' } = plan;
+  return description.startsWith('on ') ? oneLine(description.slice('on '.length)) : nodesText(plan);
 };
 
 const oneLine = (text: string): string => shortened(text.trim().replaceAll(/\s+/g, ' '), lengthMax);
 
 export const runTitle = (plan: Plan): string => {
   if (!isAdHoc(plan)) return plan.name;
-  // The description of an automatic Puppet rerun is its reason, which `whereOf` must not mistake for selectors.
-  const { description = '', ...withoutDescription } = plan;
-  return plan.name === autoRerunPlanName
-    ? `rerun of ${whereOf(withoutDescription)}: ${shortened(description, 3 * lengthMax)}`
-    : `${whatOf(plan)} on ${whereOf(plan)}`;
+  if (plan.name === autoRerunPlanName) {
+    const reason = shortened(plan.description ?? '', rerunReasonLengthMax);
+    return `rerun of ${nodesText(plan)}: ${reason}`;
+  }
+  return `${whatOf(plan)} on ${whereOf(plan)}`;
 };
 
-/** The stored cause of an ad hoc run starts with "step command". This puts what the run does in its place. */
+/** An ad hoc run's step is named after its plan, which says little. So the cause `step command failed` is shown as `uptime failed`. */
 export const shownCause = (plan: Plan, cause: string): string => {
   const step = `step ${plan.name} `;
   return isAdHoc(plan) && cause.startsWith(step) ? `${whatOf(plan)} ${cause.slice(step.length)}` : cause;

@@ -28,14 +28,18 @@ const firstLevelWithPolicyFile = 11;
 
 /** The answer without fields that a client of this level does not know. */
 export const answerForLevel = (body: AnswerBody, level: number): AnswerBody => {
-  if (body.kind === 'access' && level < firstLevelWithPolicyFile) {
-    const { fileDocument: _file, ...access } = body.access;
-    return { ...body, access };
-  }
-  if (level >= firstLevelWithBackups) return body;
-  if (level >= firstLevelWithServerLevel) return withoutBackups(body);
-  const known = withoutWarnings(withoutProducerTimes(withoutBackups(body)));
-  return level >= firstLevelWithDraining ? known : withoutDrains(known);
+  let answer = body;
+  if (level < firstLevelWithPolicyFile) answer = withoutPolicyFile(answer);
+  if (level < firstLevelWithBackups) answer = withoutBackups(answer);
+  if (level < firstLevelWithServerLevel) answer = withoutWarnings(withoutProducerTimes(answer));
+  if (level < firstLevelWithDraining) answer = withoutDraining(answer);
+  return answer;
+};
+
+const withoutPolicyFile = (body: AnswerBody): AnswerBody => {
+  if (body.kind !== 'access') return body;
+  const { fileDocument: _file, ...access } = body.access;
+  return { ...body, access };
 };
 
 const withoutBackups = (body: AnswerBody): AnswerBody => {
@@ -62,17 +66,18 @@ const futureWithoutProducerTimes = (future: Future): Future => {
   return rest;
 };
 
-const withoutDrains = (body: AnswerBody): AnswerBody => {
+const withoutDraining = (body: AnswerBody): AnswerBody => {
   switch (body.kind) {
     case 'status': {
       const { status } = body;
-      return { ...body, status: { ...status, members: status.members.map(withoutDraining) } };
+      return { ...body, status: { ...status, members: status.members.map(memberWithoutDraining) } };
     }
     case 'members':
-      return { ...body, list: { ...body.list, members: body.list.members.map(withoutDraining) } };
+      return { ...body, list: { ...body.list, members: body.list.members.map(memberWithoutDraining) } };
     default:
       return body;
   }
 };
 
-const withoutDraining = <T extends { readonly draining?: true }>({ draining: _draining, ...rest }: T) => rest;
+const memberWithoutDraining = <T extends { readonly draining?: true }>({ draining: _draining, ...rest }: T) =>
+  rest;

@@ -2,14 +2,12 @@
  * The table of futures, with indexes by key, by revision and by due time (a deadline or the end of a TTL). Every change of a key goes
  * through this table, which keeps the indexes consistent.
  *
- * - A row is the number by which the indexes refer to a key.
- * - A `KeyState` has a key's future, its generation, the session whose end rejects it (`tied`), and the principal whose quota its
- *   value is charged to (`payer`).
- * - A key in memory is either encoded (only bytes, as on disk) or decoded (a `KeyRecord`, which can be changed).
- * - A tombstone records a deletion for subscribers that catch up later. Forgetting it removes the key altogether.
- * - An expiry group is one disk record for futures that expired together. Their own records are rewritten later.
+ * The indexes refer to a key by a number, its row. To save memory, most rows hold only bytes, as on disk. A change has three stages:
+ * 1. `put` changes the key's decoded form, a `KeyRecord`, and marks the key as dirty.
+ * 2. After the log entry, `encodeChanged` replaces that object by bytes again.
+ * 3. Some entries later, `writeChanged` passes the bytes of all dirty keys to the disk.
  *
- * `put` changes a decoded key, `encodeChanged` encodes it again after the log entry, and `writeChanged` passes the bytes to the disk.
+ * A deleted key keeps its row, with a tombstone for subscribers that catch up later. `forgetOldest` finally removes the key altogether.
  */
 import type { Future } from '../../../protocol/index.ts';
 import { assert } from '../assert.ts';
@@ -19,18 +17,24 @@ import type { RecordByteRange } from '../indexes/record-memory.ts';
 import { RevisionIndex } from '../indexes/revision-index.ts';
 import { inRevisionOrder } from '../indexes/revision-order.ts';
 import { RowTimers } from '../indexes/row-timers.ts';
-import type { SessionId } from '../types.ts';
 import { revisionTooHighError, type Counters } from './counters.ts';
 import type { ExpiryGroups } from './expiry-groups.ts';
+import {
+  checkLoadedDeletions,
+  isTimeToYield,
+  startLoading,
+  tieLoadedFutures,
+  type Loading,
+} from './future-loading.ts';
 import { decodeKeyRecord, encodeKeyRecord, keyRecordPrefix, scanPlainRecord } from './key-record-codec.ts';
 import { dueAtMsOf, type KeyRecord, type KeyState, type ExpiryGroup } from './key-record.ts';
 import { KeyRows } from './key-rows.ts';
-import { checkRecord, damaged, type StateTable, type WriteRecord } from './state-table.ts';
+import { checkRecord, type StateTable, type WriteRecord } from './state-table.ts';
 import type { SessionTable } from './sessions.ts';
 import { Usage } from './usage.ts';
 
-/** How many rows `finishLoad` indexes between two yields. At 0.25 µs each, that takes a few milliseconds. */
-const rowsPerStep = 16_384;
+/** The row of a key that is not in the table, as `KeyRows.rowOf` returns it. */
+const noRow = -1;
 
 /** The tombstones that `forgetOldest` has dropped. The caller records how far deletions are forgotten, and which generations are used. */
 interface Forgotten {
@@ -39,6 +43,23 @@ interface Forgotten {
   readonly generation: number;
   readonly count: number;
 }
+
+/** A key whose record is to be written. */
+interface DirtyKey {
+  readonly key: string;
+  /** `noRow` if the key was forgotten. */
+  readonly row: number;
+}
+
+/** Ties the future to a session, whose end rejects it, or with `undefined` unties it. Updates both sides of the link. */
+const setTiedSession = (record: KeyRecord, session: KeyState['tied']): void => {
+  if (record.tied === session) return;
+  record.tied?.tiedKeys?.delete(record);
+  record.tied = session;
+  if (session === undefined) return;
+  session.tiedKeys ??= new Set();
+  session.tiedKeys.add(record);
+};
 
 export class FutureTable implements StateTable {
   readonly prefix = keyRecordPrefix;
@@ -64,14 +85,7 @@ export class FutureTable implements StateTable {
   /** The value of `#lastRevision` at the last `writeChanged`. */
   #writtenRevision = 0;
   /** A new table is filled from disk by `load` and `loadPlain`. Undefined after `finishLoad`. */
-  #loading: Loading | undefined = {
-    lastKey: '',
-    revisions: [],
-    ties: [],
-    deletions: [],
-    timerRows: [],
-    dueTimesMs: [],
-  };
+  #loading: Loading | undefined = startLoading();
 
   constructor(expiries: ExpiryGroups) {
     this.#expiries = expiries;
@@ -89,7 +103,7 @@ export class FutureTable implements StateTable {
 
   find(key: string): KeyRecord | undefined {
     const row = this.#rows.rowOf(key);
-    return row < 0 ? undefined : this.#rows.at(row, key);
+    return row === noRow ? undefined : this.#rows.at(row, key);
   }
 
   keyOf(row: number): string {
@@ -114,34 +128,40 @@ export class FutureTable implements StateTable {
     const record = existing ?? this.#rows.create(key);
     this.#rows.keepDecoded(record);
     const wasDirty = this.#isDirty(record);
-    // This is the key's second change since it was written. Keep its object, so that it is not decoded for each change.
-    if (wasDirty) record.staysDecoded = true;
     this.#applyChange(record, newState, revision, nowMs);
-    this.#markDirty(record, wasDirty);
+    if (!wasDirty) return this.#markDirty(record);
+    // The key has changed repeatedly since it was written. Keep its object until the next write, so that it is not decoded each time.
+    record.staysDecoded = true;
+    this.#queueForEncoding(record);
   }
 
-  /** Like `put`, for a future that expires together with others. */
+  /**
+   * Like `put`, for a future that expires together with others. To save disk writes, the key does not become dirty: one disk record, the
+   * expiry group, lists all these futures until `rewriteExpired` updates their own records.
+   */
   expire(record: KeyRecord, newState: KeyState, group: ExpiryGroup): void {
     this.#rows.keepDecoded(record);
     const wasDirty = this.#isDirty(record);
     this.#applyChange(record, newState, group.revision, group.atMs);
     // The key's own record is about to be written, so the group need not list it.
-    if (wasDirty) return this.#markDirty(record, wasDirty);
+    if (wasDirty) return this.#queueForEncoding(record);
     group.keys.push(record.key);
     group.generations.push(record.lastGeneration);
     this.#expiries.add(group, record);
   }
 
   /**
-   * Forgets the oldest deletion and all others of the same revision. Their order within the revision is not in a
-   * snapshot, so what is remembered must not depend on it. Returns `undefined` if the oldest one has to be kept.
+   * Forgets all deletions of the oldest revision that has any, or returns `undefined` if they must be kept. They are forgotten together,
+   * because a server that has loaded a snapshot may have them in another order.
    */
   forgetOldest(mayForget: (atMs: number) => boolean): Forgotten | undefined {
     const oldest = this.#tombstones.first;
-    const atMs = oldest === undefined ? undefined : this.#rows.at(oldest).tombstone?.atMs;
-    if (oldest === undefined || atMs === undefined || !mayForget(atMs)) return undefined;
+    if (oldest === undefined) return undefined;
+    const { tombstone } = this.#rows.at(oldest);
+    if (tombstone === undefined || !mayForget(tombstone.atMs)) return undefined;
     const revision = this.#tombstones.revisionOf(oldest);
     const sameRevision: KeyRecord[] = [];
+    // The walk starts after the given revision, and stops when the callback returns false.
     this.#tombstones.walk(revision - 1, (row, rowRevision) => {
       if (rowRevision !== revision) return false;
       sameRevision.push(this.#rows.at(row));
@@ -150,9 +170,7 @@ export class FutureTable implements StateTable {
     let generation = 0;
     for (const record of sameRevision) {
       generation = Math.max(generation, record.lastGeneration);
-      this.#tombstones.remove(record.row);
-      this.deletedKeys.delete(record.key, record.row);
-      record.tombstone = undefined;
+      this.#removeTombstone(record);
       this.revisions.remove(record.row);
       this.#rows.forget(record);
       this.#markDirty(record);
@@ -173,15 +191,19 @@ export class FutureTable implements StateTable {
     this.#setTimer(row, atMs);
   }
 
-  /** Whether the key is in `#dirtyKeys`. A key in an expiry group has a new revision, but is not listed there. */
+  /** Whether the key has changed since the last `writeChanged`, and so is in `#dirtyKeys`. An expiry in a group does not put it there. */
   #isDirty(record: KeyRecord): boolean {
     return record.revision > this.#writtenRevision && record.expiryGroup === undefined;
   }
 
-  /** Queues the key for the next `encodeChanged` and, unless it is queued there already, for the next `writeChanged`. */
-  #markDirty(record: KeyRecord, wasDirty = false): void {
+  /** Queues the key's own record to be encoded and written. The key then needs no expiry group any more. */
+  #markDirty(record: KeyRecord): void {
     this.#expiries.leave(record);
-    if (!wasDirty) this.#dirtyKeys.push({ key: record.key, row: record.isForgotten ? -1 : record.row });
+    this.#dirtyKeys.push({ key: record.key, row: record.isForgotten ? noRow : record.row });
+    this.#queueForEncoding(record);
+  }
+
+  #queueForEncoding(record: KeyRecord): void {
     if (record.hasChanged) return;
     record.hasChanged = true;
     this.#keysToEncode.push(record);
@@ -211,11 +233,7 @@ export class FutureTable implements StateTable {
       tied === undefined || future?.state === 'pending',
       'a future that is not pending is tied to a session',
     );
-    if (record.tombstone !== undefined) {
-      this.#tombstones.remove(record.row);
-      this.deletedKeys.delete(record.key, record.row);
-      record.tombstone = undefined;
-    }
+    if (record.tombstone !== undefined) this.#removeTombstone(record);
     if (future === undefined) {
       if (record.future !== undefined) this.liveKeys.delete(record.key, record.row);
       record.tombstone = { atMs: nowMs, revision };
@@ -229,12 +247,13 @@ export class FutureTable implements StateTable {
     record.lastGeneration = newState.lastGeneration;
     record.createdRevision = newState.createdRevision;
     record.revision = revision;
-    if (record.tied !== tied) {
-      // Move the key from its old session's set of tied keys to the new one's.
-      record.tied?.tiedKeys?.delete(record);
-      if (tied !== undefined) (tied.tiedKeys ??= new Set()).add(record);
-      record.tied = tied;
-    }
+    setTiedSession(record, tied);
+  }
+
+  #removeTombstone(record: KeyRecord): void {
+    this.#tombstones.remove(record.row);
+    this.deletedKeys.delete(record.key, record.row);
+    record.tombstone = undefined;
   }
 
   /** Replaces the row's timer. `undefined` only cancels it. */
@@ -243,7 +262,7 @@ export class FutureTable implements StateTable {
     if (atMs !== undefined) this.timers.add(row, atMs);
   }
 
-  // ---- records ----
+  // ---- writing to disk ----
 
   /** Queues up to `max` futures of expiry groups for `writeChanged`, so that their own records catch up and they leave their groups. */
   rewriteExpired(max: number): void {
@@ -256,19 +275,26 @@ export class FutureTable implements StateTable {
     const dirtyKeys = this.#dirtyKeys;
     this.#dirtyKeys = [];
     this.#writtenRevision = this.#lastRevision;
-    // A key that was forgotten can be listed more than once, and its row may have been reused. Write each key once.
-    const writtenKeys = dirtyKeys.some(({ row }) => row < 0) ? new Set<string>() : undefined;
+    // A forgotten key can be listed more than once, but is written once. Without such keys, the cost of the set is saved.
+    const hasForgottenKeys = dirtyKeys.some(({ row }) => row === noRow);
+    const writtenKeys = hasForgottenKeys ? new Set<string>() : undefined;
     for (const { key, row } of dirtyKeys) {
-      const isGone = row < 0 && this.#rows.rowOf(key) < 0;
-      const stillHasRow = row >= 0 && this.revisions.revisionOf(row) > 0 && this.#rows.hasKey(row, key);
-      if ((!isGone && !stillHasRow) || writtenKeys?.has(key) === true) continue;
+      if (!this.#isCurrentRow(key, row)) continue;
+      if (writtenKeys?.has(key) === true) continue;
       writtenKeys?.add(key);
-      write(`${this.prefix}${key}`, isGone ? undefined : this.#encodeAndRelease(row));
+      write(`${this.prefix}${key}`, row === noRow ? undefined : this.#encodeAndRelease(row));
     }
     this.#rows.tidy();
   }
 
-  /** Returns the key's encoded record, and drops its object if nothing refers to that. */
+  /** False for an outdated entry of `#dirtyKeys`, whose key has since been forgotten or created again. A later entry covers that change. */
+  #isCurrentRow(key: string, row: number): boolean {
+    if (row === noRow) return this.#rows.rowOf(key) === noRow;
+    const isRowInUse = this.revisions.revisionOf(row) > 0;
+    return isRowInUse && this.#rows.hasKey(row, key);
+  }
+
+  /** Returns the key's encoded record, and drops its decoded object if the bytes can replace it. */
   #encodeAndRelease(row: number): Uint8Array {
     const encoded = this.#rows.encodedBytesAt(row);
     if (encoded !== undefined) return encoded;
@@ -287,12 +313,14 @@ export class FutureTable implements StateTable {
     for (const row of this.#rows.all()) write(`${this.prefix}${this.#rows.keyOf(row)}`, this.#encodedAt(row));
   }
 
+  // ---- loading from disk ----
+
   load(recordKey: string, value: Uint8Array): void {
     const loading = this.#loading;
     assert(loading !== undefined, 'a record is loaded into a table that is in use');
     const loaded = decodeKeyRecord(recordKey, value);
     const { key, future, tiedSession } = loaded;
-    checkRecord(recordKey, this.#rows.rowOf(key) < 0, 'is there twice');
+    checkRecord(recordKey, this.#rows.rowOf(key) === noRow, 'is there twice');
     if (key > loading.lastKey) loading.lastKey = key;
     const record = this.#rows.create(key);
     const loadedState = {
@@ -309,7 +337,7 @@ export class FutureTable implements StateTable {
       loading.timerRows.push(record.row);
       loading.dueTimesMs.push(atMs);
     }
-    // Tombstones and tied futures stay decoded. Others are stored as bytes, encoded anew unless they are canonical (`isPlain`).
+    // Tombstones and tied futures stay decoded. The others are stored as bytes, which must be in the canonical encoding.
     if (future === undefined) loading.deletions.push(record);
     else if (tiedSession !== undefined) loading.ties.push({ record, session: tiedSession });
     else this.#rows.storeEncoded(record.row, loaded.isPlain ? value : encodeKeyRecord(record));
@@ -326,7 +354,7 @@ export class FutureTable implements StateTable {
     if (fields === undefined) return false;
     // Records usually arrive in key order. A key after all others needs no duplicate check and no search.
     const isLast = key > loading.lastKey;
-    if (!isLast && this.#rows.rowOf(key) >= 0) return false;
+    if (!isLast && this.#rows.rowOf(key) !== noRow) return false;
     const row = this.#rows.createEncoded(key, place);
     if (isLast) {
       loading.lastKey = key;
@@ -353,12 +381,12 @@ export class FutureTable implements StateTable {
     readonly sessions: SessionTable;
   }): Generator<void, void, undefined> {
     assert(this.#loading !== undefined, 'loading ends twice');
-    const { revisions, ties, deletions, timerRows, dueTimesMs } = this.#loading;
+    const loading = this.#loading;
     this.#loading = undefined;
     this.#lastRevision = counters.revision;
     this.#writtenRevision = counters.revision;
-    yield* this.#applyLoadedExpiries(counters, revisions);
-    const revisionOf = (row: number): number => revisions[row] ?? 0;
+    yield* this.#applyLoadedExpiries(loading, counters);
+    const revisionOf = (row: number): number => loading.revisions[row] ?? 0;
     const rowsByRevision = yield* inRevisionOrder(this.#rows.end, revisionOf);
     const newestRow = rowsByRevision.at(-1);
     if (newestRow !== undefined && revisionOf(newestRow) > counters.revision)
@@ -367,42 +395,28 @@ export class FutureTable implements StateTable {
         revisionOf(newestRow),
         counters.revision,
       );
-    for (const { key, revision } of deletions) {
-      if (revision <= counters.forgottenUpTo)
-        throw damaged(`${this.prefix}${key}`, 'is a deletion that was forgotten');
-    }
+    checkLoadedDeletions(loading, counters);
     yield;
-    for (const { record, session } of ties) {
-      // The future may have expired already although its record on disk still says pending.
-      if (record.future?.state !== 'pending') continue;
-      const tiedSession = sessions.find(session);
-      if (tiedSession === undefined)
-        throw damaged(`${this.prefix}${record.key}`, 'is tied to a session that does not exist');
-      record.tied = tiedSession;
-      (tiedSession.tiedKeys ??= new Set()).add(record);
-    }
+    tieLoadedFutures(loading, sessions);
     for (const [index, row] of rowsByRevision.entries()) {
-      if (index % rowsPerStep === rowsPerStep - 1) yield;
+      if (isTimeToYield(index)) yield;
       this.revisions.append(row, revisionOf(row));
     }
-    deletions.sort((one, other) => one.revision - other.revision);
-    for (const { row, revision } of deletions) this.#tombstones.append(row, revision);
-    for (const [timerIndex, row] of timerRows.entries()) {
-      if (timerIndex % rowsPerStep === rowsPerStep - 1) yield;
-      // A future that a loaded group has expired needs no timer.
-      if (!this.#rows.isDecoded(row) || this.at(row).expiryGroup === undefined)
-        this.#setTimer(row, dueTimesMs[timerIndex]);
-    }
+    loading.deletions.sort((one, other) => one.revision - other.revision);
+    for (const { row, revision } of loading.deletions) this.#tombstones.append(row, revision);
+    yield* this.#setLoadedTimers(loading);
   }
 
-  /** Applies the loaded groups of expiries to the keys whose own records are older. */
-  *#applyLoadedExpiries({ revision }: Counters, revisions: number[]): Generator<void, void, undefined> {
-    for (const group of this.#expiries.takeLoaded(revision)) {
-      for (const [at, key] of group.keys.entries()) {
+  /** Expires the futures that an expiry group lists, and whose own disk records do not show the expiry yet. */
+  *#applyLoadedExpiries({ revisions }: Loading, counters: Counters): Generator<void, void, undefined> {
+    for (const group of this.#expiries.takeLoaded(counters.revision)) {
+      for (const [index, key] of group.keys.entries()) {
         const record = this.find(key);
         const future = record?.future;
         if (record === undefined || future === undefined) continue;
-        if (future.generation !== group.generations[at] || record.revision >= group.revision) continue;
+        const lacksExpiry =
+          future.generation === group.generations[index] && record.revision < group.revision;
+        if (!lacksExpiry) continue;
         this.#replaceLoaded(record, expired(future, group.revision, group.atMs));
         revisions[record.row] = group.revision;
         this.#expiries.add(group, record);
@@ -412,31 +426,21 @@ export class FutureTable implements StateTable {
     }
   }
 
-  #replaceLoaded(record: KeyRecord, future: Future): void {
+  #replaceLoaded(record: KeyRecord, expiredFuture: Future): void {
     this.#rows.keepDecoded(record);
-    this.usage.replace(record, { future, payer: undefined });
-    record.future = future;
+    // An expired future has no value, so no principal's quota pays for one.
+    this.usage.replace(record, { future: expiredFuture, payer: undefined });
+    record.future = expiredFuture;
     record.payer = undefined;
-    record.revision = future.revision;
+    record.revision = expiredFuture.revision;
   }
-}
 
-/** A key whose record is to be written. */
-interface DirtyKey {
-  readonly key: string;
-  /** -1 if the key was forgotten. */
-  readonly row: number;
-}
-
-/** What `load` collects for `finishLoad`. */
-interface Loading {
-  /** The greatest key loaded so far. */
-  lastKey: string;
-  /** Each row's revision. */
-  readonly revisions: number[];
-  readonly ties: { readonly record: KeyRecord; readonly session: SessionId }[];
-  readonly deletions: KeyRecord[];
-  /** Parallel arrays: the rows that need a timer, and their due times. */
-  readonly timerRows: number[];
-  readonly dueTimesMs: number[];
+  *#setLoadedTimers({ timerRows, dueTimesMs }: Loading): Generator<void, void, undefined> {
+    for (const [index, row] of timerRows.entries()) {
+      if (isTimeToYield(index)) yield;
+      // A key in an expiry group is always decoded. Testing that first avoids decoding all other rows.
+      const hasExpired = this.#rows.isDecoded(row) && this.at(row).expiryGroup !== undefined;
+      if (!hasExpired) this.#setTimer(row, dueTimesMs[index]);
+    }
+  }
 }
