@@ -78,7 +78,7 @@ export const startRelay = async (options: RelayOptions): Promise<Relay> => {
   const state = await StateDirectory.open(options.stateDirectory, options.onFatal, (directory) =>
     host.openDatabase(directory),
   );
-  const running: Running = { host, state, servers: [], stopping: new AbortController() };
+  const running: Running = { host, state, listeners: [], stopping: new AbortController() };
   setMaxListeners(0, running.stopping.signal);
   try {
     await startParts(running, options);
@@ -100,18 +100,20 @@ interface Running {
   sender?: Sender;
   leases?: Leases;
   orders?: Orders;
-  readonly servers: Listener[];
+  readonly listeners: Listener[];
   readonly stopping: AbortController;
 }
 
 const startParts = async (running: Running, options: RelayOptions): Promise<void> => {
   const { host, state } = running;
   const { logger } = options;
+  const stopping = running.stopping.signal;
   const limits: RelayLimits = { ...relayLimits, ...options.limits };
   // The last reading of cluster time, from which the clock estimates until a server is reached.
   const anchor = (await readAnchor(state)) as Anchor | undefined;
   const machine = options.clock ?? linuxClock();
   const clock = new ClusterClock(machine, anchor);
+
   const cache = new Cache(state, clock, limits);
   await cache.load();
   const queue = new WriteQueue(state, clock, limits);
@@ -120,6 +122,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     cache.invalidateAfterWrite(operation, result);
     running.orders?.onWriteCommitted(operation);
   };
+
   const uplink = new Uplink({
     makeClient: options.makeClient,
     state,
@@ -137,32 +140,19 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   const sender = new Sender({ queue, state, uplink, logger, timers: host });
   await sender.start();
   running.sender = sender;
-  // A lease is a local program's open connection, to which its futures are tied. For its writes, all operations are queued, or none.
-  const writeForLeases: QueueWrites = async (operations, signal = new AbortController().signal) => {
-    // Cleanup writes bypass the queue's limit, because nothing would retry them. Each undoes an accepted write, so they are
-    // bounded.
-    const isCleanup = operations.every(({ kind }) => kind === 'reject' || kind === 'delete');
-    if (!isCleanup) queue.checkRoom(operations);
-    const accept = (operation: Operation): Promise<number> =>
-      queue.accept(operation, undefined, { evenIfFull: true });
-    // Accepted in one tick, so that no other write comes between them.
-    const ids = await Promise.all(operations.map(accept));
-    for (const id of ids) {
-      const outcome = await queue.settled(id, signal);
-      if (outcome.state === 'failed') throw outcome.error;
-    }
-  };
+
+  // A lease is a local program's open connection to the relay, to which the program's futures are tied.
   const leaseRecords = new LeaseRecords(state, machine.bootId, host);
   await leaseRecords.load();
-  const leases = new Leases(writeForLeases, leaseRecords, host);
+  const leases = new Leases(allOrNothingWriter(queue), leaseRecords, host);
   running.leases = leases;
   leases.deleteStaleWaitingRecords(uplink.client).catch((error: unknown) => {
     // Usually harmless: a relay that has no permission for waiting records has left none.
     logger.debug({ err: error }, 'failed to list old wait records');
   });
   // Watch the programs that opened their leases with the previous relay process.
-  void leases.watchInherited(uplink, queue, running.stopping.signal);
-  const stopping = running.stopping.signal;
+  void leases.watchInherited(uplink, queue, stopping);
+
   // Turns must know which orders are running, but orders start last. So turns wait for this promise.
   let onOrdersStarted: ((orders: Orders) => void) | undefined;
   const startedOrders = new Promise<Orders>((resolve) => (onOrdersStarted = resolve));
@@ -170,7 +160,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     runningOrders: async () => (options.node === undefined ? [] : (await startedOrders).running.list()),
     uplink,
     state,
-    // These writes do not survive a restart: turns then read the store, and decide again.
+    // Volatile writes are lost in a restart. That is safe, because `Turns` then reads the store and decides again.
     write: (operations) => queue.volatile(operations, stopping),
     isOpen: (lease) => leases.isOpen(lease),
     host,
@@ -180,44 +170,13 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     stopping,
   });
   await turns.start();
-  const watches = { max: limits.watchesMax, inUse: 0 };
-  const metrics = new RelayMetrics({
-    version: options.version,
-    certificates: options.certificates ?? (() => []),
-    gauges: async () => {
-      await uplink.check();
-      return {
-        connected: uplink.connected !== undefined,
-        queueEntries: queue.size,
-        queueBytes: queue.bytes,
-        queueOldestMs: queue.oldestMs ?? 0,
-        cacheEntries: cache.entries,
-        cacheBytes: cache.bytes,
-        followedKeys: follower.size,
-        watches: watches.inUse,
-      };
-    },
-  });
-  const services: RelayServices = {
-    host,
-    uplink,
-    reads: new Reads(uplink, cache, follower, host),
-    follower,
-    queue,
-    bodies: new BodyReader(limits),
-    metrics,
-    formatFuture: options.formatFuture,
-    watches,
-    streams: new LocalStreams(uplink, () => host.randomId(), limits.streamsMax),
-    leases,
-    leasesMax: limits.leasesMax,
-    turns,
-    status: async () => {
-      await uplink.check();
-      return statusOf({ uplink, clock, queue, cache, follower, version: options.version });
-    },
-  };
+
+  const services = httpServicesOf(
+    { host, limits, clock, cache, queue, uplink, follower, leases, turns },
+    options,
+  );
   await listen(running, services, options, limits);
+
   if (options.node === undefined) return;
   // Start orders only once the socket exists, because their programs use it.
   const { version, socket, sessionGraceMs, node } = options;
@@ -239,37 +198,98 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   onOrdersStarted?.(running.orders);
 };
 
+/** Returns a function that queues either all of its operations or none, and waits until they are committed. */
+const allOrNothingWriter =
+  (queue: WriteQueue): QueueWrites =>
+  async (operations, signal = new AbortController().signal) => {
+    // Cleanup writes bypass the queue's limit, because nothing would retry them. Each undoes an accepted write, so their number is bounded.
+    const isCleanup = operations.every(({ kind }) => kind === 'reject' || kind === 'delete');
+    if (!isCleanup) queue.checkRoom(operations);
+    // `evenIfFull`: the limit was dealt with above, for all operations together.
+    const accept = (operation: Operation): Promise<number> =>
+      queue.accept(operation, /* requestId */ undefined, { evenIfFull: true });
+    // Accepted in one tick, so that no other write comes between them.
+    const ids = await Promise.all(operations.map(accept));
+    for (const id of ids) {
+      const outcome = await queue.settled(id, signal);
+      if (outcome.state === 'failed') throw outcome.error;
+    }
+  };
+
+/** The parts that the local HTTP API uses. */
+interface ApiParts {
+  readonly host: ListeningHost;
+  readonly limits: RelayLimits;
+  readonly clock: ClusterClock;
+  readonly cache: Cache;
+  readonly queue: WriteQueue;
+  readonly uplink: Uplink;
+  readonly follower: Follower;
+  readonly leases: Leases;
+  readonly turns: Turns;
+}
+
+const httpServicesOf = (parts: ApiParts, options: RelayOptions): RelayServices => {
+  const { host, limits, cache, queue, uplink, follower, leases, turns } = parts;
+  // The routes count their open watch requests in this object, and the metrics read it.
+  const watches = { max: limits.watchesMax, inUse: 0 };
+  const metrics = new RelayMetrics({
+    version: options.version,
+    certificates: options.certificates ?? (() => []),
+    gauges: async () => {
+      await uplink.check();
+      return {
+        connected: uplink.connected !== undefined,
+        queueEntries: queue.size,
+        queueBytes: queue.bytes,
+        queueOldestMs: queue.oldestMs ?? 0,
+        cacheEntries: cache.entries,
+        cacheBytes: cache.bytes,
+        followedKeys: follower.size,
+        watches: watches.inUse,
+      };
+    },
+  });
+  return {
+    host,
+    uplink,
+    reads: new Reads(uplink, cache, follower, host),
+    follower,
+    queue,
+    bodies: new BodyReader(limits),
+    metrics,
+    formatFuture: options.formatFuture,
+    watches,
+    streams: new LocalStreams(uplink, () => host.randomId(), limits.streamsMax),
+    leases,
+    leasesMax: limits.leasesMax,
+    turns,
+    status: async () => {
+      await uplink.check();
+      return statusOf(parts, options.version);
+    },
+  };
+};
+
 const listen = async (
   running: Running,
   services: RelayServices,
   { socket, readOnlySocket, group, logger }: RelayOptions,
   limits: RelayLimits,
 ): Promise<void> => {
-  const groups = group === undefined ? {} : { group };
-  const sockets = [
-    { path: socket, readOnly: false },
-    ...(readOnlySocket === undefined ? [] : [{ path: readOnlySocket, readOnly: true }]),
-  ];
-  for (const one of sockets) {
-    running.servers.push(await running.host.listen(services, { ...one, ...groups }, limits, logger));
+  const ownership = group === undefined ? {} : { group };
+  const endpoints = [{ path: socket, readOnly: false }];
+  if (readOnlySocket !== undefined) endpoints.push({ path: readOnlySocket, readOnly: true });
+  for (const endpoint of endpoints) {
+    const listener = await running.host.listen(services, { ...endpoint, ...ownership }, limits, logger);
+    running.listeners.push(listener);
   }
 };
 
-const statusOf = ({
-  uplink,
-  clock,
-  queue,
-  cache,
-  follower,
-  version,
-}: {
-  readonly uplink: Uplink;
-  readonly clock: ClusterClock;
-  readonly queue: WriteQueue;
-  readonly cache: Cache;
-  readonly follower: Follower;
-  readonly version: string;
-}): Record<string, unknown> => {
+const statusOf = (
+  { uplink, clock, queue, cache, follower }: ApiParts,
+  version: string,
+): Record<string, unknown> => {
   const { connected, identity, lastError } = uplink;
   return {
     connected: connected !== undefined,
@@ -294,12 +314,12 @@ const statusOf = ({
 
 /** The session at the servers and the queue are kept for the next process. */
 const stopParts = async (running: Running): Promise<void> => {
-  const { state, uplink, follower, sender, leases, orders, servers, stopping } = running;
+  const { state, uplink, follower, sender, leases, orders, listeners, stopping } = running;
   stopping.abort();
   await orders?.stop();
   // Leases stop before the sockets close. Otherwise it would look as if all programs had died.
   const leasesStopped = leases?.stop();
-  await Promise.all(servers.map((server) => server.close()));
+  await Promise.all(listeners.map((listener) => listener.close()));
   follower?.stop();
   const senderStopped = sender?.stop();
   await uplink?.stop(stopGraceMs);

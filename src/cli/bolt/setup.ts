@@ -29,52 +29,55 @@ const packageFile = (path: string): string => fileURLToPath(new URL(`../../../${
  * A program's bare name if it is on PATH, and otherwise its path. The name is better because an inventory is often shared between
  * machines. Directories in node_modules are ignored, because npx adds them to PATH only for its own command.
  */
-const programName = (name: string, file: string, { variables }: CommandEnvironment): string =>
-  (variables['PATH'] ?? '')
+const programName = (name: string, file: string, { variables }: CommandEnvironment): string => {
+  const isOnPath = (variables['PATH'] ?? '')
     .split(':')
-    .some((directory) => /^\/(?!.*node_modules)/.test(directory) && fs.existsSync(join(directory, name)))
-    ? name
-    : packageFile(`dist/cli/${file}`);
+    .filter((directory) => directory.startsWith('/') && !directory.includes('node_modules'))
+    .some((directory) => fs.existsSync(join(directory, name)));
+  return isOnPath ? name : packageFile(`dist/cli/${file}`);
+};
 
 const findProject = (
   { project }: SetupOptions,
   { workingDirectory, variables }: CommandEnvironment,
 ): string => {
-  const found = boltProjectNear(
-    workingDirectory,
-    project === undefined ? variables : { BOLT_PROJECT: project },
-  );
+  // --project takes the place of Bolt's environment variable.
+  const found = boltProjectNear(workingDirectory, { BOLT_PROJECT: project ?? variables['BOLT_PROJECT'] });
   if (found === undefined)
     throw new UsageError(
       `no Bolt project found in or above ${workingDirectory}: name one with --project, or create one with bolt project init`,
     );
   if (fs.statSync(found, { throwIfNoEntry: false })?.isDirectory() !== true)
     throw new UsageError(`the Bolt project ${found} is not a directory`);
-  return fs.existsSync(join(found, 'Boltdir')) && project !== undefined ? join(found, 'Boltdir') : found;
+  if (project === undefined) return found;
+  // --project may also name a directory that has the project embedded in its Boltdir.
+  const embeddedProject = join(found, 'Boltdir');
+  return fs.existsSync(embeddedProject) ? embeddedProject : found;
 };
 
 const readInventory = (file: string): string => {
   const bytes = fs.existsSync(file) ? fs.readFileSync(file) : Buffer.alloc(0);
   const text = bytes.toString();
-  if (bytes.includes(0) || !Buffer.from(text).equals(bytes))
-    throw new YamlEditError(
-      bytes.includes(0) ? 'is not UTF-8 text: save it as UTF-8' : encodingProblem(bytes),
-    );
-  // Ruby takes these for line ends, and our YAML library does not.
+  if (bytes.includes(0)) throw new YamlEditError('is not UTF-8 text: save it as UTF-8');
+  const isValidUtf8 = Buffer.from(text).equals(bytes);
+  if (!isValidUtf8) throw new YamlEditError(encodingProblem(bytes));
+  // Ruby treats a lone CR as a line end, and our YAML library does not.
   if (/\r(?!\n)/.test(text))
     throw new YamlEditError('has lines that end with CR alone: save it with Unix line ends');
   return text;
 };
 
 /** Replaces the file atomically, keeping its mode and owner. A symbolic link is followed. */
-const writeInventory = (link: string, text: string): void => {
-  const old = fs.statSync(link, { throwIfNoEntry: false });
-  if (old === undefined) return fs.writeFileSync(link, text);
-  const file = fs.realpathSync(link);
+const writeInventory = (path: string, text: string): void => {
+  const old = fs.statSync(path, { throwIfNoEntry: false });
+  if (old === undefined) return fs.writeFileSync(path, text);
+  const file = fs.realpathSync(path);
   const temporary = `${file}.${randomBytes(4).toString('hex')}`;
   try {
     fs.writeFileSync(temporary, text, { flag: 'wx', mode: 0o600 });
-    if (fs.statSync(temporary).uid === 0) fs.chownSync(temporary, old.uid, old.gid);
+    // Only root may change a file's owner.
+    const isRoot = fs.statSync(temporary).uid === 0;
+    if (isRoot) fs.chownSync(temporary, old.uid, old.gid);
     fs.chmodSync(temporary, old.mode);
     fs.renameSync(temporary, file);
   } finally {
@@ -85,10 +88,28 @@ const writeInventory = (link: string, text: string): void => {
 /** Where the project needs a link to our module. Undefined if it has the module. */
 const moduleLinkToCreate = (project: string, { variables }: CommandEnvironment): string | undefined => {
   const places = boltProjectAt(project, variables['HOME']).modulepath.map((one) => join(one, 'futurestore'));
-  const present = places.find((place) => fs.existsSync(place));
-  if (present === undefined) return places.find((place) => place.startsWith(`${project}/`));
-  if (fs.existsSync(join(present, 'bolt_plugin.json'))) return undefined;
-  throw new UsageError(`the module ${present} has no inventory plugin: update it, and run the command again`);
+  const installedModule = places.find((place) => fs.existsSync(place));
+  if (installedModule === undefined) return places.find((place) => place.startsWith(`${project}/`));
+  if (fs.existsSync(join(installedModule, 'bolt_plugin.json'))) return undefined;
+  throw new UsageError(
+    `the module ${installedModule} has no inventory plugin: update it, and run the command again`,
+  );
+};
+
+/** The file options to pass on to `futurestore-ssh`, with absolute paths. Throws if a file does not exist. */
+const sshOptionsOf = (
+  { profile, tokenFile, key }: SetupOptions,
+  workingDirectory: string,
+): Record<string, string> => {
+  const pathByFlag = { '--profile': profile, '--token-file': tokenFile, '--key': key };
+  const sshOptions: Record<string, string> = {};
+  for (const [flag, path] of Object.entries(pathByFlag)) {
+    if (path === undefined) continue;
+    const file = resolve(workingDirectory, path);
+    if (!fs.existsSync(file)) throw new UsageError(`the file ${file} does not exist`);
+    sshOptions[flag] = file;
+  }
+  return sshOptions;
 };
 
 const changedInventory = (
@@ -96,25 +117,18 @@ const changedInventory = (
   options: SetupOptions,
   environment: CommandEnvironment,
 ): ChangedInventory => {
-  const absolute = (path: string | undefined): string | undefined => {
-    const found = path === undefined ? undefined : resolve(environment.workingDirectory, path);
-    if (found === undefined || fs.existsSync(found)) return found;
-    throw new UsageError(`the file ${found} does not exist`);
-  };
-  const [profile, tokenFile, key] = [options.profile, options.tokenFile, options.key].map(absolute);
-  const sshOptions = {
-    ...(profile !== undefined && { '--profile': profile }),
-    ...(tokenFile !== undefined && { '--token-file': tokenFile }),
-    ...(key !== undefined && { '--key': key }),
-  };
+  const sshOptions = sshOptionsOf(options, environment.workingDirectory);
   const command = programName('futurestore', 'futurestore.js', environment);
-  const plugin = command === 'futurestore' ? {} : { command };
+  // The plugin runs `futurestore` by default.
+  const pluginParameters = command === 'futurestore' ? {} : { command };
   try {
     const text = readInventory(file);
+    // The plugin adds all nodes as targets. An inventory that has its own targets gets it only on request.
+    const addsPlugin = options.addNodes === true || !hasTargets(text);
     return changeInventory(text, {
       program: programName('futurestore-ssh', 'futurestore-ssh', environment),
       options: sshOptions,
-      plugin: options.addNodes === true || !hasTargets(text) ? plugin : undefined,
+      plugin: addsPlugin ? pluginParameters : undefined,
     });
   } catch (error) {
     throw error instanceof YamlEditError ? new UsageError(`${file} ${error.message}`) : error;
@@ -123,7 +137,7 @@ const changedInventory = (
 
 export const setUpProject = (environment: CommandEnvironment, options: SetupOptions): void => {
   const project = findProject(options, environment);
-  const { inventoryfile, noop } = options;
+  const { inventoryfile, noop = false } = options;
   const file = resolve(environment.workingDirectory, inventoryfile ?? join(project, 'inventory.yaml'));
   if (inventoryfile !== undefined && !fs.existsSync(file))
     throw new UsageError(`the file ${file} does not exist`);
@@ -131,25 +145,23 @@ export const setUpProject = (environment: CommandEnvironment, options: SetupOpti
   const hasPlugin = usesPlugin(text);
   const link = hasPlugin ? moduleLinkToCreate(project, environment) : undefined;
 
-  if (noop !== true && link !== undefined) {
+  if (!noop && link !== undefined) {
     fs.mkdirSync(dirname(link), { recursive: true });
     // Remove a dangling link, such as one that was made on another machine.
     fs.rmSync(link, { force: true });
     fs.symlinkSync(packageFile('puppet'), link);
   }
-  if (noop !== true && changes.length > 0) writeInventory(file, text);
+  if (!noop && changes.length > 0) writeInventory(file, text);
 
-  const lines = [
-    changes.length === 0 ? `${file} is up to date` : `${noop === true ? 'Would change' : 'Changed'} ${file}:`,
-    ...changes.map((change) => `  ${change}`),
-    ...(link === undefined
-      ? []
-      : [`${noop === true ? 'Would link' : 'Linked'} ${link} to ${packageFile('puppet')}`]),
-    ...(hasPlugin
-      ? []
-      : ["A target's host must be its node name. To add all nodes and groups, use --add-nodes."]),
-    "Nodes must have script in their relay's orders.take, which allows any code as root.",
-  ];
-  for (const line of lines) environment.stdout.write(`${escapeForTerminal(line)}\n`);
+  const print = (line: string): void => {
+    environment.stdout.write(`${escapeForTerminal(line)}\n`);
+  };
+  if (changes.length === 0) print(`${file} is up to date`);
+  else print(`${noop ? 'Would change' : 'Changed'} ${file}:`);
+  for (const change of changes) print(`  ${change}`);
+  if (link !== undefined) print(`${noop ? 'Would link' : 'Linked'} ${link} to ${packageFile('puppet')}`);
+  if (!hasPlugin)
+    print("A target's host must be its node name. To add all nodes and groups, use --add-nodes.");
+  print("Nodes must have script in their relay's orders.take, which allows any code as root.");
   warnings.forEach(warningPrinter(environment));
 };

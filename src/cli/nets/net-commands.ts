@@ -58,7 +58,7 @@ const fileCommand = (parent: Command, name: string): Command =>
     .option('--net <id>', 'the net to use, if the file has several');
 
 /** Turns a `NetError` into a usage error that names the file. */
-const fromFile = <Result>(file: string, make: () => Result): Result => {
+const blamingFile = <Result>(file: string, make: () => Result): Result => {
   try {
     return make();
   } catch (error) {
@@ -79,7 +79,7 @@ export const readNet = async (
       );
     },
   );
-  return fromFile(file, () => readPnml(bytes, net === undefined ? {} : { net }));
+  return blamingFile(file, () => readPnml(bytes, net === undefined ? {} : { net }));
 };
 
 const check = async (environment: CommandEnvironment, file: string, options: CheckOptions): Promise<void> => {
@@ -87,9 +87,10 @@ const check = async (environment: CommandEnvironment, file: string, options: Che
   const memoryBytes = memoryOption(options.memory);
   const startMs = environment.now();
   const net = await readNet(environment, file, options);
-  const incidence = fromFile(file, () => incidenceOfNet(net));
+  const incidence = blamingFile(file, () => incidenceOfNet(net));
   const findings = checkNet(incidence, {
     memoryBytes,
+    // The fraction of the time limit that has passed.
     timeUsed: () => (environment.now() - startMs) / timeMs,
   });
   if (options.json === true) await writeJson(environment, reportJson(net, findings));
@@ -110,9 +111,9 @@ const seededRandom = (seed: number): (() => number) => {
 const simulate = async (
   environment: CommandEnvironment,
   file: string,
-  { trace, random, seed, browser, open, ...options }: SimulateOptions,
+  { trace, random: randomSteps, seed, browser, open, ...options }: SimulateOptions,
 ): Promise<void> => {
-  const steps = random === undefined ? undefined : wholeNumber('--random', random, 1, 1_000_000);
+  const steps = randomSteps === undefined ? undefined : wholeNumber('--random', randomSteps, 1, 1_000_000);
   if (steps !== undefined && browser === true)
     throw new UsageError('--random cannot be used with --browser: the page has a button for random steps');
   const net = await readNet(environment, file, options);
@@ -123,11 +124,10 @@ const simulate = async (
   try {
     if (browser === true) await playInBrowser(environment, { ...game, net, file, seededRandom }, open);
     else {
-      const random = seededRandom(game.seed);
       await new NetSimulation(net, environment).run({
         ...game,
         ...(steps !== undefined && { steps }),
-        random,
+        random: seededRandom(game.seed),
       });
     }
   } catch (error) {
@@ -165,7 +165,7 @@ const convert = async (
 
 const formatOption = (): Option => {
   const option = new Option('--to <format>', 'the format').makeOptionMandatory();
-  // For the help and for shells. `convert` checks it itself, since capital letters are allowed.
+  // Unlike `.choices()`, this only affects the help and shell completion. `convert` validates the format, and accepts capital letters.
   option.argChoices = [...formats];
   return option;
 };

@@ -1,4 +1,4 @@
-/** Finds the values that a plan's catalogs await and publish, from catalog files, from the plan itself, or from Puppet. */
+/** Finds the values that a plan's catalogs await and publish, by reading catalog files or by compiling with the local Puppet. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -19,7 +19,7 @@ export interface CatalogOptions {
   readonly catalogs?: string;
   /** Where the classes are, for the Puppet on this machine. */
   readonly modulepath?: string;
-  /** False: the Puppet server of the nodes isn't asked. */
+  /** Read by the caller only. If false, the nodes' Puppet server is not asked for catalogs. */
   readonly compile?: boolean;
 }
 
@@ -103,11 +103,10 @@ const compileAll = async (
   const queue = [...compilations];
   const worker = async (): Promise<void> => {
     const workerDirectory = await mkdtemp(join(directory, 'puppet-'));
-    for (let compilation = queue.shift(); compilation !== undefined; compilation = queue.shift())
-      add(
-        compilation,
-        await compile(compilation.manifest, compilation.node, { modulepath, directory: workerDirectory }),
-      );
+    for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
+      const values = await compile(next.manifest, next.node, { modulepath, directory: workerDirectory });
+      add(next, values);
+    }
   };
   try {
     await Promise.all(Array.from({ length: availableParallelism() }, worker));
@@ -116,25 +115,28 @@ const compileAll = async (
   }
 };
 
+/** Without a cluster, a target can be an unexpanded selector such as `web*`, for which no catalog can be compiled. */
+const isSelector = (target: string): boolean => /[*=]/.test(target);
+
 export const valuesOfCatalogs = async (
   { workingDirectory, stderr }: CommandEnvironment,
   plan: Plan,
   { catalogs, modulepath }: CatalogOptions,
 ): Promise<KnownCatalogs> => {
-  if (catalogs !== undefined && !existsSync(`${resolve(workingDirectory, catalogs)}/`))
+  const directory = catalogs === undefined ? undefined : resolve(workingDirectory, catalogs);
+  // With the trailing slash, only a directory passes.
+  if (directory !== undefined && !existsSync(`${directory}/`))
     throw new UsageError(`the catalog directory ${catalogs} does not exist`);
-  const known: KnownCatalogs = new Map();
+  const knownCatalogs: KnownCatalogs = new Map();
   const add = ({ step, node }: Pick<Compilation, 'step' | 'node'>, values: CatalogValues): void =>
-    addCatalog(known, step, node, values);
+    addCatalog(knownCatalogs, step, node, values);
   const compilations: Compilation[] = [];
   for (const step of plan.steps) {
     const manifest = modulepath === undefined ? undefined : manifestOfStep(step);
     for (const node of step.targets) {
-      const found =
-        catalogs === undefined ? undefined : await fromFiles(resolve(workingDirectory, catalogs), step, node);
-      if (found !== undefined) add({ step: step.name, node }, found);
-      // Without a cluster, a target can be an unexpanded selector such as `web*`, for which no catalog can be compiled.
-      else if (manifest !== undefined && !/[*=]/.test(node))
+      const valuesFromFile = directory === undefined ? undefined : await fromFiles(directory, step, node);
+      if (valuesFromFile !== undefined) add({ step: step.name, node }, valuesFromFile);
+      else if (manifest !== undefined && !isSelector(node))
         compilations.push({ step: step.name, node, manifest });
     }
   }
@@ -144,5 +146,5 @@ export const valuesOfCatalogs = async (
     );
     await compileAll(compilations, modulepath, add);
   }
-  return known;
+  return knownCatalogs;
 };

@@ -44,7 +44,7 @@ export interface TurnAccess {
 
 export interface RetryContext {
   readonly environment: CommandEnvironment;
-  /** Aborts the current request. The signal is replaced once the turn is held: the timeout then no longer applies. */
+  /** `signal` aborts on an interruption or the command's timeout. Once the turn is held, it is replaced by one without a timeout. */
   readonly ends: { readonly signal: AbortSignal };
   /** A request has failed and will be repeated, unless this throws. */
   readonly onTrouble: (error: Error) => void;
@@ -130,24 +130,36 @@ const throughRelay = (context: TurnContext): TurnAccess => {
   // Identifies this command in all its requests to the relay.
   const holder = randomUUID();
   const post = (body: object, signal?: AbortSignal): Promise<RelayAnswer> =>
-    retryTransient(
-      context,
-      async () =>
-        (await client.turn?.(
-          { turn, ...body },
-          { timeoutMs: requestTimeoutMs, ...(signal && { signal }) },
-        )) as RelayAnswer,
-    );
-  const finishWith = async (action: string, more: object = {}): Promise<void> =>
-    void (await post({ action, holder, ...more }));
-  const giveUp = async (reason: unknown): Promise<never> => {
+    retryTransient(context, async () => {
+      const options = { timeoutMs: requestTimeoutMs, ...(signal && { signal }) };
+      // `turnAccess` has checked that the client has this method.
+      return (await client.turn?.({ turn, ...body }, options)) as RelayAnswer;
+    });
+  const endTurn = async (action: 'release' | 'keep' | 'leave', fields: object = {}): Promise<void> => {
+    await post({ action, holder, ...fields });
+  };
+  const heldTurn = ({ grant }: RelayAnswer): HeldTurn => ({
+    isLeftOver: grant === 'kept',
+    giveBack: () => endTurn('release'),
+    keep: (reason) => endTurn('keep', { reason }),
+    leave: () => endTurn('leave'),
+    untilReboot: async (reason, needsCheck) => {
+      const willRelayRelease = !needsCheck;
+      if (willRelayRelease) await endTurn('release', { after_reboot: true });
+      else await endTurn('keep', { after_reboot: true, reason });
+      return willRelayRelease;
+    },
+  });
+  const withdrawAndRethrow = async (error: unknown): Promise<never> => {
     // Withdraw explicitly, because the relay may just have acquired the turn, and would then keep it.
     await client
       .turn?.({ action: 'leave', turn, holder }, { timeoutMs: finalRequestMs })
       .catch(() => undefined);
-    throw reason;
+    throw error;
   };
-  const requestFields = {
+  const acquireBody = {
+    action: 'acquire',
+    holder,
     at_most: request.atMost,
     what: request.what,
     pids,
@@ -157,28 +169,15 @@ const throughRelay = (context: TurnContext): TurnAccess => {
     status: async () => (await post({ action: 'status' }, ends.signal)).state,
     acquire: async () => {
       // Long-poll until the turn is held. The first request returns at once.
-      for (let waitMs = 0; ; waitMs = explainIntervalMs) {
-        const answer = await post(
-          { action: 'acquire', holder, ...requestFields, timeout_ms: waitMs },
-          ends.signal,
-        ).catch(giveUp);
-        if (answer.state === 'held')
-          return {
-            isLeftOver: answer.grant === 'kept',
-            giveBack: () => finishWith('release'),
-            keep: (reason) => finishWith('keep', { reason }),
-            leave: () => finishWith('leave'),
-            untilReboot: async (reason, needsCheck) => {
-              await finishWith(needsCheck ? 'keep' : 'release', {
-                after_reboot: true,
-                ...(needsCheck && { reason }),
-              });
-              return !needsCheck;
-            },
-          };
+      let isFirstPoll = true;
+      for (;;) {
+        const body = { ...acquireBody, timeout_ms: isFirstPoll ? 0 : explainIntervalMs };
+        const answer = await post(body, ends.signal).catch(withdrawAndRethrow);
+        if (answer.state === 'held') return heldTurn(answer);
         // Report at once that other work on this node is using the turn. Report other reasons only after a full poll.
         const isNodeBusy = parseTurnKey(answer.awaited ?? '')?.kind === 'at_work';
-        if (isNodeBusy || waitMs > 0) context.onWhy(answer.why ?? '');
+        if (isNodeBusy || !isFirstPoll) context.onWhy(answer.why ?? '');
+        isFirstPoll = false;
       }
     },
   };
@@ -191,11 +190,14 @@ const throughStore = (context: TurnContext): TurnAccess => {
   const port = portOf(context);
   const acquire = async (): Promise<HeldTurn> => {
     const waitFinished = new AbortController();
-    let explaining: Promise<void> | undefined;
-    const onWait = (kind: string, order?: string): void => {
-      // 'busy': other work on this node is using the turn. Otherwise the node is queued behind other nodes.
+    let isReporting = false;
+    const onWait = (kind: 'busy' | 'waiting', order?: string): void => {
+      // 'busy': other work on this node is using the turn. 'waiting': the node is queued behind other nodes.
       if (kind === 'busy') onWhy(whyBusy(node, order));
-      else explaining ??= reportWaitReasons(context, port, waitFinished.signal).catch(() => undefined);
+      else if (!isReporting) {
+        isReporting = true;
+        reportWaitReasons(context, port, waitFinished.signal).catch(() => undefined);
+      }
     };
     const ordersOnNode = () => runningOrders().filter(({ order }) => nodeOfKey(order) === node);
     const options = {
@@ -208,6 +210,7 @@ const throughStore = (context: TurnContext): TurnAccess => {
       leftoverOrders: () => leftoverOrders(ordersOnNode(), pids, port, systemProcesses),
     };
     const held = await takeTurn({ ...options, onWait, onTrouble }, port).finally(() => waitFinished.abort());
+    // No relay will release the turn after the reboot, so `untilReboot` always returns false.
     return { ...held, untilReboot: (reason) => held.keep(reason, { untilReboot: true }).then(() => false) };
   };
   return {
@@ -217,6 +220,7 @@ const throughStore = (context: TurnContext): TurnAccess => {
   };
 };
 
+/** Reports periodically why the node is still queued, until the wait has finished. */
 const reportWaitReasons = async (
   context: TurnContext,
   port: TurnPort,
@@ -224,7 +228,8 @@ const reportWaitReasons = async (
 ): Promise<void> => {
   for (;;) {
     await pause(context, explainIntervalMs, waitFinished);
-    const why = waitFinished.aborted ? undefined : await whyQueued(port, context).catch(() => undefined);
+    if (waitFinished.aborted) return;
+    const why = await whyQueued(port, context).catch(() => undefined);
     if (waitFinished.aborted) return;
     if (why !== undefined) context.onWhy(why);
   }
@@ -233,13 +238,15 @@ const reportWaitReasons = async (
 /** Adapts the client to the store operations that `takeTurn` needs. */
 const portOf = (context: TurnContext): TurnPort => {
   const { client, ends } = context;
-  // A write that has timed out may still happen. So it gets all the time that it needs.
+  // Only a relay's client has `identify`, and a relay accepts only one operation per write.
+  const supportsBatches = client.identify === undefined;
+  const timeoutMs = (usualMs: number): number => (ends.signal.aborted ? finalRequestMs : usualMs);
+  // A write that has timed out may still be applied, so writes get a very long timeout: the longest grace period of a session.
   const batch = (operations: Parameters<FuturesClient['batch']>[0]): ReturnType<FuturesClient['batch']> =>
-    client.batch(operations, { timeoutMs: ends.signal.aborted ? finalRequestMs : limits.sessionGraceMsMax });
+    client.batch(operations, { timeoutMs: timeoutMs(limits.sessionGraceMsMax) });
   return {
-    get: (key) => client.get(key, { timeoutMs: ends.signal.aborted ? finalRequestMs : requestTimeoutMs }),
-    // Only a relay's client has `identify`, and a relay accepts no batches.
-    ...(client.identify === undefined && { batch }),
+    get: (key) => client.get(key, { timeoutMs: timeoutMs(requestTimeoutMs) }),
+    ...(supportsBatches && { batch }),
     write: async (operation) => {
       const [result] = (await batch([operation])).results;
       if (result === undefined)

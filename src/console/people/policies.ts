@@ -58,28 +58,34 @@ const rulesOf = ({
   turns,
   start,
   approve,
-}: RoleSettings): readonly RuleDocument[] => [
-  ...(view ? viewRules : []),
-  ...(notes ? [{ allow: ['resolve', 'delete'], on: 'incidents/*/notes/${user}' }] : []),
-  ...(schedules ? [{ allow: ['resolve'], on: 'schedules/*/state' }] : []),
-  ...(turns ? releaseRules : []),
-  ...(start.length > 0 ? [{ start }] : []),
-  ...(approve.length > 0
-    ? [
-        // An approver must also be able to read the runs of these plans.
-        { follow: approve },
-        { allow: ['resolve', 'reject'], on: approve.map((plan) => `plans/${plan}/runs/*/approvals/**`) },
-      ]
-    : []),
-];
+}: RoleSettings): readonly RuleDocument[] => {
+  const rules: RuleDocument[] = [];
+  if (view) rules.push(...viewRules);
+  if (notes) rules.push({ allow: ['resolve', 'delete'], on: 'incidents/*/notes/${user}' });
+  if (schedules) rules.push({ allow: ['resolve'], on: 'schedules/*/state' });
+  if (turns) rules.push(...releaseRules);
+  if (start.length > 0) rules.push({ start });
+  if (approve.length > 0) {
+    // An approver must also be able to read the runs of these plans.
+    rules.push({ follow: approve });
+    rules.push({
+      allow: ['resolve', 'reject'],
+      on: approve.map((plan) => `plans/${plan}/runs/*/approvals/**`),
+    });
+  }
+  return rules;
+};
 
-/** Whether the binding has one of the two forms that `withConsole` generates: for a role, or for the console itself. */
-const isGenerated = ({ realm: bindingRealm, principal, where, policies }: BindingDocument): boolean =>
-  bindingRealm === realm &&
-  policies.length === 1 &&
-  (principal === undefined
-    ? Object.keys(where ?? {}).length === 1 && where?.['roles'] === policies[0]
-    : principal === consoleName && policies[0] === consoleName);
+const consoleBinding = (): BindingDocument => ({ realm, principal: consoleName, policies: [consoleName] });
+const roleBinding = (role: string): BindingDocument => ({ realm, where: { roles: role }, policies: [role] });
+
+/** Whether the binding has the form of `consoleBinding` or of `roleBinding`. */
+const isGenerated = ({ realm: bindingRealm, principal, where, policies }: BindingDocument): boolean => {
+  if (bindingRealm !== realm || policies.length !== 1) return false;
+  const [policy] = policies;
+  if (principal !== undefined) return principal === consoleName && policy === consoleName;
+  return Object.keys(where ?? {}).length === 1 && where?.['roles'] === policy;
+};
 
 /** Returns the document with the console's realm, policies and bindings, which replace those generated from earlier settings. */
 export const withConsole = (
@@ -90,19 +96,20 @@ export const withConsole = (
     new FuturestoreError('CONFIGURATION_INVALID', `the cluster has another ${what}: ${advice}`);
   if (Object.hasOwn(document.realms, realm) && document.realms[realm]?.jwt?.issuer !== tokenIssuer)
     throw nameConflict(`realm named ${realm}`, 'rename it');
-  const previouslyGenerated = new Set(
+  const oldGeneratedPolicies = new Set(
     document.bindings.filter(isGenerated).flatMap(({ policies }) => policies),
   );
-  const bindings = document.bindings.filter((binding) => !isGenerated(binding));
-  const added = {
+  const siteBindings = document.bindings.filter((binding) => !isGenerated(binding));
+  const newPolicies = {
     [consoleName]: consoleRules,
     ...Object.fromEntries(Object.entries(roles).map(([name, role]) => [name, rulesOf(role)])),
   };
-  for (const name of Object.keys(added))
-    if (Object.hasOwn(document.policies, name) && !previouslyGenerated.has(name))
+  for (const name of Object.keys(newPolicies))
+    if (Object.hasOwn(document.policies, name) && !oldGeneratedPolicies.has(name))
       throw nameConflict(`policy named ${name}`, 'rename it, or the role');
+  // An old generated policy stays only if one of the site's own bindings uses it.
   const isKept = (name: string): boolean =>
-    !previouslyGenerated.has(name) || bindings.some(({ policies }) => policies.includes(name));
+    !oldGeneratedPolicies.has(name) || siteBindings.some(({ policies }) => policies.includes(name));
   const keys = new ConsoleKey(key).keySet;
   return {
     realms: {
@@ -116,12 +123,8 @@ export const withConsole = (
     },
     policies: {
       ...Object.fromEntries(Object.entries(document.policies).filter(([name]) => isKept(name))),
-      ...added,
+      ...newPolicies,
     },
-    bindings: [
-      ...bindings,
-      { realm, principal: consoleName, policies: [consoleName] },
-      ...Object.keys(roles).map((role) => ({ realm, where: { roles: role }, policies: [role] })),
-    ],
+    bindings: [...siteBindings, consoleBinding(), ...Object.keys(roles).map(roleBinding)],
   };
 };

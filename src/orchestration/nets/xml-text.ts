@@ -6,8 +6,13 @@ const escapes: Readonly<Record<string, string>> = {
   '"': '&quot;',
 };
 
+const loneSurrogateOrNoncharacter = /[\p{Cs}\ufffe\uffff]/gu;
+/** Any control character except tab, line feed and carriage return. */
+const controlCharacter = /[^\P{Cc}\t\n\r]/gu;
+const replacementCharacter = '\ufffd';
+
 export const xmlText = (text: string): string =>
   text
-    .replaceAll(/[\p{Cs}\ufffe\uffff]/gu, '\ufffd')
-    .replaceAll(/[^\P{Cc}\t\n\r]/gu, '\ufffd')
+    .replaceAll(loneSurrogateOrNoncharacter, replacementCharacter)
+    .replaceAll(controlCharacter, replacementCharacter)
     .replaceAll(/[&<>"]/g, (character) => escapes[character] ?? character);

@@ -1,21 +1,21 @@
 /**
  * Detects rerun loops, such as an export with a timestamp, or nodes that keep changing each other.
  *
- * An input is a key, a pattern or a PuppetDB question that a node's Puppet run has read. Its value comes from sources: keys, or single
- * nodes' rows in PuppetDB. A source has a `digest` of its content and the `previous` one; 0 means that it is absent. A `Cause` is a change
- * of one input. If its source is known, it has exactly one producer.
- *
- * A streak counts the node's Puppet runs that followed the same kind of change. A long streak stops such changes from causing reruns:
- * - A source's streak (`cause.id`) is limited to `loopRunsMax`. So many producers that each change once are not a loop.
- * - An input's streak (`cause.inputId`) spans its sources. Without it, a query for volatile facts would get a full streak for each node.
- *
- * `streak.cause` is one of these two ids. A regular run is a Puppet run that is not a rerun.
+ * Suppose that lb1 collects resources that web1 exports. The collection is an input of lb1, and web1's exports are one source of that
+ * input. Each change to them is a `Cause` for rerunning lb1. The state of lb1 counts such changes in two streaks, and a change causes no
+ * rerun once either streak has reached its limit:
+ * - The source's streak, stored under `cause.id`, counts only web1's changes. So many producers that each change once are not a loop.
+ * - The input's streak, stored under `cause.inputId`, spans all sources. Without it, a query for volatile facts would be allowed a full
+ *   streak for each node in its result.
  */
 import { causesOf, compareInput, presentDigest, type Cause } from './compare.ts';
 import type { Input, NodeState, Streak } from './records.ts';
-import type { RerunSite } from './site.ts';
+import type { RerunSite, SiteNode } from './site.ts';
 
-/** A streak ends after this many regular runs without a change. They span a producer's run interval, even if it is twice as long. */
+/**
+ * A streak ends after this many regular Puppet runs (not reruns) without a change. By then the producer has run too, even if it runs only
+ * half as often.
+ */
 const quietRunsMax = 3;
 /** A streak also ends after this long without a change, for nodes that have no regular runs. */
 const quietMsMax = 24 * 3600 * 1000;
@@ -26,91 +26,115 @@ const suspectCount = 3;
 /** A change can be noticed this long after the end of the run that made it. */
 const noticedWithinMs = 30_000;
 const streaksMax = 4000;
+/** The digest of a source that does not exist. */
+const absentDigest = 0;
 
-/**
- * Whether a change counts towards a streak. A key that a person or a program sets now and then does not. It counts if a Puppet run of its
- * producer may have set it, or if it has changed again since the consumer read it (`inputs`).
- */
-const canLoop = (site: RerunSite, node: string, cause: Cause, inputs: readonly Input[]): boolean => {
-  const { input, source, producers } = cause;
-  if (input.kind === 'question' || source === undefined) return true;
-  const runs = site.nodes.get(producers[0] ?? '')?.runs ?? [];
-  if (runs.some(({ isRunning, atMs }) => isRunning || atMs >= cause.atMs)) return true;
-  const read = inputs.find(({ kind, name }) => kind === input.kind && name === input.name);
-  return read?.digest !== presentDigest(site, node, input);
+/** Only for a cause with a known source, which has exactly one producer. Undefined if that producer is not a node. */
+const producerNodeOf = (site: RerunSite, { producers }: Cause): SiteNode | undefined =>
+  site.nodes.get(producers[0] ?? '');
+
+/** Whether this is a key that a person or a program has set once, outside any Puppet run. Such a change extends no streak. */
+const isOneOffKeyChange = (
+  site: RerunSite,
+  node: string,
+  cause: Cause,
+  inputsRead: readonly Input[],
+): boolean => {
+  const { input, source } = cause;
+  const isPuppetDbInput = input.kind === 'question';
+  if (isPuppetDbInput || source === undefined) return false;
+  const producerRuns = producerNodeOf(site, cause)?.runs ?? [];
+  const mayBeSetByPuppet = producerRuns.some(({ isRunning, atMs }) => isRunning || atMs >= cause.atMs);
+  if (mayBeSetByPuppet) return false;
+  const inputAsRead = inputsRead.find(({ kind, name }) => kind === input.kind && name === input.name);
+  const isUnchangedSinceRead = inputAsRead?.digest === presentDigest(site, node, input);
+  return isUnchangedSinceRead;
 };
 
-/** Whether the producer had a regular run without a change, between the streak's last change and this one. */
-const wasStable = (site: RerunSite, streak: Streak, { source, producers, atMs }: Cause): boolean => {
-  if (source === undefined || source.previous !== streak.digest) return false;
-  const { runs = [], state } = site.nodes.get(producers[0] ?? '') ?? {};
-  const between = runs.filter(
-    (run) => !run.isRunning && streak.atMs <= run.atMs && run.atMs < atMs - noticedWithinMs,
-  );
-  // The first of them may have made the streak's last change.
-  const later = between.sort((one, other) => one.revision - other.revision).slice(1);
-  // `reasons` lists the producer's reruns, so any other run was a regular one.
-  return later.some(({ id }) => state?.reasons.some(({ run }) => run === id) !== true);
+/** Whether the producer had a regular Puppet run that left the source unchanged, between the streak's last change and `cause`. */
+const hadQuietProducerRun = (site: RerunSite, streak: Streak, cause: Cause): boolean => {
+  if (cause.source === undefined) return false;
+  const hasChangedInBetween = cause.source.previous !== streak.digest;
+  if (hasChangedInBetween) return false;
+  const producer = producerNodeOf(site, cause);
+  if (producer === undefined) return false;
+  const runsInBetween = producer.runs
+    .filter((run) => !run.isRunning && streak.atMs <= run.atMs && run.atMs < cause.atMs - noticedWithinMs)
+    .sort((one, other) => one.revision - other.revision);
+  const rerunIds = producer.state?.reasons.map(({ run }) => run) ?? [];
+  // Skip the first run, which may be the one that made the streak's last change.
+  return runsInBetween.slice(1).some(({ id }) => !rerunIds.includes(id));
 };
 
-/** The streak's length before this change. A change during the node's last run has been counted already. */
+/** The streak's length without `cause` itself. 0 if the streak had ended before this change. */
 const streakLengthBefore = (site: RerunSite, streak: Streak | undefined, cause: Cause): number => {
-  if (streak === undefined || streak.atMs + quietMsMax <= cause.atMs || wasStable(site, streak, cause))
-    return 0;
-  return streak.count - (streak.atMs === cause.atMs ? 1 : 0);
+  if (streak === undefined) return 0;
+  const hasEnded = streak.atMs + quietMsMax <= cause.atMs || hadQuietProducerRun(site, streak, cause);
+  if (hasEnded) return 0;
+  // A change that was made during the node's last Puppet run was counted when that run finished.
+  const isAlreadyCounted = streak.atMs === cause.atMs;
+  return isAlreadyCounted ? streak.count - 1 : streak.count;
 };
 
-/** False if a known source appeared or disappeared. The input's streak never blocks such a change. */
-const isEdit = ({ source }: Cause): boolean =>
-  source === undefined || (source.previous !== 0 && source.digest !== 0);
+/** The input's streak neither counts nor blocks such a change. */
+const addsOrRemovesSource = ({ source }: Cause): boolean =>
+  source !== undefined && (source.previous === absentDigest || source.digest === absentDigest);
 
-/** The streaks after the Puppet run that follows `state`. */
+/** The node's streaks after `run`, the Puppet run that it has just finished. `state` is still that of its previous run. */
 export const nextStreaks = (
   site: RerunSite,
   node: string,
   state: NodeState,
   run: { readonly inputs: readonly Input[]; readonly isRerun: boolean },
 ): readonly Streak[] => {
-  const before = new Map(state.streaks.map((streak) => [streak.cause, streak]));
-  const after = new Map(
-    state.streaks.map((streak) => [
-      streak.cause,
-      { ...streak, quietRuns: streak.quietRuns + (run.isRerun ? 0 : 1) },
-    ]),
-  );
-  const extendStreak = (id: number, cause: Cause, digest?: number): number => {
-    const count = streakLengthBefore(site, before.get(id), cause) + 1;
-    after.set(id, { cause: id, count, atMs: cause.atMs, quietRuns: 0, digest });
-    return count;
+  const oldStreaks = streaksById(state);
+  const newStreaks = new Map<number, Streak>();
+  const extendStreak = (id: number, cause: Cause, digest?: number): Streak => {
+    const count = streakLengthBefore(site, oldStreaks.get(id), cause) + 1;
+    const streak = { cause: id, count, atMs: cause.atMs, quietRuns: 0, digest };
+    newStreaks.set(id, streak);
+    return streak;
   };
-  const changed = state.inputs.filter((input) => compareInput(site, node, state, input) === 'changed');
-  const causes = changed.flatMap((input) => causesOf(site, node, state, input));
-  for (const cause of causes.sort((one, other) => one.atMs - other.atMs)) {
-    if (!canLoop(site, node, cause, run.inputs)) continue;
-    const count = extendStreak(cause.id, cause, cause.source?.digest);
-    // A question is a collection of exported resources, or a free query. A query's edits count for the input from the first one.
+
+  // A regular run is a quiet run for every streak that is not extended below.
+  for (const [id, streak] of oldStreaks)
+    newStreaks.set(id, { ...streak, quietRuns: streak.quietRuns + (run.isRerun ? 0 : 1) });
+
+  const causes = state.inputs
+    .filter((input) => compareInput(site, node, state, input) === 'changed')
+    .flatMap((input) => causesOf(site, node, state, input))
+    .sort((one, other) => one.atMs - other.atMs);
+  for (const cause of causes) {
+    if (isOneOffKeyChange(site, node, cause, run.inputs)) continue;
+    const sourceStreak = extendStreak(cause.id, cause, cause.source?.digest);
+    if (addsOrRemovesSource(cause)) continue;
+    // For a PuppetDB query, every change extends the input's streak. For keys and exported resources, only a repeated change does.
     const isQuery = site.answers.get(cause.input.name)?.isCollection === false;
-    if (isEdit(cause) && (isQuery || count >= suspectCount)) extendStreak(cause.inputId, cause);
+    if (isQuery || sourceStreak.count >= suspectCount) extendStreak(cause.inputId, cause);
   }
-  return [...after.values()]
+
+  // Drop the streaks that have ended, and keep the longest of the rest.
+  return [...newStreaks.values()]
     .filter(({ quietRuns, atMs }) => quietRuns < quietRunsMax && atMs + quietMsMax > state.run.atMs)
     .sort((one, other) => other.count - one.count || other.atMs - one.atMs)
     .slice(0, streaksMax);
 };
 
+const streaksById = ({ streaks }: NodeState): ReadonlyMap<number, Streak> =>
+  new Map(streaks.map((streak) => [streak.cause, streak]));
+
 /** The causes whose two streaks are both below their limits. */
 export const withoutLoops = (
   site: RerunSite,
-  { streaks }: NodeState,
+  state: NodeState,
   causes: readonly Cause[],
 ): readonly Cause[] => {
   const { loopRunsMax } = site.settings;
-  const byId = new Map(streaks.map((streak) => [streak.cause, streak]));
-  return causes.filter((cause) => {
-    if (cause.source !== undefined && streakLengthBefore(site, byId.get(cause.id), cause) >= loopRunsMax)
-      return false;
-    return (
-      !isEdit(cause) || streakLengthBefore(site, byId.get(cause.inputId), cause) < inputFactor * loopRunsMax
-    );
-  });
+  const streaks = streaksById(state);
+  const isSourceLooping = (cause: Cause): boolean =>
+    cause.source !== undefined && streakLengthBefore(site, streaks.get(cause.id), cause) >= loopRunsMax;
+  const isInputLooping = (cause: Cause): boolean =>
+    !addsOrRemovesSource(cause) &&
+    streakLengthBefore(site, streaks.get(cause.inputId), cause) >= inputFactor * loopRunsMax;
+  return causes.filter((cause) => !isSourceLooping(cause) && !isInputLooping(cause));
 };

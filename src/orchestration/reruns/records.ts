@@ -85,16 +85,16 @@ export interface Source {
 export interface Answer {
   /** PuppetDB was asked at this time or later. */
   readonly asOfMs: number;
-  /** A collection omits the exports of the node that collects. */
+  /** True for a collection of exported resources, where each node's own exports are ignored. False for a query. */
   readonly isCollection: boolean;
   readonly sources: readonly Source[];
   /** Why the question has no present answer. */
   readonly problem?: string;
 }
 
-/** Counts the Puppet runs of a node for which one source has changed one input. A long streak means a rerun loop. */
+/** Counts how many of a node's Puppet runs have followed a change to the same input. A long streak means a rerun loop. */
 export interface Streak {
-  /** A hash that identifies the input and the source, or the input alone. */
+  /** The streak's id: a hash of the input and one source, or of the input alone if the streak counts the changes of all sources. */
   readonly cause: number;
   readonly count: number;
   /** The time of the last change that was counted. */
@@ -110,7 +110,7 @@ export interface Rerun {
   readonly id: string;
   readonly atMs: number;
   readonly reason: string;
-  /** A hash of the input and source of each change that led to it. Empty for a rerun because of `extraRun`. */
+  /** A hash of the input and source of each change that led to it. Empty if no input had changed. */
   readonly causes: readonly number[];
   /** A hash of the changed inputs, so that the same changes cause no second rerun. 0 once the node is up to date. */
   readonly fingerprint: number;
@@ -122,6 +122,15 @@ export interface Rerun {
     /** The node never reported an outcome. */
     readonly isLost?: true;
   };
+}
+
+interface Breakage {
+  /** The `causes` of the rerun that broke the node. */
+  readonly causes: readonly number[];
+  /** The node's `health` before that rerun. */
+  readonly health: number;
+  /** When the node failed. */
+  readonly atMs: number;
 }
 
 /** The value of `reruns/nodes/NODE`. */
@@ -141,9 +150,8 @@ export interface NodeState {
   /** Why it needs one more run although no input has changed. */
   readonly extraRun?: 'follow_up' | 'missed_queries' | undefined;
   readonly streaks: readonly Streak[];
-  /** Set while the node does worse than before a rerun: that rerun's `causes`, the `health` before it, and when the node failed. */
-  readonly broken?:
-    { readonly causes: readonly number[]; readonly health: number; readonly atMs: number } | undefined;
+  /** Set when a rerun lowers the node's `health`, until it has recovered. */
+  readonly broken?: Breakage | undefined;
   /** The node's latest rerun. */
   readonly rerun?: Rerun | undefined;
   /** Why each of the node's last few reruns was started, by the id of its Puppet run. */
@@ -171,6 +179,8 @@ const whole = wholeNumber(0);
 const digest = wholeNumber(-1);
 const pattern = matching((given) => parsePattern(given).ok, 'a key pattern');
 
+// The Puppet module writes an input as `{ key: 'a/b', digest: 3 }`, which is read as `{ kind: 'key', name: 'a/b', digest: 3 }`.
+// Patterns and questions are written likewise. `byMember` chooses the schema by looking at one member of the object.
 const keyInput = converted(object({ key: futureKey, digest }), (fields): Input => ({
   kind: 'key',
   name: fields.key,
@@ -181,7 +191,7 @@ const patternInput = converted(object({ pattern, digest }), (fields): Input => (
   name: fields.pattern,
   digest: fields.digest,
 }));
-const storeInput = byMember('key', (key) => (key === undefined ? patternInput : keyInput));
+const keyOrPatternInput = byMember('key', (key) => (key === undefined ? patternInput : keyInput));
 const questionInput = converted(
   object({ question: segment, digest, label: text, encrypted: text }),
   ({ label, encrypted, ...fields }): Draft['inputs'][number] => ({
@@ -199,17 +209,18 @@ export const readDraft = recordReader<Draft>(
     noop: flag,
     follow_up: flag,
     missed_queries: flag,
-    inputs: list(byMember('question', (id) => (id === undefined ? storeInput : questionInput))),
+    inputs: list(byMember('question', (id) => (id === undefined ? keyOrPatternInput : questionInput))),
   }),
 );
 
 /** Reads the inputs that the agent itself reports. It refuses questions, since a node must not make the PuppetDB service run queries. */
-export const readRunInputs = recordReader('the run', object({ inputs: list(storeInput) }));
+export const readRunInputs = recordReader('the run', object({ inputs: list(keyOrPatternInput) }));
 
 /** Accepts only full agent runs, which are those with `inputs`. */
 export const readRunReport = recordReader<RunReport>(
   'the run',
   object({
+    // The list only has to exist. It is reduced to its length to save memory; `readRunInputs` parses it when it is needed.
     inputs: converted(list(object({})), ({ length }) => length),
     outcome: text,
     catalog: object({ uuid: optional(text), cached: optional(text) }),
@@ -241,6 +252,7 @@ export const readNodeState = recordReader<NodeState>(
     run: object({ revision: whole, atMs: whole, isOk: yesOrNo }),
     health: whole,
     draft: object({ revision: whole, atMs: whole }),
+    // Keys and the IDs of questions are valid patterns too.
     inputs: list(object({ kind: oneOf(['key', 'pattern', 'question']), name: pattern, digest })),
     hold: optional(oneOf(['noop', 'cached', 'environment', 'unrecorded', 'unusable'])),
     extraRun: optional(oneOf(['follow_up', 'missed_queries'])),

@@ -4,10 +4,6 @@
  * `ownStatus` compares the inputs of a node's last Puppet run (keys, patterns and PuppetDB queries) with their present values. If they
  * call for a rerun, it looks for a reason to withhold it, and then for one to delay it. `rerunStatuses` finally applies the limits across
  * nodes: the concurrency, and stopping a change that breaks the nodes that get it.
- *
- * A draft is the record of one compilation. A cause is one change to an input, and a fingerprint identifies a set of such changes.
- *
- * A question is a PuppetDB query or collection. An extra run is a rerun without a changed input. `site` has the data of all nodes.
  */
 import { nodeNamesText } from '../plans/index.ts';
 import { compareInput, labelOf, type Cause } from './compare.ts';
@@ -47,7 +43,7 @@ const statusOfCode = {
   report: 'held',
 } as const;
 
-/** The rerun that a node needs. An extra run has no causes. */
+/** The rerun that a node needs. Each of its `causes` is one change to an input, and its `fingerprint` is a hash of all of them. */
 export type NeededRerun = Differences;
 
 export interface RerunStatus {
@@ -57,7 +53,7 @@ export interface RerunStatus {
   readonly need?: NeededRerun;
   /** The status can change at this time, even if the store does not. */
   readonly untilMs?: number;
-  /** Questions whose stored answer differs from the node's but is older than its compilation, so PuppetDB must be asked again. */
+  /** PuppetDB queries whose stored answer differs from the node's but is older than its compilation, so PuppetDB must be asked again. */
   readonly unconfirmed?: readonly Input[];
 }
 
@@ -66,8 +62,10 @@ const runStartMs = 60_000;
 /** How many attempts a rerun gets if it never reaches the node or the compiler, and the pause between them. */
 const lostAttemptsMax = 3;
 const lostRetryMs = 5 * 60_000;
-/** How long a broken node holds back the reruns of others. After an hour, regular runs have spread the change anyway. */
+/** How long a failure after a change holds back the reruns of other nodes. After an hour, regular runs have spread the change anyway. */
 const brokenForMs = 3600 * 1000;
+/** The `health` of a node whose last Puppet run got no catalog. */
+const healthWithoutCatalog = 0;
 
 const status = (code: RerunStatus['code'], detail: string, untilMs?: number): RerunStatus => ({
   status: statusOfCode[code],
@@ -91,36 +89,59 @@ const extraRunTexts = {
   missed_queries: 'the compiler could not record all queries of its last Puppet run',
 };
 
+/** The rerun that the node's last Puppet run has asked for, although no input has changed. */
 const extraRunNeed = ({ extraRun, run }: NodeState): NeededRerun | undefined =>
   extraRun && { causes: [], reason: extraRunTexts[extraRun], fingerprint: run.revision, sinceMs: run.atMs };
 
-/** Until when the node counts as running Puppet, or 0. A compilation that is newer than all its runs means that one is about to start. */
-const busyUntilMs = ({ runs, drafts: [draft], relay }: SiteNode): number => {
+/** Until when the node counts as running Puppet, or 0 if it is idle. */
+const busyUntilMs = ({ runs, drafts, relay }: SiteNode): number => {
   if (runs.some(({ isRunning }) => isRunning)) return Infinity;
-  if (relay === undefined || draft?.content === undefined || draft.content.noop === true) return 0;
-  return runs.every(({ revision }) => revision < draft.revision) ? draft.atMs + runStartMs : 0;
+  if (relay === undefined) return 0;
+  // Each compilation writes a draft. The newest comes first.
+  const [compilation] = drafts;
+  if (compilation?.content === undefined || compilation.content.noop === true) return 0;
+  const isRunAboutToStart = runs.every(({ revision }) => revision < compilation.revision);
+  return isRunAboutToStart ? compilation.atMs + runStartMs : 0;
 };
 
-/** The status of a node that needs no rerun. `unmatched` has the inputs that are not known to be unchanged. */
-const idleStatus = (
-  site: RerunSite,
-  node: string,
-  state: NodeState,
-  unmatched: readonly Input[],
-): RerunStatus => {
-  // A crowded input has changed, but is read by too many nodes to rerun them.
-  const unchecked = unmatched.find((input) => compareInput(site, node, state, input) !== 'crowded');
-  if (unchecked !== undefined) {
-    const label = labelOf(site, unchecked);
-    const problem =
-      unchecked.kind === 'question'
-        ? (site.puppetDbProblem ?? site.answers.get(unchecked.name)?.problem)
-        : undefined;
-    return problem === undefined
-      ? status('checking', `${label} has not been checked yet`)
-      : status('unknown', `${label} cannot be checked: ${problem}`);
+const uncheckedStatus = (site: RerunSite, input: Input): RerunStatus => {
+  const label = labelOf(site, input);
+  const isPuppetDbQuery = input.kind === 'question';
+  const problem = isPuppetDbQuery
+    ? (site.puppetDbProblem ?? site.answers.get(input.name)?.problem)
+    : undefined;
+  if (problem === undefined) return status('checking', `${label} has not been checked yet`);
+  return status('unknown', `${label} cannot be checked: ${problem}`);
+};
+
+/** A node's inputs, by how they compare with their present values. Unchanged inputs are omitted. */
+interface ComparedInputs {
+  readonly changed: Input[];
+  /** Changed, but read by too many nodes to rerun them all. */
+  readonly crowded: Input[];
+  /** There is no reliable present value yet. */
+  readonly unchecked: Input[];
+  /** The unchecked inputs for which PuppetDB must be asked again. */
+  readonly unconfirmed: Input[];
+}
+
+const compareInputs = (site: RerunSite, node: string, state: NodeState): ComparedInputs => {
+  const inputs: ComparedInputs = { changed: [], crowded: [], unchecked: [], unconfirmed: [] };
+  for (const input of state.inputs) {
+    const comparison = compareInput(site, node, state, input);
+    if (comparison === 'changed') inputs.changed.push(input);
+    if (comparison === 'crowded') inputs.crowded.push(input);
+    if (comparison === 'unknown' || comparison === 'unconfirmed') inputs.unchecked.push(input);
+    if (comparison === 'unconfirmed') inputs.unconfirmed.push(input);
   }
-  const [crowded] = unmatched;
+  return inputs;
+};
+
+/** The status of a node that needs no rerun. */
+const idleStatus = (site: RerunSite, state: NodeState, inputs: ComparedInputs): RerunStatus => {
+  const [unchecked] = inputs.unchecked;
+  if (unchecked !== undefined) return uncheckedStatus(site, unchecked);
+  const [crowded] = inputs.crowded;
   if (crowded !== undefined)
     return status(
       'crowded',
@@ -148,9 +169,10 @@ const heldStatus = (
   if (rerun?.fingerprint !== need.fingerprint) return undefined;
   // A rerun was already tried for exactly these changes. It is repeated only if it never reached the node or the compiler.
   const { problem, isLost = false } = rerun.end ?? {};
-  // For example because the Puppet server was down: the node has not seen the change.
+  // Puppet has run since the rerun started, but the last compilation is older, as when the Puppet server was down.
   const wasNotCompiled = draft.atMs < rerun.atMs && rerun.atMs <= run.atMs;
-  if ((isLost || wasNotCompiled) && rerun.attempt < lostAttemptsMax) return undefined;
+  const mayRetry = (isLost || wasNotCompiled) && rerun.attempt < lostAttemptsMax;
+  if (mayRetry) return undefined;
   return status(
     'failed',
     problem === undefined ? 'a rerun did not remove this difference' : `its rerun ended as ${problem}`,
@@ -165,11 +187,14 @@ const producerWaitStatus = (
 ): RerunStatus | undefined => {
   const limitMs = sinceMs + site.settings.producerWaitMs;
   if (limitMs <= nowMs) return undefined;
-  for (const { producers, isPending, atMs } of causes) {
+  for (const { producers, isPending, atMs: changedAtMs } of causes) {
     if (isPending) return status('producer', 'waiting for the new value', limitMs);
-    for (const producer of producers.flatMap((name) => site.nodes.get(name) ?? [])) {
-      const hasFinished = (producer.lastRun?.atMs ?? 0) > atMs;
-      const untilMs = hasFinished ? 0 : Math.min(limitMs, busyUntilMs(producer));
+    for (const name of producers) {
+      const producer = site.nodes.get(name);
+      if (producer === undefined) continue;
+      const hasFinishedSinceChange = (producer.lastRun?.atMs ?? 0) > changedAtMs;
+      if (hasFinishedSinceChange) continue;
+      const untilMs = Math.min(limitMs, busyUntilMs(producer));
       if (untilMs > nowMs)
         return status('producer', `waiting for the Puppet run on ${producer.name}`, untilMs);
     }
@@ -177,7 +202,7 @@ const producerWaitStatus = (
   return undefined;
 };
 
-/** Why its rerun does not start yet. */
+/** Why the node's rerun does not start yet. */
 const delayedStatus = (
   site: RerunSite,
   node: SiteNode,
@@ -190,42 +215,52 @@ const delayedStatus = (
   const mergeEndMs = need.sinceMs + mergeDelayMs;
   if (mergeEndMs > nowMs) return status('delay', 'waiting for more changes', mergeEndMs);
   const isRetry = rerun?.fingerprint === need.fingerprint;
-  const intervalEndMs = (rerun?.end?.atMs ?? -Infinity) + Math.max(nodeIntervalMs, isRetry ? lostRetryMs : 0);
-  if (intervalEndMs <= nowMs) return producerWaitStatus(site, need, nowMs);
-  return isRetry
-    ? status(
-        'failed',
-        `its rerun will be tried again, after it ended as ${rerun.end?.problem}`,
-        intervalEndMs,
-      )
-    : status('delay', 'it has just been rerun', intervalEndMs);
+  const pauseMs = isRetry ? Math.max(nodeIntervalMs, lostRetryMs) : nodeIntervalMs;
+  const lastEnd = rerun?.end;
+  if (lastEnd !== undefined && lastEnd.atMs + pauseMs > nowMs) {
+    const pauseEndMs = lastEnd.atMs + pauseMs;
+    if (!isRetry) return status('delay', 'it has just been rerun', pauseEndMs);
+    return status(
+      'failed',
+      `its rerun will be tried again, after it ended as ${lastEnd.problem}`,
+      pauseEndMs,
+    );
+  }
+  return producerWaitStatus(site, need, nowMs);
 };
 
-/** The status that follows from the inputs that are not known to be unchanged (`unmatched`). */
+/** The status of a node that needs a rerun. */
+const outdatedStatus = (
+  site: RerunSite,
+  node: SiteNode,
+  state: NodeState,
+  latestNeed: NeededRerun,
+  nowMs: number,
+): RerunStatus => {
+  // Delays count from when the node was first found outdated, so that further changes do not postpone its rerun.
+  const sinceMs = node.outdatedSinceMs ?? Math.min(latestNeed.sinceMs, nowMs);
+  const need: NeededRerun = { ...latestNeed, sinceMs };
+  const obstacle = heldStatus(site, node, state, need) ?? delayedStatus(site, node, state, need, nowMs);
+  if (obstacle !== undefined) return { ...obstacle, need };
+  return { ...status('due', "due now: if it does not start, see the leader's log"), need };
+};
+
 const statusFromInputs = (
   site: RerunSite,
   node: SiteNode,
   state: NodeState,
-  unmatched: readonly Input[],
+  inputs: ComparedInputs,
   nowMs: number,
 ): RerunStatus => {
-  const { name } = node;
-  const changed = unmatched.filter((input) => compareInput(site, name, state, input) === 'changed');
-  // `differences.causes` omits changes that keep repeating. So differences without causes mean a loop.
-  const differences = changed.length === 0 ? undefined : differencesOf(site, name, state, changed);
-  const found =
-    differences !== undefined && differences.causes.length > 0 ? differences : extraRunNeed(state);
-  if (found === undefined)
-    return differences === undefined
-      ? idleStatus(site, name, state, unmatched)
-      : status('loop', `stopped, because this change keeps repeating: ${differences.reason}`);
-  const need: NeededRerun = { ...found, sinceMs: node.outdatedSinceMs ?? Math.min(found.sinceMs, nowMs) };
-  return {
-    ...(heldStatus(site, node, state, need) ??
-      delayedStatus(site, node, state, need, nowMs) ??
-      status('due', "due now: if it does not start, see the leader's log")),
-    need,
-  };
+  const { changed } = inputs;
+  const differences = changed.length === 0 ? undefined : differencesOf(site, node.name, state, changed);
+  if (differences !== undefined && differences.causes.length > 0)
+    return outdatedStatus(site, node, state, differences, nowMs);
+  const extraRun = extraRunNeed(state);
+  if (extraRun !== undefined) return outdatedStatus(site, node, state, extraRun, nowMs);
+  if (differences === undefined) return idleStatus(site, state, inputs);
+  // Inputs have changed, but `differencesOf` has dropped every cause as part of a loop.
+  return status('loop', `stopped, because this change keeps repeating: ${differences.reason}`);
 };
 
 /** A node's status before the limits across nodes are applied. Undefined if it has reported no full agent run. */
@@ -240,43 +275,58 @@ const ownStatus = (site: RerunSite, node: SiteNode, nowMs: number): RerunStatus 
     );
   if (state === undefined) return node.lastRun && status('unrecorded', holdTexts.unrecorded);
   if (state.hold !== undefined) return status(state.hold, holdTexts[state.hold]);
-  const unmatched = state.inputs.filter((input) => compareInput(site, name, state, input) !== 'same');
-  const found = statusFromInputs(site, node, state, unmatched, nowMs);
-  const unconfirmed = unmatched.filter((input) => compareInput(site, name, state, input) === 'unconfirmed');
-  return unconfirmed.length === 0 ? found : { ...found, unconfirmed };
+  const inputs = compareInputs(site, name, state);
+  const nodeStatus = statusFromInputs(site, node, state, inputs, nowMs);
+  const { unconfirmed } = inputs;
+  return unconfirmed.length === 0 ? nodeStatus : { ...nodeStatus, unconfirmed };
 };
 
-/** The nodes on which Puppet has failed after one change, how many are rerunning with it now, and when the first failure stops counting. */
+// ---- limits across nodes ----
+
+/** The harm that one change has done so far. */
 interface Damage {
+  /** The nodes on which Puppet has failed after the change. */
   readonly broken: Set<string>;
-  trying: number;
+  /** How many other nodes are rerunning with the change now, and so may break too. */
+  nodesAtRisk: number;
+  /** When the oldest failure expires. */
   untilMs: number;
 }
 
+/** The changes that have recently broken a node, by the id of their cause. */
 const damageByCause = (
   statuses: ReadonlyMap<SiteNode, RerunStatus>,
   nowMs: number,
 ): ReadonlyMap<number, Damage> => {
   const damages = new Map<number, Damage>();
   for (const [{ name, state }, { code }] of statuses) {
-    // A node that cannot be rerun cannot show that the change has been fixed.
-    if (state?.broken === undefined || code === 'offline' || code === 'paused') continue;
+    if (state?.broken === undefined) continue;
+    // Ignore a node that cannot be rerun: it would block the others even after the change has been fixed.
+    if (code === 'offline' || code === 'paused') continue;
     const untilMs = state.broken.atMs + brokenForMs;
-    for (const cause of untilMs > nowMs ? state.broken.causes : []) {
-      const damage = damages.get(cause) ?? { broken: new Set(), trying: 0, untilMs };
+    if (untilMs <= nowMs) continue;
+    for (const causeId of state.broken.causes) {
+      const damage = damages.get(causeId) ?? { broken: new Set(), nodesAtRisk: 0, untilMs };
       damage.broken.add(name);
       damage.untilMs = Math.min(damage.untilMs, untilMs);
-      damages.set(cause, damage);
+      damages.set(causeId, damage);
     }
   }
   for (const [{ state }, { code }] of statuses)
-    if (code === 'running' && state?.broken === undefined) countAttempt(damages, state?.rerun?.causes ?? []);
+    if (code === 'running' && state?.broken === undefined) addNodeAtRisk(damages, state?.rerun?.causes ?? []);
   return damages;
 };
 
-const countAttempt = (damages: ReadonlyMap<number, Damage>, causes: readonly number[]): void => {
-  for (const damage of new Set(causes.flatMap((id) => damages.get(id) ?? []))) damage.trying += 1;
+const addNodeAtRisk = (damages: ReadonlyMap<number, Damage>, causeIds: readonly number[]): void => {
+  for (const id of new Set(causeIds)) {
+    const damage = damages.get(id);
+    if (damage !== undefined) damage.nodesAtRisk += 1;
+  }
 };
+
+/** Such a node is rerun even for a change that has broken others, and so shows whether the change has been fixed. */
+const hasNothingToLose = ({ state }: SiteNode): boolean =>
+  state?.broken !== undefined || state?.health === healthWithoutCatalog;
 
 /** Stops a rerun whose change has broken `failuresMax` nodes, and queues it if the reruns in progress could reach that limit. */
 const badChangeStatus = (
@@ -295,42 +345,45 @@ const badChangeStatus = (
       bad.untilMs,
     );
   }
-  return suspects.some(({ broken, trying }) => broken.size + trying >= settings.failuresMax)
+  return suspects.some(({ broken, nodesAtRisk }) => broken.size + nodesAtRisk >= settings.failuresMax)
     ? status('queued', 'waiting for other reruns with this change, because one has failed')
     : undefined;
 };
 
-/** The nodes with the code `due` may all start now. */
+/** Each node's status, with the limits across nodes applied: all nodes that still have the code `due` may start now. */
 export const rerunStatuses = (site: RerunSite, nowMs: number): ReadonlyMap<SiteNode, RerunStatus> => {
   const { mode, concurrency } = site.settings;
   const statuses = new Map<SiteNode, RerunStatus>();
-  const due: (readonly [SiteNode, NeededRerun])[] = [];
+  const due: { readonly node: SiteNode; readonly need: NeededRerun }[] = [];
   let running = 0;
   for (const node of site.nodes.values()) {
     const own = ownStatus(site, node, nowMs);
     if (own !== undefined) statuses.set(node, own);
     if (own?.code === 'running') running += 1;
-    if (own?.code === 'due' && own.need !== undefined) due.push([node, own.need]);
+    if (own?.code === 'due' && own.need !== undefined) due.push({ node, need: own.need });
   }
   if (due.length === 0) return statuses;
   const damages = damageByCause(statuses, nowMs);
   const queued = status('queued', `waiting for one of ${concurrency} reruns to finish`);
-  const reported = status('report', 'it would be rerun, but the mode is report');
-  for (const [node, need] of due.sort(([, one], [, other]) => one.sinceMs - other.sinceMs)) {
-    // A node that is broken already, or gets no catalog (health 0), has nothing to lose, and shows whether a bad change has been fixed.
-    const riskyCauses =
-      damages.size > 0 && node.state?.health !== 0 && node.state?.broken === undefined ? need.causes : [];
-    const limitedStatus =
-      mode === 'on'
-        ? (badChangeStatus(site, damages, riskyCauses) ?? (running >= concurrency ? queued : undefined))
-        : reported;
-    if (limitedStatus === undefined) {
-      running += 1;
-      countAttempt(
-        damages,
-        riskyCauses.map(({ id }) => id),
-      );
-    } else statuses.set(node, { ...statuses.get(node), ...limitedStatus });
+  const reportOnly = status('report', 'it would be rerun, but the mode is report');
+  const limitReached = (riskyCauses: readonly Cause[]): RerunStatus | undefined => {
+    if (mode !== 'on') return reportOnly;
+    const badChange = badChangeStatus(site, damages, riskyCauses);
+    if (badChange !== undefined) return badChange;
+    return running >= concurrency ? queued : undefined;
+  };
+  due.sort((one, other) => one.need.sinceMs - other.need.sinceMs);
+  for (const { node, need } of due) {
+    const riskyCauses = damages.size === 0 || hasNothingToLose(node) ? [] : need.causes;
+    const limitStatus = limitReached(riskyCauses);
+    if (limitStatus !== undefined) {
+      statuses.set(node, { ...statuses.get(node), ...limitStatus });
+      continue;
+    }
+    // The node stays due, so its rerun counts towards the limits for the remaining nodes.
+    running += 1;
+    const causeIds = riskyCauses.map(({ id }) => id);
+    addNodeAtRisk(damages, causeIds);
   }
   return statuses;
 };

@@ -3,8 +3,6 @@
  *
  * A package is encrypted for the nodes' certificates. Older clients use the catalog key instead: a key pair that the relay generates, and
  * whose public half it publishes in its node record. That is weaker, because a server could replace it.
- *
- * `contents` maps each part of an order (a catalog, a script or a task) to its plain text, or to a reference to its package.
  */
 import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import type { GeneralJWE } from 'jose';
@@ -23,6 +21,9 @@ import type { PreparationLimits, PackageStore } from './packages.ts';
 interface PackageClient extends PackageStore {
   openPackage(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array | undefined>;
 }
+
+/** For each part of an order (a catalog, a script or a task), its plain text or a reference to its package. */
+type OrderContents = ReadonlyMap<PackagedPart, string | StoredPackage>;
 
 const keyName = 'catalog-key';
 
@@ -43,7 +44,7 @@ export class NodePackages {
   }
 
   /** Whether `contents` consists of one or more packages, each of which the node has a copy of. */
-  hasCopiesOf(contents: ReadonlyMap<PackagedPart, string | StoredPackage>): boolean {
+  hasCopiesOf(contents: OrderContents): boolean {
     return (
       contents.size > 0 &&
       [...contents.values()].every((one) => typeof one !== 'string' && this.#localCopies.has(one))
@@ -73,7 +74,7 @@ export class NodePackages {
 
   /** Fetches and decrypts `contents` into `texts`. Returns undefined on success, and otherwise the order's final result. */
   read(
-    contents: ReadonlyMap<PackagedPart, string | StoredPackage>,
+    contents: OrderContents,
     texts: Map<PackagedPart, string>,
     limits: PreparationLimits,
   ): Promise<OrderResult | undefined> {
@@ -86,21 +87,16 @@ export class NodePackages {
           continue;
         }
         const name = part.kind === 'catalog' ? 'the catalog' : part.name;
-        // An operator has signed each catalog, so its size is not limited.
+        // Catalogs are always signed by an operator, so their size is not limited.
         const bytesMax = part.kind === 'catalog' ? Infinity : sentBytesMax;
         const localCopy = this.#localCopies.read(content);
-        const encrypted =
-          localCopy ??
-          (await fetchPackage(this.#uplink.client, content, name, {
-            signal,
-            isWanted,
-            // Encryption adds a third to the size, and an entry for each recipient node.
-            bytesMax: 2 * bytesMax,
-          }));
+        // Encryption adds a third to the size, and an entry for each recipient node.
+        const fetchLimits = { signal, isWanted, bytesMax: 2 * bytesMax };
+        const encrypted = localCopy ?? (await fetchPackage(this.#uplink.client, content, name, fetchLimits));
         // The order was cancelled during the fetch.
         if (encrypted === undefined) return false;
         texts.set(part, Buffer.from(await this.#decrypt(encrypted, name, bytesMax)).toString());
-        // Keep a copy for reruns, except of signed work, which is never repeated.
+        // Keep a copy for reruns. Signed work needs none, because it is never repeated.
         if (localCopy === undefined && part.signed === undefined) this.#localCopies.write(content, encrypted);
       }
       return isWanted();
@@ -109,12 +105,12 @@ export class NodePackages {
 
   /** Tries the key of the node's certificate, and then the catalog key. `name` is for messages. */
   async #decrypt(encrypted: Uint8Array, name: string, bytesMax: number): Promise<Uint8Array> {
-    const opened = await this.#uplink.client.openPackage(encrypted, bytesMax);
-    if (opened !== undefined) return opened;
+    const openedWithCertificate = await this.#uplink.client.openPackage(encrypted, bytesMax);
+    if (openedWithCertificate !== undefined) return openedWithCertificate;
     const jwe = JSON.parse(Buffer.from(encrypted).toString()) as GeneralJWE;
     const { kid = '', ...jwk } = await this.#privateKey();
-    const nodeKey = { id: kid, key: createPrivateKey({ key: jwk, format: 'jwk' }) };
-    if (isEncryptedFor(jwe, nodeKey)) return decrypt(jwe, nodeKey, bytesMax);
+    const catalogKey = { id: kid, key: createPrivateKey({ key: jwk, format: 'jwk' }) };
+    if (isEncryptedFor(jwe, catalogKey)) return decrypt(jwe, catalogKey, bytesMax);
     throw new FuturestoreError(
       'NO_VALUE',
       `${name} is encrypted for another relay, or for an earlier key or state directory of this one: send the order again`,

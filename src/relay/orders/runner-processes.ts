@@ -61,62 +61,90 @@ const spawnRunner = (script: string, logDirectory: string): ChildProcess => {
 const isUp = ({ pid, exitCode, signalCode }: ChildProcess): boolean =>
   pid !== undefined && exitCode === null && signalCode === null;
 
+/** Holds at most one idle runner that was spawned in advance. */
+class SpareRunner {
+  readonly #script: string;
+  /** Holds the runner's log until it has an order. */
+  readonly #logDirectory: string;
+  #child: ChildProcess | undefined;
+
+  constructor(script: string, logDirectory: string) {
+    this.#script = script;
+    this.#logDirectory = logDirectory;
+  }
+
+  /** Spawns the runner, unless there is one. The returned function discards only a runner that this call has spawned. */
+  prepare(): () => void {
+    if (this.#child !== undefined) return () => undefined;
+    try {
+      mkdirSync(this.#logDirectory, { recursive: true, mode: 0o700 });
+      this.#child = spawnRunner(this.#script, this.#logDirectory);
+    } catch {
+      // `start` tries again, and reports the error.
+    }
+    const ownChild = this.#child;
+    return () => {
+      if (this.#child === ownChild) this.#discard();
+    };
+  }
+
+  /** Hands over the runner, and moves its log to the order's directory. Undefined if there is no usable runner. */
+  take(orderDirectory: string): ChildProcess | undefined {
+    const child = this.#child;
+    if (child === undefined) return undefined;
+    if (!isUp(child) || !this.#tryMoveLog(orderDirectory)) {
+      this.#discard();
+      return undefined;
+    }
+    this.#reset();
+    return child;
+  }
+
+  #tryMoveLog(orderDirectory: string): boolean {
+    try {
+      renameSync(join(this.#logDirectory, runnerFiles.log), join(orderDirectory, runnerFiles.log));
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Makes the runner exit, by closing its input. */
+  #discard(): void {
+    this.#child?.stdin?.destroy();
+    this.#reset();
+  }
+
+  #reset(): void {
+    this.#child = undefined;
+    try {
+      rmSync(this.#logDirectory, { recursive: true, force: true });
+    } catch {
+      // The next start of the relay removes it.
+    }
+  }
+}
+
 export const processRunners = (
   stateDirectory: string,
   script = fileURLToPath(new URL('./runner.js', import.meta.url)),
 ): Runners => {
-  /** Holds the log of the prepared process until that has an order. */
-  const preparedDirectory = join(ordersDirectoryIn(stateDirectory), 'next');
-  let prepared: ChildProcess | undefined;
-  const discard = (): void => {
-    prepared?.stdin?.destroy();
-    prepared = undefined;
-    try {
-      rmSync(preparedDirectory, { recursive: true, force: true });
-    } catch {
-      // The next start of the relay removes it.
-    }
-  };
-  /** Assigns the process from `prepare` to this order, and moves its log there. Undefined if there is no usable one. */
-  const takePrepared = (directory: string): ChildProcess | undefined => {
-    const child = prepared;
-    if (child === undefined) return undefined;
-    try {
-      if (!isUp(child)) return undefined;
-      renameSync(join(preparedDirectory, runnerFiles.log), join(directory, runnerFiles.log));
-      prepared = undefined;
-      return child;
-    } catch {
-      return undefined;
-    } finally {
-      discard();
-    }
-  };
-  /** The directories of this process's own children. */
-  const started = new Set<string>();
+  const spare = new SpareRunner(script, join(ordersDirectoryIn(stateDirectory), 'next'));
+  /** The order directories of this process's running children, which may not have recorded their process ids yet. */
+  const childDirectories = new Set<string>();
   const isRunning = (directory: string): boolean => {
-    if (started.has(directory)) return true;
+    if (childDirectories.has(directory)) return true;
     const runner = runnerOf(directory);
     return runner !== undefined && isAlive(runner);
   };
   return {
-    prepare: () => {
-      if (prepared !== undefined) return () => undefined;
-      try {
-        mkdirSync(preparedDirectory, { recursive: true, mode: 0o700 });
-        prepared = spawnRunner(script, preparedDirectory);
-      } catch {
-        // `start` tries again, and reports the error.
-      }
-      const child = prepared;
-      return () => (prepared === child ? discard() : undefined);
-    },
+    prepare: () => spare.prepare(),
     start: (directory, onExit) => {
-      const child = takePrepared(directory) ?? spawnRunner(script, directory);
+      const child = spare.take(directory) ?? spawnRunner(script, directory);
       child.stdin?.end(directory);
-      if (child.pid !== undefined) started.add(directory);
+      if (child.pid !== undefined) childDirectories.add(directory);
       child.once('exit', () => {
-        started.delete(directory);
+        childDirectories.delete(directory);
         onExit();
       });
     },
@@ -128,13 +156,10 @@ export const processRunners = (
     },
     cleanUp: (directory) => {
       const runner = runnerOf(directory);
-      return (
-        runner === undefined ||
-        // Process ids are reused, so the order's processes are recognised by a marker in their environment.
-        killSession(runner.pid, (environment) =>
-          environment.split('\0').includes(`${orderMarkerVariable}=${directory}`),
-        )
-      );
+      if (runner === undefined) return true;
+      // Process ids are reused, so the order's processes are recognised by a marker in their environment.
+      const marker = `${orderMarkerVariable}=${directory}`;
+      return killSession(runner.pid, (environment) => environment.split('\0').includes(marker));
     },
   };
 };

@@ -37,8 +37,9 @@ export class WaitSearch {
   readonly #query: WaitSearchQuery;
   readonly found: FoundWait[] = [];
   #bytes = 0;
-  /** The gateway in whose connections the search is, and those of its connections that are still to be searched. */
+  /** The search visits gateways, their connections and their requests, each in ascending order. These four fields are its position. */
   #gateway: number;
+  /** The current gateway's connections. */
   #connectionIds: Float64Array;
   #connectionIndex = 0;
   /** The search continues after this request of the current connection. */
@@ -50,7 +51,8 @@ export class WaitSearch {
     this.#query = query;
     this.#gateway = gateway;
     this.#connectionIds = connections.idsFrom(gateway, connection);
-    this.#afterRequest = this.#connectionIds[0] === connection ? request : 0;
+    const isCursorConnectionOpen = this.#connectionIds[0] === connection;
+    this.#afterRequest = isCursorConnectionOpen ? request : 0;
   }
 
   /** Whether the page is full, so that more awaits may follow. */
@@ -58,7 +60,7 @@ export class WaitSearch {
     return this.found.length >= this.#query.limit || this.#bytes >= this.#query.bytesMax;
   }
 
-  /** Examines about `visitsMax` keys. Returns whether the page is complete. */
+  /** Visits about `visitsMax` keys and connections. Returns true when the page is full or nothing is left to search. */
   step(visitsMax: number): boolean {
     let visitsLeft = visitsMax;
     while (visitsLeft > 0) {
@@ -75,7 +77,7 @@ export class WaitSearch {
       const connection = this.#connections.find(this.#gateway, id);
       visitsLeft -= 1;
       if (connection === undefined) this.#nextConnection();
-      else visitsLeft -= this.#search(connection, visitsLeft);
+      else visitsLeft -= this.#searchConnection(connection, visitsLeft);
     }
     return this.isPageFull;
   }
@@ -85,8 +87,8 @@ export class WaitSearch {
     this.#afterRequest = 0;
   }
 
-  /** Returns how many keys were compared. */
-  #search(connection: Connection, visitsMax: number): number {
+  /** Searches the current connection, and advances to the next one unless it had to stop early. Returns how many keys were visited. */
+  #searchConnection(connection: Connection, visitsMax: number): number {
     let visits = 0;
     const waits = connection
       .requests()

@@ -20,23 +20,30 @@ export const valueText = (value: unknown): string =>
 export const isRequired = (parameter: FormParameter): boolean =>
   !('default' in parameter) && !parameter.input.isOptional;
 
-/**
- * Builds the request's parameters from `typed`, which maps each field's name to its input. The input of a choice is the chosen index. Empty
- * fields are omitted. The servers convert strings to the declared types.
- */
+/** The value to send for a field's text. The servers convert strings to the declared types. */
+const valueOfField = ({ kind, choices }: FormParameter['input'], fieldText: string): unknown => {
+  if (kind === 'text') return fieldText;
+  // A choice field holds the index of the chosen value.
+  if (kind === 'choice') return choices?.[Number(fieldText)];
+  if (kind === 'lines') {
+    const lines = fieldText.split('\n').map((line) => line.trim());
+    return lines.filter((line) => line !== '');
+  }
+  return fieldText.trim();
+};
+
+/** Builds the request's parameters from the fields' texts, by name. Empty fields are omitted. */
 export const parametersOf = (
   parameters: readonly FormParameter[],
-  typed: ReadonlyMap<string, string>,
-): Record<string, unknown> =>
-  Object.fromEntries(
-    parameters.flatMap(({ name, input: { kind, choices } }): [string, unknown][] => {
-      const text = typed.get(name) ?? '';
-      if (text === '') return [];
-      if (kind === 'choice') return [[name, choices?.[Number(text)]]];
-      if (kind !== 'lines') return [[name, kind === 'text' ? text : text.trim()]];
-      return [[name, text.split('\n').flatMap((line) => line.trim() || [])]];
-    }),
-  );
+  fieldTexts: ReadonlyMap<string, string>,
+): Record<string, unknown> => {
+  const values = new Map<string, unknown>();
+  for (const { name, input } of parameters) {
+    const fieldText = fieldTexts.get(name) ?? '';
+    if (fieldText !== '') values.set(name, valueOfField(input, fieldText));
+  }
+  return Object.fromEntries(values);
+};
 
 /** Converts a JSON list of strings to one item per line. Undefined if an item is empty, has several lines, or would be trimmed. */
 const linesOf = (text: string): string | undefined => {
@@ -49,8 +56,8 @@ const linesOf = (text: string): string | undefined => {
   }
 };
 
-/** Undefined or empty if the field cannot hold exactly this value. */
-const inputOf = ({ kind, choices = [] }: FormParameter['input'], text: string): string | undefined => {
+/** What to put into a field so that it yields the value that is displayed as `text`. Undefined if the field cannot hold exactly that. */
+const fieldTextOf = ({ kind, choices = [] }: FormParameter['input'], text: string): string | undefined => {
   // The page receives invisible characters as escapes, so such a text is not the original value.
   if (text.includes('\\u{')) return undefined;
   if (kind === 'choice') {
@@ -69,9 +76,12 @@ export const inputsOf = (
 ): { readonly inputs: ReadonlyMap<string, string>; readonly dropped: readonly string[] } => {
   const inputs = new Map<string, string>();
   for (const { name, text } of earlier) {
-    const field = parameters.find((parameter) => parameter.name === name);
-    const input = (field && inputOf(field.input, text)) ?? '';
-    if (input !== '') inputs.set(name, input);
+    const parameter = parameters.find((candidate) => candidate.name === name);
+    if (parameter === undefined) continue;
+    const fieldText = fieldTextOf(parameter.input, text);
+    // An empty value does not fit either, because an empty field is not sent.
+    if (fieldText !== undefined && fieldText !== '') inputs.set(name, fieldText);
   }
-  return { inputs, dropped: earlier.flatMap(({ name }) => (inputs.has(name) ? [] : [name])) };
+  const dropped = earlier.map(({ name }) => name).filter((name) => !inputs.has(name));
+  return { inputs, dropped };
 };

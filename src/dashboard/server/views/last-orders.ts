@@ -23,17 +23,14 @@ const lastOrdersIn = ({ facts, title }: RunState): ReadonlyMap<string, LastOrder
   };
   for (const [key, order] of orders) {
     const status = order.result?.outcome ?? (order.begunAtMs === undefined ? 'ordered' : 'working');
-    keepIfLatest(
-      nodeOfKey(key) ?? '',
-      stepOfOrder(key),
-      status,
-      order.endedAtMs ?? order.begunAtMs ?? order.orderedAtMs,
-    );
+    const sinceMs = order.endedAtMs ?? order.begunAtMs ?? order.orderedAtMs;
+    keepIfLatest(nodeOfKey(key) ?? '', stepOfOrder(key), status, sinceMs);
   }
-  // A finished run's orders are deleted long before its result, so fall back on the result. `leftOut` has the failed and skipped nodes.
-  for (const { name, done, leftOut } of orders.size === 0 ? (result?.steps ?? []) : []) {
+  if (orders.size > 0) return last;
+  // A finished run's orders are deleted long before its result, so fall back on the result.
+  for (const { name, done, leftOut: failedOrSkipped } of result?.steps ?? []) {
     for (const node of done) keepIfLatest(node, name, 'ok', endedAtMs);
-    for (const [node, { outcome }] of Object.entries(leftOut))
+    for (const [node, { outcome }] of Object.entries(failedOrSkipped))
       if (outcome !== 'skipped') keepIfLatest(node, name, outcome, endedAtMs);
   }
   return last;
@@ -42,7 +39,7 @@ const lastOrdersIn = ({ facts, title }: RunState): ReadonlyMap<string, LastOrder
 export const lastOrderOf = ({ runs }: PlansSnapshot, node: string): LastOrder | undefined => {
   let latest: LastOrder | undefined;
   for (const run of runs) {
-    // Skip a run that ended before the latest order so far. Keep looking, because an older run can have lasted longer.
+    // Skip a run that ended before the latest order so far. Runs are listed newest first, but an older one can have ended later.
     if (latest !== undefined && (run.facts.endedAtMs ?? Infinity) <= latest.sinceMs) continue;
     const orders = cache.get(run) ?? lastOrdersIn(run);
     cache.set(run, orders);

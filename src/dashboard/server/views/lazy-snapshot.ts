@@ -26,11 +26,15 @@ class Memo<Value> {
   /** `compute` receives the previous value. */
   get(inputs: readonly unknown[], compute: (previous: Value | undefined) => Value): Value {
     const isSame =
-      inputs.length === this.#inputs.length && inputs.every((fact, index) => fact === this.#inputs[index]);
+      inputs.length === this.#inputs.length && inputs.every((input, index) => input === this.#inputs[index]);
     if (this.#value !== undefined && isSame) return this.#value;
     this.#inputs = inputs;
     this.#value = compute(this.#value);
     return this.#value;
+  }
+
+  clear(): void {
+    this.#value = undefined;
   }
 }
 
@@ -40,9 +44,8 @@ export class LazySnapshot implements Snapshot {
   readonly #waits = new Memo<WaitsSnapshot>();
   readonly #nodes = new Memo<NodesSnapshot>();
   readonly #plans = new Memo<PlansSnapshot>();
+  /** When the time window of a run closes next. That outdates `#plans`, although nothing changes in the store. */
   #plansValidUntilMs = Infinity;
-  /** Invalidates `#plans` when a run's window closes, which changes nothing in the store. */
-  #windowsClosed = 0;
   readonly #incidents = new Memo<readonly Incident[]>();
   readonly #serverSymptomsJson = new Memo<string>();
   readonly #waitSymptoms = new Memo<readonly Symptom[]>();
@@ -65,6 +68,7 @@ export class LazySnapshot implements Snapshot {
 
   get waits(): WaitsSnapshot {
     if (this.#shared !== undefined) return this.#shared.waits;
+    // Each poll of the cluster replaces `facts.waits`, so changes to nodes and plans are picked up with the next poll.
     return this.#waits.get([this.facts.waits], () => waitsSnapshot(this.facts, this.nodes, this.plans));
   }
 
@@ -78,42 +82,53 @@ export class LazySnapshot implements Snapshot {
   get plans(): PlansSnapshot {
     if (this.#shared !== undefined) return this.#shared.plans;
     const { plans, nowMs } = this.facts;
-    if (nowMs >= this.#plansValidUntilMs) this.#windowsClosed += 1;
-    const snapshot = this.#plans.get([plans, this.#windowsClosed], () => plansSnapshot(plans, nowMs));
+    if (nowMs >= this.#plansValidUntilMs) this.#plans.clear();
+    const snapshot = this.#plans.get([plans], () => plansSnapshot(plans, nowMs));
     this.#plansValidUntilMs = snapshot.untilMs;
     return snapshot;
   }
 
+  /** The observed problems (symptoms), grouped into incidents. */
   get incidents(): readonly Incident[] {
-    // Incidents are built from symptoms (observed problems). Those of waits and nodes are computed once for all who share the facts.
-    const cacheOwner = this.#shared ?? this;
-    return this.#incidents.get([...this.#dependencies, this.facts.history], () => {
+    return this.#incidents.get(this.#incidentInputs(), () => {
       const symptoms = [
         ...serverSymptoms(this.facts),
         ...turnSymptoms(this),
-        ...cacheOwner.#waitSymptoms.get([this.waits], () => waitSymptoms(cacheOwner)),
+        ...this.#cachedWaitSymptoms(),
         ...planSymptoms(this),
-        ...cacheOwner.#nodeSymptoms.get([...cacheOwner.#dependencies, this.facts.history], () =>
-          nodeSymptoms(cacheOwner),
-        ),
+        ...this.#cachedNodeSymptoms(),
       ];
       return incidentsOf(symptoms, runningPlansWithNodes(this.plans));
     });
   }
 
+  #cachedWaitSymptoms(): readonly Symptom[] {
+    if (this.#shared !== undefined) return this.#shared.#cachedWaitSymptoms();
+    return this.#waitSymptoms.get([this.waits], () => waitSymptoms(this));
+  }
+
+  #cachedNodeSymptoms(): readonly Symptom[] {
+    if (this.#shared !== undefined) return this.#shared.#cachedNodeSymptoms();
+    return this.#nodeSymptoms.get(this.#incidentInputs(), () => nodeSymptoms(this));
+  }
+
   /** Counts of what is healthy. */
   get calm(): NowView['calm'] {
     if (this.#shared !== undefined) return this.#shared.calm;
-    return this.#healthyCounts.get(this.#dependencies, () => healthyCounts(this));
+    return this.#healthyCounts.get(this.#healthInputs(), () => healthyCounts(this));
   }
 
-  /**
-   * The cache inputs of incidents and counts. Each poll returns a new server status, so its symptoms, which rarely change, stand for it.
-   */
-  get #dependencies(): readonly unknown[] {
-    const servers = this.#serverSymptomsJson.get([this.facts.status], () =>
+  #incidentInputs(): readonly unknown[] {
+    return [...this.#healthInputs(), this.facts.history];
+  }
+
+  /** The memo inputs that the incidents and the healthy counts have in common. */
+  #healthInputs(): readonly unknown[] {
+    const { status } = this.facts;
+    // The servers' status is a new object after each poll, and would defeat the cache. Compare their symptoms and their number instead.
+    const serverSymptomsJson = this.#serverSymptomsJson.get([status], () =>
       JSON.stringify(serverSymptoms(this.facts)),
     );
-    return [this.waits, this.nodes, this.plans, servers, this.facts.status?.members.length, this.offers];
+    return [this.waits, this.nodes, this.plans, serverSymptomsJson, status?.members.length, this.offers];
   }
 }

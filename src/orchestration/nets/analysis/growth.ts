@@ -1,12 +1,10 @@
 /**
  * Looks for unbounded growth: a trace that reaches a marking which strictly covers an earlier one. The transitions between the
  * two can then repeat indefinitely.
- *
- * Arcs are stored in flat arrays: those of transition `t` are at the indexes from `start[t]` up to `start[t + 1]`.
  */
 import { enabledTransitions, fireChecked } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
-import type { Incidence } from '../incidence.ts';
+import type { Arcs, Incidence } from '../incidence.ts';
 
 export interface Growth {
   readonly trace: readonly number[];
@@ -40,25 +38,26 @@ interface SearchFrame {
   readonly untried: number[];
 }
 
-/** Each transition's effect on the total number of tokens. Those that add most are tried first. */
+/** The total weight of one transition's arcs, which are at the indexes from `start[transition]` up to `start[transition + 1]`. */
+const totalWeight = ({ start, weight }: Arcs, transition: number): number => {
+  const end = start[transition + 1] as number;
+  let total = 0;
+  for (let at = start[transition] as number; at < end; at += 1) total += weight[at] as number;
+  return total;
+};
+
+/** Each transition's effect on the total number of tokens. */
 const gains = ({ inputs, outputs, transitionCount }: Incidence): Int32Array => {
   const gain = new Int32Array(transitionCount);
-  for (let transition = 0; transition < transitionCount; transition += 1) {
-    for (let at = inputs.start[transition] as number; at < (inputs.start[transition + 1] as number); at += 1)
-      gain[transition] = (gain[transition] as number) - (inputs.weight[at] as number);
-    for (
-      let at = outputs.start[transition] as number;
-      at < (outputs.start[transition + 1] as number);
-      at += 1
-    )
-      gain[transition] = (gain[transition] as number) + (outputs.weight[at] as number);
-  }
+  for (let transition = 0; transition < transitionCount; transition += 1)
+    gain[transition] = totalWeight(outputs, transition) - totalWeight(inputs, transition);
   return gain;
 };
 
 /** A depth-first search for growth. Undefined if none was found, which does not prove the net bounded. */
 export const findGrowth = (net: Incidence, isTimeOver: () => boolean): Growth | undefined => {
   const gain = gains(net);
+  // In ascending order of gain, so that `pop` first tries the transition that adds the most tokens.
   const untriedIn = (marking: Marking): number[] =>
     enabledTransitions(net, marking).sort((one, other) => (gain[one] as number) - (gain[other] as number));
   const seen = new Set([net.initial.join()]);
@@ -80,10 +79,8 @@ export const findGrowth = (net: Incidence, isTimeOver: () => boolean): Growth | 
     if (seen.has(markingKey)) continue;
     seen.add(markingKey);
     trace.push(transition);
-    const repeatsFrom = indexOfCoveredMarking(
-      stack.map(({ marking: passed }) => passed),
-      marking,
-    );
+    const path = stack.map((ancestor) => ancestor.marking);
+    const repeatsFrom = indexOfCoveredMarking(path, marking);
     if (repeatsFrom >= 0) return { trace, repeatsFrom };
     stack.push({ marking, untried: untriedIn(marking) });
     comparisons += stack.length * net.placeCount;

@@ -9,9 +9,9 @@ import {
   connectionKey,
   nodeRecordKey,
   nodeOfKey,
+  nodeRunKey,
   ordersOfRunPattern,
   planRunKey,
-  puppetRunsPattern,
 } from '../../../protocol/keys/index.ts';
 import { readNodeRecord, readRunFacts, workLeftOf } from '../../plans/index.ts';
 import type { NodeRecord } from '../../plans/index.ts';
@@ -46,18 +46,19 @@ const byNode = (runs: readonly NodeRun[]): ReadonlyMap<string, readonly NodeRun[
 };
 
 /** Infers each node's connection status from its Puppet runs in progress, because older relays do not report that status. */
-const connectionHints = (futures: readonly Future[]): ReadonlyMap<string, ConnectionHint> =>
-  new Map(
-    futures
-      .filter(({ state }) => state === 'pending')
-      // A run has `producerGoneSinceMs` while its relay is disconnected. Runs without it sort last, and so win in the map: a relay that
-      // lost its state directory is connected, although its old runs look offline.
-      .toSorted((a, b) => (b.producerGoneSinceMs ?? 0) - (a.producerGoneSinceMs ?? 0))
-      .map(({ key, producerGoneSinceMs: sinceMs }) => [
-        nodeOf(key),
-        sinceMs === undefined ? { kind: 'connected' } : { kind: 'away', sinceMs },
-      ]),
-  );
+const connectionHints = (runs: readonly Future[]): ReadonlyMap<string, ConnectionHint> => {
+  const hints = new Map<string, ConnectionHint>();
+  for (const { key, state, producerGoneSinceMs: offlineSinceMs } of runs) {
+    if (state !== 'pending') continue;
+    const node = nodeOf(key);
+    const previous = hints.get(node);
+    // One connected run is enough: a relay that lost its state directory is connected, although its old runs look offline.
+    if (previous?.kind === 'connected') continue;
+    if (offlineSinceMs === undefined) hints.set(node, { kind: 'connected' });
+    else hints.set(node, { kind: 'away', sinceMs: Math.min(offlineSinceMs, previous?.sinceMs ?? Infinity) });
+  }
+  return hints;
+};
 
 /** Undefined if this version can't read it. */
 const nodeRecordOf = ({ value }: Future): NodeRecord | undefined => {
@@ -74,55 +75,60 @@ export interface NodeStateWithRecord extends NodeState {
 export const nodeStates = async (
   client: StoreReader,
   pattern: string,
-  { timeoutMs, nowMs, records, outcomes = false }: NodeStatesOptions,
+  { timeoutMs, nowMs, records: waitingRecords, outcomes = false }: NodeStatesOptions,
 ): Promise<ReadonlyMap<string, NodeStateWithRecord>> => {
   const [nodeRecords, connections, runs] = await Promise.all([
     listAll(client, nodeRecordKey(pattern), { timeoutMs, values: true }),
     listAll(client, connectionKey(pattern), { timeoutMs }),
-    listAll(client, puppetRunsPattern.replace('*', pattern), { timeoutMs, values: outcomes }),
+    listAll(client, nodeRunKey(pattern, '*'), { timeoutMs, values: outcomes }),
   ]);
-  // The node record of a node that is gone for a week has expired.
-  const present = nodeRecords.filter(({ state }) => state === 'resolved');
-  const recordByNode = new Map(present.map((future) => [nodeOf(future.key), future]));
+  // A node record expires when its node has been gone for a week.
+  const unexpiredRecords = nodeRecords.filter(({ state }) => state === 'resolved');
+  const recordByNode = new Map(unexpiredRecords.map((future) => [nodeOf(future.key), future]));
   const connectionByNode = new Map(connections.map((future) => [nodeOf(future.key), future]));
-  const runsByNode = byNode(puppetRunsIn(runs, records));
+  const runsByNode = byNode(puppetRunsIn(runs, waitingRecords));
   const hintByNode = connectionHints(runs);
   const names = new Set([...recordByNode.keys(), ...connectionByNode.keys(), ...runsByNode.keys()]);
-  return new Map(
-    [...names].map((node) => {
-      const recordFuture = recordByNode.get(node);
-      const nodeRecord = recordFuture && nodeRecordOf(recordFuture);
-      const connection = connectionByNode.get(node);
-      const connectionHint = hintByNode.get(node);
-      const facts = {
-        node,
-        runs: runsByNode.get(node) ?? [],
-        ...(recordFuture !== undefined && {
-          nodeRecord: { ...nodeRecord, writtenAtMs: recordFuture.changedAtMs },
-        }),
-        ...(connection !== undefined && { connection }),
-        ...(connectionHint !== undefined && { heard: connectionHint }),
-      };
-      return [node, { ...nodeState(facts, nowMs), ...(nodeRecord !== undefined && { nodeRecord }) }] as const;
-    }),
-  );
+  const states = new Map<string, NodeStateWithRecord>();
+  for (const node of names) {
+    const recordFuture = recordByNode.get(node);
+    const nodeRecord = recordFuture && nodeRecordOf(recordFuture);
+    const connection = connectionByNode.get(node);
+    const connectionHint = hintByNode.get(node);
+    const facts = {
+      node,
+      runs: runsByNode.get(node) ?? [],
+      ...(recordFuture !== undefined && {
+        nodeRecord: { ...nodeRecord, writtenAtMs: recordFuture.changedAtMs },
+      }),
+      ...(connection !== undefined && { connection }),
+      ...(connectionHint !== undefined && { heard: connectionHint }),
+    };
+    const state = nodeState(facts, nowMs);
+    states.set(node, nodeRecord === undefined ? state : { ...state, nodeRecord });
+  }
+  return states;
 };
 
 /** With more nodes than this, one wildcard listing replaces a request per node. */
 const separateRequestsMax = 20;
 
-/** The nodes whose state can affect these keys, patterns and records, or `*` for all. */
+const awaitedPatterns = ({ record }: StoredRecord): readonly string[] =>
+  record.waits.flatMap((wait) => (wait.kind === 'pattern' ? [wait.pattern] : []));
+
+/** The nodes that wrote the waiting records, and those that could publish one of `keys` or a key in a record. `['*']` means all nodes. */
 export const possibleProducers = (
   keys: readonly string[],
-  records: readonly StoredRecord[],
+  waitingRecords: readonly StoredRecord[],
 ): readonly string[] => {
-  const names = new Set(records.map(({ key }) => nodeOf(key)));
-  const patterns = records.flatMap(({ record }) =>
-    record.waits.flatMap((wait) => (wait.kind === 'pattern' ? [wait.pattern] : [])),
-  );
-  for (const key of [...keys, ...patterns, ...records.flatMap(keysOfRecord)])
-    // Any node can publish a key that belongs to no node.
-    names.add(nodeOfKey(key) ?? '*');
+  const names = new Set(waitingRecords.map(({ key }) => nodeOf(key)));
+  const keysAndPatterns = [
+    ...keys,
+    ...waitingRecords.flatMap(awaitedPatterns),
+    ...waitingRecords.flatMap(keysOfRecord),
+  ];
+  // Any node can publish a key that belongs to no node.
+  for (const key of keysAndPatterns) names.add(nodeOfKey(key) ?? '*');
   return names.has('*') || names.size > separateRequestsMax ? ['*'] : [...names];
 };
 
@@ -153,12 +159,13 @@ const runningPlans = async (
   const open = runs.filter(({ result }) => result === undefined);
   const plans = await Promise.all(
     open.map(async ({ plan, run, future }) => {
-      const parts = await Promise.all(
-        [future.key, `${planRunKey(plan, run)}/**`, ordersOfRunPattern(run)].map((pattern) =>
-          listAll(client, pattern, { timeoutMs, values: true }),
-        ),
+      // The run's own record, the records below it (such as approvals), and its orders.
+      const patterns = [future.key, `${planRunKey(plan, run)}/**`, ordersOfRunPattern(run)];
+      const listings = await Promise.all(
+        patterns.map((pattern) => listAll(client, pattern, { timeoutMs, values: true })),
       );
-      const facts = readRunFacts(new Map(parts.flat().map((part) => [part.key, part])));
+      const futureByKey = new Map(listings.flat().map((entry) => [entry.key, entry]));
+      const facts = readRunFacts(futureByKey);
       return facts === undefined ? [] : [{ plan, workByNode: workLeftOf(facts) }];
     }),
   );

@@ -1,11 +1,11 @@
 /**
  * Deletes the obsolete records of finished runs, one write at a time, each with the rights of the record's writer.
  *
- * Each round asks `retentionOf` what has expired, deletes it, and then deletes records that belong to no run. The cleaner works on the
- * loader's index, which has a small entry (`IndexedRun`) for every stored run, with the total size and the age of its orders.
+ * Each round asks `retentionOf` what has expired, which is either a run's orders or the whole run, and deletes it. The round then deletes
+ * orphans: records that belong to no run, and are past the retention period of one hour.
  *
- * The loader brings runs into memory to advance them; a run that it has loaded or queued is never deleted. An expiry covers either a run's
- * orders or the whole run (`what`). Records without a run, and results that a node may not have seen, have a retention period of one hour.
+ * The cleaner works on the index of the `RunLoader`, which has a small entry for every stored run, with the total size and the age of its
+ * orders. A run that the loader has in memory, or is about to load, is never deleted.
  */
 import type { Future } from '../../../protocol/index.ts';
 import { deleteIfUnchanged } from '../../../protocol/waiting/index.ts';
@@ -31,12 +31,29 @@ import type { RunLoader } from './run-loader.ts';
 const cleanEachMs = 60_000;
 /** The delay before a cleanup after a run has finished, and while a limit is exceeded. */
 const cleanSoonMs = 1000;
-/** After a refusal, in case the policies have changed. */
+/** A deletion that the policies have refused is retried after this long, in case they have changed. */
 const retryRefusedMs = 600_000;
-/** Each order has two keys, and deleting a run must take fewer writes than issuing its orders. */
+/** Large enough that deleting a run's orders and their results takes fewer writes than issuing the orders did. */
 const deletionsPerWriteMax = 128;
 
 type DeleteOutcome = 'deleted' | FailedWrite['kind'];
+
+/** Whether the policies have refused the last attempt to delete the run. */
+const isUndeletable = (run: IndexedRun): boolean => run.deletionRefusedAtMs !== undefined;
+
+const isRetryDue = ({ deletionRefusedAtMs }: IndexedRun, nowMs: number): boolean =>
+  deletionRefusedAtMs !== undefined && deletionRefusedAtMs + retryRefusedMs <= nowMs;
+
+const hasOrders = (run: IndexedRun): boolean => run.oldestOrderAtMs !== undefined;
+
+/** The settled results among `futures` whose orders are missing. */
+const resultsWithoutOrder = (futures: readonly Future[]): readonly Future[] => {
+  const keys = new Set(futures.map(({ key }) => key));
+  return futures.filter(({ key, state }) => {
+    const parsedKey = parsePlanOrOrderKey(key);
+    return parsedKey?.kind === 'order_result' && state !== 'pending' && !keys.has(parsedKey.order);
+  });
+};
 
 export class RunCleaner {
   readonly #context: JobContext;
@@ -52,8 +69,7 @@ export class RunCleaner {
   /** Whether runs finish faster than they are deleted. Runs that finished under earlier leaders are not counted. */
   get isBehind(): boolean {
     const finishedUnderThisLeader = this.#finishedRuns().filter(
-      ({ records, deletionRefusedAtMs }) =>
-        deletionRefusedAtMs === undefined && (records.result?.revision ?? 0) > this.#loader.takeoverRevision,
+      (run) => !isUndeletable(run) && (run.records.result?.revision ?? 0) > this.#loader.takeoverRevision,
     );
     // The newest run is always kept, whatever its size, so it is not counted.
     const bytes = newestFirst(finishedUnderThisLeader)
@@ -66,10 +82,7 @@ export class RunCleaner {
   refusalFor(starter: string): string | undefined {
     const bytes = this.#loader.index
       .all()
-      .filter(
-        ({ records, deletionRefusedAtMs }) =>
-          deletionRefusedAtMs !== undefined && records.run?.producer === starter,
-      )
+      .filter((run) => isUndeletable(run) && run.records.run?.producer === starter)
       .reduce((sum, run) => sum + run.orderBytes + run.recordBytes, 0);
     return bytes > this.#context.limits.orderBytesMax ? undeletableRefusal(starter, bytes) : undefined;
   }
@@ -84,6 +97,7 @@ export class RunCleaner {
     for (;;) {
       yield* this.#clean();
       if (!this.#isDueSoon) yield* this.#runFinished.wait(cleanEachMs);
+      // `runFinished` may have set the flag during that wait.
       if (this.#isDueSoon) yield* sleep(cleanSoonMs);
     }
   }
@@ -94,14 +108,14 @@ export class RunCleaner {
     const nowMs = yield* store.clusterTimeMs();
     const finished = this.#finishedRuns();
     // Undeletable runs do not count towards the limits, or all other runs would be deleted to make room for them.
-    const deletable = finished.filter(({ deletionRefusedAtMs }) => deletionRefusedAtMs === undefined);
+    const deletable = finished.filter((run) => !isUndeletable(run));
     const { expired, isOverLimit } = retentionOf(deletable, limits, nowMs);
     this.#isDueSoon = isOverLimit;
-    const retried = finished
-      .filter(({ deletionRefusedAtMs = Infinity }) => deletionRefusedAtMs + retryRefusedMs <= nowMs)
-      .map((run): Expired => ({ run, what: run.oldestOrderAtMs === undefined ? 'run' : 'orders' }));
+    const retries = finished
+      .filter((run) => isRetryDue(run, nowMs))
+      .map((run): Expired => ({ run, what: hasOrders(run) ? 'orders' : 'run' }));
     // The loader delays new runs while `isBehind` is true, so it gets a chance to continue after each deletion.
-    for (const deletion of [...expired, ...retried]) {
+    for (const deletion of [...expired, ...retries]) {
       this.#loader.continueLoading();
       yield* this.#deleteExpired(deletion, nowMs);
     }
@@ -110,64 +124,66 @@ export class RunCleaner {
   }
 
   #finishedRuns(): readonly IndexedRun[] {
-    return this.#loader.index
-      .all()
-      .filter((run) => run.hasFinished && !this.#loader.isLoadedOrQueued(run.id));
+    return this.#loader.index.all().filter((run) => this.#isFinishedAndUnloaded(run));
+  }
+
+  #isFinishedAndUnloaded(run: IndexedRun): boolean {
+    return run.hasFinished && !this.#loader.isLoadedOrQueued(run.id);
   }
 
   *#deleteExpired({ run, what }: Expired, nowMs: number): Coroutine {
-    const { run: record, result, approvals } = run.records;
-    if (
-      record === undefined ||
-      result === undefined ||
-      !run.hasFinished ||
-      this.#loader.isLoadedOrQueued(run.id)
-    )
-      return;
-    // The orders go first, because only the run says whose rights can delete them.
-    let outcome = yield* this.#deleteOrders(run, actorOf(record), nowMs);
-    if (outcome === 'deleted' && what === 'run' && !run.hasOnlyRetainedResults)
-      outcome = yield* this.#delete(actorOf(record), [record, result, ...approvals]);
-    if (outcome === 'refused' && run.deletionRefusedAtMs === undefined)
+    const { run: runRecord, result, approvals } = run.records;
+    // The run may have changed during the round's earlier deletions.
+    if (runRecord === undefined || result === undefined || !this.#isFinishedAndUnloaded(run)) return;
+    // The run's record must outlast all orders and their results, because it names the user whose rights can delete them.
+    const starter = actorOf(runRecord);
+    let outcome = yield* this.#deleteOrders(run, starter, nowMs);
+    const areOrdersAndResultsGone = outcome === 'deleted' && !run.hasOnlyRetainedResults;
+    if (what === 'run' && areOrdersAndResultsGone)
+      outcome = yield* this.#delete(starter, [runRecord, result, ...approvals]);
+    const isFirstRefusal = outcome === 'refused' && !isUndeletable(run);
+    if (isFirstRefusal)
       this.#context.logger.warn(
-        { key: record.key, producer: record.producer },
+        { key: runRecord.key, producer: runRecord.producer },
         'keeping a finished run, because the user who started it lacks permission to delete it',
       );
     run.deletionRefusedAtMs = outcome === 'refused' ? nowMs : undefined;
   }
 
-  /** Deletes the run's orders and their results. Within the retention period, it keeps the results that a node may not have seen yet. */
+  /**
+   * Deletes the run's orders and their results. A result that its node may not have seen, such as a cancellation, is retained until the
+   * retention period is over.
+   */
   *#deleteOrders(run: IndexedRun, actor: Actor, nowMs: number): Coroutine<DeleteOutcome> {
-    const { orderBytes, oldestOrderAtMs } = run;
-    // The run has no orders left.
-    if (oldestOrderAtMs === undefined) return 'deleted';
+    if (!hasOrders(run)) return 'deleted';
     const isWithinRetention = !isResultPastRetention(run.records.result, nowMs);
-    const isKept = (future: Future): boolean => isWithinRetention && mayBeUnknownToNode(run, future);
-    // Reset before listing, so that orders written in the meantime are still counted.
+    const isRetained = (future: Future): boolean => isWithinRetention && mayBeUnknownToNode(run, future);
+    const totalsBefore = { orderBytes: run.orderBytes, oldestOrderAtMs: run.oldestOrderAtMs };
+    // The index adds each new write to the totals. Reset them before listing, so that writes that the listing misses stay counted.
     run.resetOrderTotals();
     const futures = yield* this.#listOrders(run);
-    const kept = futures.filter(isKept);
-    const obsolete = futures.filter((future) => !isKept(future));
+    const retained = futures.filter(isRetained);
+    const obsolete = futures.filter((future) => !isRetained(future));
     // An order is listed, and so deleted, before its result. A node would repeat an order that has lost its result.
     const outcome = yield* this.#delete(actor, obsolete);
     if (outcome === 'deleted') {
-      for (const future of kept) run.addToOrderTotals(future);
-      run.hasOnlyRetainedResults = kept.length > 0;
+      for (const future of retained) run.addToOrderTotals(future);
+      run.hasOnlyRetainedResults = retained.length > 0;
     } else {
       // Restore the totals, so that a later round tries again.
-      run.orderBytes += orderBytes;
-      run.oldestOrderAtMs = oldestOrderAtMs;
+      run.orderBytes += totalsBefore.orderBytes;
+      run.oldestOrderAtMs = totalsBefore.oldestOrderAtMs;
     }
     return outcome;
   }
 
-  /** Deletes runs that duplicate this id, and records that belong to no run. */
+  /** Deletes finished runs of other plans that have reused this run's id, and records with this id that belong to no run. */
   *#deleteOrphans(run: IndexedRun, nowMs: number): Coroutine {
-    const { duplicateRuns, futuresWithoutRun: recordsWithoutRun } = run.records;
+    const { duplicateRuns, futuresWithoutRun } = run.records;
     for (const { run: duplicate, result, approvals } of duplicateRuns)
       if (result !== undefined && isResultPastRetention(result, nowMs))
         yield* this.#delete(actorOf(duplicate), [duplicate, result, ...approvals]);
-    for (const record of recordsWithoutRun)
+    for (const record of futuresWithoutRun)
       if (isResultPastRetention(record, nowMs)) yield* this.#delete(record.producer, [record]);
     if (run.records.run === undefined && isPastRetention(run.oldestOrderAtMs, nowMs))
       yield* this.#deleteOrphanedResults(run, nowMs);
@@ -177,13 +193,10 @@ export class RunCleaner {
   *#deleteOrphanedResults(run: IndexedRun, nowMs: number): Coroutine {
     run.resetOrderTotals();
     const futures = yield* this.#listOrders(run);
-    const keys = new Set(futures.map(({ key }) => key));
     const byProducer = new Map<string, Future[]>();
-    for (const future of futures) {
-      const parsedKey = parsePlanOrOrderKey(future.key);
-      if (parsedKey?.kind !== 'order_result' || keys.has(parsedKey.order) || future.state === 'pending')
-        continue;
+    for (const future of resultsWithoutOrder(futures)) {
       if (!isResultPastRetention(future, nowMs)) {
+        // Too recent to delete, so keep it in the index for a later round.
         run.addToOrderTotals(future);
         continue;
       }
@@ -191,9 +204,11 @@ export class RunCleaner {
       results.push(future);
       byProducer.set(future.producer, results);
     }
-    // After a failure, the entry is marked as having orders again, so that a later round retries.
-    for (const [producer, results] of byProducer)
-      if ((yield* this.#delete(producer, results)) !== 'deleted') run.oldestOrderAtMs ??= nowMs;
+    for (const [producer, results] of byProducer) {
+      const outcome = yield* this.#delete(producer, results);
+      // After a failure, mark the entry as having orders again, so that a later round retries.
+      if (outcome !== 'deleted') run.oldestOrderAtMs ??= nowMs;
+    }
   }
 
   /** The orders and their results, without values. */

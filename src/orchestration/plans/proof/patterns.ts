@@ -2,6 +2,7 @@
  * Which characters a string can have if it matches a `Pattern`. The answer may include too many, but never too few.
  *
  * `Pattern` is Puppet's type for a Ruby regular expression. It is translated to JavaScript, split into tokens and parsed recursively.
+ * For example, `\A[ab]c*\z` has the shape `{ characters: {a, b, c}, first: {a, b}, canBeEmpty: false }`.
  */
 import { javaScriptSource } from '../language/ruby-regexp.ts';
 
@@ -9,11 +10,12 @@ import { javaScriptSource } from '../language/ruby-regexp.ts';
 export interface TextShape {
   /** ASCII characters, and `nonAscii` for all others. */
   readonly characters: ReadonlySet<string>;
-  /** Those that a string can start with. */
+  /** The characters that a string can start with. */
   readonly first: ReadonlySet<string>;
   readonly canBeEmpty: boolean;
 }
 
+/** The first character after ASCII, which represents all non-ASCII characters. */
 const nonAscii = '\u0080';
 const ascii = Array.from({ length: 128 }, (_, code) => String.fromCharCode(code));
 const allCharacters: ReadonlySet<string> = new Set([...ascii, nonAscii]);
@@ -48,27 +50,48 @@ const sequence = (one: Match, next: Match): Match => ({
   isAtEnd: one.isAtEnd || next.isAtEnd,
 });
 
-/** In order: a character class, the start of a `(?…` group, a backreference, an escape, a quantifier, any character. */
-const token =
-  /\[(?:\\[^]|[^\]\\])*\]|\(\?(?:<?[=!]|<\w+>|:)|\\k<\w+>|\\\d+|\\[^]|(?:[*+?]|\{\d+,?\d*\})\??|[^]/gu;
+const tokenSyntax = {
+  /** `[a-z\]]` */
+  characterClass: String.raw`\[(?:\\[^]|[^\]\\])*\]`,
+  /** `(?=`, `(?!`, `(?<=`, `(?<!`, `(?<name>` or `(?:` */
+  specialGroupStart: String.raw`\(\?(?:<?[=!]|<\w+>|:)`,
+  /** `\k<name>` or `\1` */
+  backreference: String.raw`\\k<\w+>|\\\d+`,
+  escape: String.raw`\\[^]`,
+  /** `*`, `+`, `?` or `{1,3}`, and their lazy forms */
+  quantifier: String.raw`(?:[*+?]|\{\d+,?\d*\})\??`,
+  anyCharacter: '[^]',
+};
+const anyToken = new RegExp(Object.values(tokenSyntax).join('|'), 'gu');
+
+// These classify a token by its first characters.
+const wordBoundary = /^\\[bB]/;
+const backreference = /^\\[\dk]/;
 const quantifier = /^[*+?{]/;
 const optionalQuantifier = /^(?:[*?]|\{0+[,}])/;
 const lookaround = /^\(\?<?[=!]/;
-/** Syntax that may match characters outside ASCII: a negated class, certain escapes, or such a character itself. */
-const beyondAscii = /^\[\^|\\[pPWDSsu]|\\x[89a-f]|[^\0-\x7f]/i;
 
-/** One character, or a class of them. Each ASCII character is tested with `RegExp`, which also validates the real values. */
+const negatedClass = /^\[\^/;
+const nonAsciiCharacter = /[^\0-\x7f]/;
+/** A Unicode property or code, `\W`, `\D`, `\S`, `\s`, or a code from `\x80` on. */
+const nonAsciiEscape = /\\[pPWDSsuU]|\\[xX][89a-fA-F]/;
+
+const mayMatchNonAscii = (source: string): boolean => {
+  // Mask escaped backslashes, so that `\\W` is not mistaken for `\W`.
+  const masked = source.replaceAll('\\\\', '_');
+  return negatedClass.test(source) || nonAsciiCharacter.test(source) || nonAsciiEscape.test(masked);
+};
+
+/** `source` is one character or a character class. Instead of parsing it, this tries it on every ASCII character. */
 const singleCharacterMatch = (source: string): Match => {
-  const matches = new RegExp(source, 'u');
-  const characters = new Set(ascii.filter((character) => matches.test(character)));
-  // `beyondAscii` ignores case, and would mistake \w and \d for \W and \D. So mask them first, as well as escaped backslashes.
-  if (beyondAscii.test(source.replaceAll(/\\[^]/g, (escape) => (/[wd\\]$/.test(escape) ? '_' : escape))))
-    characters.add(nonAscii);
+  const expression = new RegExp(source, 'u');
+  const characters = new Set(ascii.filter((character) => expression.test(character)));
+  if (mayMatchNonAscii(source)) characters.add(nonAscii);
   return unanchored({ characters, first: characters, canBeEmpty: false });
 };
 
 /** Consumes `tokens` up to the end of the current group. */
-const alternatives = (tokens: string[]): Match => {
+const parseAlternatives = (tokens: string[]): Match => {
   const branches: Match[] = [];
   let current = emptyMatch;
   for (let next = tokens.shift(); next !== undefined && next !== ')'; next = tokens.shift()) {
@@ -77,11 +100,8 @@ const alternatives = (tokens: string[]): Match => {
       current = emptyMatch;
       continue;
     }
-    let match = atom(next, tokens);
-    // Repetition adds no new characters, so only quantifiers that allow zero matches have an effect.
-    while (quantifier.test(tokens[0] ?? ''))
-      if (optionalQuantifier.test(tokens.shift() ?? '')) match = unanchored({ ...match, canBeEmpty: true });
-    current = sequence(current, match);
+    const atom = parseAtom(next, tokens);
+    current = sequence(current, parseQuantifiers(atom, tokens));
   }
   branches.push(current);
   return {
@@ -91,20 +111,35 @@ const alternatives = (tokens: string[]): Match => {
   };
 };
 
-const atom = (text: string, tokens: string[]): Match => {
-  if (text === '^') return { ...emptyMatch, isAtStart: true };
-  if (text === '$') return { ...emptyMatch, isAtEnd: true };
-  if (/^\\[bB]/.test(text)) return emptyMatch;
-  // A backreference can repeat what a lookahead has seen.
-  if (/^\\[\dk]/.test(text)) return unanchored(anyText);
-  if (!text.startsWith('(')) return singleCharacterMatch(text);
-  const group = alternatives(tokens);
-  // A lookaround only removes matches, so it is safe to ignore.
-  return lookaround.test(text) ? emptyMatch : group;
+/** Consumes the quantifiers after `atom`. Repetition adds no new characters, so only those that allow zero matches have an effect. */
+const parseQuantifiers = (atom: Match, tokens: string[]): Match => {
+  let isOptional = false;
+  while (quantifier.test(tokens[0] ?? '')) {
+    const token = tokens.shift() ?? '';
+    if (optionalQuantifier.test(token)) isOptional = true;
+  }
+  return isOptional ? unanchored({ ...atom, canBeEmpty: true }) : atom;
 };
 
-/** Undefined if the pattern need not match the whole string. In Ruby, `^` and `$` match at every line. `ruby` must be valid. */
+/** If `token` opens a group, this consumes the rest of the group from `tokens`. */
+const parseAtom = (token: string, tokens: string[]): Match => {
+  if (token === '^') return { ...emptyMatch, isAtStart: true };
+  if (token === '$') return { ...emptyMatch, isAtEnd: true };
+  if (wordBoundary.test(token)) return emptyMatch;
+  // A backreference may repeat a group inside a lookaround, whose characters are not collected. So assume any text.
+  if (backreference.test(token)) return unanchored(anyText);
+  if (!token.startsWith('(')) return singleCharacterMatch(token);
+  const group = parseAlternatives(tokens);
+  // A lookaround only removes matches, so it is safe to ignore.
+  return lookaround.test(token) ? emptyMatch : group;
+};
+
+/**
+ * Undefined unless the pattern is anchored with `\A` and `\z`, which the translation turns into `^` and `$`. Ruby's own `^` and `$` are not
+ * enough, because they match at every line. `ruby` must be valid.
+ */
 export const shapeOfPattern = (ruby: string): TextShape | undefined => {
-  const { isAtStart, isAtEnd, ...shape } = alternatives([...(javaScriptSource(ruby).match(token) ?? [])]);
+  const tokens = [...(javaScriptSource(ruby).match(anyToken) ?? [])];
+  const { isAtStart, isAtEnd, ...shape } = parseAlternatives(tokens);
   return isAtStart && isAtEnd ? shape : undefined;
 };

@@ -42,6 +42,7 @@ export const groupBoltRuns = <Run extends object>(
   const groups = new Map<string | Run, [Member, ...Member[]]>();
   for (const run of runs) {
     const member = { ...describe(run), run };
+    // A run that does not come from Bolt is its own key, and so forms a group of one.
     const key = boltProcessOf(member) ?? run;
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [member]);
@@ -49,7 +50,8 @@ export const groupBoltRuns = <Run extends object>(
   }
   return [...groups.values()].map((members) => {
     const failed = members.filter(({ outcome }) => outcome !== undefined && outcome !== 'ok');
-    const { run } = failed[0] ?? members.find(({ outcome }) => outcome === undefined) ?? members[0];
+    const running = members.find(({ outcome }) => outcome === undefined);
+    const { run } = failed[0] ?? running ?? members[0];
     if (members.length === 1) return { run };
     const nodes = [...new Set(members.flatMap(({ plan }) => plan?.steps[0]?.targets ?? []))];
     return { run, title: boltGroupTitle(members.length, nodes, failed.length) };

@@ -33,6 +33,7 @@ export class DueReads {
   run(read: (inFlight: InFlight) => void): void {
     if (!this.hasReads) return;
     const untilMs = this.#environment.monotonicMs() + readsMsMax;
+    // A Map's iterator also visits entries that are set meanwhile, so this loop returns to each queue that is put back.
     for (const [connection, queue] of this.#queues) {
       this.#queues.delete(connection);
       let done = 0;
@@ -49,11 +50,7 @@ export class DueReads {
     this.#queues = new Map();
   }
 
-  /**
-   * Moves a connection's remaining requests behind the queues of the other connections. Requests that the connection has added
-   * meanwhile follow after them. The loop in `run` reaches the queue again, because a Map also visits entries that are set
-   * during the iteration.
-   */
+  /** Moves the connection behind all others. Its remaining reads stay ahead of any that were added while `read` ran. */
   #putBack(connection: number, rest: InFlight[]): void {
     const added = this.#queues.get(connection);
     this.#queues.delete(connection);

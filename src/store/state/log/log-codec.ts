@@ -2,11 +2,8 @@
  * Encodes and decodes log entries and their commands. Decoded values share no memory with the input. `receivedNumber` and
  * `numberToSend` check that a number is a safe integer.
  *
- * The messages are defined in log.proto, which calls a server's incarnation (one life of its process) `run`. A tag is a field's number
- * shifted left by three, plus its wire type. `fork` and `ldelim` open and close a nested message.
- *
- * A command's `origin` identifies the server and the request that proposed it. In this file, `write…` and `read…` functions encode and
- * decode; "a write" is the command that changes futures.
+ * A command is translated to and from the generated messages of log.proto, where a server's incarnation (one life of its process) is
+ * called `run`. Nearly all commands are plain writes, which take the fast path in write-codec.ts instead.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import {
@@ -19,10 +16,7 @@ import {
   partsWithoutBound,
   operationFromMessage,
   operationToMessage,
-  readOperation,
   StrictReader,
-  writeOperation,
-  type Operation,
   type PlainWriter,
 } from '../../../protocol/index.ts';
 import {
@@ -32,8 +26,9 @@ import {
   subjectToMessage,
 } from './access-codec.ts';
 import { isGiven, unreachable } from '../assert.ts';
-import { asBuffer, checkSessionId, sessionFromBytes, sessionIdBytes, sessionToBytes } from '../bytes.ts';
-import type { AskedBy, Command, CommandBody, DueFuture, DueSession, LogEntry, Origin } from '../types.ts';
+import { asBuffer, sessionFromBytes, sessionToBytes } from '../bytes.ts';
+import type { AskedBy, Command, CommandBody, DueFuture, DueSession, LogEntry } from '../types.ts';
+import { encodePlainWrite, lengthDelimitedTag, tryDecodePlainWrite, varintTag } from './write-codec.ts';
 
 type CommandMessage = messages.log.Command.$Properties;
 type CommandBodyMessage = Pick<
@@ -54,18 +49,11 @@ type CommandBodyMessage = Pick<
   | 'ticketKeys'
 >;
 
-/** LogEntry.commands: field 2, length-delimited. */
-const commandsTag = (2 << 3) | 2;
-/** LogEntry.time_ms: field 1, a varint. */
-const timeTag = 1 << 3;
-/** Command.write: field 4, length-delimited. */
-const writeTag = (4 << 3) | 2;
-/** SessionWrite's session_id, principal and operations: fields 1, 2 and 5, length-delimited. */
-const sessionTag = (1 << 3) | 2;
-const principalTag = (2 << 3) | 2;
-const operationsTag = (5 << 3) | 2;
+/** The fields of the message LogEntry. */
+const timeTag = varintTag(1);
+const commandsTag = lengthDelimitedTag(2);
 
-export const encodeCommand = (command: Command): Uint8Array => encodeWith(writeCommand, command);
+export const encodeCommand = (command: Command): Uint8Array => encodeWith(encodeCommandTo, command);
 
 /** Throws PROTOCOL_ERROR for bytes that are no command of this version. */
 export const decodeCommand = (bytes: Uint8Array): Command =>
@@ -75,9 +63,9 @@ export const decodeCommand = (bytes: Uint8Array): Command =>
 export const encodeLogEntryFromCommands = (
   timeMs: number,
   encodedCommands: readonly Uint8Array[],
-): Uint8Array => encodeLongLived(writeEntry, { timeMs, encodedCommands });
+): Uint8Array => encodeLongLived(encodeEntryTo, { timeMs, encodedCommands });
 
-const writeEntry = (
+const encodeEntryTo = (
   writer: PlainWriter,
   { timeMs, encodedCommands }: { readonly timeMs: number; readonly encodedCommands: readonly Uint8Array[] },
 ): void => {
@@ -97,10 +85,16 @@ export const decodeLogEntry = (bytes: Uint8Array): LogEntry =>
       const tag = reader.tag();
       if (tag === commandsTag) commands.push(readCommand(reader, reader.size()));
       else if (tag === timeTag) timeMs = receivedNumber(reader.uint64(), 'time_ms');
-      else reader.skipType(tag & 7, 0, tag >>> 3);
+      else skipUnknownField(reader, tag);
     }
     return { timeMs, commands };
   });
+
+const skipUnknownField = (reader: StrictReader, tag: number): void => {
+  const wireType = tag & 7;
+  const fieldNumber = tag >>> 3;
+  reader.skipType(wireType, /* depth */ 0, fieldNumber);
+};
 
 const decodeStrictly = <T>(bytes: Uint8Array, decode: (reader: StrictReader) => T): T => {
   try {
@@ -114,98 +108,22 @@ const decodeStrictly = <T>(bytes: Uint8Array, decode: (reader: StrictReader) => 
   }
 };
 
-// ---- writes: nearly all commands are writes, so they are coded by hand. The bytes are those of the generated code ----
-
-const writeCommand = (writer: PlainWriter, command: Command): void => {
-  if (command.kind !== 'write' || command.authorship !== undefined || command.events !== undefined) {
-    messages.log.Command.encode(commandToMessage(command), writer);
-    return;
-  }
-  const { origin, session, principal, sequence, answeredBelow, operations } = command;
-  writeNumber(writer, 1, origin.member);
-  writeNumber(writer, 2, origin.incarnation);
-  writeNumber(writer, 3, origin.request);
-  writer.uint32(writeTag).fork();
-  checkSessionId(session);
-  writer.uint32(sessionTag);
-  writer.hex(session);
-  if (principal !== '') writer.uint32(principalTag).string(principal);
-  writeNumber(writer, 3, sequence);
-  writeNumber(writer, 4, answeredBelow);
-  for (const operation of operations) {
-    writer.uint32(operationsTag).fork();
-    writeOperation(writer, operation);
-    writer.ldelim();
-  }
-  writer.ldelim();
-};
-
-/** Leaves out 0, as proto3 does. */
-const writeNumber = (writer: PlainWriter, field: number, value: number): void => {
-  if (value !== 0) writer.uint32(field << 3).uint64(numberToSend(value));
+const encodeCommandTo = (writer: PlainWriter, command: Command): void => {
+  if (command.kind === 'write' && command.authorship === undefined && command.events === undefined)
+    encodePlainWrite(writer, command);
+  else messages.log.Command.encode(commandToMessage(command), writer);
 };
 
 /** Reads a command of `length` bytes. Tries the fast path for writes first, and otherwise rewinds and uses the generated decoder. */
 const readCommand = (reader: StrictReader, length: number): Command => {
   const { pos, partsLeft } = reader;
-  const write = tryDecodeWrite(reader, reader.pos + length);
+  const write = tryDecodePlainWrite(reader, reader.pos + length);
   if (write !== undefined) return write;
   reader.rewind(pos, partsLeft);
   return commandFromMessage(messages.log.Command.decode(reader.reader, length));
 };
 
-/** The fast path for a write. Undefined for other commands and for unusual encodings, which the generated decoder then handles. */
-const tryDecodeWrite = (reader: StrictReader, end: number): Command | undefined => {
-  if (end > reader.len) return undefined;
-  const origin = { member: 0, incarnation: 0, request: 0 };
-  let previousTag = 0;
-  while (reader.pos < end) {
-    const tag = reader.tag();
-    if (tag <= previousTag) return undefined;
-    previousTag = tag;
-    if (tag === 1 << 3) origin.member = reader.uint64();
-    else if (tag === 2 << 3) origin.incarnation = reader.uint64();
-    else if (tag === 3 << 3) origin.request = reader.uint64();
-    else if (tag === writeTag) {
-      const isLastField = reader.size() === end - reader.pos;
-      // The reader returns Infinity for a number that is not a safe integer.
-      const areSafeIntegers = origin.member + origin.incarnation + origin.request < Number.POSITIVE_INFINITY;
-      return isLastField && areSafeIntegers ? tryDecodeWriteBody(reader, end, origin) : undefined;
-    } else return undefined;
-  }
-  return undefined;
-};
-
-/** The last decoded principal. An agent often sends many writes in a row, which then share one string. */
-let lastPrincipal = '';
-
-const tryDecodeWriteBody = (reader: StrictReader, end: number, origin: Origin): Command | undefined => {
-  let session = '';
-  let principal = '';
-  let sequence = 0;
-  let answeredBelow = 0;
-  const operations: Operation[] = [];
-  let previousTag = 0;
-  while (reader.pos < end) {
-    const tag = reader.tag();
-    if (tag < previousTag || (tag === previousTag && tag !== operationsTag)) return undefined;
-    previousTag = tag;
-    if (tag === sessionTag) session = reader.hex();
-    else if (tag === principalTag) lastPrincipal = principal = reader.stringLikelyEqualTo(lastPrincipal);
-    else if (tag === 3 << 3) sequence = reader.uint64();
-    else if (tag === 4 << 3) answeredBelow = reader.uint64();
-    else if (tag === operationsTag) {
-      const length = reader.size();
-      if (reader.pos + length > end) return undefined;
-      operations.push(readOperation(reader, length));
-    } else return undefined;
-  }
-  const areSafeIntegers = sequence + answeredBelow < Number.POSITIVE_INFINITY;
-  if (reader.pos !== end || !areSafeIntegers || session.length !== 2 * sessionIdBytes) return undefined;
-  return { origin, kind: 'write', session, principal, sequence, answeredBelow, operations };
-};
-
-// ---- all other commands ----
+// ---- from commands to messages ----
 
 const commandToMessage = (command: Command): CommandMessage => ({
   originMember: numberToSend(command.origin.member),
@@ -303,6 +221,14 @@ const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
   }
 };
 
+/** Who asked for a membership change: `by` is checked against the policies, while `askedBy` is only a name for log lines. */
+const requesterToMessage = ({ by, askedBy }: AskedBy) => ({
+  ...(by !== undefined && { by: subjectToMessage(by) }),
+  ...(askedBy !== undefined && { askedBy }),
+});
+
+// ---- from messages to commands ----
+
 const commandFromMessage = (message: CommandMessage): Command => ({
   origin: {
     member: receivedNumber(message.originMember, 'origin_member'),
@@ -384,11 +310,6 @@ const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
   }
   return accessCommandFromMessage(message) ?? memberOrTicketCommandFromMessage(message);
 };
-
-const requesterToMessage = ({ by, askedBy }: AskedBy) => ({
-  ...(by !== undefined && { by: subjectToMessage(by) }),
-  ...(askedBy !== undefined && { askedBy }),
-});
 
 const requesterFromMessage = (
   { by, askedBy = '' }: Pick<messages.log.MemberRemove.$Properties, 'by' | 'askedBy'>,
