@@ -8,7 +8,7 @@
 import { recordCost, streamLimits } from './stream-packets.ts';
 import type { StreamData, StreamPacket } from './stream-packets.ts';
 
-/** The tolerated queueing delay. A long path is allowed half of its round trip instead, or it could not be filled. */
+/** The tolerated queueing delay. On a high-latency link it is half of the round trip instead, so that the bandwidth can be used in full. */
 const queueDelayMsMax = 20;
 const bytesInFlightMin = streamLimits.slowRecordBytes;
 const bytesInFlightMax = 3 * 1024 * 1024;
@@ -17,7 +17,7 @@ const probe: StreamPacket = { kind: 'probe' };
 
 interface Probe {
   /** All bytes that were sent before it. */
-  readonly sent: number;
+  readonly sentBytes: number;
   readonly atMs: number;
 }
 
@@ -65,25 +65,35 @@ export class StreamPacer {
   probeAnswered(nowMs: number): void {
     const answered = this.#unansweredProbes.shift();
     if (answered === undefined) return;
-    const bytes = answered.sent - this.#arrivedBytes;
+    const confirmedBytes = answered.sentBytes - this.#arrivedBytes;
+    this.#arrivedBytes = answered.sentBytes;
     const roundTripMs = nowMs - answered.atMs;
-    this.#arrivedBytes = answered.sent;
-    // The base is normally the shortest round trip. At the lowest limit there is no queue, so a longer one means that the network has
-    // changed, and it replaces the base.
-    const resetsBase = this.#allowedInFlightBytes === bytesInFlightMin && answered.atMs >= this.#shrunkAtMs;
-    this.#baseRoundTripMs = resetsBase ? roundTripMs : Math.min(this.#baseRoundTripMs, roundTripMs);
+    this.#updateBaseRoundTrip(roundTripMs, answered);
+
     const queueDelayMs = roundTripMs - this.#baseRoundTripMs;
-    if (queueDelayMs > Math.max(queueDelayMsMax, this.#baseRoundTripMs / 2)) {
-      this.#allowedInFlightBytes = Math.max(bytesInFlightMin, this.#allowedInFlightBytes - bytes / 2);
+    const toleratedDelayMs = Math.max(queueDelayMsMax, this.#baseRoundTripMs / 2);
+    const adjustmentBytes = confirmedBytes / 2;
+    if (queueDelayMs > toleratedDelayMs) {
+      this.#allowedInFlightBytes = Math.max(bytesInFlightMin, this.#allowedInFlightBytes - adjustmentBytes);
       this.#shrunkAtMs = nowMs;
-    } else if (this.#wasLimited)
-      this.#allowedInFlightBytes = Math.min(bytesInFlightMax, this.#allowedInFlightBytes + bytes / 2);
+    } else if (this.#wasLimited) {
+      this.#allowedInFlightBytes = Math.min(bytesInFlightMax, this.#allowedInFlightBytes + adjustmentBytes);
+    }
     this.#wasLimited = false;
+  }
+
+  /**
+   * The base is the shortest round trip so far, but it must also rise if the network becomes slower. A probe that was sent after the limit
+   * had shrunk to its minimum has met no queue, so its round trip always becomes the base.
+   */
+  #updateBaseRoundTrip(roundTripMs: number, { atMs: sentAtMs }: Probe): void {
+    const wasSentAtMinimum = this.#allowedInFlightBytes === bytesInFlightMin && sentAtMs >= this.#shrunkAtMs;
+    if (wasSentAtMinimum || roundTripMs < this.#baseRoundTripMs) this.#baseRoundTripMs = roundTripMs;
   }
 
   #startProbe(atMs: number): StreamPacket {
     this.#sentAtLastProbe = this.#sentBytes;
-    this.#unansweredProbes.push({ sent: this.#sentBytes, atMs });
+    this.#unansweredProbes.push({ sentBytes: this.#sentBytes, atMs });
     return probe;
   }
 
@@ -91,8 +101,9 @@ export class StreamPacer {
   #takeNextRecord(): StreamData | undefined {
     for (const [stream, unsent] of this.#unsentByStream) {
       this.#unsentByStream.delete(stream);
-      if (unsent.length > 1) this.#unsentByStream.set(stream, unsent);
-      return unsent.shift();
+      const record = unsent.shift();
+      if (unsent.length > 0) this.#unsentByStream.set(stream, unsent);
+      return record;
     }
     return undefined;
   }

@@ -22,28 +22,32 @@ export const until = <T>(
   signal: AbortSignal,
 ): Promise<T> =>
   new Promise((resolve, reject) => {
-    const cleanups: (() => void)[] = [];
-    const end = (settle: () => void): void => {
-      for (const cleanUp of cleanups) cleanUp();
-      settle();
-    };
-    const check = (): boolean => {
-      try {
-        const found = poll();
-        if (found === undefined) return false;
-        end(() => resolve(found));
-      } catch (error) {
-        end(() => reject(error));
-      }
-      return true;
-    };
-    const aborted = (): void => end(() => reject(signal.reason));
     if (signal.aborted) {
-      aborted();
+      reject(signal.reason);
       return;
     }
-    if (check()) return;
-    signal.addEventListener('abort', aborted);
-    cleanups.push(() => signal.removeEventListener('abort', aborted));
-    for (const notifier of notifiers) cleanups.push(notifier.listen(check));
+    const cleanups: (() => void)[] = [];
+    const stopListening = (): void => {
+      for (const cleanUp of cleanups) cleanUp();
+    };
+    const pollOnce = (): 'pending' | 'settled' => {
+      try {
+        const value = poll();
+        if (value === undefined) return 'pending';
+        stopListening();
+        resolve(value);
+      } catch (error) {
+        stopListening();
+        reject(error);
+      }
+      return 'settled';
+    };
+    const onAbort = (): void => {
+      stopListening();
+      reject(signal.reason);
+    };
+    if (pollOnce() === 'settled') return;
+    signal.addEventListener('abort', onAbort);
+    cleanups.push(() => signal.removeEventListener('abort', onAbort));
+    for (const notifier of notifiers) cleanups.push(notifier.listen(pollOnce));
   });

@@ -4,12 +4,13 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 
-/** An option of `connectWithProfile`. It is absent if the home directory is another user's, as `sudo` may leave it set. */
+/** Options for `connectWithProfile`. Empty if the directory belongs to another user, as when `sudo` keeps the caller's HOME. */
 export const rememberedServers = (): { readonly rememberServersIn?: string } => {
   try {
-    const given = process.env['XDG_CACHE_HOME'] || undefined;
-    if (statSync(given ?? homedir()).uid !== process.getuid?.()) return {};
-    return { rememberServersIn: join(given ?? join(homedir(), '.cache'), 'futurestore') };
+    const cacheHome = process.env['XDG_CACHE_HOME'] || undefined;
+    const owner = statSync(cacheHome ?? homedir()).uid;
+    if (owner !== process.getuid?.()) return {};
+    return { rememberServersIn: join(cacheHome ?? join(homedir(), '.cache'), 'futurestore') };
   } catch {
     return {};
   }

@@ -18,85 +18,89 @@ const writeList = (output: OutputStream, heading: string, lines: readonly string
   for (const line of lines) output.write(`  ${escapeForTerminal(line)}\n`);
 };
 
-const checkedText = ({ known, all }: PlanFindings['catalogs']): string => {
-  if (all === 0) return '';
-  if (known === all)
-    return `\nChecked: the step order and ${all === 1 ? 'the only catalog' : `all ${all} catalogs`}.`;
-  const checked = known === 0 ? 'only the step order' : `the step order and ${known} of ${all} catalogs`;
-  return `\nChecked: ${checked}. Use --catalogs or --modulepath to check the ${known === 0 ? '' : 'other '}catalogs.`;
+/** Describes how many of the plan's catalogs were available to the check. */
+const coverageText = ({ known: available, all: total }: PlanFindings['catalogs']): string => {
+  if (available === total)
+    return `Checked: the step order and ${total === 1 ? 'the only catalog' : `all ${total} catalogs`}.`;
+  if (available === 0)
+    return 'Checked: only the step order. Use --catalogs or --modulepath to check the catalogs.';
+  return `Checked: the step order and ${available} of ${total} catalogs. Use --catalogs or --modulepath to check the other catalogs.`;
 };
 
-/**
- * `trouble` is a way in which the plan gets stuck, and `ifFails` has the simulated effect of each step's failure. `heldUp` lists the steps
- * that can wait for a turn that a failed node keeps.
- */
-const verdictText = ({ soundness, catalogs, unchecked: runtimeKeys, heldUp }: PlanFindings): string => {
-  const { isSound, neverRun, trouble, ifFails } = soundness;
+/** What the check guarantees for a sound plan, with the exceptions that it could not rule out. */
+const guaranteeText = (findings: PlanFindings): string => {
+  const { soundness, catalogs, unchecked: runtimeKeys, heldUp: stepsBlockedByKeptTurns } = findings;
+  const mayHaveUnseenWaits =
+    catalogs.known < catalogs.all ||
+    runtimeKeys.length > 0 ||
+    soundness.unchecked.some(({ hidesWaits }) => hidesWaits);
+  const caveats: string[] = [];
+  if (mayHaveUnseenWaits) caveats.push('a node waits for a value that is published too late');
+  if (stepsBlockedByKeptTurns.length > 0) caveats.push('a failed node keeps its turn');
+  const guarantee = 'the plan always finishes, whether its steps succeed or fail';
+  if (caveats.length === 0) return `Sound: ${guarantee}.`;
+  return `In this order, ${guarantee}, unless ${caveats.join(', or ')}.`;
+};
+
+const verdictText = (findings: PlanFindings): string => {
+  const { isSound, neverRun, trouble, ifFails: simulatedFailures } = findings.soundness;
   if (trouble !== undefined) return 'The plan can get stuck:';
   if (neverRun.length > 0) return `These steps can never run: ${neverRun.join(', ')}`;
-  if (isSound === true) {
-    const guarantee = 'the plan always finishes, whether its steps succeed or fail';
-    const mayHaveUnseenWaits =
-      catalogs.known < catalogs.all ||
-      runtimeKeys.length > 0 ||
-      soundness.unchecked.some(({ hidesWaits }) => hidesWaits);
-    const caveats = [
-      ...(mayHaveUnseenWaits ? ['a node waits for a value that is published too late'] : []),
-      ...(heldUp.length > 0 ? ['a failed node keeps its turn'] : []),
-    ].join(', or ');
-    return `${caveats === '' ? `Sound: ${guarantee}` : `In this order, ${guarantee}, unless ${caveats}`}.${checkedText(catalogs)}`;
-  }
-  return `Undecided: no problem was found within ${checkTimeMsMax / 1000} s, or in ${ifFails.length} simulated failures.`;
+  if (isSound !== true)
+    return `Undecided: no problem was found within ${checkTimeMsMax / 1000} s, or in ${simulatedFailures.length} simulated failures.`;
+  if (findings.catalogs.all === 0) return guaranteeText(findings);
+  return `${guaranteeText(findings)}\n${coverageText(findings.catalogs)}`;
 };
 
-const writeKeys = (
-  output: OutputStream,
-  awaited: readonly AwaitedKey[],
-  abbreviate: (names: readonly string[]) => string,
-): void => {
+const writeVerdict = (output: OutputStream, findings: PlanFindings): void => {
+  const verdictLines = verdictText(findings).split('\n').map(escapeForTerminal);
+  output.write(`\n${verdictLines.join('\n')}\n`);
+  const { trouble } = findings.soundness;
+  if (trouble === undefined) return;
+  const { because: explanation, way: eventsUntilStuck } = trouble;
+  const details = explanation.length > 0 ? explanation : eventsUntilStuck;
+  for (const line of details) output.write(`  ${escapeForTerminal(line)}\n`);
+};
+
+const failureEffectLines = ({ ifFails, untried }: PlanFindings['soundness']): readonly string[] => {
+  const width = Math.max(...ifFails.map(({ step }) => step.length), 0);
+  const lines = ifFails.map(({ step, effect }) => `${step.padEnd(width)}  ${effect}`);
+  if (untried > 0) lines.push(`${untried} more steps were not simulated`);
+  return lines;
+};
+
+const uncheckedLines = ({ soundness, catalogs, unchecked: runtimeKeys }: PlanFindings): readonly string[] => {
+  const planParts = soundness.unchecked.map(uncheckedText);
+  // If catalogs are missing, the verdict already warns of unseen waits, so single keys are not listed.
+  const hasAllCatalogs = catalogs.known === catalogs.all;
+  return hasAllCatalogs ? [...runtimeKeys, ...planParts] : planParts;
+};
+
+const writeKeys = (output: OutputStream, awaited: readonly AwaitedKey[]): void => {
   if (awaited.length === 0) return;
   output.write('\n');
   new Table(output, ['KEY', 'PUBLISHED BY', 'AWAITED BY']).write(
     awaited.map(({ key, publishedBy, awaitedBy }) =>
-      [key, abbreviate(publishedBy) || '-', abbreviate(awaitedBy)].map(escapeForTerminal),
+      [key, abbreviatedList(publishedBy) || '-', abbreviatedList(awaitedBy)].map(escapeForTerminal),
     ),
   );
 };
 
 export const writeFindings = async (output: OutputStream, findings: PlanFindings): Promise<void> => {
-  const {
-    soundness,
-    catalogs,
-    unchecked: runtimeKeys,
-    keys,
-    afterWindow,
-    notAsked: skippedOffline,
-  } = findings;
-  const { trouble, ifFails, untried } = soundness;
-  output.write(`\n${verdictText(findings).split('\n').map(escapeForTerminal).join('\n')}\n`);
-  if (trouble !== undefined)
-    // Print the explanation if there is one, and otherwise the sequence of events that leads there.
-    for (const line of trouble.because.length > 0 ? trouble.because : trouble.way)
-      output.write(`  ${escapeForTerminal(line)}\n`);
-  const width = Math.max(...ifFails.map(({ step }) => step.length), 0);
-  writeList(output, 'If a step fails:', [
-    ...ifFails.map(({ step, effect }) => `${step.padEnd(width)}  ${effect}`),
-    ...(untried > 0 ? [`${untried} more steps were not simulated`] : []),
-  ]);
+  const { soundness, keys, afterWindow } = findings;
+  writeVerdict(output, findings);
+  writeList(output, 'If a step fails:', failureEffectLines(soundness));
   if (afterWindow.length > 0)
     output.write(
       `\nAfter a run's window closes, only these steps can still start: ${afterWindow.join(', ')}\n`,
     );
-  writeKeys(output, keys.awaited, abbreviatedList);
+  writeKeys(output, keys.awaited);
   writeList(output, 'Warnings:', checkReport(findings).problems);
-  // Without any catalog, everything about values would be unknown.
-  if (keys.awaited.length > 0 || keys.problems.length > 0) writeList(output, 'Unknown:', keys.unknown);
-  writeList(output, 'Not checked:', [
-    // If catalogs are missing, `verdictText` has already reported that.
-    ...(catalogs.known === catalogs.all ? runtimeKeys : []),
-    ...soundness.unchecked.map(uncheckedText),
-  ]);
-  writeList(output, 'Unknown without a cluster:', skippedOffline);
+  // List the gaps in the findings about keys only if there are such findings. Without any catalog, the list would name everything.
+  const hasKeyFindings = keys.awaited.length > 0 || keys.problems.length > 0;
+  if (hasKeyFindings) writeList(output, 'Unknown:', keys.unknown);
+  writeList(output, 'Not checked:', uncheckedLines(findings));
+  writeList(output, 'Unknown without a cluster:', findings.notAsked);
 };
 
 /** Ends the command with the exit codes of `net check` if the plan is not sound. */

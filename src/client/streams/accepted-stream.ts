@@ -1,14 +1,15 @@
 /**
- * The node's end of one connection of a stream: the handshake, and what the handler reads and writes.
+ * The node's end of a stream, which a client (the opener) has opened for an order. This class does the handshake, and then passes itself
+ * to the relay's handler for that kind of stream, which reads and writes through it. An opener that reconnects gets a new instance.
  *
- * The opener is the client at the other end. The handler is the relay's code for this kind of stream. A record is one encrypted message. A
- * stream belongs to an order, which can carry the public key of the client that gave it: the caller key. A stream is private if its opener
- * proves that it holds that key. Its `open` packet then has `caller`.
- *
- * 1. The opener's `open` packet and this end's `accept` packet exchange public keys.
+ * 1. Handshake: the opener's `open` packet and this end's `accept` packet exchange public keys. From then on, packets carry encrypted
+ *    messages, called records.
  * 2. The opener sends a `request` record, and the handler answers with an `accept` record.
  * 3. `data` records flow. The receiver returns `credit` for those that it has consumed, which lets the sender continue.
  * 4. An `end` or `error` record carries the handler's result.
+ *
+ * A private stream may only be opened by the client that gave the order, the caller. Its `open` packet has the caller's public key, and the
+ * handshake proves that the opener has the matching private key.
  */
 import { Queue } from '../../lib/collections/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -21,6 +22,9 @@ import type { StreamRecord } from './cipher.ts';
 import type { IncomingStream, StreamAcceptor, StreamHandler } from './types.ts';
 
 const messageLengthMax = 2000;
+
+/** The `end` or `error` record, which gets its offset when it is sent. */
+type FinalRecord = Omit<StreamRecord, 'offset'>;
 
 export interface AcceptorContext {
   readonly environment: ClientEnvironment;
@@ -71,6 +75,11 @@ export class AcceptedStream implements IncomingStream {
     return this.#closed.signal;
   }
 
+  get #isPrivate(): boolean {
+    return this.#openPacket.caller !== undefined;
+  }
+
+  /** Handles a packet from the opener. A `close` packet or an invalid one closes the stream. */
   received(packet: PacketAfterOpen): void {
     try {
       if (packet.kind === 'close') throw new FuturestoreError('UNAVAILABLE', packet.failure.message);
@@ -109,10 +118,12 @@ export class AcceptedStream implements IncomingStream {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void, undefined> {
     const channel = this.#acceptedChannel();
-    // Only a private stream has input. For any other, the iteration ends at once.
-    while (this.#openPacket.caller !== undefined) {
+    // Only a private stream has input.
+    if (!this.#isPrivate) return;
+    for (;;) {
       const record = await this.#nextRecord();
-      if (record.offset !== this.#readOffset || (record.kind !== 'data' && record.kind !== 'end')) {
+      const isInput = record.kind === 'data' || record.kind === 'end';
+      if (!isInput || record.offset !== this.#readOffset) {
         const text = `the input continues at byte ${record.offset}, but the node has ${this.#readOffset} bytes: send it again with a new order`;
         throw new FuturestoreError('DATA_DAMAGED', text);
       }
@@ -124,7 +135,7 @@ export class AcceptedStream implements IncomingStream {
   }
 
   async #run(): Promise<void> {
-    const handler = this.#handler();
+    const handler = this.#findHandler();
     const channel = await this.#handshake(handler);
     // Decrypting the first record proves that the opener has the right keys.
     const request = await this.#nextRecord();
@@ -134,61 +145,67 @@ export class AcceptedStream implements IncomingStream {
     this.offset = request.offset;
     this.#writeOffset = request.offset;
     const finalRecord = await this.#serveExclusively(handler).then(
-      (bytes) => ({ kind: 'end', bytes }) as const,
-      (error: unknown) => {
-        this.signal.throwIfAborted();
-        const { code, message } = this.#errorForOpener(error);
-        return {
-          kind: 'error',
-          bytes: Buffer.from(`${code} ${message.slice(0, messageLengthMax)}`),
-        } as const;
-      },
+      (bytes): FinalRecord => ({ kind: 'end', bytes }),
+      (error: unknown) => this.#errorRecordFor(error),
     );
     while (!channel.hasRoomFor(finalRecord.bytes.length)) await this.#nextChange();
     // The opener closes the stream when it has this record. Closing it here would discard what is still under way.
     channel.send({ ...finalRecord, offset: this.#writeOffset });
   }
 
-  #handler(): StreamHandler {
-    const { name, caller } = this.#openPacket;
+  /** Throws if the stream is closed already, because no record can reach the opener then. */
+  #errorRecordFor(error: unknown): FinalRecord {
+    this.signal.throwIfAborted();
+    const { code, message } = this.#errorForOpener(error);
+    return { kind: 'error', bytes: Buffer.from(`${code} ${message.slice(0, messageLengthMax)}`) };
+  }
+
+  #findHandler(): StreamHandler {
+    const { name } = this.#openPacket;
     const handler = this.#context.acceptor.handlerOf(name);
     if (handler === undefined)
       throw new FuturestoreError(
         'VERSION_NOT_SUPPORTED',
         `the node's relay has no ${name} streams: upgrade it`,
       );
-    if (handler.isPrivate === (caller !== undefined)) return handler;
+    if (handler.isPrivate === this.#isPrivate) return handler;
     const text = `${name} streams are ${handler.isPrivate ? 'private' : 'not private'}: open the stream as such`;
     throw new FuturestoreError(handler.isPrivate ? 'PERMISSION_DENIED' : 'INVALID_ARGUMENT', text);
   }
 
   async #handshake(handler: StreamHandler): Promise<Channel> {
-    const { key, caller, window, stream } = this.#openPacket;
-    const secret = caller && (await this.#secretOf(caller, handler));
-    const keys = new KeyPair(this.#context.environment.randomBytes(secretBytes));
-    // A private stream adds two secrets to the encryption keys: the first authenticates the opener, and the second this node.
-    const secrets = [
-      keys.sharedSecretWith(key),
-      ...(caller && secret ? [keys.sharedSecretWith(caller.key), secret] : []),
-    ];
+    const { key: openerKey, caller, window, stream } = this.#openPacket;
+    const decryptedSecret = caller && (await this.#checkCallerAndDecryptSecret(caller, handler));
+    const ownKeys = new KeyPair(this.#context.environment.randomBytes(secretBytes));
+    // Both ends derive the encryption keys from these secrets, so each end must know all of them.
+    const secrets: Uint8Array[] = [ownKeys.sharedSecretWith(openerKey)];
+    if (caller !== undefined && decryptedSecret !== undefined) {
+      // Authenticates the opener, which needs the caller's private key to compute it.
+      secrets.push(ownKeys.sharedSecretWith(caller.key));
+      // Authenticates this node, which needed its certificate's private key to decrypt it.
+      secrets.push(decryptedSecret);
+    }
     this.#channel = new Channel(
       this.#wire,
-      new StreamCipher('node', this.#openPacket, keys.publicKey, secrets),
+      new StreamCipher('node', this.#openPacket, ownKeys.publicKey, secrets),
       window,
       this.#context.environment,
     );
-    this.#wire.send({ kind: 'accept', stream, window, key: keys.publicKey });
+    this.#wire.send({ kind: 'accept', stream, window, key: ownKeys.publicKey });
     return this.#channel;
   }
 
-  /** Checks the opener's caller key, and decrypts the secret that the opener encrypted for this node's certificate. */
-  async #secretOf(caller: NonNullable<StreamOpen['caller']>, handler: StreamHandler): Promise<Uint8Array> {
+  /** `caller.key` must be the key of the client that gave the order. The opener encrypted `caller.secret` for this node's certificate. */
+  async #checkCallerAndDecryptSecret(
+    caller: NonNullable<StreamOpen['caller']>,
+    handler: StreamHandler,
+  ): Promise<Uint8Array> {
     const { acceptor, environment } = this.#context;
     const { order, name } = this.#openPacket;
-    const expected = await (handler.callerKey
+    const expectedKey = await (handler.callerKey
       ? handler.callerKey(order)
       : acceptor.callerKey(order, this.signal));
-    if (expected !== keyText(caller.key)) {
+    if (expectedKey !== keyText(caller.key)) {
       const text = `only the client that gave the order ${order} may open its ${name} stream: use the same certificate`;
       throw new FuturestoreError('PERMISSION_DENIED', text);
     }

@@ -22,10 +22,16 @@ interface FetchOptions {
 
 export type Fetch = (url: string, init?: Init) => Promise<Response>;
 
+/** Removes the brackets of an IPv6 address: `[::1]` becomes `::1`. */
 export const bareHost = (host: string): string => host.replace(/^\[|\]$/g, '');
 
 export const isLoopback = (host: string): boolean =>
   ['localhost', '::1'].includes(bareHost(host)) || (isIP(host) === 4 && host.startsWith('127.'));
+
+const bodyText = (body: unknown): string | undefined => {
+  if (body instanceof URLSearchParams) return body.toString();
+  return typeof body === 'string' ? body : undefined;
+};
 
 const responseOf = async (answer: IncomingMessage): Promise<Response> => {
   const chunks: Buffer[] = [];
@@ -48,24 +54,25 @@ const responseOf = async (answer: IncomingMessage): Promise<Response> => {
 /** Returns a `fetch` that trusts `ca` (PEM) instead of Node's default CAs, and uses `proxy` for HTTPS requests. */
 export const fetchWith =
   ({ ca, proxy, timeoutMs = 10_000 }: FetchOptions): Fetch =>
-  async (address, { method = 'GET', headers = {}, body, signal: stop } = {}) => {
+  async (address, { method = 'GET', headers = {}, body, signal: callerSignal } = {}) => {
     const url = new URL(address);
     const host = bareHost(url.hostname);
     const timeout = AbortSignal.timeout(timeoutMs);
-    const signal = stop ? AbortSignal.any([stop, timeout]) : timeout;
+    const signal = callerSignal ? AbortSignal.any([callerSignal, timeout]) : timeout;
     const isSecure = url.protocol === 'https:';
     if (!isSecure && !isLoopback(host)) throw new Error(`${url.origin} does not use HTTPS`);
+    // Opens a tunnel if the request needs the proxy. The resulting request options include the CA and the signal.
     const route = await requestRoute(url, { ca, proxy }, signal).catch((error: unknown) => {
-      if (stop?.aborted === true) throw error;
+      if (callerSignal?.aborted === true) throw error;
       throw new Error(`${errorMessage(error)}. If ${url.host} needs no proxy, set use_proxy: false for it`);
     });
-    const text =
-      body instanceof URLSearchParams ? body.toString() : typeof body === 'string' ? body : undefined;
+    const text = bodyText(body);
+    const request = isSecure ? httpsRequest : httpRequest;
     try {
       const answer = await new Promise<IncomingMessage>((resolve, reject) => {
         // Common firewall rules refuse a request without a User-Agent.
         const options = { ...route, method, headers: { 'user-agent': 'futurestore-console', ...headers } };
-        (isSecure ? httpsRequest : httpRequest)(url, options, resolve).on('error', reject).end(text);
+        request(url, options, resolve).on('error', reject).end(text);
       });
       return await responseOf(answer);
     } catch (error) {

@@ -20,6 +20,33 @@ interface ListenOptions {
   readonly files?: string | undefined;
 }
 
+/**
+ * A WebSocket request is either refused with an HTTP status, or accepted by returning a function. The listener calls that function for
+ * the reply to the browser tab's first message.
+ */
+const socketAdmission =
+  (url: string, authenticate: Authenticate): Admission['admitSocket'] =>
+  async (request, socket) => {
+    if (request.headers.origin !== url)
+      return { status: 403, problem: `the console is served only at ${url}` };
+    // The console keeps the person's connection to the cluster open until `lifetime` is aborted.
+    const lifetime = new AbortController();
+    socket.once('close', () => lifetime.abort());
+    try {
+      const person = await authenticate(request, lifetime);
+      const visibleData = person.source();
+      lifetime.signal.addEventListener('abort', () => socket.destroy());
+      // The session token is empty, because a cookie identifies the tab.
+      return () => ({ ok: true, session: '', source: visibleData });
+    } catch (error) {
+      const status = httpErrorOf(error)?.status ?? 500;
+      const needsLogin = status === 401 || status === 403;
+      if (!needsLogin) return { status };
+      // Accept the socket only to send the tab to the login page. If logging in does not help, that page explains why.
+      return () => ({ ok: false, reason: 'You are not logged in.', advice: '', login: '/login' });
+    }
+  };
+
 const loginAdmission = ({ settings: { url }, router, authenticate }: ListenOptions): Admission => ({
   origin: url,
   // The command that the page suggests for restarting its server. The console has none, unlike the local dashboard.
@@ -30,28 +57,10 @@ const loginAdmission = ({ settings: { url }, router, authenticate }: ListenOptio
     isFromOtherSite(request) ? 'the console refuses cross-origin requests' : undefined,
   forbid: (response, problem) => sendProblem(response, new HttpError(403, problem)),
   route: (request, response) => {
-    if (!router.answer(request, response, authenticate))
-      sendProblem(response, new HttpError(404, `there is no such path: open ${url}`));
+    const hasRoute = router.answer(request, response, authenticate);
+    if (!hasRoute) sendProblem(response, new HttpError(404, `there is no such path: open ${url}`));
   },
-  // Returns an HTTP refusal, or the function that answers the tab's first WebSocket message.
-  admitSocket: async (request, socket) => {
-    if (request.headers.origin !== url)
-      return { status: 403, problem: `the console is served only at ${url}` };
-    // The console keeps this person's connection to the cluster until this is aborted. Aborting it also closes the socket.
-    const lifetime = new AbortController();
-    socket.once('close', () => lifetime.abort());
-    try {
-      const source = (await authenticate(request, lifetime)).source();
-      lifetime.signal.addEventListener('abort', () => socket.destroy());
-      // `source` has the data that this person may see. The tab needs no session token, because its cookie identifies it.
-      return () => ({ ok: true, session: '', source });
-    } catch (error) {
-      const { status = 500 } = httpErrorOf(error) ?? {};
-      if (status !== 401 && status !== 403) return { status };
-      // Accept the socket only to send the tab to the login page. If logging in does not help, that page explains why.
-      return () => ({ ok: false, reason: 'You are not logged in.', advice: '', login: '/login' });
-    }
-  },
+  admitSocket: socketAdmission(url, authenticate),
 });
 
 export const listen = async (options: ListenOptions): Promise<Listener> => {

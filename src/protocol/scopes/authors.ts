@@ -28,21 +28,25 @@ export interface Author {
   };
 }
 
-const runOrScheduleKey = /^(plans\/[^/]+\/runs|schedules)\/[^/]+$/;
-const publicationOrRequestKey = /^plans\/[^/]+\/(published|requests\/[^/]+\/[^/]+\/[^/]+)$/;
-
-/** One person's answer to an approval with a rule. The author's roles decide whether it counts. */
-const answerKey = /^plans\/[^/]+\/runs\/[^/]+\/approvals\/[^/]+\/[^/]+\/[^/]+$/;
-
-/** Reruns have the permissions of the settings' author, and follow only inputs that the author of a Puppet run's record may read. */
-const rerunKey = /^(reruns\/settings|nodes\/[^/]+\/runs\/[^/]+)$/;
+const keysWithAuthor: readonly RegExp[] = [
+  /^plans\/[^/]+\/runs\/[^/]+$/,
+  /^schedules\/[^/]+$/,
+  // One person's answer to an approval. The author's roles decide whether the answer is valid.
+  /^plans\/[^/]+\/runs\/[^/]+\/approvals\/[^/]+\/[^/]+\/[^/]+$/,
+  // A published plan, and a request to start it.
+  /^plans\/[^/]+\/published$/,
+  /^plans\/[^/]+\/requests\/[^/]+\/[^/]+\/[^/]+$/,
+  // Reruns have the permissions of the user who wrote their settings.
+  /^reruns\/settings$/,
+  // The record of a Puppet run. Only inputs that its author may read can cause a rerun.
+  /^nodes\/[^/]+\/runs\/[^/]+$/,
+];
 
 /** Whether the store keeps the author of this key's value. */
-export const keepsAuthor = (key: string): boolean =>
-  runOrScheduleKey.test(key) ||
-  answerKey.test(key) ||
-  publicationOrRequestKey.test(key) ||
-  rerunKey.test(key);
+export const keepsAuthor = (key: string): boolean => {
+  for (const pattern of keysWithAuthor) if (pattern.test(key)) return true;
+  return false;
+};
 
 export const encodeAuthor = (author: Author): string => canonicalJson(author);
 
@@ -52,26 +56,35 @@ export const decodeAuthor = (text: string): Author => JSON.parse(text) as Author
 const ownProperty = <T>(values: Readonly<Record<string, T>> = {}, key: string): T | undefined =>
   Object.hasOwn(values, key) ? values[key] : undefined;
 
-/**
- * The author with the variables that these policies define. Lists have only the values that bindings name, because the principal goes
- * into the log with each write of a run.
- */
+type Attributes = NonNullable<Author['attributes']>;
+
+/** A claim with a single value is treated as a list of one. */
+const claimAsList = ({ lists, claims }: Attributes, claim: string): readonly string[] => {
+  const list = ownProperty(lists, claim);
+  if (list !== undefined) return list;
+  const value = ownProperty(claims, claim);
+  return value === undefined ? [] : [value];
+};
+
+/** The author with the variables of these policies. For example, `vars: { team: 'claim:department' }` sets `team` to that claim. */
 export const principalOf = ({ document }: Policies, { realm, name, attributes }: Author): Principal => {
+  if (attributes === undefined) return { realm, name };
   const variables: [string, string][] = [];
   const lists: [string, readonly string[]][] = [];
-  for (const [variable, text] of Object.entries(document.realms[realm]?.vars ?? {})) {
-    const source = parseVariableSource(text);
-    if (attributes === undefined || source === undefined || source.kind === 'name') continue;
+  for (const [variable, sourceText] of Object.entries(document.realms[realm]?.vars ?? {})) {
+    const source = parseVariableSource(sourceText);
+    if (source === undefined || source.kind === 'name') continue;
+    if (source.kind === 'list') {
+      // Keep only the values that a binding tests, because the principal goes into the log with each write of a run.
+      const testedValues = new Set(document.bindings.map(({ where }) => ownProperty(where, variable)));
+      lists.push([variable, claimAsList(attributes, source.name).filter((item) => testedValues.has(item))]);
+      continue;
+    }
     const value =
       source.kind === 'extension'
         ? ownProperty(attributes.extensions, source.oid)
         : ownProperty(attributes.claims, source.name);
-    if (source.kind === 'list') {
-      const boundValues = new Set(document.bindings.map(({ where }) => ownProperty(where, variable)));
-      // A claim with a single value is treated as a list of one.
-      const values = ownProperty(attributes.lists, source.name) ?? (value === undefined ? [] : [value]);
-      lists.push([variable, values.filter((item) => boundValues.has(item))]);
-    } else if (value !== undefined) variables.push([variable, value]);
+    if (value !== undefined) variables.push([variable, value]);
   }
   return {
     realm,
@@ -88,42 +101,53 @@ const noneUnknown: readonly SourceKind[] = [];
 const listsUnknown: readonly SourceKind[] = ['list'];
 const allUnknown: readonly SourceKind[] = ['extension', 'claim', 'list'];
 
-const unrecordedKindsOf = ({ attributes }: Author): readonly SourceKind[] => {
+/** The kinds of attributes that were not recorded for this author, because an older server accepted the write. */
+const unknownKindsOf = ({ attributes }: Author): readonly SourceKind[] => {
   if (attributes === undefined) return allUnknown;
   return attributes.lists === undefined ? listsUnknown : noneUnknown;
 };
 
-const isOfKind = (source: string, kinds: readonly SourceKind[]): boolean =>
-  kinds.includes(parseVariableSource(source)?.kind ?? 'name');
+const isOfKind = (sourceText: string, kinds: readonly SourceKind[]): boolean => {
+  const source = parseVariableSource(sourceText);
+  return source !== undefined && kinds.includes(source.kind);
+};
 
 /** Whether the author's realm has a variable whose value was not recorded. */
 export const hasUnknownVariables = ({ document }: Policies, author: Author): boolean =>
   Object.values(document.realms[author.realm]?.vars ?? {}).some((source) =>
-    isOfKind(source, unrecordedKindsOf(author)),
+    isOfKind(source, unknownKindsOf(author)),
   );
 
 /** What the author may do. A binding that depends on an unknown attribute allows nothing, but its denies apply. */
-export const scopeOf = (policies: Policies, author: Author): Scope =>
-  (hasUnknownVariables(policies, author)
-    ? cautiousPoliciesFor(policies, unrecordedKindsOf(author))
-    : policies
-  ).scopeFor(principalOf(policies, author));
+export const scopeOf = (policies: Policies, author: Author): Scope => {
+  const effectivePolicies = hasUnknownVariables(policies, author)
+    ? compileWithPossibleDenies(policies, unknownKindsOf(author))
+    : policies;
+  return effectivePolicies.scopeFor(principalOf(policies, author));
+};
 
-const cautiousPolicies = new WeakMap<Policies, Map<readonly SourceKind[], Policies>>();
+const possibleDeniesCache = new WeakMap<Policies, Map<readonly SourceKind[], Policies>>();
 
-/** The policies with the denies that unknown attributes might select. Compiled once for each set of unknown kinds. */
-const cautiousPoliciesFor = (policies: Policies, unrecordedKinds: readonly SourceKind[]): Policies => {
-  const cache = cautiousPolicies.get(policies) ?? new Map<readonly SourceKind[], Policies>();
-  const compiled =
-    cache.get(unrecordedKinds) ?? compilePolicies(withPossibleDenies(policies.document, unrecordedKinds));
-  cautiousPolicies.set(policies, cache.set(unrecordedKinds, compiled));
+const compileWithPossibleDenies = (policies: Policies, unknownKinds: readonly SourceKind[]): Policies => {
+  const byKinds = possibleDeniesCache.get(policies) ?? new Map<readonly SourceKind[], Policies>();
+  const cached = byKinds.get(unknownKinds);
+  if (cached !== undefined) return cached;
+  const compiled = compilePolicies(withPossibleDenies(policies.document, unknownKinds));
+  byKinds.set(unknownKinds, compiled);
+  possibleDeniesCache.set(policies, byKinds);
   return compiled;
 };
 
-/** Adds, for each binding that depends on an unknown attribute, one that has only its denies and lacks that condition. */
+/**
+ * A binding that tests an unknown attribute never matches, so the author would escape its denies. This adds a copy of each such binding,
+ * without that test and with only the deny rules. For example, if `group` is unknown:
+ *
+ *     binding:  { where: { site: 'eu', group: 'interns' }, policies: ['limited'] }
+ *     copy:     { where: { site: 'eu' }, policies: ['limited-denies'] }
+ */
 const withPossibleDenies = (
   document: PolicyDocument,
-  unrecordedKinds: readonly SourceKind[],
+  unknownKinds: readonly SourceKind[],
 ): PolicyDocument => {
   const policies = { ...document.policies };
   const addDeniesOnlyPolicy = (policy: string): string => {
@@ -133,17 +157,23 @@ const withPossibleDenies = (
     policies[name] = (document.policies[policy] ?? []).filter(({ deny }) => deny !== undefined);
     return name;
   };
-  const added = document.bindings.flatMap(({ where = {}, ...binding }) =>
-    Object.entries(document.realms).flatMap(([realm, { vars = {} }]): readonly BindingDocument[] => {
-      const conditions = Object.entries(where);
+  const copies: BindingDocument[] = [];
+  for (const { where = {}, ...binding } of document.bindings) {
+    const conditions = Object.entries(where);
+    // Each realm gets its own copy, because realms can take the same variable from different attributes.
+    for (const [realm, { vars = {} }] of Object.entries(document.realms)) {
+      if (binding.realm !== undefined && binding.realm !== realm) continue;
       // A binding never applies in a realm that lacks one of its variables.
-      if ((binding.realm ?? realm) !== realm || conditions.some(([name]) => !Object.hasOwn(vars, name)))
-        return [];
-      const knownConditions = conditions.filter(([name]) => !isOfKind(vars[name] ?? '', unrecordedKinds));
-      if (knownConditions.length === conditions.length) return [];
-      const rest = knownConditions.length > 0 && { where: Object.fromEntries(knownConditions) };
-      return [{ ...binding, realm, ...rest, policies: binding.policies.map(addDeniesOnlyPolicy) }];
-    }),
-  );
-  return { ...document, policies, bindings: [...document.bindings, ...added] };
+      if (conditions.some(([variable]) => !Object.hasOwn(vars, variable))) continue;
+      const knownConditions = conditions.filter(
+        ([variable]) => !isOfKind(vars[variable] ?? '', unknownKinds),
+      );
+      if (knownConditions.length === conditions.length) continue;
+      const copy = { ...binding, realm, policies: binding.policies.map(addDeniesOnlyPolicy) };
+      copies.push(
+        knownConditions.length === 0 ? copy : { ...copy, where: Object.fromEntries(knownConditions) },
+      );
+    }
+  }
+  return { ...document, policies, bindings: [...document.bindings, ...copies] };
 };

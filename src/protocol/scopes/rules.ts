@@ -41,10 +41,10 @@ export function compileRules(
         `${place}.sensitive`,
         'must be omitted: it applies only to a rule that allows get, await or subscribe',
       );
-    const bodies =
-      (rule.start ?? rule.follow) === undefined
-        ? [compileRule(place, rule, variables, report)]
-        : compileStartRule(place, rule, report);
+    const namesPublishedPlans = (rule.start ?? rule.follow) !== undefined;
+    const bodies = namesPublishedPlans
+      ? compileStartRule(place, rule, report)
+      : [compileRule(place, rule, variables, report)];
     return bodies.map((body) => ({ policy, index, ...body }));
   });
 }
@@ -64,8 +64,8 @@ function compileRule(
     effect,
     ...verbs,
     patterns: compilePatterns(place, rule, verbs, variables, report),
-    valueBytesMax: compileAllowMax(place, effect, rule, valueMax, report),
-    ttlMaxMs: compileAllowMax(place, effect, rule, ttlMax, report),
+    valueBytesMax: compileMaximumSetting(place, effect, rule, valueMax, report),
+    ttlMaxMs: compileMaximumSetting(place, effect, rule, ttlMax, report),
     limits: {},
     excludesSensitive: rule.sensitive === false,
   };
@@ -97,11 +97,12 @@ function compilePatterns(
   variables: ReadonlySet<string>,
   report: ReportPolicyProblem,
 ): readonly Pattern[] {
-  const texts = on === undefined ? [] : typeof on === 'string' ? [on] : on;
-  const aboutKeys = verbs.keyVerbs.size > 0;
-  if (texts.length === 0 && aboutKeys)
+  const texts = typeof on === 'string' ? [on] : (on ?? []);
+  const hasKeyVerbs = verbs.keyVerbs.size > 0;
+  const hasOnlyClusterVerbs = !hasKeyVerbs && verbs.clusterVerbs.size > 0;
+  if (texts.length === 0 && hasKeyVerbs)
     report(`${place}.on`, 'is missing: specify a key pattern, or ** for all keys');
-  if (on !== undefined && !aboutKeys && verbs.clusterVerbs.size > 0) {
+  if (on !== undefined && hasOnlyClusterVerbs) {
     report(`${place}.on`, 'must be omitted: all verbs of the rule apply to the cluster, not to keys');
   }
   const patterns: Pattern[] = [];
@@ -122,33 +123,33 @@ function compilePatterns(
   return patterns;
 }
 
-/** A setting of an allow that limits the values it permits: their size or their TTL. */
-interface AllowMax {
+/** A setting of an `allow` rule that limits the values it permits: their size or their TTL. */
+interface MaximumSetting {
   readonly setting: 'value_max' | 'ttl_max';
   readonly parse: (text: string) => number | undefined;
   readonly problemInDeny: string;
   readonly problemIfInvalid: string;
 }
 
-const valueMax: AllowMax = {
+const valueMax: MaximumSetting = {
   setting: 'value_max',
   parse: parseSize,
   problemInDeny: 'must be omitted: a deny rule applies to values of any size',
   problemIfInvalid: 'is not a size: use a whole number with B, KiB or MiB, as in 64KiB',
 };
 
-const ttlMax: AllowMax = {
+const ttlMax: MaximumSetting = {
   setting: 'ttl_max',
   parse: millisecondsIn,
   problemInDeny: 'must be omitted: a deny rule applies to values with any TTL',
   problemIfInvalid: 'is not a duration: use a whole number with ms, s, m, h or d, as in 30d',
 };
 
-function compileAllowMax(
+function compileMaximumSetting(
   place: string,
   effect: Effect,
   rule: RuleDocument,
-  { setting, parse, problemInDeny, problemIfInvalid }: AllowMax,
+  { setting, parse, problemInDeny, problemIfInvalid }: MaximumSetting,
   report: ReportPolicyProblem,
 ): number {
   const text = rule[setting];
@@ -178,14 +179,14 @@ function compileLimitRule(place: string, rule: RuleDocument, report: ReportPolic
   };
 }
 
-/** Each is [name in the document, name in `ScopeLimits`, lowest value]. With 0 of the last three, a principal could do nothing at all. */
+/** `setting` is the name in the document, and `field` that in `ScopeLimits`. `min` is 1 where 0 would lock the principal out. */
 const countLimits = [
-  ['pending', 'pending', 0],
-  ['keys', 'keys', 0],
-  ['subscriptions', 'subscriptions', 0],
-  ['requests_in_flight', 'requestsInFlight', 1],
-  ['requests_per_second', 'requestsPerSecond', 1],
-  ['connections', 'connections', 1],
+  { setting: 'pending', field: 'pending', min: 0 },
+  { setting: 'keys', field: 'keys', min: 0 },
+  { setting: 'subscriptions', field: 'subscriptions', min: 0 },
+  { setting: 'requests_in_flight', field: 'requestsInFlight', min: 1 },
+  { setting: 'requests_per_second', field: 'requestsPerSecond', min: 1 },
+  { setting: 'connections', field: 'connections', min: 1 },
 ] as const;
 
 /** Far more than any server can hold. A larger number is probably a typing error. */
@@ -198,11 +199,11 @@ function compileLimits(
 ): Partial<ScopeLimits> {
   const limits: { -readonly [Name in keyof ScopeLimits]?: number } = {};
   if (Object.keys(limit).length === 0) report(place, 'is empty: set at least one limit');
-  for (const [setting, name, least] of countLimits) {
+  for (const { setting, field, min } of countLimits) {
     const count = limit[setting];
     if (count === undefined) continue;
-    if (Number.isInteger(count) && count >= least && count <= countMax) limits[name] = count;
-    else report(`${place}.${setting}`, `${count} is not a whole number from ${least} to ${countMax}`);
+    if (Number.isInteger(count) && count >= min && count <= countMax) limits[field] = count;
+    else report(`${place}.${setting}`, `${count} is not a whole number from ${min} to ${countMax}`);
   }
   if (limit.stored !== undefined) {
     const bytes = parseSize(limit.stored);

@@ -1,35 +1,41 @@
 import type { Pattern } from './patterns.ts';
 
+/** No value, one value, or a set of several. Most nodes have one value, and storing it without a set saves 150 bytes a node. */
+type Values<T> = undefined | T | Set<T>;
+
 interface Node<T> {
   literals: Map<string, Node<T>> | undefined;
   /** The child for a `*` segment. */
-  one: Node<T> | undefined;
+  starChild: Node<T> | undefined;
   /** The values of patterns that end at this node. */
-  here: T | Set<T> | undefined;
+  exactValues: Values<T>;
   /** The values of patterns that end with `**` after this node. */
-  rest: T | Set<T> | undefined;
+  restValues: Values<T>;
 }
 
 const makeNode = <T>(): Node<T> => ({
   literals: undefined,
-  one: undefined,
-  here: undefined,
-  rest: undefined,
+  starChild: undefined,
+  exactValues: undefined,
+  restValues: undefined,
 });
 
 const isEmpty = <T>(node: Node<T>): boolean =>
-  node.literals === undefined && node.one === undefined && node.here === undefined && node.rest === undefined;
+  node.literals === undefined &&
+  node.starChild === undefined &&
+  node.exactValues === undefined &&
+  node.restValues === undefined;
 
-/** Most nodes have one value. It is stored without a set, which saves 150 bytes a node. */
-const added = <T>(values: T | Set<T> | undefined, value: T): T | Set<T> => {
+const addValue = <T>(values: Values<T>, value: T): T | Set<T> => {
   if (values === undefined) return value;
   return values instanceof Set ? values.add(value) : new Set([values, value]);
 };
 
-const has = <T>(values: T | Set<T> | undefined, value: T): boolean =>
+const has = <T>(values: Values<T>, value: T): boolean =>
   values instanceof Set ? values.has(value) : values === value;
 
-const removed = <T>(values: T | Set<T> | undefined, value: T): T | Set<T> | undefined => {
+/** Returns the remaining values. The caller has checked that `value` is among `values`. */
+const removeValue = <T>(values: Values<T>, value: T): Values<T> => {
   if (!(values instanceof Set)) return undefined;
   values.delete(value);
   if (values.size > 1) return values;
@@ -72,12 +78,12 @@ export class SegmentTrie<T> {
           break;
         }
         case 'one':
-          node.one ??= makeNode();
-          node = node.one;
+          node.starChild ??= makeNode();
+          node = node.starChild;
           break;
         case 'rest':
-          if (has(node.rest, value)) return false;
-          node.rest = added(node.rest, value);
+          if (has(node.restValues, value)) return false;
+          node.restValues = addValue(node.restValues, value);
           this.#size += 1;
           return true;
         case 'variable':
@@ -86,8 +92,8 @@ export class SegmentTrie<T> {
           );
       }
     }
-    if (has(node.here, value)) return false;
-    node.here = added(node.here, value);
+    if (has(node.exactValues, value)) return false;
+    node.exactValues = addValue(node.exactValues, value);
     this.#size += 1;
     return true;
   }
@@ -102,8 +108,8 @@ export class SegmentTrie<T> {
   #remove(node: Node<T>, pattern: Pattern, index: number, value: T): boolean {
     const segment = pattern.segments[index];
     if (segment === undefined) {
-      if (!has(node.here, value)) return false;
-      node.here = removed(node.here, value);
+      if (!has(node.exactValues, value)) return false;
+      node.exactValues = removeValue(node.exactValues, value);
       return true;
     }
     switch (segment.kind) {
@@ -115,13 +121,14 @@ export class SegmentTrie<T> {
         return true;
       }
       case 'one': {
-        if (node.one === undefined || !this.#remove(node.one, pattern, index + 1, value)) return false;
-        if (isEmpty(node.one)) node.one = undefined;
+        if (node.starChild === undefined || !this.#remove(node.starChild, pattern, index + 1, value))
+          return false;
+        if (isEmpty(node.starChild)) node.starChild = undefined;
         return true;
       }
       case 'rest': {
-        if (!has(node.rest, value)) return false;
-        node.rest = removed(node.rest, value);
+        if (!has(node.restValues, value)) return false;
+        node.restValues = removeValue(node.restValues, value);
         return true;
       }
       case 'variable':
@@ -139,17 +146,19 @@ export class SegmentTrie<T> {
     this.#match(this.#root, key, 0, visit);
   }
 
-  #match(node: Node<T>, key: string, at: number, visit: (value: T) => void): void {
-    if (at > key.length) {
-      if (node.here !== undefined) visitAll(node.here, visit);
+  /** `start` is the offset of the key's next segment. After the last segment, it is `key.length + 1`. */
+  #match(node: Node<T>, key: string, start: number, visit: (value: T) => void): void {
+    if (start > key.length) {
+      if (node.exactValues !== undefined) visitAll(node.exactValues, visit);
       return;
     }
-    if (node.rest !== undefined) visitAll(node.rest, visit);
-    if (node.literals === undefined && node.one === undefined) return;
-    const slashAt = key.indexOf('/', at);
+    // At least one segment is left, which is all that `**` requires.
+    if (node.restValues !== undefined) visitAll(node.restValues, visit);
+    if (node.literals === undefined && node.starChild === undefined) return;
+    const slashAt = key.indexOf('/', start);
     const end = slashAt < 0 ? key.length : slashAt;
-    const next = node.literals?.get(key.slice(at, end));
+    const next = node.literals?.get(key.slice(start, end));
     if (next !== undefined) this.#match(next, key, end + 1, visit);
-    if (node.one !== undefined) this.#match(node.one, key, end + 1, visit);
+    if (node.starChild !== undefined) this.#match(node.starChild, key, end + 1, visit);
   }
 }

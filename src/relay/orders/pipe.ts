@@ -24,12 +24,10 @@ export const fifos = { stdin: 'input', stdout: 'said', stderr: 'errors' } as con
 /** Creates the FIFOs that a command needs. Starting `mkfifo` is most of the cost, so one call makes them all. */
 export const makeFifos = (directory: string, command: Command, hasStreamedInput = false): void => {
   // Only a command whose result includes its output has a separate stdout. Others write both streams to one pipe.
-  const sharesOnePipe = command.tells === undefined;
-  const names = [
-    fifos.stderr,
-    ...(sharesOnePipe ? [] : [fifos.stdout]),
-    ...(hasStreamedInput ? [fifos.stdin] : []),
-  ];
+  const hasSeparateStdout = command.tells !== undefined;
+  const names: string[] = [fifos.stderr];
+  if (hasSeparateStdout) names.push(fifos.stdout);
+  if (hasStreamedInput) names.push(fifos.stdin);
   execFileSync('mkfifo', ['-m', '600', ...names.map((name) => join(directory, name))], {
     env: { PATH: systemPath() },
     stdio: ['ignore', 'ignore', 'pipe'],
@@ -41,7 +39,9 @@ export class Pipe {
   readonly writeDescriptor: number;
   readonly #path: string;
   readonly #readEnd: Socket;
+  /** Aborted when the last writer has closed the pipe, or reading has failed. */
   readonly #ended = new AbortController();
+  /** Resolves when `onData` has processed the last chunk, and reading has resumed. */
   #pendingDelivery: Promise<unknown> | undefined;
   #isQuiet = false;
 
@@ -49,9 +49,9 @@ export class Pipe {
   constructor(path: string, onData: (bytes: Uint8Array) => Promise<void> | void) {
     this.#path = path;
     // The read end comes first, because opening a FIFO for writing blocks until it has a reader.
-    const output = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const readDescriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     this.writeDescriptor = openSync(path, constants.O_WRONLY);
-    this.#readEnd = new Socket({ fd: output, readable: true, writable: false });
+    this.#readEnd = new Socket({ fd: readDescriptor, readable: true, writable: false });
     this.#readEnd.on('data', (bytes) => {
       this.#isQuiet = false;
       this.#pendingDelivery = onData(bytes)?.then(() => this.#readEnd.resume());
@@ -69,27 +69,29 @@ export class Pipe {
   /** Reads the remaining output after the program has exited. Later output of its background processes is discarded. */
   async close(): Promise<void> {
     const { signal } = this.#ended;
-    for (let waitedMs = 0; !signal.aborted && !this.#isQuiet && waitedMs < drainMsMax; waitedMs += quietMs) {
+    for (let waitedMs = 0; waitedMs < drainMsMax; waitedMs += quietMs) {
+      if (signal.aborted || this.#isQuiet) break;
       // Any data that arrives during the sleep resets this.
       this.#isQuiet = true;
       await this.#pendingDelivery;
       await sleep(quietMs, undefined, { signal }).catch(() => undefined);
     }
-    if (!signal.aborted) this.#leaveOpen();
+    const hasWritersLeft = !signal.aborted;
+    if (hasWritersLeft) this.#discardFurtherOutput();
     this.#readEnd.destroy();
     // A state directory that was restored from a copy may lack the FIFO.
     rmSync(this.#path, { force: true });
   }
 
   /** Hands the read end to a detached `cat`. Otherwise a daemon that the program started would get SIGPIPE when it prints. */
-  #leaveOpen(): void {
+  #discardFurtherOutput(): void {
     // A temporary read-write descriptor keeps the next open from blocking. `cat` exits when the last writer closes the pipe.
     const readWrite = openSync(this.#path, constants.O_RDWR);
-    const output = openSync(this.#path, constants.O_RDONLY);
+    const readDescriptor = openSync(this.#path, constants.O_RDONLY);
     closeSync(readWrite);
-    spawn('cat', { detached: true, stdio: [output, 'ignore', 'ignore'] })
+    spawn('cat', { detached: true, stdio: [readDescriptor, 'ignore', 'ignore'] })
       .on('error', () => undefined)
       .unref();
-    closeSync(output);
+    closeSync(readDescriptor);
   }
 }

@@ -22,22 +22,24 @@ const completedExitCodes: ReadonlySet<number | null> = new Set([0, 2, 4, 6]);
 
 export const puppetOutcome = (finishedRun: FinishedPuppetRun): CommandOutcome => {
   const { ordered, exitCode, output } = finishedRun;
-  const isCompleted = !ordered.exitCodeTells || completedExitCodes.has(exitCode);
-  const skipped = isCompleted ? undefined : skipReason(output);
-  if (skipped !== undefined) return { outcome: 'skipped', cause: skipped };
+  const hasExitedEarly = ordered.exitCodeTells && !completedExitCodes.has(exitCode);
+  if (hasExitedEarly) {
+    const cause = skipReason(output);
+    if (cause !== undefined) return { outcome: 'skipped', cause };
+  }
   const report = finishedRun.report === undefined ? undefined : readReport(finishedRun.report);
   if (report === undefined) return withoutReport(finishedRun);
-  const status = isCompleted ? report.status : 'failed';
+  const status = hasExitedEarly ? 'failed' : report.status;
   return reportOutcome({ ...report, status, errors: puppetErrorsIn(output) }, ordered);
 };
 
-/** Why the agent did not start its run. */
+/** Why the agent did not start its run: it is disabled, or another run holds the lock. Undefined if the output shows neither. */
 const skipReason = (output: string): string | undefined => {
   const message = /administratively disabled \(Reason: '([^]*?)'\);$/m.exec(output)?.[1];
   if (message !== undefined) return disabled(message);
-  const hasWaited = output.includes('Another puppet instance is already running');
-  // An agent that got the lock after its wait then prints its environment.
-  return hasWaited && !output.includes('Using environment') ? puppetBusyCause : undefined;
+  const hasWaitedForLock = output.includes('Another puppet instance is already running');
+  const hasStartedRun = output.includes('Using environment');
+  return hasWaitedForLock && !hasStartedRun ? puppetBusyCause : undefined;
 };
 
 /** The cause for a node on which `puppet agent --disable MESSAGE` was run. */

@@ -1,12 +1,9 @@
 /**
- * One local program's use of a turn, a named semaphore that the orchestrator grants to a few nodes at a time. A loop reconciles the store
- * with what the program requested, until the program is done with the turn.
+ * One local program's use of a turn, a named semaphore that the orchestrator grants to a few nodes at a time. The program queues for the
+ * turn, holds it while it works, and then releases it. If the work fails, the node keeps the turn, which blocks other nodes.
  *
- * The program is the turn's holder. Its intent is what it needs now, such as to queue, hold or leave. Its ending is how it has asked to
- * finish: by releasing the turn, keeping it after a failure (which blocks other nodes), or leaving without having worked.
- * An attempt is one numbered iteration of the loop.
- *
- * A `view` is a snapshot of the turn's futures for this node, of which `granted` is resolved while the node has the turn.
+ * `Holder.run` loops until the program is done with the turn. Each iteration, called an attempt, reads the node's futures for the turn
+ * (`NodeTurn`), compares them with what the program needs now (`TurnIntent`), and writes the difference to the store.
  */
 import { strict as assert } from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
@@ -62,7 +59,7 @@ export interface HolderRecord {
   readonly grant?: TurnGrant;
   /** The descendants of `processes`, as last seen. */
   readonly descendants?: readonly Descendant[];
-  /** With `processes.untilReboot`, the ending takes effect after the next boot. */
+  /** How the program has asked to finish: release the turn, keep it after a failure, or leave without having worked. */
   readonly ending?: TurnEnding;
 }
 
@@ -72,11 +69,13 @@ export interface HolderDependencies {
   readonly uplink: Pick<Uplink, 'changed' | 'session' | 'client'>;
   /** Resolves to this node's name, once the relay is connected. */
   readonly node: () => Promise<string>;
+  /** Converts between this machine's process ids and their stored form, `TurnProcesses`. */
   readonly processes: LocalProcesses;
   readonly host: ProcessTable;
   readonly runningOrders: () => Promise<readonly RunningOrder[]>;
   /** Writes the record to disk, without waiting. */
   readonly persist: (record: HolderRecord) => void;
+  /** Whether the holder that the store names is still running. */
   readonly isRunning: IsRunning;
   readonly isOpen: (lifeline: string) => boolean;
   readonly timers: Timers;
@@ -88,6 +87,13 @@ export interface HolderDependencies {
 export type Attempt = { readonly number: number } & (
   { readonly outcome: TurnOutcome; readonly why?: string } | { readonly error: unknown }
 );
+
+/** The local state at the start of an attempt. If it changes, the next attempt starts early. */
+interface AttemptInputs {
+  readonly session: Uplink['session'];
+  readonly intentKind: TurnIntent['kind'];
+  readonly processIds: readonly string[];
+}
 
 /** How soon the exit of a program is noticed. */
 const pollMs = 1000;
@@ -113,7 +119,7 @@ export class Holder {
   #attemptsStarted = 0;
   /** The number of the attempt that `wake` last asked for. The loop does not finish before it. */
   #requestedAttempt = 0;
-  /** False as long as the store certainly has nothing of this holder. */
+  /** Whether a write for this holder may have reached the store, and would need cleaning up. */
   #mayBeStored: boolean;
   /** The record is from disk, and has not been compared with the store yet. */
   #needsRestoreFromStore: boolean;
@@ -137,186 +143,77 @@ export class Holder {
     return this.#requestedAttempt;
   }
 
-  /** The program's own processes, and the descendants that have outlived them. */
-  get #processesWithOrphans(): TurnProcesses {
-    const { processes, descendants = [] } = this.record;
-    const { processes: localProcesses, host } = this.#dependencies;
-    const exited = localProcesses.idsOf(processes).filter((root) => !host.isAlive(root));
-    const orphans = descendants.filter(
-      (descendant) => exited.some(({ pid }) => pid === descendant.root) && host.isAlive(descendant),
-    );
-    return {
-      ...processes,
-      ids: [...localProcesses.recordOf(orphans).ids, ...processes.ids].slice(0, storedProcessesMax),
-    };
-  }
+  // ---- the loop ----
 
-  #update(change: Partial<HolderRecord>): void {
-    assert(!this.isDone, `holder ${this.record.id} has finished, and its record would be written again`);
-    const record = { ...this.record, ...change };
-    if (!isDeepStrictEqual(record, this.record)) this.#dependencies.persist(record);
-    this.record = record;
-  }
-
-  #trackDescendants(): void {
-    const { processes, descendants = [], grant, ending } = this.record;
-    const { processes: localProcesses, host, stopping } = this.#dependencies;
-    if (grant === undefined || ending !== undefined || stopping.aborted) return;
-    this.#update({ descendants: trackDescendants(localProcesses.idsOf(processes), descendants, host) });
-  }
-
-  /**
-   * If the store shows that this holder has started its work, copies the grant and the processes into the record. A record from a restored
-   * state directory can predate that start, and acting on it would release a turn that is in use.
-   */
-  #restoreFromStore(view: NodeTurn): void {
-    this.#needsRestoreFromStore = false;
-    const stored = holderOf(view);
-    const { id, grant, ending, processes } = this.record;
-    if (
-      stored?.id !== id ||
-      stored.phase !== 'started' ||
-      view.granted?.state !== 'resolved' ||
-      ending !== undefined
-    )
-      return;
-    const ids = [...new Set([...processes.ids, ...(stored.processes?.ids ?? [])])];
-    this.#update({
-      grant: grant ?? grantOf(view, stored),
-      ...(stored.processes?.scope === processes.scope && { processes: { ...stored.processes, ids } }),
-    });
-  }
-
-  /** Decides what to do next, given the store's state. `advanceTurn` calls it, and performs the resulting writes. */
-  async #nextStep(view: NodeTurn): Promise<TurnStep> {
-    const { store, host, processes: localProcesses, isRunning, runningOrders } = this.#dependencies;
-    if (this.#needsRestoreFromStore) this.#restoreFromStore(view);
-    const pids = localProcesses.idsOf(this.record.processes).map(({ pid }) => pid);
-    // Before it takes over a turn that the node kept after a failure, the program must wait for ended orders that are still running.
-    const leftovers = mayTakeOver(view, this.record, this.#intent)
-      ? await leftoverOrders(await runningOrders(), pids, store, host)
-      : [];
-    // Read last, because the program may have exited while no server answered.
-    const intent = this.#intent;
-    const step = turnStep(
-      view,
-      { ...this.record, processes: this.#processesWithOrphans },
-      intent,
-      isRunning,
-      leftovers,
-    );
-    assert(
-      step.kind !== 'held' || (view.granted?.state === 'resolved' && holderOf(view)?.id === this.record.id),
-      `${this.record.id} would work in turn ${view.turn} without holding it`,
-    );
-    return step;
-  }
-
-  /** A requested ending comes first. Otherwise the intent follows from whether the program is alive, and has been granted the turn. */
-  get #intent(): TurnIntent {
-    const { ending, grant, processes, lifeline } = this.record;
-    const { processes: localProcesses, isOpen } = this.#dependencies;
-    if (ending !== undefined)
-      return processes.untilReboot === true && localProcesses.areOfThisBoot(processes)
-        ? { kind: 'hold' }
-        : ending;
-    const isAlive =
-      this.waitingRequests > 0 ||
-      (lifeline !== undefined && isOpen(lifeline)) ||
-      localProcesses.areRunning(this.#processesWithOrphans) === true;
-    // A program that dies during its work has failed, so the node keeps the turn. `lingers`: some of that work may still be running.
-    if (grant !== undefined)
-      return isAlive ? { kind: 'hold' } : { kind: 'keep', rejection: holderExitedRejection, lingers: true };
-    if (!isAlive) return { kind: 'leave' };
-    // Both stay in the queue, but only `start` uses the grant when it arrives.
-    return { kind: this.waitingRequests > 0 ? 'start' : 'queue' };
-  }
-
-  /** Resolves when the program is done with the turn, or the relay stops. `onDone` is called before anyone else learns of the end. */
+  /** Resolves when the program is done with the turn, or the relay stops. `onDone` is called before `changed` reports the last attempt. */
   async run(onDone: () => void): Promise<void> {
     // A separate timer, so that tracking continues while an attempt waits for the servers.
-    const stopTracking = this.#dependencies.timers.every(
-      pollMs,
-      () => this.isDone || this.#trackDescendants(),
-    );
-    await this.#reconcile(onDone).finally(stopTracking);
+    const stopTracking = this.#dependencies.timers.every(pollMs, () => {
+      if (!this.isDone) this.#trackDescendants();
+    });
+    await this.#attemptUntilDone(onDone).finally(stopTracking);
   }
 
-  async #reconcile(onDone: () => void): Promise<void> {
-    const { stopping } = this.#dependencies;
+  async #attemptUntilDone(onDone: () => void): Promise<void> {
+    const { stopping, uplink } = this.#dependencies;
     while (!stopping.aborted) {
       this.#attemptsStarted += 1;
-      // A change to any of these three values triggers the next attempt early.
-      const { session } = this.#dependencies.uplink;
-      const { kind } = this.#intent;
-      const { ids } = this.#processesWithOrphans;
+      const inputs: AttemptInputs = {
+        session: uplink.session,
+        intentKind: this.#currentIntent().kind,
+        processIds: this.#processesWithOrphans().ids,
+      };
       const attempt = await this.#attempt(this.#attemptsStarted);
       if (stopping.aborted) return;
       this.lastAttempt = attempt;
-      this.isDone = this.#requestedAttempt <= attempt.number && this.#isFinalAttempt(attempt);
+      this.isDone = this.#isFinalAttempt(attempt);
       if (this.isDone) onDone();
       this.changed.notify();
       if (this.isDone) return;
-      await this.#waitForNextAttempt(
-        attempt,
-        () =>
-          this.#intent.kind !== kind ||
-          this.#dependencies.uplink.session !== session ||
-          !isDeepStrictEqual(this.#processesWithOrphans.ids, ids),
-      );
+      await this.#waitForNextAttempt(attempt, inputs);
     }
   }
 
-  /** The holder has ended, or has failed permanently with nothing in the store to clean up. */
+  #wasWokenSince(attempt: Attempt): boolean {
+    return this.#requestedAttempt > attempt.number;
+  }
+
   #isFinalAttempt(attempt: Attempt): boolean {
+    if (this.#wasWokenSince(attempt)) return false;
     if ('outcome' in attempt) return attempt.outcome.kind === 'ended';
-    return !this.#mayBeStored && !isTransient(attempt.error);
+    const needsRetry = this.#mayBeStored || isTransient(attempt.error);
+    return !needsRetry;
   }
 
-  async #attempt(number: number): Promise<Attempt> {
-    const { store, timers, logger, stopping } = this.#dependencies;
-    const { turn } = this.record;
-    // Any write may have reached the store, unless it was refused permanently.
-    const batch: TurnStore['batch'] = async (operations) => {
-      const wasStored = this.#mayBeStored;
-      this.#mayBeStored = true;
-      await store.batch(operations).catch((error: unknown) => {
-        if (!isTransient(error)) this.#mayBeStored = wasStored;
-        throw error;
-      });
-    };
-    try {
-      const name = { node: await this.#dependencies.node(), turn };
-      const outcome = await advanceTurn({ ...store, batch }, name, (view) => this.#nextStep(view));
-      if (outcome.kind !== 'queued') return { number, outcome };
-      this.#queuedSinceMs ??= timers.monotonicMs();
-      const isNew = timers.monotonicMs() - this.#queuedSinceMs < explainedWithinMs;
-      return { number, outcome, why: await whyQueued(store, name, isNew) };
-    } catch (error) {
-      if (!isTransient(error) && !stopping.aborted)
-        logger.warn({ turn, err: error }, 'failed to update a turn');
-      return { number, error };
-    }
-  }
-
-  /** Waits until the next attempt is due: after a delay, a call of `wake`, a change, or the settling of the grant. */
-  async #waitForNextAttempt(attempt: Attempt, hasChanged: () => boolean): Promise<void> {
+  /** Waits for the first of these: the delay passes, the grant is settled, `wake` is called, the inputs change, or the relay stops. */
+  async #waitForNextAttempt(attempt: Attempt, inputs: AttemptInputs): Promise<void> {
     const { timers, uplink, stopping } = this.#dependencies;
     const waitOver = new AbortController();
-    const cancels = [
-      timers.after(delayMsAfter(attempt), () => waitOver.abort()),
-      timers.every(pollMs, () => this.#woken.notify()),
-    ];
+    const cancelDelay = timers.after(delayMsAfter(attempt), () => waitOver.abort());
+    // The exit of a process causes no event, so the inputs are polled.
+    const cancelPolling = timers.every(pollMs, () => this.#woken.notify());
     const signal = AbortSignal.any([waitOver.signal, stopping]);
-    if ('outcome' in attempt && attempt.outcome.kind === 'queued')
-      void this.#waitForGrant(attempt.outcome.generation, signal).then(
-        (isSettled) => isSettled && waitOver.abort(),
-      );
-    const isDue = (): true | undefined =>
-      this.#requestedAttempt > attempt.number || hasChanged() || undefined;
-    await until([this.#woken, uplink.changed], isDue, signal).catch(() => undefined);
+    if ('outcome' in attempt && attempt.outcome.kind === 'queued') {
+      const endWaitIfSettled = (isSettled: boolean): void => {
+        if (isSettled) waitOver.abort();
+      };
+      void this.#waitForGrant(attempt.outcome.generation, signal).then(endWaitIfSettled);
+    }
+    // `until` calls this after each notification, until it returns a value. It rejects when the signal is aborted.
+    const poll = (): 'due' | undefined =>
+      this.#wasWokenSince(attempt) || this.#haveInputsChanged(inputs) ? 'due' : undefined;
+    await until([this.#woken, uplink.changed], poll, signal).catch(() => undefined);
     waitOver.abort();
-    for (const cancel of cancels) cancel();
+    cancelDelay();
+    cancelPolling();
+  }
+
+  #haveInputsChanged({ intentKind, session, processIds }: AttemptInputs): boolean {
+    return (
+      this.#currentIntent().kind !== intentKind ||
+      this.#dependencies.uplink.session !== session ||
+      !isDeepStrictEqual(this.#processesWithOrphans().ids, processIds)
+    );
   }
 
   /** Waits until the grant is settled. False if the wait has ended for another reason. */
@@ -329,7 +226,142 @@ export class Holder {
       return error instanceof FutureRejectedError;
     }
   }
+
+  // ---- one attempt ----
+
+  async #attempt(number: number): Promise<Attempt> {
+    const { store, timers, logger, stopping } = this.#dependencies;
+    const { turn } = this.record;
+    try {
+      const name = { node: await this.#dependencies.node(), turn };
+      const outcome = await advanceTurn(this.#storeWithWriteTracking(), name, (view) => this.#nextStep(view));
+      if (outcome.kind !== 'queued') return { number, outcome };
+      this.#queuedSinceMs ??= timers.monotonicMs();
+      const isNewInQueue = timers.monotonicMs() - this.#queuedSinceMs < explainedWithinMs;
+      return { number, outcome, why: await whyQueued(store, name, isNewInQueue) };
+    } catch (error) {
+      if (!isTransient(error) && !stopping.aborted)
+        logger.warn({ turn, err: error }, 'failed to update a turn');
+      return { number, error };
+    }
+  }
+
+  /** Wraps the store to keep `#mayBeStored` up to date. Any write may have been applied, unless it was refused permanently. */
+  #storeWithWriteTracking(): TurnStore {
+    const { store } = this.#dependencies;
+    const batch: TurnStore['batch'] = async (operations) => {
+      const valueBeforeWrite = this.#mayBeStored;
+      this.#mayBeStored = true;
+      await store.batch(operations).catch((error: unknown) => {
+        if (!isTransient(error)) this.#mayBeStored = valueBeforeWrite;
+        throw error;
+      });
+    };
+    return { ...store, batch };
+  }
+
+  /** Decides what to do next. `advanceTurn` calls it with the futures that it has read, and performs the resulting writes. */
+  async #nextStep(view: NodeTurn): Promise<TurnStep> {
+    const { store, host, processes: localProcesses, isRunning, runningOrders } = this.#dependencies;
+    if (this.#needsRestoreFromStore) this.#restoreFromStore(view);
+    const pids = localProcesses.idsOf(this.record.processes).map(({ pid }) => pid);
+    // The program can take over a turn that the node kept after a failure. It must first wait for leftover orders: those whose
+    // processes are still running, although the store already has their result.
+    const leftovers = mayTakeOver(view, this.record, this.#currentIntent())
+      ? await leftoverOrders(await runningOrders(), pids, store, host)
+      : [];
+    // Determine the intent again, because the program may have exited during the awaits above.
+    const intent = this.#currentIntent();
+    const program = { ...this.record, processes: this.#processesWithOrphans() };
+    const step = turnStep(view, program, intent, isRunning, leftovers);
+    if (step.kind === 'held')
+      assert(
+        isGranted(view) && holderOf(view)?.id === this.record.id,
+        `${this.record.id} would work in turn ${view.turn} without holding it`,
+      );
+    return step;
+  }
+
+  /**
+   * If the store shows that this holder has started its work, copies the grant and the processes into the record. A record from a restored
+   * state directory can predate that start, and acting on it would release a turn that is in use.
+   */
+  #restoreFromStore(view: NodeTurn): void {
+    this.#needsRestoreFromStore = false;
+    const storedHolder = holderOf(view);
+    const { id, ending, processes } = this.record;
+    if (ending !== undefined || storedHolder?.id !== id) return;
+    const isWorking = storedHolder.phase === 'started' && isGranted(view);
+    if (!isWorking) return;
+    this.#updateRecord({
+      grant: this.record.grant ?? grantOf(view, storedHolder),
+      processes: mergeProcesses(processes, storedHolder.processes),
+    });
+  }
+
+  // ---- the program and its processes ----
+
+  #currentIntent(): TurnIntent {
+    const { ending, grant, processes } = this.record;
+    if (ending !== undefined) {
+      const mustRebootFirst =
+        processes.untilReboot === true && this.#dependencies.processes.areOfThisBoot(processes);
+      return mustRebootFirst ? { kind: 'hold' } : ending;
+    }
+    const mayHaveStartedWork = grant !== undefined;
+    if (!this.#isProgramAlive()) {
+      // A program that dies during its work has failed, so the node keeps the turn. `lingers`: some of that work may still be running.
+      if (mayHaveStartedWork) return { kind: 'keep', rejection: holderExitedRejection, lingers: true };
+      return { kind: 'leave' };
+    }
+    if (mayHaveStartedWork) return { kind: 'hold' };
+    // Both intents keep the node in the queue, but only `start` uses the grant when it arrives.
+    return { kind: this.waitingRequests > 0 ? 'start' : 'queue' };
+  }
+
+  #isProgramAlive(): boolean {
+    const { lifeline } = this.record;
+    const { processes: localProcesses, isOpen } = this.#dependencies;
+    if (this.waitingRequests > 0) return true;
+    if (lifeline !== undefined && isOpen(lifeline)) return true;
+    return localProcesses.areRunning(this.#processesWithOrphans()) === true;
+  }
+
+  /** The program's own processes (the roots), and the descendants that have outlived their root. */
+  #processesWithOrphans(): TurnProcesses {
+    const { processes, descendants = [] } = this.record;
+    const { processes: localProcesses, host } = this.#dependencies;
+    const exitedRoots = localProcesses.idsOf(processes).filter((root) => !host.isAlive(root));
+    const orphans = descendants.filter(
+      (descendant) => exitedRoots.some(({ pid }) => pid === descendant.root) && host.isAlive(descendant),
+    );
+    const orphanIds = localProcesses.recordOf(orphans).ids;
+    return { ...processes, ids: [...orphanIds, ...processes.ids].slice(0, storedProcessesMax) };
+  }
+
+  #trackDescendants(): void {
+    const { processes, descendants = [], grant, ending } = this.record;
+    const { processes: localProcesses, host, stopping } = this.#dependencies;
+    const isWorking = grant !== undefined && ending === undefined;
+    if (!isWorking || stopping.aborted) return;
+    this.#updateRecord({ descendants: trackDescendants(localProcesses.idsOf(processes), descendants, host) });
+  }
+
+  #updateRecord(change: Partial<HolderRecord>): void {
+    assert(!this.isDone, `holder ${this.record.id} has finished, and its record would be written again`);
+    const record = { ...this.record, ...change };
+    if (!isDeepStrictEqual(record, this.record)) this.#dependencies.persist(record);
+    this.record = record;
+  }
 }
+
+const isGranted = ({ granted }: NodeTurn): boolean => granted?.state === 'resolved';
+
+/** Process ids can be combined only within one scope: the same boot and PID namespace. */
+const mergeProcesses = (fromDisk: TurnProcesses, fromStore: TurnProcesses | undefined): TurnProcesses => {
+  if (fromStore?.scope !== fromDisk.scope) return fromDisk;
+  return { ...fromStore, ids: [...new Set([...fromDisk.ids, ...fromStore.ids])] };
+};
 
 const delayMsAfter = (attempt: Attempt): number => {
   if ('error' in attempt) return isTransient(attempt.error) ? turnRetryMs : refusedRetryMs;

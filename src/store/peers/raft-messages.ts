@@ -18,7 +18,12 @@ const entryKindNumbers = { empty: 1, commands: 2, configuration: 3 } as const sa
   EntryKind,
   number
 >;
-const entryKinds: readonly (EntryKind | undefined)[] = [undefined, 'empty', 'commands', 'configuration'];
+const entryKindsByNumber: readonly (EntryKind | undefined)[] = [
+  undefined,
+  'empty',
+  'commands',
+  'configuration',
+];
 
 const bodyToProtobuf = (message: Message): RaftProperties => {
   switch (message.kind) {
@@ -85,13 +90,13 @@ export const raftToProtobuf = (message: Message): RaftProperties => {
   return properties;
 };
 
-const appendRequest = (body: messages.peer.AppendRequest): MessageBody => {
+const appendRequestOf = (body: messages.peer.AppendRequest): MessageBody => {
   const previousIndex = asLogIndex(body.previousIndex);
   const received = body.entries;
   // Throws if the last entry's index is out of range.
   asLogIndex(previousIndex + received.length);
   const entries = received.map(({ term, kind: kindNumber, payload }, offset): Entry => {
-    const kind = entryKinds[kindNumber];
+    const kind = entryKindsByNumber[kindNumber];
     if (kind === undefined) throw new RangeError(`an entry has the unknown kind ${kindNumber}`);
     return {
       term: asTerm(term),
@@ -109,21 +114,19 @@ const appendRequest = (body: messages.peer.AppendRequest): MessageBody => {
   };
 };
 
-const appendResponse = (body: messages.peer.AppendResponse): MessageBody => {
-  const { accepted, matchIndex, rejectedIndex, hintIndex, hintTerm } = body;
-  const checkedMatchIndex = asLogIndex(matchIndex);
-  const rejectionFields = [asLogIndex(rejectedIndex), asLogIndex(hintIndex), asTerm(hintTerm)] as const;
-  if (accepted) {
-    if (rejectionFields.some((value) => value !== 0))
+const appendResponseOf = (body: messages.peer.AppendResponse): MessageBody => {
+  const matchIndex = asLogIndex(body.matchIndex);
+  const rejectedIndex = asLogIndex(body.rejectedIndex);
+  const hintIndex = asLogIndex(body.hintIndex);
+  const hintTerm = asTerm(body.hintTerm);
+  // The fields of the other outcome must be unset, which protobuf decodes as 0.
+  if (body.accepted) {
+    if (rejectedIndex !== 0 || hintIndex !== 0 || hintTerm !== 0)
       throw new RangeError('an append is both accepted and rejected');
-    return { kind: 'append_response', outcome: { accepted, matchIndex: checkedMatchIndex } };
+    return { kind: 'append_response', outcome: { accepted: true, matchIndex } };
   }
-  if (checkedMatchIndex !== 0) throw new RangeError('an append is both rejected and accepted');
-  const [rejected, hint, term] = rejectionFields;
-  return {
-    kind: 'append_response',
-    outcome: { accepted: false, rejectedIndex: rejected, hintIndex: hint, hintTerm: term },
-  };
+  if (matchIndex !== 0) throw new RangeError('an append is both rejected and accepted');
+  return { kind: 'append_response', outcome: { accepted: false, rejectedIndex, hintIndex, hintTerm } };
 };
 
 const voteBodyOf = (message: DecodedProtobuf): MessageBody | undefined => {
@@ -184,13 +187,14 @@ const otherBodyOf = (message: DecodedProtobuf): MessageBody | undefined => {
   return timeoutNow ? { kind: 'timeout_now' } : undefined;
 };
 
+const bodyFromProtobuf = (message: DecodedProtobuf): MessageBody | undefined => {
+  if (message.appendRequest) return appendRequestOf(message.appendRequest);
+  if (message.appendResponse) return appendResponseOf(message.appendResponse);
+  return voteBodyOf(message) ?? otherBodyOf(message);
+};
+
 export const raftFromProtobuf = (message: DecodedProtobuf): Message => {
-  const { appendRequest: request, appendResponse: response } = message;
-  const body = request
-    ? appendRequest(request)
-    : response
-      ? appendResponse(response)
-      : (voteBodyOf(message) ?? otherBodyOf(message));
+  const body = bodyFromProtobuf(message);
   if (body === undefined) throw new RangeError('a message has no body');
   return {
     from: asMemberId(message.from),

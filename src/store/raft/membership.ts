@@ -1,23 +1,20 @@
 /**
- * Changes of the members (Raft §4), by one entry or through a joint configuration.
+ * Membership changes (Raft §4). The leader takes a change through these steps:
  *
- * A configuration counts on a member once its entry is applied there. These rules make that safe:
- * - A leader appends a configuration only when it has applied the one before. So the append that carries the second of two
- *   configuration entries also says that the first is committed, and both are written together.
- * - A member does not campaign while it has a committed configuration that it has not applied. So a member that has the
- *   second entry in its log campaigns by the first configuration at least.
- * - Majorities of two neighbouring configurations have a member in common. So a candidate with an outdated configuration
- *   needs the vote of a member that has newer entries, and that member refuses.
+ * 1. `changeConfiguration` appends the new configuration. If several voters change, that is a joint configuration, which needs a majority
+ *    of both the old and the new voters.
+ * 2. `appliedTo` puts the configuration into effect on each member, when its entry is applied there.
+ * 3. After a joint configuration, `continueChange` appends the final one. After the final one, it appends an empty entry, the seal.
+ * 4. Once the seal is committed, a majority has recorded on disk that the configuration is committed. The change is then settled: no
+ *    election needs the removed members any more. If the leader is one of them, it steps down in `handOverIfRemoved`.
  *
- * A leader also waits until it has committed an entry of its own term. Raft needs that where a configuration counts as soon as it
- * is appended: two leaders could each have an uncommitted change, with majorities that do not overlap. Here safety does not
- * depend on it. It keeps a leader that cannot commit anything from beginning a change that would block all others.
+ * In the Raft paper, a configuration takes effect as soon as it is appended. Here a member can still use an older one. That is safe,
+ * because with successive configurations A, B and C, no candidate that uses A can win once C is committed:
  *
- * A server that has no configuration yet uses the first one in its log (configuration-history.ts).
- *
- * A leader seals each configuration: after applying it, the leader appends an empty entry. Once that entry is committed, a
- * majority has on disk that the configuration is committed, so removed members are no longer needed, not even to win an
- * election. Only then does a leader that is no longer a voter hand over and leave. Heartbeats tell the others (settled.ts).
+ * - If the candidate has C in its log, it does not use A. A leader appends C only after applying B, so the message that carries C also
+ *   reports B as committed, and both are saved together. A member applies all committed configurations before it campaigns.
+ * - If the candidate lacks C, it gets no majority. A majority of B has stored C, and it overlaps every majority of A. The member in both
+ *   has a newer log than the candidate, and refuses its vote.
  */
 
 import { violated } from './assert.ts';
@@ -30,15 +27,19 @@ import { confirmReads } from './read-index.ts';
 import { isChangeSettled } from './settled.ts';
 import { advanceCommit } from './replication.ts';
 import { appendAsLeader, appendSeal, becomeFollower, switchConfiguration } from './roles.ts';
-import type { DropReason, Input, LogIndex, MemberId } from './types.ts';
+import type { Configuration, DropReason, Input, LogIndex, MemberId } from './types.ts';
 
 type ChangeInput = Extract<Input, { readonly kind: 'change_configuration' }>;
 
+/** Whether the log has a configuration entry that is not applied yet. */
 const hasUnapplied = ({ log }: Core): boolean => log.configurationsBetween(log.applied, log.last).length > 0;
 
 export const isChangePending = (core: Core): boolean => isJoint(core.configuration) || hasUnapplied(core);
 
-/** Whether an entry of this leader's term is committed. No other entry of an earlier leader can be committed after that. */
+/**
+ * Whether the leader has committed an entry of its own term. Safety does not depend on this check. It keeps a leader that cannot commit
+ * anything from starting a change that would block all others.
+ */
 const isReady = ({ log, term }: Core): boolean => log.termAt(log.commit) === term;
 
 const isBehind = (core: Core, learner: MemberId): boolean => {
@@ -53,8 +54,8 @@ const refusalOf = (core: Core, voters: readonly MemberId[]): DropReason | undefi
   if (voters.length === 0) return 'no_voters';
   if (isChangePending(core)) return 'change_pending';
   if (!isReady(core)) return 'not_ready';
-  // A new voter that lacks much of the log would hold up every commit that needs it. This only checks learners: a server
-  // that is added as a voter at once has an empty log, and the caller knows that.
+  // A learner must catch up before its promotion, or it would delay every commit that needs it. A server that is added directly as a
+  // voter is not checked: the caller has accepted that its log is empty.
   const { learners } = core.configuration;
   if (voters.some((id) => learners.includes(id) && isBehind(core, id))) return 'learner_behind';
   return undefined;
@@ -72,10 +73,20 @@ export const changeConfiguration = (core: Core, { token, voters, learners }: Cha
   appendAsLeader(core, 'configuration', encodeConfiguration(next));
 };
 
-/**
- * Entries up to `index` are applied, and the configurations among them take effect. On a leader the new quorum may be
- * smaller than the old one, so entries and reads that were waiting for answers may be complete.
- */
+const assertMayFollow = (current: Configuration, next: Configuration, index: LogIndex): void => {
+  // A server that is joining has no predecessor to compare with. It has either no configuration yet, or has adopted the first one in its
+  // log before applying it (configuration-history.ts).
+  if (current.voters.length === 0) return;
+  if (describeConfiguration(current) === describeConfiguration(next)) return;
+  if (!mayFollow(current, next)) {
+    violated(
+      `the configuration "${describeConfiguration(next)}" at ${index} cannot follow ` +
+        `"${describeConfiguration(current)}": majorities of both need not meet`,
+    );
+  }
+};
+
+/** Records that the entries up to `index` are applied, and puts the configurations among them into effect. */
 export const appliedTo = (core: Core, index: LogIndex): void => {
   const { log } = core;
   const before = log.applied;
@@ -84,19 +95,10 @@ export const appliedTo = (core: Core, index: LogIndex): void => {
   if (entries.length === 0) return;
   for (const entry of entries) {
     const next = decodeConfiguration(entry.payload);
-    const present = core.configuration;
-    // A server that waited to be added does not know the configurations before the first one in its log, and may already
-    // use that first one.
-    const canCheckSuccession =
-      present.voters.length > 0 && describeConfiguration(present) !== describeConfiguration(next);
-    if (canCheckSuccession && !mayFollow(present, next)) {
-      violated(
-        `the configuration "${describeConfiguration(next)}" at ${entry.index} cannot follow ` +
-          `"${describeConfiguration(present)}": majorities of both need not meet`,
-      );
-    }
+    assertMayFollow(core.configuration, next, entry.index);
     switchConfiguration(core, next);
   }
+  // The new quorum may be smaller, so a leader's waiting entries and reads may now have enough answers.
   advanceCommit(core);
   confirmReads(core);
 };

@@ -1,17 +1,19 @@
 /**
- * The interface of the replicated state machine.
+ * The interface of the replicated state machine: applying log entries, saving and loading the state as records, and reading it.
  *
- * - A session is attached while it has a connection to a server, and detached (`member` is 0) during its grace period.
- * - A connection is identified by its server (`member`), that server's process (`incarnation`), and its number in that process. The age
- *   of a connection is measured by the place in the log at which its session was attached.
- * - A deletion is remembered as a tombstone for subscribers that catch up, and later forgotten.
- * - A record is the form of a future, a session or another item on disk. Those of expired futures are rewritten later, a few at a time.
- * - "Access" means policies and revocations.
+ * The state has the futures, the clients' sessions, the members, and "access" (policies and revocations). A session is attached while it
+ * has a connection to a server. Otherwise it is detached, and expires after a grace period.
  */
 import type { Change, Future, Operation } from '../../protocol/index.ts';
 import { assert } from './assert.ts';
 import { lastEventOf } from './commands/events.ts';
 import { runCommand } from './commands/run-command.ts';
+import {
+  isAttached,
+  isLastConnectionKnown,
+  restoreConnectionHistory,
+  wasLastAttachedTo,
+} from './connection-history.ts';
 import { changesAfter, list } from './queries.ts';
 import { dropServer } from './commands/server-commands.ts';
 import { recordSubject, startGracePeriod, logPositionOf } from './commands/session-commands.ts';
@@ -39,14 +41,16 @@ import type {
 } from './types.ts';
 
 const sessionsPerPrincipalMaxDefault = 4096;
-/** How many records of expired futures are rewritten with each write of the state. They take less than a millisecond. */
-const deferredMaxDefault = 96;
 const sessionsMaxDefault = 200_000;
+
+/** How many deferred records one `takeStateWrites` returns. This many take less than a millisecond. */
+const deferredMaxDefault = 96;
+
+// A deleted key leaves a tombstone for subscribers that catch up. Tombstones are forgotten when they are too many or too old.
 const tombstonesMaxDefault = 100_000;
 const tombstoneAgeMsDefault = 3600 * 1000;
-/** How many deletions one entry may forget. This many take well below a millisecond. */
+/** How many tombstones are forgotten with one log entry. This many take well below a millisecond. */
 const forgetMax = 256;
-/** The limit for one entry while more than twice `tombstonesMax` deletions are remembered. */
 const forgetMaxWhenBacklogged = 4096;
 
 /**
@@ -130,9 +134,9 @@ export class Store {
     return this.#tables.ticketKeys.current;
   }
 
-  // ---- changing ----
+  // ---- applying the log ----
 
-  /** `index` must be higher than that of every entry that was applied before, also before the state was loaded. */
+  /** `index` must be higher than that of every entry applied so far, including those that led to the loaded state. */
   apply(entry: LogEntry, index: number): Applied {
     assert(!this.#isLoading, 'an entry is applied before the state is loaded');
     assert(index > this.#appliedIndex, `entry ${index} is applied after entry ${this.#appliedIndex}`);
@@ -141,8 +145,17 @@ export class Store {
     if (entry.timeMs > counters.timeMs) counters.timeMs = entry.timeMs;
     this.#tables.counterTable.hasChanged = true;
     this.#tables.access.expire(counters.timeMs);
+    const applied = this.#runCommands(entry, index);
+    this.#forgetOldTombstones();
+    this.#tables.tidyTimers();
+    this.#tables.futures.encodeChanged();
+    return applied;
+  }
+
+  #runCommands(entry: LogEntry, index: number): Applied {
     const results: CommandResult[] = [];
     const changes: Change[] = [];
+    // A command that opens a session uses these fields to record where in the log its connection began.
     this.#tables.entryIndex = index;
     this.#tables.commandPosition = 0;
     this.#tables.newConnectionPositions = [];
@@ -151,32 +164,51 @@ export class Store {
       const result = runCommand(this.#tables, command, changes);
       results.push(result);
       this.#tables.commandPosition += 1;
-      // Each command that changes futures, policies or revocations takes one revision.
-      if (changes.length > changesBefore || (result.kind === 'access' && !result.unchanged))
-        counters.revision++;
+      const hasChangedFutures = changes.length > changesBefore;
+      const hasChangedAccess = result.kind === 'access' && !result.unchanged;
+      if (hasChangedFutures || hasChangedAccess) this.#tables.counters.revision += 1;
     }
-    this.#forgetOldTombstones();
-    this.#tables.tidyTimers();
-    this.#tables.futures.encodeChanged();
     return { results, changes };
   }
 
-  /**
-   * Call it for each applied configuration entry, with the members of all its lists. A member that was to be removed and is
-   * not in it has left the cluster: its records are dropped, and the grace of its sessions begins.
-   */
-  applyConfiguration(members: readonly number[]): void {
-    assert(!this.#isLoading, 'a configuration is applied before the state is loaded');
-    for (const member of this.#tables.members.applyConfiguration(members)) dropServer(this.#tables, member);
-    this.#tables.counterTable.hasChanged = true;
+  #forgetOldTombstones(): void {
+    const counters = this.#tables.counters;
+    const futures = this.#tables.futures;
+    const { tombstonesMax, tombstoneAgeMs } = this.#tables.limits;
+    const isBacklogged = futures.tombstones > 2 * tombstonesMax;
+    let budget = isBacklogged ? forgetMaxWhenBacklogged : forgetMax;
+    while (budget > 0) {
+      const forgotten = futures.forgetOldest(
+        (deletedAtMs) =>
+          futures.tombstones > tombstonesMax || deletedAtMs + tombstoneAgeMs <= counters.timeMs,
+      );
+      if (forgotten === undefined) return;
+      counters.forgottenUpTo = forgotten.revision;
+      // New keys start above this generation, so that a forgotten key that is created again repeats none of its generations.
+      counters.generationFloor = Math.max(counters.generationFloor, forgotten.generation);
+      budget -= forgotten.count;
+    }
   }
 
   /**
+   * Call it for each applied Raft configuration, with all of its voters and learners. A member that was marked for removal and is not among
+   * them has left the cluster: its records are dropped, and its sessions are detached.
+   */
+  applyConfiguration(members: readonly number[]): void {
+    assert(!this.#isLoading, 'a configuration is applied before the state is loaded');
+    const departedMembers = this.#tables.members.applyConfiguration(members);
+    for (const member of departedMembers) dropServer(this.#tables, member);
+    this.#tables.counterTable.hasChanged = true;
+  }
+
+  // ---- restoring a backup ----
+
+  /**
    * Makes the loaded state the beginning of a new cluster. It gets the next epoch, because positions in the old cluster mean
-   * nothing in the new one. Servers and members are dropped and all sessions detached. Remembered answers stay.
+   * nothing in the new one. Servers and members are dropped and all sessions detached. Sessions keep the answers to their writes.
    *
-   * With `keepAccess` the policies and revocations stay. Otherwise the new servers use their policy files. `policies`
-   * (canonical JSON) replaces the policies that stay, and takes a revision.
+   * Without `keepAccess`, the policies and revocations are cleared, so the new servers use their policy files. With it, they are kept,
+   * except that `policies` (canonical JSON), if given, replaces the policies.
    *
    * Call it right after `finishLoad`. Then `takeStateWrites` returns the differences from the loaded state.
    */
@@ -189,11 +221,12 @@ export class Store {
   }): void {
     assert(!this.#isLoading && this.#appliedIndex === 0, 'a state that is in use is restored');
     for (const session of this.#tables.sessions.all())
-      if (session.member !== 0) startGracePeriod(this.#tables, session);
+      if (isAttached(session)) startGracePeriod(this.#tables, session);
     for (const { member } of this.#tables.servers.values()) dropServer(this.#tables, member);
     this.#tables.members.clear();
     if (!keepAccess) {
       this.#tables.access.clear();
+      // Also clear each session's subject, the identity that was checked against these policies.
       for (const session of this.#tables.sessions.all()) recordSubject(this.#tables, session, undefined);
     } else if (policies !== undefined) {
       this.#tables.counters.revision += 1;
@@ -206,8 +239,7 @@ export class Store {
   }
 
   /**
-   * A write of the restore itself, after `prepareRestored`. No policy judges it, and it takes a revision. It does nothing if the rules of
-   * futures refuse it.
+   * Changes a future during a restore, after `prepareRestored`, without checking policies or quotas. A failed operation is ignored.
    */
   writeRestored(principal: string, operation: Operation): void {
     assert(!this.#isLoading && this.#appliedIndex === 0, 'a state that is in use is restored');
@@ -221,7 +253,12 @@ export class Store {
     if (changes.length > 0) counters.revision += 1;
   }
 
-  /** Whether records of expired futures are still to be rewritten. If so, call `takeStateWrites` even without a new entry. */
+  // ---- saving and loading ----
+
+  /**
+   * Futures that expire together are saved as one shared record, and the updates of their own records are deferred. While such updates
+   * remain, call `takeStateWrites` even without a new entry.
+   */
   get hasDeferredWrites(): boolean {
     return this.#tables.expiries.hasRecordsToRewrite;
   }
@@ -231,10 +268,7 @@ export class Store {
     return this.#tables.futures.changed + this.#tables.sessions.changed;
   }
 
-  /**
-   * All records that have changed since the last call, each once, as they are at present. At most `deferredMax` of them are
-   * records of expired futures whose rewriting was deferred.
-   */
+  /** The current version of each record that has changed since the last call, and up to `deferredMax` deferred records. */
   takeStateWrites(deferredMax: number = deferredMaxDefault): readonly StateWrite[] {
     return this.#tables.takeStateWrites(deferredMax);
   }
@@ -252,7 +286,8 @@ export class Store {
   /** All records are loaded. Throws DATA_DAMAGED if they contradict each other. */
   finishLoad(): void {
     const steps = this.finishLoadInSteps();
-    while (steps.next().done !== true);
+    let step = steps.next();
+    while (step.done !== true) step = steps.next();
   }
 
   /** `finishLoad` in steps of a few milliseconds. The store must not be used between them. */
@@ -265,7 +300,7 @@ export class Store {
     return this.#appliedIndex === 0 && !this.#tables.counterTable.isLoaded;
   }
 
-  // ---- reading ----
+  // ---- reading futures ----
 
   /** The future as it was applied. Use `fresh` before you show it to a reader. */
   get(key: string): Future | undefined {
@@ -277,11 +312,11 @@ export class Store {
     return visibleAt(future, nowMs);
   }
 
-  /** Adds to a pending future when its producer disconnected, and when that session ends. Returns other futures unchanged. */
+  /** If a pending future is tied to a detached session, adds two times: when the session was detached, and when it will expire. */
   withProducerLossTimes(future: Future): Future {
     if (future.state !== 'pending') return future;
     const session = this.#tables.futures.find(future.key)?.tied;
-    if (session === undefined || session.member !== 0) return future;
+    if (session === undefined || isAttached(session)) return future;
     const { expiresAtMs, graceMs } = session;
     return { ...future, producerGoneSinceMs: expiresAtMs - graceMs, producerLostAtMs: expiresAtMs };
   }
@@ -295,98 +330,76 @@ export class Store {
     return changesAfter(this.#tables.futures, query, this.#tables.counters.revision);
   }
 
+  // ---- sessions and their connections ----
+
   /** Whether this write of the session has been applied, and its answer is still remembered. */
-  hasAnswered(session: string, sequence: number): boolean {
-    return this.#tables.sessions.find(session)?.answers?.get(sequence) !== undefined;
+  hasAnswered(sessionId: string, sequence: number): boolean {
+    return this.#tables.sessions.find(sessionId)?.answers?.get(sequence) !== undefined;
   }
 
-  /** Whether the session is attached to a server other than `member`. Then its agent has moved there. */
-  isAttachedElsewhere(session: string, member: number): boolean {
-    const attachedMember = this.#tables.sessions.find(session)?.member ?? 0;
-    return attachedMember !== 0 && attachedMember !== member;
+  /** Whether the session is attached to this connection, which is identified by its server, that server's process, and its number there. */
+  isAttachedTo(sessionId: string, { member, incarnation, connection }: Attachment): boolean {
+    const session = this.#tables.sessions.find(sessionId);
+    return (
+      session?.member === member && session.incarnation === incarnation && session.connection === connection
+    );
   }
 
-  /** Which commands of the last applied entry, by index, gave a session a new connection, as far as this server knows. */
+  /** Whether the session's client has moved to a server other than `member`. */
+  isAttachedElsewhere(sessionId: string, member: number): boolean {
+    const session = this.#tables.sessions.find(sessionId);
+    return session !== undefined && isAttached(session) && session.member !== member;
+  }
+
+  /** Whether the session is detached, and is known to have last used a different connection. */
+  isDetachedFromOther(sessionId: string, attachment: Attachment): boolean {
+    const session = this.#tables.sessions.find(sessionId);
+    if (session === undefined || isAttached(session)) return false;
+    return isLastConnectionKnown(session) && !wasLastAttachedTo(session, attachment);
+  }
+
+  /**
+   * If a principal may have only one connection, the servers keep the one that began latest in the log. This returns the principal's
+   * most recently connected session at another server, provided that it connected after the given session.
+   */
+  newerSessionElsewhere(sessionId: string): string | undefined {
+    const session = this.#tables.sessions.find(sessionId);
+    return session && this.#tables.sessions.newerSessionElsewhere(session)?.id;
+  }
+
+  /** The positions, within the last applied entry, of the commands that are known to have given a session a new connection. */
   get newConnectionPositions(): readonly number[] {
     return this.#tables.newConnectionPositions;
   }
 
   /**
-   * Dates the session's connection to the command at `position` in the last entry. Call it for this server's own `session_open` commands.
+   * Records that the session's connection began with the command at `position` in the last applied entry. Call it for this server's own
+   * `session_open` commands: `apply` recognises a reconnect only if it knows the session's previous connection.
    */
-  markJustConnected(session: string, position: number): void {
-    const record = this.#tables.sessions.find(session);
-    if (record !== undefined) record.connectedAtLogPosition = logPositionOf(this.#appliedIndex, position);
+  markJustConnected(sessionId: string, position: number): void {
+    const session = this.#tables.sessions.find(sessionId);
+    if (session !== undefined) session.connectedAtLogPosition = logPositionOf(this.#appliedIndex, position);
   }
 
-  /** Whether the session is attached to this connection. */
-  isAttachedTo(session: string, { member, incarnation, connection }: Attachment): boolean {
-    const record = this.#tables.sessions.find(session);
-    return (
-      record?.member === member && record.incarnation === incarnation && record.connection === connection
-    );
-  }
-
-  /** Whether the session is detached, and its last connection is known (`lastMember` is not 0) and was not this one. */
-  isDetachedFromOther(session: string, { member, incarnation, connection }: Attachment): boolean {
-    const record = this.#tables.sessions.find(session);
-    if (record === undefined || record.member !== 0 || record.lastMember === 0) return false;
-    return (
-      record.lastMember !== member ||
-      record.lastIncarnation !== incarnation ||
-      record.lastConnection !== connection
-    );
-  }
-
-  /**
-   * The principal's session at another server with the newest connection, if that connection is newer than this session's.
-   *
-   * This server may overestimate the age of another server's connection, but never that of its own. So of two servers, at most one finds
-   * that its own connection is the older one.
-   */
-  newerSessionElsewhere(session: string): string | undefined {
-    const record = this.#tables.sessions.find(session);
-    return record && this.#tables.sessions.newerSessionElsewhere(record)?.id;
-  }
-
-  /**
-   * Call this when the state of a snapshot up to `index` has replaced the state `before`. A snapshot does not say when
-   * sessions were connected. If a session has the same connection as in `before`, its time is copied from there. Other
-   * times are estimated as `newerSessionElsewhere` needs: as late as possible for this server's own connections,
-   * and as early as possible for others.
-   */
+  /** A snapshot does not record when connections began. Call this on a store that was loaded from one, to take that from `oldStore`. */
   inheritConnectionHistory(
-    before: Store,
-    index: number,
+    oldStore: Store,
+    snapshotIndex: number,
     self: { readonly member: number; readonly incarnation: number },
   ): void {
-    for (const session of this.#tables.sessions.all()) {
-      const old = before.#tables.sessions.find(session.id);
-      const hasSameConnection =
-        session.member === 0 ||
-        (old?.lastMember === session.member &&
-          old.lastIncarnation === session.incarnation &&
-          old.lastConnection === session.connection);
-      if (hasSameConnection) {
-        session.connectedAtLogPosition = old?.connectedAtLogPosition ?? 0;
-        session.lastMember = old?.lastMember ?? 0;
-        session.lastIncarnation = old?.lastIncarnation ?? 0;
-        session.lastConnection = old?.lastConnection ?? 0;
-      } else {
-        const isOwn = session.member === self.member && session.incarnation === self.incarnation;
-        session.connectedAtLogPosition = isOwn ? index : before.#appliedIndex + 1;
-      }
-    }
+    const skippedEntries = { first: oldStore.#appliedIndex + 1, last: snapshotIndex };
+    restoreConnectionHistory(this.#tables.sessions, oldStore.#tables.sessions, skippedEntries, self);
   }
 
-  /**
-   * The process number (incarnation) and disk of the member's last start in the log. `undefined` if there is none, or the member has left.
-   */
+  // ---- housekeeping ----
+
+  /** The process number (incarnation) and disk that the member announced at its last start. `undefined` if it has not yet, or has left. */
   announcedIncarnationOf(
     member: number,
   ): { readonly incarnation: number; readonly diskId: Uint8Array } | undefined {
     const server = this.#tables.servers.get(member);
-    return server === undefined || server.diskId.length === 0 ? undefined : server;
+    const hasAnnouncedStart = server !== undefined && server.diskId.length > 0;
+    return hasAnnouncedStart ? server : undefined;
   }
 
   /**
@@ -419,23 +432,5 @@ export class Store {
   /** A digest of all records. It is the same on all replicas that have applied the same entries. */
   digest(): string {
     return this.#tables.digest();
-  }
-
-  /** Forgets old deletions, a bounded number with each entry. It depends on the state alone, as everything in `apply`. */
-  #forgetOldTombstones(): void {
-    const counters = this.#tables.counters;
-    const futures = this.#tables.futures;
-    const { tombstonesMax, tombstoneAgeMs } = this.#tables.limits;
-    let left = futures.tombstones > 2 * tombstonesMax ? forgetMaxWhenBacklogged : forgetMax;
-    while (left > 0) {
-      const forgotten = futures.forgetOldest(
-        (atMs) => futures.tombstones > tombstonesMax || atMs + tombstoneAgeMs <= counters.timeMs,
-      );
-      if (forgotten === undefined) return;
-      counters.forgottenUpTo = forgotten.revision;
-      // New keys start above this generation, so that a forgotten key that is created again repeats none of its generations.
-      counters.generationFloor = Math.max(counters.generationFloor, forgotten.generation);
-      left -= forgotten.count;
-    }
   }
 }

@@ -7,8 +7,8 @@ const isWithin = (path: string, directory: string): boolean =>
   join(path, '/').startsWith(join(directory, '/'));
 
 /** Resolves the symbolic links in the part of the path that exists. */
-const resolved = (path: string): Promise<string> =>
-  realpath(path).catch(async () => join(await resolved(dirname(path)), basename(path)));
+const resolveLinks = (path: string): Promise<string> =>
+  realpath(path).catch(async () => join(await resolveLinks(dirname(path)), basename(path)));
 
 /** Whether the path is a mount point. Compares devices, because systemd's sandbox lists every writable directory as a mount. */
 const hasOwnDevice = async (path: string): Promise<boolean> => {
@@ -23,11 +23,15 @@ const hasOwnDevice = async (path: string): Promise<boolean> => {
 const mountPointOf = async (path: string, isMounted: typeof hasOwnDevice): Promise<string> =>
   path === dirname(path) || (await isMounted(path)) ? path : mountPointOf(dirname(path), isMounted);
 
-/** Omits bind mounts, which can be on their parent's device. */
+/**
+ * For example, the line `nas:/backups /mnt/backups nfs defaults 0 0` gives `/mnt/backups`. Bind mounts are omitted: they can be on their
+ * parent's device, so `hasOwnDevice` would report them as unmounted.
+ */
 const mountPointsIn = (fstab: string): readonly string[] =>
   fstab.split('\n').flatMap((line) => {
     const [source = '', path = '', , options = ''] = line.trim().split(/\s+/);
-    if (source.startsWith('#') || !path.startsWith('/') || /(^|,)r?bind(,|$)/.test(options)) return [];
+    const isBindMount = options.split(',').some((option) => option === 'bind' || option === 'rbind');
+    if (source.startsWith('#') || !path.startsWith('/') || isBindMount) return [];
     // fstab writes special characters as octal escapes, such as \040 for a space.
     return path.replaceAll(/\\([0-7]{3})/g, (_, octal: string) =>
       String.fromCodePoint(Number.parseInt(octal, 8)),
@@ -51,16 +55,23 @@ export class BackupDirectory {
 
   /** Creates the directory if it is missing. Throws if it would be on the wrong file system. */
   async prepare(): Promise<void> {
-    const [path, data] = await Promise.all([resolved(this.#path), resolved(this.#dataDirectory)]);
-    const configured = mountPointsIn(await readFile(this.#fstab, 'utf8').catch(() => ''));
+    const [backupPath, dataPath] = await Promise.all([
+      resolveLinks(this.#path),
+      resolveLinks(this.#dataDirectory),
+    ]);
+    const fstabMountPoints = mountPointsIn(await readFile(this.#fstab, 'utf8').catch(() => ''));
     // Every mount point above the backup directory must be mounted. Those above the data directory are in use, and need no check.
-    for (const mountPoint of [...configured, this.#lastMountPoint])
-      if (isWithin(path, mountPoint) && !isWithin(data, mountPoint) && !(await this.#isMounted(mountPoint)))
+    const mountPointsToCheck = [...fstabMountPoints, this.#lastMountPoint].filter(
+      (mountPoint) => isWithin(backupPath, mountPoint) && !isWithin(dataPath, mountPoint),
+    );
+    for (const mountPoint of mountPointsToCheck)
+      if (!(await this.#isMounted(mountPoint)))
         throw new Error(
           `${mountPoint} is not mounted, so nothing is saved in ${this.#path}: mount it, or change backup.directory`,
         );
     // Create missing parents only next to the data directory. Elsewhere, a missing parent suggests an unmounted file system.
-    const isBesideData = dirname(data) !== '/' && isWithin(path, dirname(data));
+    const dataParent = dirname(dataPath);
+    const isBesideData = dataParent !== '/' && isWithin(backupPath, dataParent);
     try {
       await mkdir(this.#path, { recursive: isBesideData, mode: 0o700 });
     } catch (error) {
@@ -70,6 +81,6 @@ export class BackupDirectory {
         });
       if (!hasErrorCode(error, 'EEXIST')) throw error;
     }
-    this.#lastMountPoint = await mountPointOf(path, this.#isMounted);
+    this.#lastMountPoint = await mountPointOf(backupPath, this.#isMounted);
   }
 }

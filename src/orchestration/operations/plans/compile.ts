@@ -13,10 +13,12 @@ import {
   planProblemText,
 } from '../../plans/index.ts';
 import type {
+  CompiledPlan,
   SelectorData,
   KnownNode,
   ParameterValue,
   Plan,
+  PlanContext,
   PlanSources,
   ScriptWork,
   TaskDescription,
@@ -47,123 +49,161 @@ export interface PlanToRun {
   readonly payloadOf: (work: ScriptWork | TaskWork) => Payload;
 }
 
-interface RecordingSources {
-  readonly sources: PlanSources;
-  /** The tasks that the plan source does not have. */
-  readonly missing: ReadonlySet<string>;
-  /** The files that the plan has asked for, by their checksums. */
-  readonly files: ReadonlyMap<string, Uint8Array>;
+/** What the compiler has asked for during one attempt. */
+interface SourceReads {
+  /** The tasks that are not in the local modules, and about which no node has been asked yet. */
+  readonly missingTasks: Set<string>;
+  readonly filesByChecksum: Map<string, Uint8Array>;
   /** The permission bits of task files, by a path that starts with the module's name. */
-  readonly modes: ReadonlyMap<string, number>;
+  readonly modes: Map<string, number>;
 }
 
-/** Records what the compiler reads. `tasksFromNodes` has the nodes' answers about tasks: a description, or an error message. */
-const recordingSources = (
-  opened: OpenedPlan,
-  library: () => TaskFinder,
-  tasksFromNodes: ReadonlyMap<string, TaskDescription | string>,
-): RecordingSources => {
-  const files = new Map<string, Uint8Array>();
-  const modes = new Map<string, number>();
-  const missing = new Set<string>();
-  const sources: PlanSources = {
-    read: (plan) => opened.read(plan),
-    script: (path, planFile) => {
-      const read = opened.script(path, planFile);
-      if (typeof read === 'string') return read;
-      const content = normalizeWindowsScript(read);
-      const sum = checksumOf(content);
-      files.set(sum, content);
-      return { name: basename(path), sum };
-    },
-    upload: (path, planFile) =>
-      opened.upload?.(path, planFile) ?? `${path} cannot be read, because the plan source has no files`,
-    // Uses a node's description if there is one, and otherwise the local modules. A string is an error message.
-    task: (taskName) => {
-      const nodeAnswer = tasksFromNodes.get(taskName);
-      if (typeof nodeAnswer === 'object')
-        return knownTaskOf(taskName, library().withAliases(taskName, nodeAnswer));
-      const found = library().find(taskName);
-      if (typeof found !== 'string') {
-        for (const content of found.files.values()) files.set(checksumOf(content), content);
-        for (const [path, mode] of found.modes) modes.set(path, mode);
-        return found;
-      }
-      if (nodeAnswer !== undefined) return `${found}; ${nodeAnswer}`;
-      missing.add(taskName);
-      return found;
-    },
-  };
-  return { sources, missing, files, modes };
-};
+interface Attempt extends SourceReads {
+  readonly result: CompiledPlan;
+}
+
+/** Sources and nodes return a message in place of a script or task that they cannot provide. */
+type ErrorMessage = string;
+const isErrorMessage = (value: unknown): value is ErrorMessage => typeof value === 'string';
+
+/** Compiles one plan as often as needed. The caller adds what it has fetched to the two public fields. */
+class PlanCompiler {
+  readonly tasksFromNodes = new Map<string, TaskDescription | ErrorMessage>();
+  selectorData: SelectorData = {};
+  readonly #source: OperationContext['source'];
+  readonly #opened: OpenedPlan;
+  readonly #parameters: PlanContext['parameters'];
+  readonly #nodes: PlanContext['nodes'];
+  /** Loaded only if the plan uses a task. */
+  #localTasks: TaskFinder | undefined;
+
+  constructor(
+    source: OperationContext['source'],
+    { plan, parameters }: Required<PlanRequest>,
+    nodes: PlanContext['nodes'],
+  ) {
+    this.#source = source;
+    this.#opened = source.open(plan);
+    this.#parameters = parameters;
+    this.#nodes = nodes;
+  }
+
+  compile(): Attempt {
+    const reads: SourceReads = { missingTasks: new Set(), filesByChecksum: new Map(), modes: new Map() };
+    const result = compilePlan(this.#sourcesRecordingTo(reads), this.#opened.name, {
+      parameters: this.#parameters,
+      nodes: this.#nodes,
+      further: this.selectorData,
+    });
+    return { ...reads, result };
+  }
+
+  #sourcesRecordingTo({ missingTasks, filesByChecksum, modes }: SourceReads): PlanSources {
+    const opened = this.#opened;
+    return {
+      read: (plan) => opened.read(plan),
+      script: (path, planFile) => {
+        const script = opened.script(path, planFile);
+        if (isErrorMessage(script)) return script;
+        const content = normalizeWindowsScript(script);
+        const sum = checksumOf(content);
+        filesByChecksum.set(sum, content);
+        return { name: basename(path), sum };
+      },
+      upload: (path, planFile) =>
+        opened.upload?.(path, planFile) ?? `${path} cannot be read, because the plan source has no files`,
+      // Uses a node's description if there is one, and otherwise the local modules.
+      task: (name) => {
+        this.#localTasks ??= this.#source.tasks();
+        const nodeAnswer = this.tasksFromNodes.get(name);
+        if (nodeAnswer !== undefined && !isErrorMessage(nodeAnswer))
+          return knownTaskOf(name, this.#localTasks.withAliases(name, nodeAnswer));
+        const localAnswer = this.#localTasks.find(name);
+        if (isErrorMessage(localAnswer)) {
+          if (isErrorMessage(nodeAnswer)) return `${localAnswer}; ${nodeAnswer}`;
+          missingTasks.add(name);
+          return localAnswer;
+        }
+        for (const content of localAnswer.files.values()) filesByChecksum.set(checksumOf(content), content);
+        for (const [path, mode] of localAnswer.modes) modes.set(path, mode);
+        return localAnswer;
+      },
+    };
+  }
+}
 
 /**
  * Compiles the plan, and refuses it if a target cannot do its work. In an offline context, each selector stands for one placeholder node.
  */
 export const preparePlan = async (
   context: OperationContext | OfflineContext,
-  { plan: nameOrPath, parameters = {} }: PlanRequest,
+  { plan, parameters = {} }: PlanRequest,
 ): Promise<PlanToRun> => {
   const { source, notify } = context;
-  const clusterContext = context.client === undefined ? undefined : context;
-  const known =
-    clusterContext === undefined ? [] : await knownNodes(clusterContext.client, clusterContext.timeoutMs);
-  const nodes = clusterContext === undefined ? nodesWithoutCluster : known;
-  const opened = source.open(nameOrPath);
-  const tasks = new Map<string, TaskDescription | string>();
-  let library: TaskFinder | undefined;
-  let selectorData: SelectorData = {};
-  const compile = () => {
-    const recorded = recordingSources(opened, () => (library ??= source.tasks()), tasks);
-    return {
-      recorded,
-      result: compilePlan(recorded.sources, opened.name, { parameters, nodes, further: selectorData }),
-    };
-  };
-  const askNodesForTask = async (name: string): Promise<TaskDescription | string> =>
-    clusterContext === undefined
-      ? 'no node was asked'
-      : fetchTaskFromNodes(clusterContext, name, { known, nodes: known.map((node) => node.name) });
-  let { recorded, result } = compile();
-  // Only compiling reveals which data is missing, and a sub-plan may need more.
-  while (recorded.missing.size > 0 || (!result.ok && result.wanted.length > 0)) {
-    const asked = [...recorded.missing].map(async (task) => [task, await askNodesForTask(task)] as const);
-    for (const [task, answer] of await Promise.all(asked)) tasks.set(task, answer);
-    if (clusterContext !== undefined && !result.ok)
-      selectorData = await fetchSelectorData(clusterContext, selectorData, result.wanted);
-    ({ recorded, result } = compile());
+  const cluster = context.client === undefined ? undefined : context;
+  const allNodes = cluster === undefined ? [] : await knownNodes(cluster.client, cluster.timeoutMs);
+  const selectableNodes = cluster === undefined ? nodesWithoutCluster : allNodes;
+  const compiler = new PlanCompiler(source, { plan, parameters }, selectableNodes);
+
+  let attempt = compiler.compile();
+  while (needsMoreData(attempt)) {
+    await Promise.all(
+      [...attempt.missingTasks].map(async (task) => {
+        compiler.tasksFromNodes.set(task, await askNodesForTask(cluster, task, allNodes));
+      }),
+    );
+    if (cluster !== undefined && !attempt.result.ok)
+      compiler.selectorData = await fetchSelectorData(cluster, compiler.selectorData, attempt.result.wanted);
+    attempt = compiler.compile();
   }
-  // Older relays run the built-in patch task only in their own version. If a target has one, compile again with that version.
-  const olderPatchTask =
-    result.ok && clusterContext !== undefined
-      ? await patchTaskOfOlderRelays(clusterContext, { known, nodes: patchedNodes(result.plan) })
-      : undefined;
-  if (olderPatchTask !== undefined) {
-    const text = `warning: some nodes have older relays, which run their older ${patchTask}: futurestore update upgrades them`;
-    notify({ kind: 'plan_warning', text });
-    tasks.set(patchTask, olderPatchTask);
-    ({ recorded, result } = compile());
+
+  // An older relay runs only its own version of the built-in patch task. If a target has such a relay, compile again with that version.
+  if (cluster !== undefined && attempt.result.ok) {
+    const nodes = patchedNodes(attempt.result.plan);
+    const olderPatchTask = await patchTaskOfOlderRelays(cluster, { known: allNodes, nodes });
+    if (olderPatchTask !== undefined) {
+      const text = `warning: some nodes have older relays, which run their older ${patchTask}: futurestore update upgrades them`;
+      notify({ kind: 'plan_warning', text });
+      compiler.tasksFromNodes.set(patchTask, olderPatchTask);
+      attempt = compiler.compile();
+    }
   }
+
+  const { result } = attempt;
   if (!result.ok) throw compileError(result.problems);
   for (const warning of result.warnings) notify({ kind: 'plan_warning', text: planProblemText(warning) });
-  if (clusterContext !== undefined) refuseUnfitNodes(result.plan, known);
-  const { files, modes } = recorded;
-  const { secrets } = result;
-  const payloadOf = (work: ScriptWork | TaskWork): Payload => {
-    const sums = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
-    return {
-      // A file that was not read locally is not sent, because the nodes have it in their own modules.
-      files: new Map(
-        Object.entries(sums).flatMap(([file, sum]) => {
-          const content = files.get(sum);
-          return content === undefined ? [] : [[file, content] as const];
-        }),
-      ),
-      ...(work.kind === 'task' && { modes }),
-      secrets: secrets.get(work) ?? {},
-    };
+  if (cluster !== undefined) refuseUnfitNodes(result.plan, allNodes);
+  return {
+    plan: result.plan,
+    known: allNodes,
+    payloadOf: (work) => ({ ...filesToSend(work, attempt), secrets: result.secrets.get(work) ?? {} }),
   };
-  return { plan: result.plan, known, payloadOf };
+};
+
+const needsMoreData = ({ missingTasks, result }: Attempt): boolean =>
+  missingTasks.size > 0 || (!result.ok && result.wanted.length > 0);
+
+const askNodesForTask = async (
+  cluster: OperationContext | undefined,
+  task: string,
+  allNodes: readonly KnownNode[],
+): Promise<TaskDescription | ErrorMessage> => {
+  if (cluster === undefined) return 'no node was asked';
+  return fetchTaskFromNodes(cluster, task, { known: allNodes, nodes: allNodes.map(({ name }) => name) });
+};
+
+const filesToSend = (
+  work: ScriptWork | TaskWork,
+  { filesByChecksum, modes }: SourceReads,
+): Pick<Payload, 'files' | 'modes'> => {
+  const checksumsByFile = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
+  const files = new Map<string, Uint8Array>();
+  for (const [file, checksum] of Object.entries(checksumsByFile)) {
+    const content = filesByChecksum.get(checksum);
+    // A file that was not read locally is not sent, because the nodes have it in their own modules.
+    if (content !== undefined) files.set(file, content);
+  }
+  return work.kind === 'task' ? { files, modes } : { files };
 };
 
 const patchedNodes = ({ steps }: Plan): readonly string[] =>

@@ -1,16 +1,22 @@
 /** Prepares local script files for running on nodes. */
 import { decodeTextFile } from '../../../lib/text/index.ts';
 
-/** Matches a script that has a byte-order mark, is in UTF-16, or ends its first line with CR LF. */
-const fromWindows = /^(?:\xEF\xBB\xBF|\xFF\xFE|\xFE\xFF|[^\0]\0|\0[^\0]|[^\n\0]*\r\n)/;
+const byteOrderMark = /^(?:\xEF\xBB\xBF|\xFF\xFE|\xFE\xFF)/;
+/** In UTF-16, one of the two bytes of an ASCII character is zero. */
+const startsWithUtf16 = /^(?:[^\0]\0|\0[^\0])/;
+const firstLineEndsWithCrLf = /^[^\n\0]*\r\n/;
+const signsOfWindows = [byteOrderMark, startsWithUtf16, firstLineEndsWithCrLf];
 
 /**
- * The kernel and shells misread a script that was saved on Windows, so it becomes UTF-8 with LF. Any other one stays as it is, because it
- * may have binary parts.
+ * Converts a script that was saved on Windows to UTF-8 with LF, because the kernel and shells would misread it. Other scripts are returned
+ * unchanged, because they may have binary parts.
  */
 export const normalizeWindowsScript = (script: Uint8Array): Uint8Array => {
+  // Latin-1 maps each byte to one character, so the patterns see the raw bytes.
   const bytes = Buffer.from(script).toString('latin1');
-  if (!fromWindows.test(bytes)) return script;
-  const text = decodeTextFile(script);
-  return text === undefined ? Buffer.from(bytes.replaceAll('\r\n', '\n'), 'latin1') : Buffer.from(text);
+  if (!signsOfWindows.some((sign) => sign.test(bytes))) return script;
+  const textWithLf = decodeTextFile(script);
+  if (textWithLf !== undefined) return Buffer.from(textWithLf);
+  // The encoding is neither UTF-8 nor UTF-16, so only the line endings are converted.
+  return Buffer.from(bytes.replaceAll('\r\n', '\n'), 'latin1');
 };

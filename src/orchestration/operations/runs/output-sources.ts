@@ -23,53 +23,68 @@ export interface OutputSource {
   readonly stored: OrderFacts | undefined;
 }
 
-/** The kinds of orders that the step gives each target. Undefined stands for its own work. */
-export const phasesOf = (step: Step): readonly OutputOrigin['phase'][] => [
-  undefined,
-  ...(['reboot', 'check'] as const).filter((phase) => step[phase] !== undefined),
-];
+/** The step's own work has no phase name. */
+const mainPhase = undefined;
 
-/** An order is named `STEP.NUMBER` or `STEP.PHASE.NUMBER`. The number exceeds the attempt if earlier orders were withdrawn. */
+/** The kinds of orders that the step gives each target. */
+export const phasesOf = (step: Step): readonly OutputOrigin['phase'][] => {
+  const phases: OutputOrigin['phase'][] = [mainPhase];
+  if (step.reboot !== undefined) phases.push('reboot');
+  if (step.check !== undefined) phases.push('check');
+  return phases;
+};
+
+/** Looks up one order. Its number equals its attempt, unless an earlier order was withdrawn: that uses up a number, but no attempt. */
 export const sourceOf = (
   { id, orders }: RunFacts,
   origin: OutputOrigin,
-  number = origin.attempt,
+  orderNumber = origin.attempt,
 ): OutputSource => {
   const { node, step, phase } = origin;
-  const order = orderKey(node, id, `${step}${phase === undefined ? '' : `.${phase}`}.${number}`);
+  const orderName = phase === undefined ? `${step}.${orderNumber}` : `${step}.${phase}.${orderNumber}`;
+  const order = orderKey(node, id, orderName);
   return { origin, order, stored: orders.get(order) };
 };
 
-const attemptsFrom = (facts: RunFacts, first: OutputOrigin): readonly OutputSource[] => {
+/** All attempts of one phase on one node. Skips the orders that were withdrawn before the node started them. */
+const storedAttempts = (facts: RunFacts, firstAttempt: OutputOrigin): readonly OutputSource[] => {
   const sources: OutputSource[] = [];
-  for (let number = 1; ; number += 1) {
-    const source = sourceOf(facts, { ...first, attempt: sources.length + 1 }, number);
+  for (let orderNumber = 1; ; orderNumber += 1) {
+    const source = sourceOf(facts, { ...firstAttempt, attempt: sources.length + 1 }, orderNumber);
     if (source.stored === undefined) return sources;
     const { result } = source.stored;
-    // An order that was withdrawn before its node started it has a number, but is not an attempt.
-    if (result === undefined || !isWithdrawn(result)) sources.push(source);
+    if (result !== undefined && isWithdrawn(result)) continue;
+    sources.push(source);
   }
 };
 
-/** The orders of these nodes that may have output, in plan order. If the orders were deleted, only first attempts are listed. */
-export const outputSources = (facts: RunFacts, nodes: ReadonlySet<string>): readonly OutputSource[] =>
-  facts.run.plan.steps.flatMap((step) =>
-    step.targets
-      .filter((node) => nodes.has(node))
-      .flatMap((node) => {
-        const work = { step: step.name, node, attempt: 1 };
-        // The orders of finished runs are eventually deleted, so a missing order may still have run.
-        const mayBeDeleted = facts.result !== undefined && sourceOf(facts, work).stored?.order === undefined;
-        return phasesOf(step).flatMap((phase) => {
-          const first = { ...work, ...(phase !== undefined && { phase }) };
-          return mayBeDeleted
-            ? [{ ...sourceOf(facts, first), stored: undefined }]
-            : attemptsFrom(facts, first);
-        });
-      }),
+const sourcesOfTarget = (facts: RunFacts, step: Step, node: string): readonly OutputSource[] => {
+  const mainOrigin: OutputOrigin = { step: step.name, node, attempt: 1 };
+  const firstAttempts = phasesOf(step).map((phase) =>
+    phase === undefined ? mainOrigin : { ...mainOrigin, phase },
   );
+  const isRunFinished = facts.result !== undefined;
+  const isFirstOrderMissing = sourceOf(facts, mainOrigin).stored?.order === undefined;
+  // The orders of finished runs are eventually deleted, so a missing order may still have run.
+  if (isRunFinished && isFirstOrderMissing)
+    return firstAttempts.map((origin) => ({
+      origin,
+      order: sourceOf(facts, origin).order,
+      stored: undefined,
+    }));
+  return firstAttempts.flatMap((origin) => storedAttempts(facts, origin));
+};
 
-/** How many bytes the order printed after `offset`. Only the results of programs record a size. */
+/** The orders of these nodes that may have output, in plan order. If the orders were deleted, only first attempts are listed. */
+export const outputSources = (facts: RunFacts, nodes: ReadonlySet<string>): readonly OutputSource[] => {
+  const sources: OutputSource[] = [];
+  for (const step of facts.run.plan.steps) {
+    for (const node of step.targets) if (nodes.has(node)) sources.push(...sourcesOfTarget(facts, step, node));
+  }
+  return sources;
+};
+
+/** How many bytes the order printed after `offset`. 0 if its result records no size, as for a Puppet run. */
 export const bytesAfter = (stored: OrderFacts | undefined, offset: number): number =>
   Math.max(0, (stored?.result?.output?.bytes ?? 0) - offset);
 
@@ -83,5 +98,6 @@ export const expectsOutput = (stored: OrderFacts | undefined): boolean => {
   );
 };
 
+/** For example, 'web1, step deploy, check, try 2'. */
 export const outputTitle = ({ node, step, phase, attempt }: OutputOrigin): string =>
   `${node}, step ${step}${phase === undefined ? '' : `, ${phase}`}${attempt > 1 ? `, try ${attempt}` : ''}`;

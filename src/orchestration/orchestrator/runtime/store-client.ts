@@ -14,12 +14,14 @@ import { authorizeWrite, type Actor } from './rights.ts';
 import { writeOutcomeOf, type WriteOutcome } from './write-outcome.ts';
 
 const readRetryMs = 100;
+/** The cursor for the first page of a listing. Each page but the last has the following cursor in `next`. */
+const startOfListing = '';
 
 interface StoreClientOptions extends ConnectionOptions {
   readonly policies: () => Policies;
 }
 
-/** Whom the store records for a write, instead of the orchestrator. */
+/** The identity that the store records as the writer, in place of the orchestrator. */
 interface Attribution {
   /** 'realm:name'. */
   readonly producer: string;
@@ -67,7 +69,7 @@ export class StoreClient {
   /** All matching futures with their values, except sensitive values. */
   *list(pattern: string): Coroutine<readonly Future[]> {
     const futures: Future[] = [];
-    for (let after: string | undefined = ''; after !== undefined;) {
+    for (let after: string | undefined = startOfListing; after !== undefined;) {
       const page: AnswerOfKind<'listed'> = yield* this.#page(pattern, after, { values: true });
       futures.push(...page.futures);
       after = page.next;
@@ -77,7 +79,8 @@ export class StoreClient {
 
   /** The first matching futures, without values. */
   *firstPage(pattern: string): Coroutine<readonly Future[]> {
-    return (yield* this.#page(pattern, '', { values: false }, limits.listPageFuturesDefault)).futures;
+    return (yield* this.#page(pattern, startOfListing, { values: false }, limits.listPageFuturesDefault))
+      .futures;
   }
 
   /** Visits the futures of each pattern in key order, with one page in memory at a time. `values` includes sensitive ones. */
@@ -87,7 +90,7 @@ export class StoreClient {
     visit: (future: Future) => void,
   ): Coroutine {
     for (const pattern of patterns)
-      for (let after: string | undefined = ''; after !== undefined;) {
+      for (let after: string | undefined = startOfListing; after !== undefined;) {
         const page: AnswerOfKind<'listed'> = yield* this.#page(pattern, after, { values });
         for (const listed of page.futures) {
           // A listing omits sensitive values, so those are read one by one.
@@ -113,7 +116,7 @@ export class StoreClient {
   *write(actor: Actor, operations: readonly Operation[], attribution?: Attribution): Coroutine<WriteOutcome> {
     const authorized = authorizeWrite(this.#options.policies(), actor, operations);
     if ('failure' in authorized) {
-      // Every write waits, so that a loop of refused writes cannot block the thread.
+      // Yield even though nothing was sent, so that a loop of refused writes cannot block the thread.
       yield* nextTick();
       return { kind: 'refused', failure: authorized.failure };
     }
@@ -126,7 +129,10 @@ export class StoreClient {
     return writeOutcomeOf(answer);
   }
 
-  /** Writes as this principal without the check in `write`. The store then enforces its own policies, but not those of a policy file. */
+  /**
+   * Writes as this principal, without the permission check in `write`. The store still enforces the policies in its replicated state, but
+   * not those in a server's policy file.
+   */
   *writeAsSubject(subject: Principal, operations: readonly Operation[]): Coroutine<WriteOutcome> {
     return writeOutcomeOf(yield* this.#main.write(subject, operations));
   }

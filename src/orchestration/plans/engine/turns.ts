@@ -2,11 +2,14 @@
  * How targets acquire their step's turn, a named permit that `atMost` nodes can hold at once. Local programs, such as regular Puppet runs
  * and `futurestore turn`, use the same turns, so a target joins the same queue and starts when its node holds the turn.
  *
- * `facts` are the run's records in the store. A `seeker` is a node's entry in the queue, with these fields:
- * - `granted` (the grant): a future that is pending while the node waits, and resolved while it holds the turn.
- * - `atWork`: a future that is pending while a local program uses or awaits the turn, and rejected after a failure.
- * - `planRequest`: the step that has requested the turn.
- * - `plan`: the step that has started under the grant, and so owns it.
+ * `facts` are the run's records in the store. A node's entry in the queue (`seeker`) goes through these stages:
+ * 1. The step requests the turn. `seeker.planRequest` names the step, and the future `seeker.granted` (the grant) is pending.
+ * 2. The grant is resolved: the node holds the turn.
+ * 3. The step starts on the node. From then on it owns the grant, and `seeker.plan` names it.
+ * 4. The step finishes. The node releases the turn, or keeps it after a failure.
+ *
+ * The node's local programs share its entry. The future `seeker.atWork` is pending while one of them uses or awaits the turn. It is
+ * rejected, and so records the reason, when the node keeps the turn after a failure.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
 import {
@@ -83,26 +86,65 @@ export const holdersFirst = <Target extends { readonly index: number }>(
   targets: readonly Target[],
 ): readonly Target[] => {
   const holders = new Set(
-    queueOf(facts, step).flatMap((seeker) => (mayUseHeldTurn(facts, step, seeker) ? [seeker.node] : [])),
+    queueOf(facts, step)
+      .filter((seeker) => mayUseHeldTurn(facts, step, seeker))
+      .map(({ node }) => node),
   );
   if (holders.size === 0) return targets;
   const isHolder = ({ index }: Target): boolean => holders.has(step.targets[index] ?? '');
   return [...targets.filter(isHolder), ...targets.filter((target) => !isHolder(target))];
 };
 
-/** Whether a local program got the turn under a looser limit than the step's, and too many other holders are still working. */
-const exceedsStepLimit = (queue: Queue, seeker: TurnParticipant, { atMost }: StepTurn): boolean =>
-  seeker.plan === undefined &&
-  seeker.planRequest === undefined &&
-  queue.filter(
+/** A local program may have got the turn with a higher `atMost` than the step's. The step must then wait until its own limit is met. */
+const exceedsStepLimit = (queue: Queue, seeker: TurnParticipant, { atMost }: StepTurn): boolean => {
+  const wasRequestedByPlan = seeker.plan !== undefined || seeker.planRequest !== undefined;
+  if (wasRequestedByPlan) return false;
+  const otherWorkingHolders = queue.filter(
     (participant) =>
       participant !== seeker && hasTurn(participant) && holderProblem(participant) === undefined,
-  ).length >= atMost;
+  );
+  return otherWorkingHolders.length >= atMost;
+};
 
-/**
- * Returns `state` if the admitted target may start as far as its turn is concerned. Otherwise returns a waiting state, whose `turn` is
- * `ask` (it must join the queue), `asked` (it is next) or `held_up` (others block it).
- */
+/** Why a target cannot start yet. `turn` is `ask` (it must join the queue), `asked` (it is next) or `held_up` (others block it). */
+type TurnWait = Pick<TargetState, 'reason' | 'turn' | 'sinceMs'>;
+
+/** Why a node must wait although it holds the turn. Undefined if it may start. */
+const waitOfHolder = (
+  facts: StateFacts,
+  step: Step,
+  turn: StepTurn,
+  seeker: TurnParticipant,
+): TurnWait | undefined => {
+  const queue = queueOf(facts, step);
+  const owner = seeker.plan;
+  if (owner !== undefined && !refersToStep(facts, step, owner))
+    return { reason: words.waitsForTurnOf(turn.name, words.turnUsedByPlan(owner)), turn: 'held_up' };
+  if (exceedsStepLimit(queue, seeker, turn))
+    return {
+      reason: words.waitsForTurnOf(turn.name, words.turnHasTooManyHolders(turn.atMost)),
+      turn: 'held_up',
+    };
+  // The step can own the grant of a target that has not started only if it has given an order, and then withdrawn it.
+  const wasOrderWithdrawn = owner !== undefined;
+  if (wasOrderWithdrawn && queue.some(isWaiting)) return { reason: words.othersGoFirst };
+  return undefined;
+};
+
+/** The wait of a node that does not hold the turn. */
+const waitOfSeeker = (queue: Queue, turn: StepTurn, seeker: TurnParticipant | undefined): TurnWait => {
+  if (seeker === undefined || !isWaiting(seeker))
+    return { reason: words.waitsForTurnOf(turn.name), turn: 'ask' };
+  const contenders = holdersAndWaiters(queue);
+  const sinceMs = seeker.granted.changedAtMs;
+  if (nextToGrant(contenders).includes(seeker))
+    return { reason: words.waitsForTurnOf(turn.name), turn: 'asked', sinceMs };
+  const canSeeEveryKey = (): boolean => true;
+  const why = turnWaitExplanation(contenders, seeker, canSeeEveryKey);
+  return { reason: words.waitsForTurnOf(turn.name, why), turn: 'held_up', sinceMs };
+};
+
+/** For a target that is otherwise ready to start: returns a waiting state if it must wait for its turn, and `state` if not. */
 export const stateWithTurn = (
   facts: StateFacts,
   step: Step,
@@ -113,85 +155,72 @@ export const stateWithTurn = (
   if (turn === undefined) return state;
   const queue = queueOf(facts, step);
   const seeker = queue.find((participant) => participant.node === node);
-  const waitingState = (reason: string, turnStatus?: TargetState['turn']): TargetState => ({
-    status: 'waiting',
-    reason,
-    attempt: 0,
-    runs: state.runs,
-    ...(turnStatus !== undefined && { turn: turnStatus }),
-  });
-  if (seeker !== undefined && hasTurn(seeker)) {
-    const { plan } = seeker;
-    if (!mayUseHeldTurn(facts, step, seeker))
-      return waitingState(words.waitsForTurnOf(turn.name, plan && words.turnUsedByPlan(plan)), 'held_up');
-    if (exceedsStepLimit(queue, seeker, turn))
-      return waitingState(
-        words.waitsForTurnOf(turn.name, words.turnHasTooManyHolders(turn.atMost)),
-        'held_up',
-      );
-    // If this step already owns the grant, its first order was taken back unstarted. The node then yields to any waiting nodes.
-    return plan !== undefined && queue.some(isWaiting) ? waitingState(words.othersGoFirst) : state;
-  }
-  if (seeker === undefined || !isWaiting(seeker)) return waitingState(words.waitsForTurnOf(turn.name), 'ask');
-  const present = holdersAndWaiters(queue);
-  const sinceMs = seeker.granted.changedAtMs;
-  if (nextToGrant(present).includes(seeker))
-    return { ...waitingState(words.waitsForTurnOf(turn.name), 'asked'), sinceMs };
-  const canSeeEveryKey = (): boolean => true;
-  const why = turnWaitExplanation(present, seeker, canSeeEveryKey);
-  return { ...waitingState(words.waitsForTurnOf(turn.name, why), 'held_up'), sinceMs };
+  const wait =
+    seeker !== undefined && hasTurn(seeker)
+      ? waitOfHolder(facts, step, turn, seeker)
+      : waitOfSeeker(queue, turn, seeker);
+  if (wait === undefined) return state;
+  const { reason, ...queueStatus } = wait;
+  return { status: 'waiting', reason, attempt: 0, runs: state.runs, ...queueStatus };
 };
 
-/** Undefined if the step needs no turn, or already owns the grant. */
+/** The grant that the step takes over when it starts on the node. Undefined if the step needs no turn, or already owns the grant. */
 export const turnStartOf = (facts: StateFacts, step: Step, node: string): TurnStart | undefined => {
   const turn = turnOfStep(facts, step);
   const seeker = queueOf(facts, step).find((participant) => participant.node === node);
-  return turn !== undefined && seeker !== undefined && hasTurn(seeker) && seeker.plan === undefined
-    ? { seeker, step: step.name, turn }
-    : undefined;
+  if (turn === undefined || seeker === undefined) return undefined;
+  const hasUnownedGrant = hasTurn(seeker) && seeker.plan === undefined;
+  return hasUnownedGrant ? { seeker, step: step.name, turn } : undefined;
 };
 
 /** Queues the targets that need their turn, and releases or keeps the turns of those that have finished. */
 export const turnMoves = (facts: RunFacts, steps: readonly StepTargets[]): readonly TurnMove[] =>
-  steps.flatMap(({ step, targets }) => {
-    const turn = turnOfStep(facts, step);
-    if (turn === undefined) return [];
-    const queue = queueOf(facts, step);
-    const moves: TurnMove[] = [];
-    const isRunInProgress = facts.result === undefined;
-    for (const [index, target] of isRunInProgress ? targets.list.entries() : []) {
-      const node = step.targets[index] ?? '';
-      const before = queue.find((participant) => participant.node === node);
-      if (target.turn === 'ask')
-        moves.push({ kind: 'ask', node, step: step.name, turn, ...(before !== undefined && { before }) });
-    }
-    for (const seeker of queue) {
-      const target = targets.get(seeker.node);
-      if (
-        !isOwnedByStep(facts, step, seeker) ||
-        (isRunInProgress && target !== undefined && isActive(target))
-      )
-        continue;
-      // A local program lost its session before it started. Wait until the orchestrator has undone its request, which shows whether the
-      // node had kept the turn before.
-      if (isHolderLostBeforeStart(seeker.futures)) continue;
-      // Wait until the node's local program and all of its orders have finished.
-      const orders = ordersOf(facts, step, seeker.node);
-      if (seeker.atWork?.state === 'pending' || orders.some(({ result }) => result === undefined)) continue;
-      moves.push(releaseOrKeep(facts, step, { seeker, target, orders }));
-    }
-    return moves;
-  });
+  steps.flatMap((stepTargets) => [
+    ...movesToJoinQueue(facts, stepTargets),
+    ...movesOfFinishedTargets(facts, stepTargets),
+  ]);
 
-/** Whether this step requested the turn, and no other step or program has taken it over. */
-const isOwnedByStep = (
-  facts: RunFacts,
-  step: Step,
-  { granted, planRequest, plan, atWork }: TurnParticipant,
-): boolean => {
-  if (plan !== undefined) return refersToStep(facts, step, plan);
-  const isOpen = granted.state === 'pending' || (granted.state === 'resolved' && atWork === undefined);
-  return isOpen && refersToStep(facts, step, planRequest);
+const isRunInProgress = ({ result }: RunFacts): boolean => result === undefined;
+
+const movesToJoinQueue = (facts: RunFacts, { step, targets }: StepTargets): readonly TurnMove[] => {
+  const turn = turnOfStep(facts, step);
+  if (turn === undefined || !isRunInProgress(facts)) return [];
+  const queue = queueOf(facts, step);
+  const moves: TurnMove[] = [];
+  for (const [index, target] of targets.list.entries()) {
+    if (target.turn !== 'ask') continue;
+    const node = step.targets[index] ?? '';
+    const before = queue.find((participant) => participant.node === node);
+    const move = { kind: 'ask', node, step: step.name, turn } as const;
+    moves.push(before === undefined ? move : { ...move, before });
+  }
+  return moves;
+};
+
+const movesOfFinishedTargets = (facts: RunFacts, { step, targets }: StepTargets): readonly TurnMove[] => {
+  const moves: TurnMove[] = [];
+  for (const seeker of queueOf(facts, step)) {
+    if (!belongsToStep(facts, step, seeker)) continue;
+    const target = targets.get(seeker.node);
+    if (isRunInProgress(facts) && target !== undefined && isActive(target)) continue;
+    // If a local program lost its session before it started, `atWork` does not show whether the node had failed earlier. Decide later,
+    // when the orchestrator has undone that program's request.
+    if (isHolderLostBeforeStart(seeker.futures)) continue;
+    const orders = ordersOf(facts, step, seeker.node);
+    const isProgramRunning = seeker.atWork?.state === 'pending';
+    const hasUnfinishedOrder = orders.some(({ result }) => result === undefined);
+    if (isProgramRunning || hasUnfinishedOrder) continue;
+    moves.push(releaseOrKeep(facts, step, { seeker, target, orders }));
+  }
+  return moves;
+};
+
+/** Whether the step owns the grant, or has requested it and no other step or local program has used it. */
+const belongsToStep = (facts: RunFacts, step: Step, seeker: TurnParticipant): boolean => {
+  if (seeker.plan !== undefined) return refersToStep(facts, step, seeker.plan);
+  if (!refersToStep(facts, step, seeker.planRequest)) return false;
+  const hasUnusedGrant = hasTurn(seeker) && seeker.atWork === undefined;
+  return isWaiting(seeker) || hasUnusedGrant;
 };
 
 interface FinishedTarget {
@@ -200,43 +229,53 @@ interface FinishedTarget {
   readonly orders: readonly OrderFacts[];
 }
 
-/** Only a node that is as healthy as before, or that the step has made healthy, releases its turn. */
+/** The node keeps its turn if either the step or a local program has failed there. */
 const releaseOrKeep = (facts: RunFacts, step: Step, finished: FinishedTarget): TurnMove => {
   const { seeker } = finished;
-  const { granted, atWork, futures } = seeker;
   // The node never got the turn, so it only leaves the queue.
-  if (granted.state === 'pending') return { kind: 'give_back', seeker };
-  const move = moveForStepResult(facts, step, finished);
-  // A local program that shares the turn could still release it, so store the step's failure as the reason to keep it.
-  if (move.kind === 'keep' && holderOf(futures) !== undefined) return move;
-  // Whatever the step's result, keep the turn if a local program has exited without releasing it, or was lost while working.
-  const hasProgramFailed = atWork !== undefined && atWork.revision > granted.revision;
-  return hasProgramFailed || holderLostAfterStart(futures) !== undefined ? { kind: 'keep', seeker } : move;
+  if (isWaiting(seeker)) return { kind: 'give_back', seeker };
+  const stepMove = moveForStepResult(facts, step, finished);
+  // A local program that is still registered could later release the turn. Storing the step's failure as the reason prevents that.
+  const isProgramRegistered = holderOf(seeker.futures) !== undefined;
+  if (stepMove.kind === 'keep' && isProgramRegistered) return stepMove;
+  if (hasLocalProgramFailed(seeker)) return { kind: 'keep', seeker };
+  return stepMove;
+};
+
+/** Only for a node on which no local program is running, so that `atWork`, if it exists, records a failure. */
+const hasLocalProgramFailed = ({ granted, atWork, futures }: TurnParticipant): boolean => {
+  const hasFailedSinceGrant = atWork !== undefined && atWork.revision > granted.revision;
+  const wasLostWhileWorking = holderLostAfterStart(futures) !== undefined;
+  return hasFailedSinceGrant || wasLostWhileWorking;
 };
 
 /** Decides from the step's own result, ignoring local programs that share the turn. */
 const moveForStepResult = (
-  { run, result, id }: RunFacts,
+  { run, result: runResult, id }: RunFacts,
   { name }: Step,
   { seeker, target, orders }: FinishedTarget,
 ): TurnMove => {
-  const { node, plan, atWork } = seeker;
-  const release = { kind: 'give_back', seeker } as const;
-  const keep = (cause = result?.cause): TurnMove => ({
+  const release: TurnMove = { kind: 'give_back', seeker };
+  const keepBecause = (cause: string | undefined): TurnMove => ({
     kind: 'keep',
     seeker,
-    reason: `step ${name} of ${run.plan.name} (${id}): ${words.causeSentence(cause, 'failed')}`,
+    reason: `step ${name} of ${run.plan.name} (${id}): ${words.causeSentence(cause ?? runResult?.cause, 'failed')}`,
   });
-  // The step has started, so its orders must have been deleted since. Use the run's result: `done` has the successful nodes, and `leftOut`
-  // the others.
-  if (orders.length === 0 && plan !== undefined) {
-    const stored = result?.steps.find((step) => step.name === name);
-    return stored?.done.includes(node) === true ? release : keep(stored?.leftOut[node]?.cause);
+
+  const hasStepStarted = seeker.plan !== undefined;
+  if (hasStepStarted && orders.length === 0) {
+    // The orders have been deleted since, but the run's result still lists the successful nodes in `done`, and the others in `leftOut`.
+    const stepResult = runResult?.steps.find((step) => step.name === name);
+    if (stepResult?.done.includes(seeker.node) === true) return release;
+    return keepBecause(stepResult?.leftOut[seeker.node]?.cause);
   }
-  // Nothing ran, so a turn that the node had kept after an earlier failure stays kept.
-  if (orders.every(({ neverBegun }) => neverBegun === true))
-    return atWork === undefined ? release : { kind: 'keep', seeker };
-  return target?.outcome !== undefined && isOk(target.outcome) ? release : keep(target?.reason);
+  if (orders.every(({ neverBegun }) => neverBegun === true)) {
+    // Nothing ran, so the step has neither broken nor repaired the node.
+    const hasFailedEarlier = seeker.atWork !== undefined;
+    return hasFailedEarlier ? { kind: 'keep', seeker } : release;
+  }
+  const hasSucceeded = target?.outcome !== undefined && isOk(target.outcome);
+  return hasSucceeded ? release : keepBecause(target?.reason);
 };
 
 /** The node's orders in this step: for the work, the reboot and the check. */

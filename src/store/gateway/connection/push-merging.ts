@@ -20,8 +20,8 @@ export class PushesOfFrame {
   /** Whether the client understands one push for several subscriptions. */
   readonly #canMerge: boolean;
   readonly #pushes: SharedPush[] = [];
-  /** Further subscriptions of the last push; undefined if there are none. */
-  #also: number[] | undefined;
+  /** The same array as the last push's `also`, so appending to it extends that push. Undefined until a push is merged into the last. */
+  #alsoOfLastPush: number[] | undefined;
 
   constructor(canMerge: boolean) {
     this.#canMerge = canMerge;
@@ -39,20 +39,21 @@ export class PushesOfFrame {
     const last = this.#canMerge ? this.#pushes.at(-1) : undefined;
     if (last === undefined || !areEqual(last, push)) {
       this.#pushes.push(push);
-      this.#also = undefined;
+      this.#alsoOfLastPush = undefined;
       return;
     }
-    if (this.#also === undefined) {
+    if (this.#alsoOfLastPush === undefined) {
+      // Pushes are read-only, so the first merge replaces the last push with a copy that has `also`.
       const { subscription, changes, revision, caughtUp } = last;
-      this.#also = [];
+      this.#alsoOfLastPush = [];
       this.#pushes[this.#pushes.length - 1] = {
         subscription,
         changes,
         revision,
         caughtUp,
-        also: this.#also,
+        also: this.#alsoOfLastPush,
       };
     }
-    this.#also.push(push.subscription);
+    this.#alsoOfLastPush.push(push.subscription);
   }
 }

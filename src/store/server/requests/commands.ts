@@ -43,6 +43,34 @@ const entryCommandsMax = 1000;
 /** The most that is sent to the leader at once. */
 const forwardBytesMax = 4 * 1024 * 1024;
 
+interface CommandsByOrigin {
+  own: PendingCommand[];
+  forwarded: EncodedCommand[];
+}
+
+/** The content of one log entry. Its commands are also listed by origin, so that they can be queued again if raft drops the entry. */
+interface EntryDraft extends CommandsByOrigin {
+  readonly commands: Command[];
+  readonly encoded: Uint8Array[];
+  bytes: number;
+}
+
+const hasRoomFor = (draft: EntryDraft, bytes: number): boolean =>
+  draft.commands.length < entryCommandsMax && draft.bytes + bytes <= entryBytesMax;
+
+/** Adds the command to the last draft, or to a new one if it does not fit. Returns the draft that has the command. */
+const addToDrafts = (drafts: EntryDraft[], { command, encoded }: EncodedCommand): EntryDraft => {
+  let draft = drafts.at(-1);
+  if (draft === undefined || !hasRoomFor(draft, encoded.length)) {
+    draft = { own: [], forwarded: [], commands: [], encoded: [], bytes: 0 };
+    drafts.push(draft);
+  }
+  draft.commands.push(command);
+  draft.encoded.push(encoded);
+  draft.bytes += encoded.length;
+  return draft;
+};
+
 export interface CommandsOptions {
   readonly member: number;
   readonly incarnation: number;
@@ -65,7 +93,7 @@ const decodeForwarded = (from: number, encoded: Uint8Array): EncodedCommand | st
 
 /**
  * The rare kinds of commands. Each of them is decoded again before it is sent, because a command that no server can decode
- * must never get into the log. Writes are too many for that, and their content comes from a decoder of ours anyway.
+ * must never get into the log. Writes are too frequent for this check, and their content has already passed the gateway's decoder.
  */
 const kindsDecodedBeforeSending: ReadonlySet<CommandBody['kind']> = new Set<CommandBody['kind']>([
   'session_open',
@@ -89,10 +117,12 @@ export class Commands {
   /** Commands of other servers, which this leader proposes. Their servers send them again if it stops leading. */
   #forwarded: EncodedCommand[] = [];
   /** The commands in the proposals of this iteration, until raft has accepted or dropped them. */
-  readonly #openProposals = new TransientMap<Token, { own: PendingCommand[]; forwarded: EncodedCommand[] }>();
+  readonly #openProposals = new TransientMap<Token, CommandsByOrigin>();
+  /** The commands of the proposals that raft has dropped in this iteration, until `requeueDropped`. */
+  #droppedByRaft: CommandsByOrigin = { own: [], forwarded: [] };
   /**
    * The content of this leader's own entries, so that they need not be decoded when they are applied. Only entries with
-   * nothing but writes are kept here, because only a write looks the same before it is encoded and after it is decoded.
+   * nothing but writes are kept here, because other commands may differ after a round trip through the codec.
    */
   readonly #decodedEntries = new WeakMap<Uint8Array, LogEntry>();
   #lastToken = 0;
@@ -186,49 +216,62 @@ export class Commands {
 
   /** Proposes all waiting commands, as entries of bounded size. Call `requeueDropped` after raft's output has been processed. */
   propose(raft: Raft): void {
-    if (this.#isPaused || (this.#unsent.length === 0 && this.#forwarded.length === 0)) return;
-    const proposals: Proposal[] = [];
-    // The entry that is being filled. `own` and `forwarded` are kept so that they can be queued again if raft drops it.
-    let own: PendingCommand[] = [];
-    let forwarded: EncodedCommand[] = [];
-    let encoded: Uint8Array[] = [];
-    let commands: Command[] = [];
-    let bytes = 0;
+    if (!this.hasUnsent) return;
     const timeMs = this.#options.entryTimeMs();
-    const finishEntry = (): void => {
-      if (encoded.length === 0) return;
-      this.#lastToken += 1;
-      const payload = encodeLogEntryFromCommands(timeMs, encoded);
-      if (commands.every(({ kind }) => kind === 'write'))
-        this.#decodedEntries.set(payload, { timeMs, commands });
-      proposals.push({ token: this.#lastToken, payload });
-      this.#openProposals.set(this.#lastToken, { own, forwarded });
-      own = [];
-      forwarded = [];
-      encoded = [];
-      commands = [];
-      bytes = 0;
-    };
-    const add = (next: EncodedCommand): void => {
-      const { length } = next.encoded;
-      if (encoded.length >= entryCommandsMax || (bytes > 0 && bytes + length > entryBytesMax)) finishEntry();
-      encoded.push(next.encoded);
-      commands.push(next.command);
-      bytes += length;
-    };
-    for (const pending of this.#unsent) {
-      if (!this.#pending.has(pending.number)) continue;
-      add(pending);
-      own.push(pending);
-    }
-    for (const command of this.#forwarded) {
-      add(command);
-      forwarded.push(command);
-    }
-    finishEntry();
+    const proposals = this.#draftEntries().map((draft) => this.#registerProposal(draft, timeMs));
     this.#unsent = [];
     this.#forwarded = [];
     if (proposals.length > 0) raft.step({ kind: 'propose', proposals });
+  }
+
+  #draftEntries(): readonly EntryDraft[] {
+    const drafts: EntryDraft[] = [];
+    for (const pending of this.#unsent) {
+      if (!this.#pending.has(pending.number)) continue;
+      const draft = addToDrafts(drafts, pending);
+      draft.own.push(pending);
+    }
+    for (const command of this.#forwarded) {
+      const draft = addToDrafts(drafts, command);
+      draft.forwarded.push(command);
+    }
+    return drafts;
+  }
+
+  /** Encodes the entry, and remembers it under a new token, by which raft reports a dropped proposal. */
+  #registerProposal(draft: EntryDraft, timeMs: number): Proposal {
+    const { commands, encoded } = draft;
+    this.#lastToken += 1;
+    const payload = encodeLogEntryFromCommands(timeMs, encoded);
+    if (commands.every(({ kind }) => kind === 'write'))
+      this.#decodedEntries.set(payload, { timeMs, commands });
+    this.#openProposals.set(this.#lastToken, draft);
+    return { token: this.#lastToken, payload };
+  }
+
+  /** Raft has dropped a proposal of this iteration. */
+  dropped(dropped: Dropped): void {
+    const offered = this.#openProposals.get(dropped.token);
+    if (offered === undefined)
+      throw new Error(`raft dropped proposal ${dropped.token}, which this iteration did not offer`);
+    this.#openProposals.delete(dropped.token);
+    // Raft drops the entries of one iteration in their order, so appending keeps the order.
+    this.#droppedByRaft.own.push(...offered.own);
+    this.#droppedByRaft.forwarded.push(...offered.forwarded);
+  }
+
+  /** Puts the commands that raft has dropped in this iteration back at the front of their queues, and returns how many it dropped. */
+  requeueDropped(): number {
+    this.#openProposals.clear();
+    const { own, forwarded } = this.#droppedByRaft;
+    if (own.length === 0 && forwarded.length === 0) return 0;
+    this.#droppedByRaft = { own: [], forwarded: [] };
+    // `#unsent` is sorted by number. A dropped command numbered `next` or higher has already been put back by `sendAgain`.
+    const next = this.#unsent[0]?.number ?? Infinity;
+    this.#unsent = own.filter(({ number }) => number < next).concat(this.#unsent);
+    this.#forwarded = forwarded.concat(this.#forwarded);
+    this.#isPaused = true;
+    return own.length + forwarded.length;
   }
 
   /** Decodes an entry that is about to be applied. */
@@ -245,11 +288,12 @@ export class Commands {
     if (this.#isPaused) return;
     while (this.#unsent.length > 0) {
       let bytes = 0;
-      let taken = 0;
+      // How much of `#unsent` this batch covers, including the commands that it skips.
+      let coveredCount = 0;
       const commands: Uint8Array[] = [];
       for (const pending of this.#unsent) {
         if (bytes > 0 && bytes + pending.encoded.length > forwardBytesMax) break;
-        taken += 1;
+        coveredCount += 1;
         if (!this.#pending.has(pending.number)) continue;
         commands.push(pending.encoded);
         bytes += pending.encoded.length;
@@ -258,36 +302,8 @@ export class Commands {
         this.#isPaused = true;
         return;
       }
-      this.#unsent = this.#unsent.slice(taken);
+      this.#unsent = this.#unsent.slice(coveredCount);
     }
-  }
-
-  /** Raft has dropped a proposal of this iteration. */
-  dropped(dropped: Dropped): void {
-    const offered = this.#openProposals.get(dropped.token);
-    if (offered === undefined)
-      throw new Error(`raft dropped proposal ${dropped.token}, which this iteration did not offer`);
-    this.#openProposals.delete(dropped.token);
-    // Raft drops the entries of one iteration in their order, so appending keeps the order.
-    this.#droppedByRaft.own.push(...offered.own);
-    this.#droppedByRaft.forwarded.push(...offered.forwarded);
-  }
-
-  /** The commands of the proposals that raft has dropped in this iteration, until `requeueDropped`. */
-  #droppedByRaft: { own: PendingCommand[]; forwarded: EncodedCommand[] } = { own: [], forwarded: [] };
-
-  /** Takes back the commands that raft has dropped in this iteration, and returns their number. The others are in the log. */
-  requeueDropped(): number {
-    this.#openProposals.clear();
-    const { own, forwarded } = this.#droppedByRaft;
-    if (own.length === 0 && forwarded.length === 0) return 0;
-    this.#droppedByRaft = { own: [], forwarded: [] };
-    // `sendAgain` may have queued these commands again already. To avoid duplicates, put back only those before the head of the queue.
-    const next = this.#unsent[0]?.number ?? Infinity;
-    this.#unsent = own.filter(({ number }) => number < next).concat(this.#unsent);
-    this.#forwarded = forwarded.concat(this.#forwarded);
-    this.#isPaused = true;
-    return own.length + forwarded.length;
   }
 
   get pendingCount(): number {

@@ -1,9 +1,4 @@
-/**
- * Applies all operations of one write, or none. Each operation sees the effects of those before it.
- *
- * A `record` is a key's entry in the table, if it has one. A `slot` is the key's state before or after an operation. A batch stages its
- * slots, and commits them to the table when all operations have succeeded.
- */
+/** Applies all operations of one write, or none. Each operation sees the effects of those before it. */
 import type { Change, Failure, Operation, OperationResult } from '../../../protocol/index.ts';
 import type { FutureTable } from '../records/futures.ts';
 import type { KeyRecord, KeyState } from '../records/key-record.ts';
@@ -11,9 +6,12 @@ import type { Answer } from '../records/remembered-answers.ts';
 import type { QuotaCheck } from '../records/usage.ts';
 import { visibleAt, applyOperation, type WriteContext, type Outcome } from './transitions.ts';
 
-interface Staged {
+/** A key that a batch has touched. Its new state is committed to the table only when all operations have succeeded. */
+interface StagedKey {
+  /** The key's entry in the table, if it has one. */
   readonly record: KeyRecord | undefined;
-  slot: KeyState;
+  /** The key's state after the operations so far. */
+  state: KeyState;
   changed: boolean;
 }
 
@@ -32,22 +30,23 @@ export const write = (
   changes: Change[],
   quota: QuotaCheck | undefined,
 ): Answer => {
+  const operation = operations[0];
+  if (operation === undefined || operations.length > 1)
+    return writeBatch(table, generationFloor, operations, context, lastRevision, changes, quota);
+
   // A fast path for a single operation, which needs no staging.
-  const firstOperation = operations[0];
-  if (firstOperation !== undefined && operations.length === 1) {
-    const record = table.find(firstOperation.key);
-    const slot = record ?? absentSlot(generationFloor);
-    const outcome = applyOperation(slot, firstOperation, context);
-    if (outcome.kind === 'failed') return refused(outcome.failure, 0);
-    // Before the commit, because `slot` may be the record itself, which the commit changes.
-    const results = [resultOf(slot, outcome, context)];
-    const quotaFailure = outcome.kind === 'changed' && quota?.admit(firstOperation, slot, outcome.slot);
-    if (quotaFailure) return refused(quotaFailure, 0);
-    if (outcome.kind === 'unchanged') return { kind: 'written', result: { revision: lastRevision, results } };
-    commit(table, firstOperation.key, record, outcome.slot, context, changes);
-    return { kind: 'written', result: { revision: context.revision, results } };
-  }
-  return writeBatch(table, generationFloor, operations, context, lastRevision, changes, quota);
+  const record = table.find(operation.key);
+  const before = record ?? absentKeyState(generationFloor);
+  const outcome = applyOperation(before, operation, context);
+  if (outcome.kind === 'failed') return refused(outcome.failure, 0);
+  // Compute the result now, because `before` may be the record itself, which `commit` changes.
+  const results = [resultOf(before, outcome, context)];
+  if (outcome.kind === 'unchanged') return { kind: 'written', result: { revision: lastRevision, results } };
+  const after = outcome.slot;
+  const quotaFailure = quota?.admit(operation, before, after);
+  if (quotaFailure) return refused(quotaFailure, 0);
+  commit(table, operation.key, record, after, context, changes);
+  return { kind: 'written', result: { revision: context.revision, results } };
 };
 
 const writeBatch = (
@@ -59,34 +58,34 @@ const writeBatch = (
   changes: Change[],
   quota: QuotaCheck | undefined,
 ): Answer => {
-  const staged = new Map<string, Staged>();
+  const stagedKeys = new Map<string, StagedKey>();
   const results: OperationResult[] = [];
   let revision = lastRevision;
   for (const [number, operation] of operations.entries()) {
     const { key } = operation;
-    let stage = staged.get(key);
-    if (stage === undefined) {
+    let staged = stagedKeys.get(key);
+    if (staged === undefined) {
       const record = table.find(key);
-      stage = { record, slot: record ?? absentSlot(generationFloor), changed: false };
-      staged.set(key, stage);
+      staged = { record, state: record ?? absentKeyState(generationFloor), changed: false };
+      stagedKeys.set(key, staged);
     }
-    const outcome = applyOperation(stage.slot, operation, context);
+    const outcome = applyOperation(staged.state, operation, context);
     if (outcome.kind === 'failed') return refused(outcome.failure, number);
-    results.push(resultOf(stage.slot, outcome, context));
+    results.push(resultOf(staged.state, outcome, context));
     if (outcome.kind === 'changed') {
-      const quotaFailure = quota?.admit(operation, stage.slot, outcome.slot);
+      const quotaFailure = quota?.admit(operation, staged.state, outcome.slot);
       if (quotaFailure) return refused(quotaFailure, number);
-      stage.slot = outcome.slot;
-      stage.changed = true;
+      staged.state = outcome.slot;
+      staged.changed = true;
       revision = context.revision;
     }
   }
-  for (const [key, stage] of staged)
-    if (stage.changed) commit(table, key, stage.record, stage.slot, context, changes);
+  for (const [key, staged] of stagedKeys)
+    if (staged.changed) commit(table, key, staged.record, staged.state, context, changes);
   return { kind: 'written', result: { revision, results } };
 };
 
-const absentSlot = (generationFloor: number): KeyState => ({
+const absentKeyState = (generationFloor: number): KeyState => ({
   future: undefined,
   lastGeneration: generationFloor,
   createdRevision: 0,
@@ -104,16 +103,16 @@ const commit = (
   table: FutureTable,
   key: string,
   record: KeyRecord | undefined,
-  slot: KeyState,
+  state: KeyState,
   context: WriteContext,
   changes: Change[],
 ): void => {
-  table.put(key, record, slot, context.revision, context.nowMs);
+  table.put(key, record, state, context.revision, context.nowMs);
   const { revision } = context;
   changes.push(
-    slot.future === undefined
+    state.future === undefined
       ? { kind: 'deleted', revision, key }
-      : { kind: 'future', revision, key, future: slot.future },
+      : { kind: 'future', revision, key, future: state.future },
   );
 };
 
