@@ -17,17 +17,19 @@ export const serverLabel = ({ id, name }: Pick<Member, 'id' | 'name'>): string =
 export const memberByIdOrName = ({ members }: MemberList, who: string): Member => {
   const byId = /^[0-9]{1,10}$/.test(who) ? members.find(({ id }) => id === Number(who)) : undefined;
   if (byId !== undefined) return byId;
-  const named = members.filter(({ name }) => name === who);
-  const [first] = named;
-  if (first !== undefined && named.length === 1) return first;
-  if (first !== undefined) {
+  const matches = members.filter(({ name }) => name === who);
+  const [match] = matches;
+  if (match === undefined) {
+    const allMembers = members.map(({ id, name }) => `${id} (${escapeForTerminal(name)})`).join(', ');
+    throw new UsageError(`no server is named ${escapeForTerminal(who)}: the members are ${allMembers}`);
+  }
+  if (matches.length > 1) {
+    const ids = matches.map(({ id }) => id).join(' or ');
     throw new UsageError(
-      `${named.length} servers are named ${escapeForTerminal(who)}: specify one by its id, ${named.map(({ id }) => id).join(' or ')}`,
+      `${matches.length} servers are named ${escapeForTerminal(who)}: specify one by its id, ${ids}`,
     );
   }
-  throw new UsageError(
-    `no server is named ${escapeForTerminal(who)}: the members are ${members.map((member) => `${member.id} (${escapeForTerminal(member.name)})`).join(', ')}`,
-  );
+  return match;
 };
 
 /** The time limit of one command, over all its requests. */
@@ -73,25 +75,22 @@ const pollMembers = async (
   describe: (list: MemberList) => string,
   progress: Progress,
 ): Promise<void> => {
-  let list: MemberList | undefined;
-  for (;;) {
+  let list = await client.members(deadline.remainingTimeout);
+  while (!isDone(list)) {
+    const listToShow = list;
+    progress.show(() => describe(listToShow));
+    if (deadline.hasPassed)
+      throw await failure(
+        'TIMED_OUT',
+        `the change is in the log, but did not complete within ${deadline.timeoutMs} ms: ${describe(list)}; ` +
+          'it completes as soon as a majority agrees: see futurestore member list',
+      );
+    await deadline.pauseBeforeNextPoll();
     try {
       list = await client.members(deadline.remainingTimeout);
     } catch (error) {
-      if (!hasErrorCode(error, 'TIMED_OUT') || list === undefined) throw error;
+      // A poll that times out keeps the previous list, so that the error above can describe it.
+      if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
     }
-    if (list !== undefined) {
-      if (isDone(list)) return;
-      const present = list;
-      progress.show(() => describe(present));
-    }
-    if (deadline.hasPassed) break;
-    await deadline.pauseBeforeNextPoll();
   }
-  const detail = list === undefined ? '' : `: ${describe(list)}`;
-  throw await failure(
-    'TIMED_OUT',
-    `the change is in the log, but did not complete within ${deadline.timeoutMs} ms${detail}; ` +
-      'it completes as soon as a majority agrees: see futurestore member list',
-  );
 };

@@ -2,18 +2,24 @@
 import type { ClusterStatus } from '../../protocol/index.ts';
 import { packageVersion } from '../package-version.ts';
 
-/**
- * A string that sorts in version order, or undefined for an invalid version. Numbers are padded with zeros, and a `+commit` suffix is
- * ignored. A release gets the suffix `~`, which sorts after the `-` of its pre-releases.
- */
+/** Such as `1.2.3`, `1.2.3-rc.1` or `1.2.3+commit`. The text after `+` is ignored. */
+const versionPattern = /^(?<numbers>\d+\.\d+\.\d+)(?<preRelease>-[\w.]+)?(?:\+|$)/;
+
+/** `~` sorts after `-`, so the release `1.2.3~` comes after its pre-release `1.2.3-rc.1`. */
+const releaseSuffix = '~';
+
+/** A string that sorts in version order, because its numbers are padded with zeros. Undefined for an invalid version. */
 const sortKeyOf = (version: string): string | undefined => {
-  const [, numbers, preRelease = '~'] = /^(\d+\.\d+\.\d+)(-[\w.]+)?(?:\+|$)/.exec(version) ?? [];
-  return numbers && `${numbers}${preRelease}`.replaceAll(/\d+/g, (digits) => digits.padStart(20, '0'));
+  const { numbers, preRelease } = versionPattern.exec(version)?.groups ?? {};
+  if (numbers === undefined) return undefined;
+  const suffix = preRelease ?? releaseSuffix;
+  return `${numbers}${suffix}`.replaceAll(/\d+/g, (digits) => digits.padStart(20, '0'));
 };
 
 /** False if either version is unknown. */
 export const isBehind = (version: string, other: string): boolean => {
-  const [key, otherKey] = [sortKeyOf(version), sortKeyOf(other)];
+  const key = sortKeyOf(version);
+  const otherKey = sortKeyOf(other);
   return key !== undefined && otherKey !== undefined && key < otherKey;
 };
 
@@ -23,6 +29,6 @@ export const newestOf = (versions: readonly string[]): string =>
     .filter((version) => sortKeyOf(version) !== undefined)
     .reduce((newest, version) => (newest === '' || isBehind(newest, version) ? version : newest), '');
 
-/** The version that servers should have. The command's own counts too, or an upgrade that has reached no server would not show. */
+/** The version that servers should have. This program's version is included, so that servers show as behind even if all are equally old. */
 export const expectedServerVersion = ({ members }: Pick<ClusterStatus, 'members'>): string =>
   newestOf([...members.map(({ version }) => version), packageVersion()]);

@@ -20,9 +20,19 @@ export interface Connection {
 
 export interface ConnectionAttempt {
   readonly findings: readonly Finding[];
-  /** The first one that succeeded. The caller closes it. */
+  /** The connection to the first endpoint that accepted one. The caller closes it. */
   readonly connection?: Connection | undefined;
 }
+
+const connectionFailure = (
+  endpoint: string,
+  { message, code }: { readonly message: string; readonly code: string },
+): Finding => {
+  const problem = message.includes(endpoint) ? message : `${endpoint}: ${message}`;
+  // Only UNAVAILABLE comes without advice of its own.
+  if (code !== 'UNAVAILABLE') return failed(problem);
+  return failed(`${problem}; check that this server is running, and that no firewall blocks its port`);
+};
 
 /** Makes one attempt, whereas a client would retry. */
 const dialOnce = (options: ConnectOptions, endpoint: string, timeoutMs: number): Promise<ConnectionAttempt> =>
@@ -43,32 +53,32 @@ const dialOnce = (options: ConnectOptions, endpoint: string, timeoutMs: number):
             connection: { client, server, timeoutMs },
           });
         }
-        const { message, code } = state.kind === 'waiting' ? state.lastError : state.error;
-        // The client's other errors have their own advice.
-        const advice =
-          code === 'UNAVAILABLE'
-            ? '; check that this server is running, and that no firewall blocks its port'
-            : '';
-        const findings = [failed(`${message.includes(endpoint) ? '' : `${endpoint}: `}${message}${advice}`)];
+        // The attempt has failed: the client is either waiting to retry, or has given up.
+        const error = state.kind === 'waiting' ? state.lastError : state.error;
+        const findings = [connectionFailure(endpoint, error)];
+        // Let the client finish its state change before it is closed.
         setImmediate(() => resolve(client.close().then(() => ({ findings }))));
       },
     });
   });
 
-/** Connects to each endpoint of a profile, because a client's failover would hide a blocked one. It remembers no servers on disk. */
+/**
+ * Connects to each endpoint of a profile separately, because a client's failover would hide a blocked one. The addresses that it learns
+ * from the servers are not saved to disk.
+ */
 export const dial = async (
   file: string,
   timeoutMs: number,
   givenTokenFile?: string,
 ): Promise<ConnectionAttempt> => {
   try {
-    const { login, ...profile } = loadProfile(file, givenTokenFile !== undefined);
+    const hasToken = givenTokenFile !== undefined;
+    const { login, ...profile } = loadProfile(file, hasToken);
     const tokenFile = givenTokenFile ?? profile.tokenFile;
-    const token =
-      tokenFile === undefined
-        ? login && (await consoleToken(login)).token
-        : readTokenText(await readFile(tokenFile));
-    const options = { ...profile, ...(token !== undefined && { token }) };
+    let token: string | undefined;
+    if (tokenFile !== undefined) token = readTokenText(await readFile(tokenFile));
+    else if (login !== undefined) token = (await consoleToken(login)).token;
+    const options = token === undefined ? profile : { ...profile, token };
     const results = await Promise.all(
       profile.endpoints.map((endpoint) => dialOnce(options, endpoint, timeoutMs)),
     );
@@ -87,7 +97,9 @@ const reasonOf = (error: unknown): string => {
 
 const checkPort = async (what: string, url: string, timeoutMs: number): Promise<Finding> => {
   const { host, hostname, port } = new URL(url);
-  const socket = connectTcp(Number(port || 443), hostname.replaceAll(/[[\]]/g, ''));
+  // A URL puts an IPv6 address in brackets, and omits the default port of wss:.
+  const bareHostname = hostname.replaceAll(/[[\]]/g, '');
+  const socket = connectTcp(Number(port || 443), bareHostname);
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(timeoutMs) });
     return ok(`${what}, ${host}, is open`);

@@ -10,6 +10,8 @@ import { PuppetConfiguration, readOrderSettings } from '../../relay/index.ts';
 import { failed, problemsOrOk, skipped, unknown, warning, type Finding } from './findings.ts';
 import { defaultSocket, mayExist, optionalText, type Machine } from './machine.ts';
 
+type PuppetSettings = NonNullable<Awaited<ReturnType<PuppetConfiguration['settings']>>>;
+
 /**
  * Whether puppet.conf explicitly sets `preprocess_deferred = true`. `puppet config print` cannot answer this: it also prints Puppet 7's
  * default, true, which our module overrides.
@@ -38,63 +40,79 @@ const moduleProblems = (file: string, socket: string): readonly Finding[] => {
   }
 };
 
+/** Finds a version such as `8.10.0` in the output of `puppet --version`. */
+const versionPattern = /^\d+\.\d+\S*/m;
+
+const versionProblems = (puppet: string, version: string | undefined): readonly Finding[] => {
+  if (version === undefined)
+    return [unknown(`${puppet} --version printed no version: check that it is 7.17 or later`)];
+  const [major = 0, minor = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
+  const isTooOld = major < 7 || (major === 7 && minor < 17);
+  return isTooOld ? [failed(`Puppet ${version} is too old: install 7.17 or later`)] : [];
+};
+
+/** `node` is the name under which the store knows this machine. */
+const settingsProblems = (settings: PuppetSettings, node: string | undefined): readonly Finding[] => {
+  const { config, node_name_value: puppetName } = settings;
+  const problems: Finding[] = [];
+  if (setsPreprocessing(optionalText(config)))
+    problems.push(
+      failed(
+        `preprocess_deferred = true makes awaits block before anything is applied: remove it from ${config}`,
+      ),
+    );
+  if (settings.noop === 'true')
+    problems.push(
+      warning(`with noop = true, orders change nothing and reruns are skipped: remove it from ${config}`),
+    );
+  if (settings.use_cached_catalog === 'true')
+    problems.push(warning(`with use_cached_catalog = true, reruns are skipped: remove it from ${config}`));
+  if (mayExist(settings.agent_disabled_lockfile))
+    problems.push(warning('the agent is disabled, so its orders are skipped: run puppet agent --enable'));
+  if (node !== undefined && puppetName !== undefined && puppetName !== node)
+    problems.push(
+      warning(
+        `Puppet calls this node ${puppetName}, but its keys are under nodes/${node}: give the relay a certificate for ${puppetName}`,
+      ),
+    );
+  return problems;
+};
+
 export const checkPuppet = async (
   { profile, socket }: NonNullable<Machine['relay']>,
   node: string | undefined,
   timeoutMs: number,
 ): Promise<readonly Finding[]> => {
   const { puppet = 'puppet', take: acceptedOrders = [] } = readOrderSettings(profile) ?? {};
-  if (!isPuppetInstalled(puppet))
-    return acceptedOrders.some((kind) => kind === 'agent' || kind === 'apply')
-      ? [
-          failed(
-            `the relay accepts Puppet orders, but ${puppet} was not found: install it, or set orders.puppet in ${profile}`,
-          ),
-        ]
-      : [skipped('Puppet is not installed')];
+  if (!isPuppetInstalled(puppet)) {
+    const needsPuppet = acceptedOrders.some((kind) => kind === 'agent' || kind === 'apply');
+    if (!needsPuppet) return [skipped('Puppet is not installed')];
+    return [
+      failed(
+        `the relay accepts Puppet orders, but ${puppet} was not found: install it, or set orders.puppet in ${profile}`,
+      ),
+    ];
+  }
   if (process.getuid?.() !== 0)
     return [unknown('Puppet has different settings for each user: run this as root')];
   const signal = AbortSignal.timeout(timeoutMs);
-  const [settings, printed] = await Promise.all([
+  const env = { ...process.env, PATH: puppetPath() };
+  const [settings, versionOutput] = await Promise.all([
     new PuppetConfiguration(puppet).settings(signal),
-    promisify(execFile)(puppet, ['--version'], { signal, env: { ...process.env, PATH: puppetPath() } }).catch(
-      () => undefined,
-    ),
+    promisify(execFile)(puppet, ['--version'], { signal, env }).catch(() => undefined),
   ]);
-  if (settings === undefined)
+  if (settings === undefined) {
+    if (signal.aborted) return [unknown('Puppet did not print its settings in time: raise --timeout')];
     return [
-      signal.aborted
-        ? unknown('Puppet did not print its settings in time: raise --timeout')
-        : failed(
-            `Puppet cannot print its settings: run ${puppet} config print --section agent for the reason`,
-          ),
+      failed(`Puppet cannot print its settings: run ${puppet} config print --section agent for the reason`),
     ];
+  }
 
-  const { config, node_name_value: name } = settings;
-  const [version, major, minor] = /^(\d+)\.(\d+)\S*/m.exec(printed?.stdout ?? '') ?? [];
-  // Compares with 7.17: the minor version decides only if the major version is 7.
-  const isTooOld = (Number(major) - 7 || Number(minor) - 17) < 0;
+  const version = versionPattern.exec(versionOutput?.stdout ?? '')?.[0];
   const problems = [
-    version === undefined &&
-      unknown(`${puppet} --version printed no version: check that it is 7.17 or later`),
-    isTooOld && failed(`Puppet ${version} is too old: install 7.17 or later`),
-    setsPreprocessing(optionalText(config)) &&
-      failed(
-        `preprocess_deferred = true makes awaits block before anything is applied: remove it from ${config}`,
-      ),
-    settings.noop === 'true' &&
-      warning(`with noop = true, orders change nothing and reruns are skipped: remove it from ${config}`),
-    settings.use_cached_catalog === 'true' &&
-      warning(`with use_cached_catalog = true, reruns are skipped: remove it from ${config}`),
-    mayExist(settings.agent_disabled_lockfile) &&
-      warning('the agent is disabled, so its orders are skipped: run puppet agent --enable'),
-    node !== undefined &&
-      name !== undefined &&
-      name !== node &&
-      warning(
-        `Puppet calls this node ${name}, but its keys are under nodes/${node}: give the relay a certificate for ${name}`,
-      ),
-    ...moduleProblems(join(dirname(config), 'futurestore.yaml'), socket),
-  ].filter((problem) => problem !== false);
-  return problemsOrOk(problems, `Puppet ${version} has suitable settings in ${config}`);
+    ...versionProblems(puppet, version),
+    ...settingsProblems(settings, node),
+    ...moduleProblems(join(dirname(settings.config), 'futurestore.yaml'), socket),
+  ];
+  return problemsOrOk(problems, `Puppet ${version} has suitable settings in ${settings.config}`);
 };

@@ -3,7 +3,7 @@ import { readParameter } from '../../orchestration/plans/index.ts';
 import type { ClassSection, ParameterValue } from '../../orchestration/plans/index.ts';
 import { UsageError } from '../command/exit-codes.ts';
 
-const parameterForm = /^([a-z][a-zA-Z0-9_]*)(:?=)([^]*)$/;
+const parameterForm = /^(?<name>[a-z][a-zA-Z0-9_]*)(?<operator>=|:=)(?<text>.*)$/s;
 
 /** `=` is followed by a string, and `:=` by JSON. The value may be secret, so no message quotes it. */
 const valueOf = (name: string, operator: string, text: string): ParameterValue => {
@@ -20,25 +20,24 @@ export const classesOf = (
 ): readonly ClassSection[] => {
   const sections: { kind: 'class'; name: string; parameters: Record<string, ParameterValue> }[] = [];
   for (const word of words) {
-    const [, name, operator = '', text = ''] = parameterForm.exec(word) ?? [];
-    const section = sections.at(-1);
+    const { name, operator = '', text = '' } = parameterForm.exec(word)?.groups ?? {};
     if (name === undefined) {
+      // A word that is not a parameter names the next class.
       if (word.includes('='))
         throw new UsageError(
           'a class parameter must have the form name=text or name:=JSON, with a valid Puppet parameter name',
         );
       sections.push({ kind: 'class', name: word, parameters: {} });
-    } else if (section === undefined) {
-      throw new UsageError(`the parameter ${name} must follow its class: --class profile::shop ${name}=…`);
-    } else if (Object.hasOwn(section.parameters, name)) {
-      throw new UsageError(`the parameter ${name} of ${section.name} is given twice`);
-    } else {
-      if (operator === '=' && text.toLowerCase() === 'false')
-        warn(
-          `${name} is the string ${text}, which Puppet treats as true: for a Boolean, write ${name}:=false`,
-        );
-      section.parameters[name] = valueOf(name, operator, text);
+      continue;
     }
+    const section = sections.at(-1);
+    if (section === undefined)
+      throw new UsageError(`the parameter ${name} must follow its class: --class profile::shop ${name}=…`);
+    if (Object.hasOwn(section.parameters, name))
+      throw new UsageError(`the parameter ${name} of ${section.name} is given twice`);
+    if (operator === '=' && text.toLowerCase() === 'false')
+      warn(`${name} is the string ${text}, which Puppet treats as true: for a Boolean, write ${name}:=false`);
+    section.parameters[name] = valueOf(name, operator, text);
   }
   return sections;
 };

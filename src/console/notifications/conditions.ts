@@ -21,6 +21,10 @@ export const notificationAgeMsMax = 3 * 24 * 3600 * 1000;
 const debounceMs = 10_000;
 /** How long an observation is reused, because finding the incidents of a large site takes time. */
 const observeIntervalMs = 5000;
+/** After a longer gap between two observations, the debouncing restarts, because a condition may not have held throughout. */
+const observationGapMsMax = 6 * observeIntervalMs;
+/** How much of a stored reason or headline a notification quotes. */
+const quoteLengthMax = 200;
 
 const timeText = (atMs: number): string => new Date(atMs).toISOString();
 
@@ -45,27 +49,37 @@ const missedSchedule = (
 /** A start that the servers have skipped, and recorded as such in the schedule's state. */
 const recordedMiss = (
   { clusterId, nowMs }: NotificationInputs,
-  known: KnownSchedule,
+  schedule: KnownSchedule,
 ): readonly Condition[] => {
-  const { leftOut: skippedStart } = known.state;
-  const isRelevant = skippedStart !== undefined && Math.abs(nowMs - skippedStart.atMs) < notificationAgeMsMax;
-  return isRelevant
-    ? [missedSchedule(clusterId, known, skippedStart.atMs, skippedStart.reason.slice(0, 200))]
-    : [];
+  const skippedStart = schedule.state.leftOut;
+  if (skippedStart === undefined) return [];
+  const { atMs, reason } = skippedStart;
+  const isRecent = Math.abs(nowMs - atMs) < notificationAgeMsMax;
+  return isRecent ? [missedSchedule(clusterId, schedule, atMs, reason.slice(0, quoteLengthMax))] : [];
+};
+
+/** The time of the first start that the servers have not handled, if its deadline has passed. */
+const overdueStartMs = ({ schedule, state }: KnownSchedule, nowMs: number): number | undefined => {
+  // The servers have handled all starts up to `state.sinceMs`. Seen from that time, the next start is due 'later'.
+  const nextStart = dueAt(schedule, state, state.sinceMs);
+  if (nextStart.kind !== 'later' || nextStart.atMs > nowMs) return undefined;
+  // `dueAt` gives a deadline only for a start that is due 'now', so ask again for the time of that start.
+  const dueStart = dueAt(schedule, state, nextStart.atMs);
+  if (dueStart.kind !== 'now') return undefined;
+  return nowMs >= dueStart.untilMs ? dueStart.atMs : undefined;
 };
 
 /** Detects a missed start from the clock, because the servers cannot record one if the schedule's author may no longer write. */
-const overdue = ({ clusterId, nowMs }: NotificationInputs, known: KnownSchedule): readonly Condition[] => {
-  const { schedule, state } = known;
+const unrecordedMiss = (
+  { clusterId, nowMs }: NotificationInputs,
+  schedule: KnownSchedule,
+): readonly Condition[] => {
   try {
-    // `dueAt` says whether a start is due 'now' or 'later', as seen from the given time. The first call finds the first start that the
-    // servers have not handled. The second, at that start's time, gives its deadline, `untilMs`.
-    const next = dueAt(schedule, state, state.sinceMs);
-    const first = next.kind === 'later' && next.atMs <= nowMs ? dueAt(schedule, state, next.atMs) : undefined;
-    if (first?.kind !== 'now' || nowMs < first.untilMs) return [];
-    return [missedSchedule(clusterId, known, first.atMs, 'run futurestore schedule list for the reason')];
+    const atMs = overdueStartMs(schedule, nowMs);
+    if (atMs === undefined) return [];
+    return [missedSchedule(clusterId, schedule, atMs, 'run futurestore schedule list for the reason')];
   } catch {
-    // A schedule with an invalid calendar has no start times.
+    // `dueAt` throws for an invalid calendar. Such a schedule has no start times.
     return [];
   }
 };
@@ -85,67 +99,116 @@ const stuckTurns = ({ clusterId, keptTurns }: NotificationInputs): readonly Cond
     },
   }));
 
-/** The start and end of each occurrence (`times`) of each incident. They come from records in the store, so that all consoles agree. */
-const incidents = ({ clusterId, incidents: records, nowMs }: NotificationInputs): readonly Condition[] =>
-  [...records].flatMap(([incident, { times }]) =>
-    times
-      .toReversed()
-      .flatMap(({ sinceMs, untilMs, what: description, nodes }, index, all): readonly Condition[] => {
-        if (sinceMs < 0 || (untilMs ?? nowMs) < nowMs - notificationAgeMsMax) return [];
-        // An incident can return with its original start time, so the id also counts the earlier occurrences with that time.
-        const repeat = all.slice(0, index).filter((earlier) => earlier.sinceMs === sinceMs).length;
-        const what = description.slice(0, 200);
-        const condition = (type: string, atMs: number, title: string, text: string): Condition => ({
-          sinceMs,
-          notification: {
-            id: notificationId(type, clusterId, incident, sinceMs, repeat),
-            type,
-            atMs,
-            title,
-            text,
-            path: `${pagePathOf('incidents', clusterId, incident)}?at=${encodeURIComponent(timeText(sinceMs))}`,
-            data: { incident, since: timeText(sinceMs), node_count: nodes },
-          },
-        });
-        const affected = nodes === 0 ? '' : ` Affected nodes: ${nodes}.`;
-        const since = `It started at ${timeText(sinceMs)}`;
-        const started = condition('incident.started', sinceMs, `Incident: ${what}`, `${since}.${affected}`);
-        if (untilMs === undefined) return [started];
-        const ended = `${since}, and was over by ${timeText(untilMs)}.${affected}`;
-        return [started, condition('incident.ended', untilMs, `Incident ended: ${what}`, ended)];
-      }),
-  );
+/** One period in which an incident was active. */
+interface Occurrence {
+  readonly incident: string;
+  readonly headline: string;
+  readonly nodeCount: number;
+  readonly sinceMs: number;
+  /** Undefined while the incident is active. */
+  readonly untilMs: number | undefined;
+  /** How many earlier occurrences have the same `sinceMs`. An incident can return with its original start time, and then needs a new id. */
+  readonly repeat: number;
+}
+
+/** The occurrences come from records in the store, so that all consoles agree. */
+const recentOccurrences = ({ incidents, nowMs }: NotificationInputs): readonly Occurrence[] => {
+  const occurrences: Occurrence[] = [];
+  for (const [incident, record] of incidents) {
+    const oldestFirst = record.times.toReversed();
+    for (const [index, { sinceMs, untilMs, what, nodes }] of oldestFirst.entries()) {
+      const hasInvalidStart = sinceMs < 0;
+      const endedLongAgo = untilMs !== undefined && untilMs < nowMs - notificationAgeMsMax;
+      if (hasInvalidStart || endedLongAgo) continue;
+      const repeat = oldestFirst.slice(0, index).filter((earlier) => earlier.sinceMs === sinceMs).length;
+      const headline = what.slice(0, quoteLengthMax);
+      occurrences.push({ incident, headline, nodeCount: nodes, sinceMs, untilMs, repeat });
+    }
+  }
+  return occurrences;
+};
+
+/** One condition for the start of the occurrence, and another for its end if it is over. */
+const incidentConditions = (
+  clusterId: string,
+  { incident, headline, nodeCount, sinceMs, untilMs, repeat }: Occurrence,
+): readonly Condition[] => {
+  const since = timeText(sinceMs);
+  const condition = (type: string, atMs: number, title: string, text: string): Condition => ({
+    sinceMs,
+    notification: {
+      id: notificationId(type, clusterId, incident, sinceMs, repeat),
+      type,
+      atMs,
+      title,
+      text,
+      path: `${pagePathOf('incidents', clusterId, incident)}?at=${encodeURIComponent(since)}`,
+      data: { incident, since, node_count: nodeCount },
+    },
+  });
+  const nodesText = nodeCount === 0 ? '' : ` Affected nodes: ${nodeCount}.`;
+  const startText = `It started at ${since}.${nodesText}`;
+  const start = condition('incident.started', sinceMs, `Incident: ${headline}`, startText);
+  if (untilMs === undefined) return [start];
+  const endText = `It started at ${since}, and was over by ${timeText(untilMs)}.${nodesText}`;
+  return [start, condition('incident.ended', untilMs, `Incident ended: ${headline}`, endText)];
+};
+
+/** Holds a condition back until every observation has included it for `debounceMs`. */
+class Debouncer {
+  #firstSeenMsById = new Map<string, number>();
+
+  /** Records the current conditions, and forgets all others. Returns those that have lasted long enough. */
+  update(conditions: readonly Condition[], nowMs: number): readonly Condition[] {
+    const previous = this.#firstSeenMsById;
+    this.#firstSeenMsById = new Map();
+    const lastingConditions: Condition[] = [];
+    for (const condition of conditions) {
+      const { id } = condition.notification;
+      const firstSeenMs = previous.get(id) ?? nowMs;
+      this.#firstSeenMsById.set(id, firstSeenMs);
+      if (nowMs - firstSeenMs >= debounceMs) lastingConditions.push(condition);
+    }
+    return lastingConditions;
+  }
+
+  reset(): void {
+    this.#firstSeenMsById.clear();
+  }
+}
 
 /** Returns a cached function that lists the current conditions, for all destinations to share. `now` is a monotonic clock. */
 export const conditionObserver = (
   readInputs: () => NotificationInputs | undefined,
   now: () => number,
 ): (() => ObservedConditions) => {
-  let firstSeenMsById = new Map<string, number>();
-  let last: ObservedConditions = { conditions: [], isWhole: false };
+  const debouncer = new Debouncer();
+  const observe = (nowMs: number): ObservedConditions => {
+    const inputs = readInputs();
+    if (inputs === undefined) return { conditions: [], isWhole: false };
+    const { clusterId, schedules, isWhole } = inputs;
+    const possiblyBrief = [
+      ...stuckTurns(inputs),
+      ...schedules.flatMap((schedule) => unrecordedMiss(inputs, schedule)),
+    ];
+    const lastingConditions = debouncer.update(possiblyBrief, nowMs);
+    const conditions = [
+      ...schedules.flatMap((schedule) => recordedMiss(inputs, schedule)),
+      ...recentOccurrences(inputs).flatMap((occurrence) => incidentConditions(clusterId, occurrence)),
+      ...lastingConditions,
+    ];
+    return { conditions, isWhole };
+  };
+
+  let lastObservation: ObservedConditions = { conditions: [], isWhole: false };
   let lastObservedMs = -Infinity;
   return () => {
     const nowMs = now();
-    if (nowMs - lastObservedMs < observeIntervalMs) return last;
-    // After a long pause, restart the debouncing: the conditions may not have held throughout.
-    if (nowMs - lastObservedMs > 6 * observeIntervalMs) firstSeenMsById.clear();
+    const gapMs = nowMs - lastObservedMs;
+    if (gapMs < observeIntervalMs) return lastObservation;
+    if (gapMs > observationGapMsMax) debouncer.reset();
     lastObservedMs = nowMs;
-    const inputs = readInputs();
-    if (inputs === undefined) return (last = { conditions: [], isWhole: false });
-    const debounced = [
-      ...stuckTurns(inputs),
-      ...inputs.schedules.flatMap((schedule) => overdue(inputs, schedule)),
-    ];
-    firstSeenMsById = new Map(
-      debounced.map(({ notification: { id } }) => [id, firstSeenMsById.get(id) ?? nowMs]),
-    );
-    const conditions = [
-      ...inputs.schedules.flatMap((schedule) => recordedMiss(inputs, schedule)),
-      ...incidents(inputs),
-      ...debounced.filter(
-        ({ notification: { id } }) => nowMs - (firstSeenMsById.get(id) ?? nowMs) >= debounceMs,
-      ),
-    ];
-    return (last = { conditions, isWhole: inputs.isWhole });
+    lastObservation = observe(nowMs);
+    return lastObservation;
   };
 };

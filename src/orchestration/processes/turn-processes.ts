@@ -39,20 +39,21 @@ export class LocalProcesses {
     return this.idsOf(processes).some((id) => this.#isAlive(id));
   }
 
-  /** Empty if they belong to another boot. */
+  /** Parses the recorded processes. Empty if they belong to another scope. */
   idsOf(processes: TurnProcesses): readonly ProcessId[] {
-    return (this.areOfThisBoot(processes) ? processes.ids : []).map((id) => {
+    if (!this.areOfThisBoot(processes)) return [];
+    return processes.ids.map((id) => {
       const [pid, startedAt = ''] = id.split('@');
       return { pid: Number(pid), startedAt };
     });
   }
 
-  /**
-   * Like `areRunning`, but a holder that the relay watches (`isRelayed`) is never reported as finished, only as unknown. Its descendants
-   * may still be running, and only the relay knows them.
-   */
+  /** Whether the holder of a turn is still running. Undefined if that is unknown. */
   readonly isRunning: IsRunning = ({ processes }) => {
     const areRunning = this.areRunning(processes);
-    return areRunning === false && processes?.isRelayed === true ? undefined : areRunning;
+    const isWatchedByRelay = processes?.isRelayed === true;
+    // The recorded processes have exited, but their descendants may still be running, and only the relay knows those.
+    if (areRunning === false && isWatchedByRelay) return undefined;
+    return areRunning;
   };
 }

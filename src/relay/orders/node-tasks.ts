@@ -77,19 +77,22 @@ export class TaskQuestions {
   }
 
   async #answer(key: string, name: string, ifRevision: number): Promise<void> {
-    const { write, tasks, signal } = this.#options;
-    const answer = await (async (): Promise<TaskAnswer> => {
-      try {
-        return (
-          (await (await tasks())?.answer(name, signal)) ?? { problem: 'this node does not accept tasks' }
-        );
-      } catch (error) {
-        return { problem: errorMessage(error) };
-      }
-    })();
+    const { write } = this.#options;
+    const answer = await this.#describeTask(name);
     await write(
       resolveOperation(key, writeTaskAnswer(answer), { contentType: recordContentType, ifRevision }),
     );
+  }
+
+  async #describeTask(name: string): Promise<TaskAnswer> {
+    const { tasks, signal } = this.#options;
+    try {
+      const nodeTasks = await tasks();
+      const answer = await nodeTasks?.answer(name, signal);
+      return answer ?? { problem: 'this node does not accept tasks' };
+    } catch (error) {
+      return { problem: errorMessage(error) };
+    }
   }
 }
 

@@ -1,8 +1,4 @@
-/**
- * Replaces this program with another version, delivered through the store. An operator has signed its digest.
- *
- * An order's result lists its Puppet runs in `runs`. An update has none.
- */
+/** Replaces this program with another version, delivered through the store. An operator has signed the digest of that version's archive. */
 import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import { fetchPackage, runPreparation } from './packages.ts';
 import type { PreparationLimits, PackageStore } from './packages.ts';
@@ -28,6 +24,13 @@ interface UpdatesOptions {
   readonly version: string;
 }
 
+/** `runs` lists an order's Puppet runs, and an update has none. */
+const updateResult = (outcome: OrderResult['outcome'], cause: string): OrderResult => ({
+  outcome,
+  cause,
+  runs: [],
+});
+
 export class Updates {
   readonly #options: UpdatesOptions;
 
@@ -36,8 +39,10 @@ export class Updates {
   }
 
   /**
-   * Fetches and installs `target`, which is undefined for a plain restart. Returns undefined if the relay must now restart, and
-   * otherwise the order's final result.
+   * Does the part of an order that comes before the relay restarts: fetches and installs the `target` version. An order without a
+   * `target` only restarts the relay.
+   *
+   * Returns the order's final result if no restart follows, as in a dry run (`noop`) or after a failure. Undefined means: restart now.
    */
   async prepare(
     target: PackageFacts | undefined,
@@ -45,27 +50,34 @@ export class Updates {
     limits: PreparationLimits,
   ): Promise<OrderResult | undefined> {
     const { versions, version } = this.#options;
-    if (target === undefined)
-      return noop ? { outcome: 'changed', cause: 'would restart the relay', runs: [] } : undefined;
+    if (target === undefined) {
+      if (noop) return updateResult('changed', 'would restart the relay');
+      return undefined;
+    }
     if (versions.running === target.digest) return { outcome: 'unchanged', runs: [] };
-    if (noop)
-      return { outcome: 'changed', cause: `would update from ${version} to ${target.version}`, runs: [] };
-    // `runPreparation` turns an error, a timeout or a cancellation into the order's result. `isWanted` is false once it is cancelled.
-    return runPreparation(limits, async (signal) => {
-      const { isWanted } = limits;
-      const { client } = this.#options.uplink;
-      const archive = await fetchPackage(client, target, target.version, { signal, isWanted });
-      if (archive !== undefined) await versions.install(archive, target.digest);
-      return isWanted();
-    });
+    if (noop) return updateResult('changed', `would update from ${version} to ${target.version}`);
+    // `runPreparation` returns a result only for an error, a timeout or a cancellation.
+    return runPreparation(limits, (signal) => this.#fetchAndInstall(target, limits, signal));
+  }
+
+  /** Returns whether the order is still wanted, which means that it was not cancelled meanwhile. */
+  async #fetchAndInstall(
+    target: PackageFacts,
+    { isWanted }: PreparationLimits,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { uplink, versions } = this.#options;
+    const archive = await fetchPackage(uplink.client, target, target.version, { signal, isWanted });
+    // There is no archive if the order was cancelled during the download.
+    if (archive !== undefined) await versions.install(archive, target.digest);
+    return isWanted();
   }
 
   /** The result of an update, determined after the restart. */
   resultOf(target: PackageFacts): OrderResult {
     const { versions, version } = this.#options;
-    if (versions.running === target.digest)
-      return { outcome: 'changed', cause: `now runs ${target.version}`, runs: [] };
+    if (versions.running === target.digest) return updateResult('changed', `now runs ${target.version}`);
     const cause = `${target.version} failed to start or to stay connected, so the relay rolled back to ${version}: see the relay's log`;
-    return { outcome: 'failed', cause, runs: [] };
+    return updateResult('failed', cause);
   }
 }

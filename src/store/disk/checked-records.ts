@@ -12,14 +12,16 @@ export const checkedRecords = (bytes: Buffer, refuse: (what: string) => never): 
   for (let at = 0; at < bytes.length;) {
     const keyAt = at + packedHeaderBytes;
     if (keyAt > bytes.length) refuse('ends within a record');
-    const recordAt = keyAt + bytes.readUInt16BE(at);
-    const end = recordAt + bytes.readUInt32BE(at + 2);
+    const keyLength = bytes.readUInt16BE(at);
+    const checksumAndValueLength = bytes.readUInt32BE(at + 2);
+    const checksumAt = keyAt + keyLength;
+    const end = checksumAt + checksumAndValueLength;
     if (end > bytes.length) refuse('ends within a record');
-    const valueAt = recordAt + packedChecksumBytes;
-    const key = (): string => bytes.toString('latin1', keyAt, recordAt);
+    const valueAt = checksumAt + packedChecksumBytes;
+    const key = (): string => bytes.toString('latin1', keyAt, checksumAt);
     if (valueAt > end) refuse(`has a record without a checksum, "${key()}"`);
-    const checksum = crc32(bytes.subarray(valueAt, end), crc32(bytes.subarray(keyAt, recordAt)));
-    if (bytes.readUInt32BE(recordAt) !== checksum)
+    const checksum = crc32(bytes.subarray(valueAt, end), crc32(bytes.subarray(keyAt, checksumAt)));
+    if (bytes.readUInt32BE(checksumAt) !== checksum)
       refuse(`has the state record "${key()}" with a wrong checksum`);
     records += 1;
     at = end;

@@ -4,10 +4,8 @@
  * The state's records share a numbered key prefix, their generation (unrelated to a future's). A received snapshot is staged in a new
  * generation, and activated by switching to it.
  *
- * Recovery must detect lost writes. So `BatchChain.link` numbers each synced batch, and `markSynced` stores the last number outside the
- * engine's map.
- *
- * The lineage lists the server processes that have used this disk. Peers use it to recognise an outdated copy of the disk.
+ * Recovery must detect batches that the engine has lost. Each synced batch is therefore linked into a `BatchChain`, which numbers it, so
+ * that a gap shows. The number of the latest one, the synced mark, is also kept in a separate file, so that a loss at the end shows too.
  */
 import assert from 'node:assert/strict';
 import { asLogIndex } from '../raft/index.ts';
@@ -20,7 +18,6 @@ import type { Engine, EngineBatch, View } from './engine.ts';
 import { generationRange, keys, logKey, peerPrefix, stateRange, statePrefix } from './keyspaces.ts';
 import { encodeHardState, encodeSnapshotPoint } from './points.ts';
 import {
-  decodeRecord,
   decodePair,
   decodePosition,
   encodeEntry,
@@ -43,15 +40,18 @@ import type {
   StorageIdentity,
   WriteBatch,
 } from './types.ts';
+import { readRecord } from './view-record.ts';
 
+const noGeneration = 0;
 const firstGeneration = 1;
 
-/** Always 1. It is stored beside the start count only because the first release reads it. */
-const lineageSince = 1;
+/** The second number in the record of the start count. Only the first release reads it. */
+const legacyStartsField = 1;
 
-/** Keys are stored with one byte for each character, and their length in snapshots has two bytes. */
+/** A snapshot stores a key's length in two bytes. */
 const stateKeyLengthMax = 0xffff;
-const ascii = /^[\x20-\x7e]+$/;
+/** Keys are stored with one byte for each character. */
+const printableAscii = /^[\x20-\x7e]+$/;
 
 const emptyDisk = (identity: StorageIdentity, diskId: Uint8Array): DiskContents => ({
   identity: { ...identity, formatVersion, diskId },
@@ -69,16 +69,16 @@ const emptyDisk = (identity: StorageIdentity, diskId: Uint8Array): DiskContents 
 });
 
 /**
- * The storage on top of an ordered map.
- *
- * Invariants: logBase <= applied <= last. The map has exactly the log entries logBase + 1 … last. The records of the present
+ * Invariants: logBase <= applied <= last. The engine has exactly the log entries logBase + 1 … last. The records of the present
  * generation are the state as of `applied`.
  */
 export class KeyValueStorage implements Storage {
+  /** What was on the disk when it was opened. `entries` is writable, so that `forgetEntries` can free it. */
   readonly recovered: Omit<Recovered, 'entries'> & { entries: Recovered['entries'] };
   readonly #engine: Engine;
-  /** These two number the batches of ordinary writes, and those of received snapshots. */
+  /** Numbers the synced batches of `write`. */
   readonly #writes: BatchChain;
+  /** Numbers the batches of received snapshots. */
   readonly #stagingChain: BatchChain;
   #generation: number;
   /** The highest generation in use so far, including staged ones. */
@@ -92,7 +92,10 @@ export class KeyValueStorage implements Storage {
   #staging: GenerationStaging | undefined;
   #writeInProgress: Promise<void> | undefined;
   #hasWritten = false;
-  /** Records written without a sync since the last synced batch. Every batch writes them again, in case a crash loses the earlier one. */
+  /**
+   * The hard state and peer records that have changed since the last synced batch; undefined stands for a removal. A crash can lose an
+   * unsynced batch although later ones survive, so every batch repeats these records until one is synced.
+   */
   readonly #unsynced = new Map<string, Buffer | undefined>();
   #failure: FuturestoreError | undefined;
   #closed = false;
@@ -131,34 +134,36 @@ export class KeyValueStorage implements Storage {
   ): Promise<KeyValueStorage> {
     const view = await engine.view();
     try {
-      return await KeyValueStorage.#openAsOf(view, engine, identity, makeDiskId);
+      return await KeyValueStorage.#recover(view, engine, identity, makeDiskId);
     } catch (error) {
       await view.close();
       throw error;
     }
   }
 
-  static async #openAsOf(
+  /** Reads the disk or initialises a new one, counts this start, and removes leftovers. */
+  static async #recover(
     view: View,
     engine: Engine,
     identity: StorageIdentity,
     makeDiskId: () => Uint8Array,
   ): Promise<KeyValueStorage> {
     const existing = await readDisk(engine, view, identity);
+    const isNewDisk = existing === undefined;
     const disk = existing ?? emptyDisk(identity, makeDiskId());
     const storage = new KeyValueStorage(engine, disk, view);
-    // Restore the synced mark if a crash came right after the first batch. Recovery refuses a disk with two batches and no mark.
-    if (existing !== undefined && engine.syncedMark === undefined) engine.markSynced(disk.writes.number);
+    // A crash right after a disk's first batch leaves no synced mark. Recovery accepts that only while there is a single batch, so the
+    // mark must be written before the batch below.
+    if (!isNewDisk && engine.syncedMark === undefined) engine.markSynced(disk.writes.number);
     const batch = engine.batch();
-    if (existing === undefined) {
+    if (isNewDisk) {
       batch.put(keys.identity, encodeIdentity(keys.identity, disk.identity));
-      // The 0 is the last staging batch that recovery must find: none so far.
-      batch.put(keys.generation, encodePair(keys.generation, disk.generation, 0));
+      storage.#writeGeneration(batch);
     }
-    batch.put(keys.starts, encodePair(keys.starts, storage.recovered.starts, lineageSince));
-    const number = disk.writes.link(batch, storage.#last);
+    batch.put(keys.starts, encodePair(keys.starts, storage.recovered.starts, legacyStartsField));
+    const batchNumber = disk.writes.link(batch, storage.#last);
     await batch.write(/* sync */ true);
-    engine.markSynced(number);
+    engine.markSynced(batchNumber);
     // Remove all other generations, which are left over from replaced states and incomplete snapshots.
     const currentRange = generationRange(disk.generation);
     await engine.clear({ from: stateRange.from, below: currentRange.from });
@@ -201,21 +206,22 @@ export class KeyValueStorage implements Storage {
     const oldGeneration = this.#generation;
     let sync: boolean;
     try {
-      this.#addSyncedChanges(engineBatch, batch);
-      // Anything added so far forces a sync, because later batches depend on it and must not survive a crash without it.
+      this.#addChangesThatNeedSync(engineBatch, batch);
       sync = batch.sync || !engineBatch.isEmpty;
-      this.#addReplaceableRecords(engineBatch, batch);
+      this.#addHardStateAndPeerRecords(engineBatch, batch);
     } catch (error) {
-      // This object's knowledge of the disk is now inconsistent.
+      // Fields such as `#last` may already include changes that will never be written.
       this.#fail(error);
       throw error;
     }
+    // Only a synced batch gets a number in the chain, because losing an unsynced one is not damage.
     const number = sync ? this.#writes.link(engineBatch, this.#last) : undefined;
     if (sync) this.#unsynced.clear();
     this.#writeInProgress = this.#awaitWrite(engineBatch.write(sync), number, oldGeneration);
     return this.#writeInProgress;
   }
 
+  /** Waits for the engine, and updates the synced mark. If the batch activated a snapshot, the old generation is then removed. */
   async #awaitWrite(
     written: Promise<void>,
     syncedNumber: number | undefined,
@@ -232,24 +238,16 @@ export class KeyValueStorage implements Storage {
     if (oldGeneration !== this.#generation) this.#clearInBackground(oldGeneration);
   }
 
-  #addSyncedChanges(into: EngineBatch, batch: WriteBatch): void {
+  /** Adds the changes on which later batches depend. Without a sync, a later batch could survive a crash that loses them. */
+  #addChangesThatNeedSync(into: EngineBatch, batch: WriteBatch): void {
     if (batch.activate !== undefined) this.#activate(into, batch.activate, batch.sync);
     if (batch.truncateFrom !== undefined) this.#truncate(into, batch.truncateFrom);
-    let term = 0;
-    for (const entry of batch.entries) {
-      // An explicit `if`, so that the message is built only when it is needed.
-      if (entry.index !== this.#last + 1)
-        assert.fail(`entry ${entry.index} was written after entry ${this.#last}`);
-      if (entry.term < term)
-        assert.fail(`entry ${entry.index} of term ${entry.term} was written after one of term ${term}`);
-      const key = logKey(entry.index);
-      into.put(key, encodeEntry(key, entry));
-      this.#last = entry.index;
-      ({ term } = entry);
-    }
+    this.#appendEntries(into, batch);
     this.#writeState(into, batch);
     if (batch.compactTo !== undefined) this.#compact(into, batch.compactTo);
+    // The lineage lists the server processes that have used this disk. Peers use it to recognise an outdated copy of the disk.
     if (batch.lineage !== undefined) into.put(keys.lineage, encodeNumbers(keys.lineage, batch.lineage));
+    // `outdated` is the reason why this disk must not be opened again.
     if (batch.outdated !== undefined)
       into.put(keys.outdated, withChecksum(keys.outdated, Buffer.from(batch.outdated)));
     assert(
@@ -276,7 +274,7 @@ export class KeyValueStorage implements Storage {
     staging.activated();
     this.#staging = undefined;
     this.#generation = staging.generation;
-    into.put(keys.generation, encodePair(keys.generation, staging.generation, this.#stagingChain.number));
+    this.#writeGeneration(into);
     this.#removeEntries(into, this.#logBase + 1, this.#last);
     this.#setLogBase(into, point);
     this.#last = point.index;
@@ -292,10 +290,27 @@ export class KeyValueStorage implements Storage {
     if (from <= this.#last) this.#last = asLogIndex(from - 1);
   }
 
+  #appendEntries(into: EngineBatch, { entries }: WriteBatch): void {
+    let previousTerm = 0;
+    for (const entry of entries) {
+      // An explicit `if`, so that the message is built only when it is needed.
+      if (entry.index !== this.#last + 1)
+        assert.fail(`entry ${entry.index} was written after entry ${this.#last}`);
+      if (entry.term < previousTerm)
+        assert.fail(
+          `entry ${entry.index} of term ${entry.term} was written after one of term ${previousTerm}`,
+        );
+      const key = logKey(entry.index);
+      into.put(key, encodeEntry(key, entry));
+      this.#last = entry.index;
+      previousTerm = entry.term;
+    }
+  }
+
   #writeState(into: EngineBatch, { stateWrites, applied }: WriteBatch): void {
     const prefix = statePrefix(this.#generation);
     for (const { key, value } of stateWrites) {
-      if (key.length > stateKeyLengthMax || !ascii.test(key))
+      if (key.length > stateKeyLengthMax || !printableAscii.test(key))
         assert.fail(`the state key "${key}" is not printable ASCII`);
       if (value === undefined) into.remove(prefix + key);
       else into.put(prefix + key, encodeStateRecord(key, value));
@@ -308,8 +323,8 @@ export class KeyValueStorage implements Storage {
     this.#setApplied(into, applied);
   }
 
-  /** Adds the hard state and the records about peers, which each batch can replace as a whole. */
-  #addReplaceableRecords(into: EngineBatch, { hardState, peerWrites = [] }: WriteBatch): void {
+  /** These records force no sync. They are added to `#unsynced`, all of which then goes into the batch. */
+  #addHardStateAndPeerRecords(into: EngineBatch, { hardState, peerWrites = [] }: WriteBatch): void {
     if (hardState !== undefined) {
       const { commit } = hardState;
       assert(
@@ -319,9 +334,9 @@ export class KeyValueStorage implements Storage {
       this.#unsynced.set(keys.hardState, withChecksum(keys.hardState, encodeHardState(hardState)));
     }
     for (const { key, value } of peerWrites) {
-      assert(ascii.test(key), `the key "${key}" of what a peer told is not printable ASCII`);
+      assert(printableAscii.test(key), `the key "${key}" of what a peer told is not printable ASCII`);
       const fullKey = peerPrefix + key;
-      this.#unsynced.set(fullKey, value && withChecksum(fullKey, value));
+      this.#unsynced.set(fullKey, value === undefined ? undefined : withChecksum(fullKey, value));
     }
     for (const [key, value] of this.#unsynced) {
       if (value === undefined) into.remove(key);
@@ -339,6 +354,11 @@ export class KeyValueStorage implements Storage {
 
   #removeEntries(into: EngineBatch, from: number, last: number): void {
     for (let index = from; index <= last; index += 1) into.remove(logKey(index));
+  }
+
+  /** Stores which generation is active, and the number of the last staging batch, so that recovery can tell if a part of it is lost. */
+  #writeGeneration(into: EngineBatch): void {
+    into.put(keys.generation, encodePair(keys.generation, this.#generation, this.#stagingChain.number));
   }
 
   #setLogBase(into: EngineBatch, point: SnapshotPoint): void {
@@ -380,20 +400,10 @@ export class KeyValueStorage implements Storage {
     const { where } = this.#engine;
     const view = await this.#engine.view();
     try {
-      const read = async <Value>(
-        key: string,
-        decode: (content: Buffer) => Value,
-      ): Promise<Value | undefined> => {
-        // A view reads only by prefix, and removes that prefix. So the exact key is the row with nothing left.
-        for await (const page of view.rows(key)) {
-          for (const { key: rest, record } of page)
-            if (rest === '') return decodeRecord(where, key, record, decode);
-        }
-        return undefined;
-      };
-      const [generation] = (await read(keys.generation, decodePair)) ?? [0];
-      if (generation === 0) throw damaged(where, `the record "${keys.generation}" is missing`);
-      const { index, term } = (await read(keys.applied, decodePosition)) ?? emptyLogPosition;
+      const [generation] = (await readRecord(view, where, keys.generation, decodePair)) ?? [noGeneration];
+      if (generation === noGeneration) throw damaged(where, `the record "${keys.generation}" is missing`);
+      const { index, term } =
+        (await readRecord(view, where, keys.applied, decodePosition)) ?? emptyLogPosition;
       const point = {
         index,
         term,

@@ -5,7 +5,7 @@ const groupRows = 100;
 /** Tracks row positions in a virtualized list. A row that has not been rendered yet is assumed to have the average height. */
 export class RowHeights {
   readonly #measured = new Map<number, number>();
-  /** Totals for each `groupRows` rows, which keep `heightBefore` fast while scrolling. */
+  /** The count and total height of the measured rows in each group of `groupRows` rows. They keep `heightBefore` fast while scrolling. */
   readonly #groups: { count: number; height: number }[] = [];
   readonly #estimate: number;
   #measuredHeight = 0;
@@ -21,7 +21,9 @@ export class RowHeights {
     this.#measured.set(row, height);
     const delta = height - (before ?? 0);
     this.#measuredHeight += delta;
-    const group = (this.#groups[Math.floor(row / groupRows)] ??= { count: 0, height: 0 });
+    const groupIndex = Math.floor(row / groupRows);
+    const group = this.#groups[groupIndex] ?? { count: 0, height: 0 };
+    this.#groups[groupIndex] = group;
     group.height += delta;
     if (before === undefined) group.count += 1;
     return true;
@@ -32,6 +34,7 @@ export class RowHeights {
     const group = Math.floor(row / groupRows);
     let measuredCount = 0;
     let height = 0;
+    // Add up the measured rows: first the whole groups before this row, then the earlier rows of its own group.
     for (let index = 0; index < group; index += 1) {
       measuredCount += this.#groups[index]?.count ?? 0;
       height += this.#groups[index]?.height ?? 0;
@@ -46,9 +49,9 @@ export class RowHeights {
   }
 
   /** The row at this distance from the beginning of the list. */
-  rowAt(distance: number, total: number): number {
+  rowAt(distance: number, rowCount: number): number {
     let low = 0;
-    let high = Math.max(0, total - 1);
+    let high = Math.max(0, rowCount - 1);
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
       if (this.heightBefore(middle) <= distance) low = middle;
@@ -64,13 +67,15 @@ export class RowHeights {
 
 /** Rows are requested in blocks, so that small scrolls cause no request. */
 const blockRows = 20;
+const marginRows = blockRows / 2;
+const requestedRowsMax = 200;
 
 /** The rows to request before any has been measured. */
 export const initialRowRange: RowRange = { from: 0, count: blockRows };
 
-/** The rows to request for this visible range, with a margin on both sides. */
+/** The rows to request for this visible range, with a margin on both sides, rounded outwards to whole blocks. */
 export function rowRangeAround(first: number, last: number): RowRange {
-  const from = Math.max(0, Math.floor(first / blockRows - 0.5) * blockRows);
-  const end = Math.ceil(last / blockRows + 0.5) * blockRows;
-  return { from, count: Math.min(200, Math.max(blockRows, end - from)) };
+  const from = Math.max(0, Math.floor((first - marginRows) / blockRows) * blockRows);
+  const end = Math.ceil((last + marginRows) / blockRows) * blockRows;
+  return { from, count: Math.min(requestedRowsMax, Math.max(blockRows, end - from)) };
 }

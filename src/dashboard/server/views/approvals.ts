@@ -29,6 +29,7 @@ export const openApprovals = ({ plans, offers }: Inputs): readonly OpenApproval[
     })),
   );
 
+/** The approvals that the viewer may give come first. */
 export const approvalsView = (
   inputs: Inputs,
   { window }: { readonly window: RowRange },
@@ -54,20 +55,18 @@ export const pendingApproval = (
   const { plan, id, run } = facts;
   const { steps } = run.plan;
   const work = steps.find(({ name }) => name === step)?.work;
-  const { text = '', rule } = work?.kind === 'approve' ? work : {};
+  const approval = work?.kind === 'approve' ? work : undefined;
+  const rule = approval?.rule;
   const isIncluded = ({ name }: Step): boolean => !run.skip.includes(name);
   const nodes = [...new Set(steps.filter(isIncluded).flatMap(({ targets }) => targets))];
-  const newerRuns = newerRunsWarning(
-    facts,
-    plans.runs.map((other) => other.facts),
-  );
+  // `ineligible` is the reason why an approval by the viewer would not count.
   const { ineligible } = offers.approverStatus(state, step);
   return {
     id: `${id} ${step}`,
     plan,
     run: id,
     step,
-    question: text,
+    question: approval?.text ?? '',
     requester: decodedName(state.startedBy),
     // If a CI job requested the run: who triggered it.
     ...triggerOf(run),
@@ -78,11 +77,7 @@ export const pendingApproval = (
     parameters: parametersOf(run),
     nodes: { total: nodes.length, text: nameRangesText(nodes) },
     next: nextStepsText(stepsAfter(steps, step).filter(isIncluded)),
-    warnings: [
-      newerRuns ?? '',
-      failuresText(state),
-      run.skip.length === 0 ? '' : `this run skips ${run.skip.join(', ')}`,
-    ].filter((warning) => warning !== ''),
+    warnings: warningsAbout(state, plans.runs),
     ...(ineligible !== undefined && { ineligible }),
   };
 };
@@ -113,10 +108,18 @@ const nextStepsText = (after: readonly Step[]): string => {
   return `${stepWorkText(first)}${more}`;
 };
 
-const failuresText = (run: RunState): string => {
+const warningsAbout = (state: RunState, allRuns: readonly RunState[]): readonly string[] => {
+  const factsOfAllRuns = allRuns.map(({ facts }) => facts);
+  const { skip } = state.facts.run;
+  const skipWarning = skip.length === 0 ? undefined : `this run skips ${skip.join(', ')}`;
+  const warnings = [newerRunsWarning(state.facts, factsOfAllRuns), failuresWarning(state), skipWarning];
+  return warnings.filter((warning) => warning !== undefined);
+};
+
+const failuresWarning = (run: RunState): string | undefined => {
   const { steps } = run.view();
   const failed = new Set(steps.flatMap((view) => failedTargets(run.facts, view).map(({ node }) => node)));
-  if (failed.size === 0) return '';
+  if (failed.size === 0) return undefined;
   const all = new Set(steps.flatMap(({ targets }) => targets.map(({ node }) => node)));
   return `${failed.size} of ${all.size} nodes have failed so far`;
 };

@@ -29,8 +29,21 @@ type Status = Flow['status'];
 interface KeyGroup {
   readonly id: string;
   readonly keys: Set<string>;
+  /** The worst status of each consumer, by its name. */
   readonly consumers: Map<string, Status>;
   status: Status;
+}
+
+/** The clients that have received one key's value, or that wait for it. */
+interface KeyUse {
+  readonly key: string;
+  readonly consumers: readonly string[];
+  readonly status: Status;
+}
+
+interface ConsumerGroup extends NodeGroup {
+  /** The worst status of its nodes. */
+  readonly status: Status;
 }
 
 const worse = (one: Status, other: Status = 'delivered'): Status =>
@@ -40,32 +53,34 @@ const groupIdOf = (node: string): string => node.replaceAll(/\d+/g, '*');
 const isValueKey = (key: string): boolean =>
   keyProblem(key) === undefined && !isNodeStatusKey(key) && parsePlanOrOrderKey(key) === undefined;
 
-/** Groups the keys that Puppet runs have used or that clients await. The worst status comes first, then the most consumers. */
-const keyGroupsOf = ({ nodes, waits }: Snapshot, filter: string): readonly KeyGroup[] => {
+/** The keys that Puppet runs have used, and then those that clients await. */
+const keyUsesOf = ({ nodes, waits }: Snapshot): readonly KeyUse[] => {
+  const keyUses: KeyUse[] = [];
+  const everyKey = (): boolean => true;
+  for (const [key, uses] of usesByKey(nodes, everyKey))
+    keyUses.push({ key, consumers: uses.map(({ node }) => node), status: 'delivered' });
+  for (const { key, waiters, isStalled } of waits.missing) {
+    const consumers = waiters.map(({ principal }) => principalDisplayName(principal));
+    keyUses.push({ key, consumers, status: isStalled ? 'stuck' : 'awaited' });
+  }
+  return keyUses;
+};
+
+/** Groups the keys that are in use. The worst status comes first, then the most consumers. */
+const keyGroupsOf = (snapshot: Snapshot, filter: string): readonly KeyGroup[] => {
   const keyGroups = new Map<string, KeyGroup>();
-  const matches = (text: string): boolean => text.toLowerCase().includes(filter);
-  const add = (key: string, allConsumers: readonly string[], status: Status): void => {
-    const consumers = matches(key) ? allConsumers : allConsumers.filter(matches);
-    if (consumers.length === 0 || !isValueKey(key)) return;
+  const matchesFilter = (text: string): boolean => text.toLowerCase().includes(filter);
+  for (const { key, consumers: allConsumers, status } of keyUsesOf(snapshot)) {
+    // The filter selects either a key with all its consumers, or single consumers.
+    const consumers = matchesFilter(key) ? allConsumers : allConsumers.filter(matchesFilter);
+    if (consumers.length === 0 || !isValueKey(key)) continue;
     const id = replaceNode(key, groupIdOf);
     const keyGroup: KeyGroup = keyGroups.get(id) ?? { id, keys: new Set(), consumers: new Map(), status };
     keyGroups.set(id, keyGroup);
     keyGroup.keys.add(key);
     keyGroup.status = worse(status, keyGroup.status);
     for (const node of consumers) keyGroup.consumers.set(node, worse(status, keyGroup.consumers.get(node)));
-  };
-  for (const [key, uses] of usesByKey(nodes, () => true))
-    add(
-      key,
-      uses.map(({ node }) => node),
-      'delivered',
-    );
-  for (const { key, waiters, isStalled } of waits.missing)
-    add(
-      key,
-      waiters.map(({ principal }) => principalDisplayName(principal)),
-      isStalled ? 'stuck' : 'awaited',
-    );
+  }
   return [...keyGroups.values()].sort(
     (a, b) =>
       severities[b.status] - severities[a.status] ||
@@ -74,37 +89,48 @@ const keyGroupsOf = ({ nodes, waits }: Snapshot, filter: string): readonly KeyGr
   );
 };
 
+/** The group of `count` nodes to which `node` belongs. */
 const nodeGroupOf = (node: string, count: number): NodeGroup => {
   const id = groupIdOf(node);
   return { id, name: count === 1 ? node : id, count };
 };
 
+/** The worst status comes first, then the largest group. */
+const consumerGroupsOf = (consumers: ReadonlyMap<string, Status>): readonly ConsumerGroup[] => {
+  const groups = new Map<string, ConsumerGroup>();
+  for (const [node, status] of consumers) {
+    const id = groupIdOf(node);
+    const groupSoFar = groups.get(id);
+    const count = (groupSoFar?.count ?? 0) + 1;
+    groups.set(id, { ...nodeGroupOf(node, count), status: worse(status, groupSoFar?.status) });
+  }
+  return [...groups.values()].sort(
+    (a, b) => severities[b.status] - severities[a.status] || b.count - a.count || (a.id < b.id ? -1 : 1),
+  );
+};
+
+/** The nodes that publish a group of keys. A key that belongs to no node is shown as coming from its top-level folder. */
+const producerGroupOf = (sampleKey: string, keyCount: number): NodeGroup => {
+  const node = nodeOfKey(sampleKey);
+  if (node !== undefined) return nodeGroupOf(node, keyCount);
+  const [firstSegment = ''] = sampleKey.split('/', 1);
+  const folder = `${firstSegment}/`;
+  return { id: folder, name: folder, count: 0 };
+};
+
 const flowOf = ({ id, keys, consumers, status }: KeyGroup): Flow => {
   // Any key of the group can represent it.
-  const [key = ''] = keys;
-  const producer = nodeOfKey(key);
-  const folder = `${key.split('/', 1).join()}/`;
-  const groups = new Map<string, NodeGroup & { readonly status: Status }>();
-  for (const [node, consumerStatus] of consumers) {
-    const before = groups.get(groupIdOf(node));
-    const group = nodeGroupOf(node, (before?.count ?? 0) + 1);
-    groups.set(group.id, { ...group, status: worse(consumerStatus, before?.status) });
-  }
-  const to = [...groups.values()]
-    .sort(
-      (a, b) => severities[b.status] - severities[a.status] || b.count - a.count || (a.id < b.id ? -1 : 1),
-    )
-    .slice(0, consumerGroupsMax)
-    .map(({ status: consumerStatus, ...group }) => ({ ...group, tone: tones[consumerStatus] }));
+  const [sampleKey = ''] = keys;
+  const keyOrPattern = keys.size === 1 ? sampleKey : replaceNode(sampleKey, () => '*');
+  const shownGroups = consumerGroupsOf(consumers).slice(0, consumerGroupsMax);
+  const shownConsumerCount = shownGroups.reduce((sum, { count }) => sum + count, 0);
   return {
     id,
-    value: valueNameOf(key),
-    keys: keys.size === 1 ? key : replaceNode(key, () => '*'),
-    // A key that belongs to no node is shown as coming from its top-level folder.
-    from: producer === undefined ? { id: folder, name: folder, count: 0 } : nodeGroupOf(producer, keys.size),
-    to,
-    // The number of consumers in the groups that are not shown.
-    others: to.reduce((left, { count }) => left - count, consumers.size),
+    value: valueNameOf(sampleKey),
+    keys: keyOrPattern,
+    from: producerGroupOf(sampleKey, keys.size),
+    to: shownGroups.map(({ status: groupStatus, ...group }) => ({ ...group, tone: tones[groupStatus] })),
+    others: consumers.size - shownConsumerCount,
     tone: tones[status],
     status,
   };

@@ -37,12 +37,14 @@ const verbs: Partial<Record<TurnEntry['status'], string>> = {
 };
 
 /** Such as 'holds galera, waits for haproxy'. Empty if the node has no turn. */
-export const turnsText = (all: readonly TurnEntry[], node: string): string =>
-  all
-    .flatMap(({ turn, status, ...entry }) =>
-      entry.node === node && verbs[status] ? `${verbs[status]} ${turn}` : [],
-    )
-    .join(', ');
+export const turnsText = (all: readonly TurnEntry[], node: string): string => {
+  const phrases: string[] = [];
+  for (const entry of all) {
+    const verb = verbs[entry.status];
+    if (entry.node === node && verb !== undefined) phrases.push(`${verb} ${entry.turn}`);
+  }
+  return phrases.join(', ');
+};
 
 export const turnsView = (
   snapshot: Snapshot,

@@ -85,6 +85,7 @@ export const attachTransfer = async (
   const mode = work.mode === undefined ? undefined : Number.parseInt(work.mode, 8);
   const { content, skipped } = await localContent(path, mode);
   if (skipped.count > 0) warn(context, `skipped ${skipped.text}`);
+  // Work from an earlier run already has the checksum that its source had then.
   if (work.content !== undefined && !isSameContent(work.content, content))
     throw invalid(`${work.source} has changed since the run started: start a new run`);
   return { work: { ...work, content, attached }, end: { upload: { path, bytes: content.bytes, mode } } };
@@ -111,8 +112,12 @@ const isInside = (path: string, directory: string): boolean =>
 const checkStoredSource = (step: string, { source, content }: UploadWork, directory: string): void => {
   const path = resolve(directory, source);
   if (content === undefined) throw invalid(`step ${step} has no checksum of its source: start a new run`);
-  if (!existsSync(path) || isInside(path, directory)) return;
-  if (!taskPlacesOf(undefined, directory).modulepath.some((modules) => isInside(path, modules)))
+  // A missing source is reported later, when it is read.
+  if (!existsSync(path)) return;
+  if (isInside(path, directory)) return;
+  const { modulepath } = taskPlacesOf(/* modulepath */ undefined, directory);
+  const isInModule = modulepath.some((modules) => isInside(path, modules));
+  if (!isInModule)
     throw invalid(
       `step ${step} uploads ${JSON.stringify(source)}, which is outside the working directory and the module path: start a new run`,
     );
@@ -125,8 +130,9 @@ export const attachStep = (
   isStored: boolean,
 ): Promise<AttachedWork> => {
   const { directory } = context.source;
-  // Line 0 marks an ad hoc step, which comes from no plan file.
-  if (work.kind !== 'file' || line === 0)
+  // An ad hoc step comes from no plan file, so it has no line number. Only a plan's file transfers can be attached from the step alone.
+  const isAdHoc = line === 0;
+  if (work.kind !== 'file' || isAdHoc)
     throw invalid(
       'work with files, input or raw output cannot be repeated from its run: enter the command again',
     );
@@ -134,8 +140,10 @@ export const attachStep = (
     throw invalid(
       `step ${name} needs the files of the machine that runs the plan: use futurestore plan run or plan resume in the plan's project`,
     );
-  if (work.action === 'upload' && isStored) checkStoredSource(name, work, directory);
-  if (work.action === 'upload') return attachTransfer(context, work, directory);
+  if (work.action === 'upload') {
+    if (isStored) checkStoredSource(name, work, directory);
+    return attachTransfer(context, work, directory);
+  }
   if (!isDownloadDirectory(work.destination))
     throw invalid(`step ${name} would download outside of downloads/`);
   return attachTransfer(context, work, join(directory, 'downloads'));

@@ -21,28 +21,42 @@ export interface Recording {
   readonly nodes: readonly KnownNode[];
 }
 
-/** A node's description of the task, since the servers cannot send its files. */
+type TaskLookup =
+  | { readonly kind: 'found'; readonly description: TaskDescription }
+  | { readonly kind: 'failed'; readonly problem: string };
+
+/** The error for a task that no node has described yet. It only fails an attempt to compile whose result is discarded. */
+const notLookedUpProblem = 'it is asked for';
+
+/** Asks a node to describe the task. The servers cannot send a task's files, so a stored plan uses the nodes' own copy. */
 const askNodeForTask = async (
   context: OperationContext,
   task: string,
-  { holder, nodes: known }: Recording,
-): Promise<TaskDescription | string> => {
-  const answer = await askAnyNodeAboutTask(context, { nodes: known.map(({ name }) => name), known }, task);
-  if (answer === undefined) return `no node accepts the task ${task}`;
-  // `holder` starts with "a", which is capitalised here.
-  const problem = `${escapeForTerminal(answer.node)}: ${answer.problem ?? ''}. A${holder.slice(1)} sends no files, so the nodes must have the module`;
-  return answer.task ?? problem;
+  { holder, nodes }: Recording,
+): Promise<TaskLookup> => {
+  const nodeNames = nodes.map(({ name }) => name);
+  const answer = await askAnyNodeAboutTask(context, { nodes: nodeNames, known: nodes }, task);
+  if (answer === undefined) return { kind: 'failed', problem: `no node accepts the task ${task}` };
+  if (answer.task !== undefined) return { kind: 'found', description: answer.task };
+  const capitalisedHolder = holder.charAt(0).toUpperCase() + holder.slice(1);
+  const advice = `${capitalisedHolder} sends no files, so the nodes must have the module`;
+  return { kind: 'failed', problem: `${escapeForTerminal(answer.node)}: ${answer.problem ?? ''}. ${advice}` };
 };
 
-/** Calls `read` until all tasks that it needs are known. Returns its last result, and the files and tasks that it read. */
+/**
+ * Calls `compile`, and returns its result with the files and tasks that it read.
+ *
+ * The compiler reads tasks synchronously, so it cannot wait for a node. The tasks that one attempt lacks are looked up afterwards, and
+ * `compile` is called again, until an attempt needs no new task.
+ */
 export const recordPlan = async <Result>(
   context: OperationContext,
   recording: Recording,
-  read: (sources: PlanSources) => Promise<Result>,
+  compile: (sources: PlanSources) => Promise<Result>,
 ): Promise<{ readonly stored: StoredPlan; readonly result: Result }> => {
   const { opened, holder } = recording;
   const files = new Map<string, StoredFile>();
-  const tasks = new Map<string, TaskDescription | string>();
+  const lookups = new Map<string, TaskLookup>();
   const missingTasks = new Set<string>();
   const sources: PlanSources = {
     read: (name) => {
@@ -51,27 +65,29 @@ export const recordPlan = async <Result>(
         files.set(name, { file: found.file, text: decodeTextFile(found.content) ?? '' });
       return found;
     },
+    // `script` and `task` report an error by returning its message.
     script: () => noScripts(holder),
     task: (name) => {
-      const found = tasks.get(name);
-      if (found === undefined) missingTasks.add(name);
-      // A string is an error message. The placeholder fails only this attempt: the loop below fetches the task, and reads again.
-      return typeof found === 'object' ? knownTaskOf(name, found) : (found ?? 'it is asked for');
+      const lookup = lookups.get(name);
+      if (lookup === undefined) {
+        missingTasks.add(name);
+        return notLookedUpProblem;
+      }
+      return lookup.kind === 'found' ? knownTaskOf(name, lookup.description) : lookup.problem;
     },
   };
-  let result = await read(sources);
+  let result = await compile(sources);
   while (missingTasks.size > 0) {
-    for (const task of missingTasks) tasks.set(task, await askNodeForTask(context, task, recording));
+    for (const task of missingTasks) lookups.set(task, await askNodeForTask(context, task, recording));
     missingTasks.clear();
-    result = await read(sources);
+    result = await compile(sources);
   }
-  const described = [...tasks].flatMap(([task, found]) =>
-    typeof found === 'string' ? [] : [[task, found] as const],
-  );
+  const tasks = new Map<string, TaskDescription>();
+  for (const [name, lookup] of lookups) if (lookup.kind === 'found') tasks.set(name, lookup.description);
   const stored = {
     plan: opened.name,
     files: Object.fromEntries(files),
-    tasks: Object.fromEntries(described),
+    tasks: Object.fromEntries(tasks),
   };
   return { stored, result };
 };

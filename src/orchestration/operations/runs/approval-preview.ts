@@ -1,5 +1,6 @@
 /**
- * Describes everything that a run does, for a person who is asked to approve it. Only steps with a rule about who must approve have this.
+ * Describes everything that a run does, for a person who is asked to approve it. Only an approval step with a rule about who must
+ * approve has such a preview.
  *
  * "Terms" are short phrases that state conditions and limits, such as "after build" or "2 at a time".
  */
@@ -32,7 +33,7 @@ export interface ApprovalPreview {
   readonly plan: string;
   readonly run: string;
   readonly step: string;
-  /** An answer with this id applies to exactly this preview. */
+  /** The id of the request for approval. An answer that carries this id applies to exactly this preview. */
   readonly question: number;
   readonly text: string;
   /** The rule, and who has approved so far. */
@@ -56,8 +57,8 @@ const effectsCache = new WeakMap<PlanRun, ReadonlyMap<string, string>>();
 
 /** What each step's failure leads to, by step name. Working that out is slow, so it has a time limit and is cached. */
 const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string> => {
-  const known = effectsCache.get(run);
-  if (known !== undefined) return known;
+  const cachedEffects = effectsCache.get(run);
+  if (cachedEffects !== undefined) return cachedEffects;
   const untilMs = now() + effectsMsMax;
   const { ifFails } = failureEffects(run.plan, () => now() > untilMs);
   const effects = new Map(ifFails.map(({ step, effect }) => [step, effect]));
@@ -74,53 +75,57 @@ const resultReferenceText = ({
 }): string => (path.length === 0 ? `${step}.output` : `${step}.data.${path.join('.')}`);
 
 const termsOfStep = (step: Step): readonly string[] => {
-  const { require, after, when, only = [], values = [], turn, maxFailures, tries, targets } = step;
-  const earlier = [...new Set([...require, ...after])];
-  return [
-    ...(earlier.length === 0 ? [] : [`after ${earlier.join(', ')}`]),
-    ...when.map((condition) => `if ${stepsNamedBy(condition).join(', ')} is ${condition.is}`),
-    ...only.map((one) => `where ${resultReferenceText(one)} ${one.isEqual ? '==' : '!='} ${one.text}`),
-    ...values.map((one) => `with ${one.parameter} from ${resultReferenceText(one)}`),
-    ...(concurrencyOf(step) < targets.length ? [`${concurrencyOf(step)} at a time`] : []),
-    ...(turn === undefined ? [] : [`holding turn ${turn.name}`]),
-    ...(maxFailures === undefined ? [] : [`at most ${maxFailures} may fail`]),
-    ...(tries > 1 ? [`up to ${tries} tries`] : []),
-  ];
+  const { only: comparisons = [], values: inputs = [], turn, maxFailures, tries } = step;
+  const terms: string[] = [];
+  const earlierSteps = [...new Set([...step.require, ...step.after])];
+  if (earlierSteps.length > 0) terms.push(`after ${earlierSteps.join(', ')}`);
+  for (const condition of step.when)
+    terms.push(`if ${stepsNamedBy(condition).join(', ')} is ${condition.is}`);
+  for (const comparison of comparisons) {
+    const operator = comparison.isEqual ? '==' : '!=';
+    terms.push(`where ${resultReferenceText(comparison)} ${operator} ${comparison.text}`);
+  }
+  for (const input of inputs) terms.push(`with ${input.parameter} from ${resultReferenceText(input)}`);
+  const concurrency = concurrencyOf(step);
+  if (concurrency < step.targets.length) terms.push(`${concurrency} at a time`);
+  if (turn !== undefined) terms.push(`holding turn ${turn.name}`);
+  if (maxFailures !== undefined) terms.push(`at most ${maxFailures} may fail`);
+  if (tries > 1) terms.push(`up to ${tries} tries`);
+  return terms;
 };
 
-const publicationText = ({ version, commit, parameters }: NonNullable<PlanRun['publication']>): string =>
-  `it is version ${version}${commit === undefined ? '' : ` (commit ${commit})`}, requested with ${jsonText(parameters)}`;
+const publicationText = ({ version, commit, parameters }: NonNullable<PlanRun['publication']>): string => {
+  const commitText = commit === undefined ? '' : ` (commit ${commit})`;
+  return `it is version ${version}${commitText}, requested with ${jsonText(parameters)}`;
+};
 
-const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun): readonly string[] => [
-  ...(publication === undefined ? [] : [publicationText(publication)]),
-  ...(noop ? ['it only reports what would change'] : []),
-  ...(skip.length === 0 ? [] : [`it skips ${skip.join(', ')}`]),
-  ...(resumes === undefined ? [] : [`it resumes run ${resumes.run}`]),
-  ...(untilMs === undefined
-    ? []
-    : [`no node starts after ${new Date(Math.min(untilMs, dateMsMax)).toISOString()}`]),
-  `it times out after ${formatDuration(plan.timeoutMs)}`,
-];
+const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun): readonly string[] => {
+  const terms: string[] = [];
+  if (publication !== undefined) terms.push(publicationText(publication));
+  if (noop) terms.push('it only reports what would change');
+  if (skip.length > 0) terms.push(`it skips ${skip.join(', ')}`);
+  if (resumes !== undefined) terms.push(`it resumes run ${resumes.run}`);
+  if (untilMs !== undefined)
+    terms.push(`no node starts after ${new Date(Math.min(untilMs, dateMsMax)).toISOString()}`);
+  terms.push(`it times out after ${formatDuration(plan.timeoutMs)}`);
+  return terms;
+};
 
-/** All that a run does. */
+/** All that a run does. If it resumes an earlier run, the work that is already complete is omitted. */
 export const runPreview = (run: PlanRun, now: () => number): Pick<ApprovalPreview, 'terms' | 'steps'> => {
   const effects = effectsOf(run, now);
-  const done = new Map(Object.entries(run.resumes?.done ?? {}));
-  const steps = run.plan.steps.flatMap((step): readonly PreviewedStep[] => {
-    const finished = new Set(done.get(step.name));
-    const targets = step.targets.filter((node) => !finished.has(node));
-    if (run.skip.includes(step.name) || (targets.length === 0 && step.targets.length > 0)) return [];
+  const completedNodesByStep = new Map(Object.entries(run.resumes?.done ?? {}));
+  const steps: PreviewedStep[] = [];
+  for (const step of run.plan.steps) {
+    const completedNodes = new Set(completedNodesByStep.get(step.name));
+    const targets = step.targets.filter((node) => !completedNodes.has(node));
+    // An approval step never has targets, and is still shown.
+    const isComplete = step.targets.length > 0 && targets.length === 0;
+    if (isComplete || run.skip.includes(step.name)) continue;
+    const preview = { name: step.name, targets, work: stepText(step), terms: termsOfStep(step) };
     const ifFails = effects.get(step.name);
-    return [
-      {
-        name: step.name,
-        targets,
-        work: stepText(step),
-        terms: termsOfStep(step),
-        ...(ifFails !== undefined && { ifFails }),
-      },
-    ];
-  });
+    steps.push(ifFails === undefined ? preview : { ...preview, ifFails });
+  }
   return { terms: termsOfRun(run), steps };
 };
 
@@ -144,10 +149,13 @@ export const approvalPreview = (
 ): ApprovalPreview | undefined => {
   const { run } = facts;
   const approvalStep = run.plan.steps.find((step) => step.name === name);
-  const rule = approvalStep && approvalRuleOf(approvalStep);
+  if (approvalStep?.work.kind !== 'approve') return undefined;
+  const rule = approvalRuleOf(approvalStep);
   const question = facts.questions?.get(name);
-  if (approvalStep?.work.kind !== 'approve' || rule === undefined || question === undefined) return undefined;
-  if (facts.result !== undefined || facts.approvals.has(name)) return undefined;
+  if (rule === undefined || question === undefined) return undefined;
+  const hasRunFinished = facts.result !== undefined;
+  const isDecided = facts.approvals.has(name);
+  if (hasRunFinished || isDecided) return undefined;
   const { terms, steps } = runPreview(run, now);
   return {
     plan: facts.plan,
@@ -164,22 +172,23 @@ export const approvalPreview = (
   };
 };
 
-/** The preview as text for the command line. A step without targets is an approval. */
-export const previewLines = ({
-  plan,
-  run,
-  startedBy,
-  triggeredBy,
-  terms,
-  steps,
-  warning,
-}: ApprovalPreview): readonly string[] => [
-  `${startedBy}${triggeredBy === undefined ? '' : `, triggered by ${triggeredBy},`} started run ${run} of ${plan}; ${terms.join('; ')}.`,
-  ...steps.flatMap(({ name, targets, work, terms: stepTerms, ifFails = 'unknown' }) => [
-    `${name}: ${work}`,
-    ...(targets.length === 0 ? [] : [`  ${name} runs on: ${targets.join(', ')}`]),
-    ...(stepTerms.length === 0 ? [] : [`  ${name} runs ${stepTerms.join('; ')}`]),
-    `  if ${name} ${targets.length === 0 ? 'is refused' : 'fails'}: ${ifFails}`,
-  ]),
-  ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
-];
+const stepLines = ({ name, targets, work, terms, ifFails = 'unknown' }: PreviewedStep): readonly string[] => {
+  const isApproval = targets.length === 0;
+  const lines = [`${name}: ${work}`];
+  if (!isApproval) lines.push(`  ${name} runs on: ${targets.join(', ')}`);
+  if (terms.length > 0) lines.push(`  ${name} runs ${terms.join('; ')}`);
+  lines.push(`  if ${name} ${isApproval ? 'is refused' : 'fails'}: ${ifFails}`);
+  return lines;
+};
+
+/** The preview as text for the command line. */
+export const previewLines = (preview: ApprovalPreview): readonly string[] => {
+  const { plan, run, startedBy, triggeredBy, terms, steps, warning } = preview;
+  const starter = triggeredBy === undefined ? startedBy : `${startedBy}, triggered by ${triggeredBy},`;
+  const lines = [
+    `${starter} started run ${run} of ${plan}; ${terms.join('; ')}.`,
+    ...steps.flatMap(stepLines),
+  ];
+  if (warning !== undefined) lines.push(`Warning: ${warning}.`);
+  return lines;
+};

@@ -57,23 +57,36 @@ interface NextOrder {
   readonly atMs: number;
 }
 
-type ActiveStatus = 'working' | 'checking';
+/** How a target is shown in each phase: its status while an order runs, and the reason that is made from the cause of a failure. */
+const phaseDisplay = {
+  work: { activeStatus: 'working', failureReason: attemptFailed },
+  reboot: { activeStatus: 'working', failureReason: attemptFailed },
+  check: { activeStatus: 'checking', failureReason: checkFailed },
+} as const;
 
-/** One phase of a step on a target: the work, the reboot or the check. Each is retried until it succeeds or runs out of tries. */
+/** One phase of a step on a target. It is retried until it succeeds or runs out of tries. */
 interface Phase {
+  readonly kind: 'work' | 'reboot' | 'check';
   readonly name: string;
   readonly work: Work;
   readonly tries: number;
   readonly trySleepMs: number;
 }
 
-interface PhaseState {
-  /** Withdrawn orders do not count as attempts. */
+interface LatestAttempt {
+  /** The number of attempts at the phase so far. Withdrawn orders do not count. */
   readonly attempt: number;
-  /** The latest attempt's order. */
-  readonly order: OrderFacts;
+  readonly latestOrder: OrderFacts;
+  /** The ids of the target's Puppet runs up to this attempt, including those of earlier phases. */
+  readonly runs: readonly string[];
   /** Set if another attempt follows. */
   readonly next?: NextOrder;
+}
+
+interface Target {
+  readonly facts: StateFacts;
+  readonly step: Step;
+  readonly node: string;
 }
 
 /** Whether the target is running, or has been admitted and is about to start. */
@@ -112,140 +125,125 @@ export const targetStateFromOrders = (
   node: string,
   firstOrder: OrderFacts,
 ): TargetState => {
-  const runs: string[] = [];
   const { name, work, tries, trySleepMs, reboot, check } = step;
-  // Only steps with work have orders.
-  if (work.kind === 'approve') return { status: 'working', attempt: 1, runs };
-  const workPhase = latestAttempt(facts, node, { name, work, tries, trySleepMs }, firstOrder, runs);
-  let state = stateOfAttempt(workPhase, runs, 'working', attemptFailed);
-  const isReal = !facts.run.noop && !step.noop;
-  const continueWith = (
-    phase: Phase,
-    activeStatus: ActiveStatus,
-    explain: (cause: string) => string,
-  ): void => {
-    if (state.outcome !== undefined && isOk(state.outcome))
-      state = stateInLaterPhase(state, { facts, node, phase, activeStatus, explain, isReal });
-  };
-  if (reboot !== undefined)
-    continueWith({ name: `${name}.reboot`, work: reboot, tries: 1, trySleepMs: 0 }, 'working', attemptFailed);
-  if (check !== undefined) continueWith({ name: `${name}.check`, ...check }, 'checking', checkFailed);
+  // This only narrows the type of `work`: an approval step has no orders.
+  if (work.kind === 'approve') return { status: 'working', attempt: 1, runs: [] };
+  const target: Target = { facts, step, node };
+  const workPhase: Phase = { kind: 'work', name, work, tries, trySleepMs };
+  let state = stateOfAttempt(workPhase, latestAttempt(target, workPhase, firstOrder));
+  if (reboot !== undefined && hasSucceeded(state)) {
+    const phase: Phase = { kind: 'reboot', name: `${name}.reboot`, work: reboot, tries: 1, trySleepMs: 0 };
+    state = stateInLaterPhase(target, phase, state);
+  }
+  if (check !== undefined && hasSucceeded(state)) {
+    const phase: Phase = { name: `${name}.check`, ...check, kind: 'check' };
+    state = stateInLaterPhase(target, phase, state);
+  }
   return state;
 };
 
-interface LaterPhase {
-  readonly facts: StateFacts;
-  readonly node: string;
-  readonly phase: Phase;
-  readonly activeStatus: ActiveStatus;
-  /** Turns the cause of a failure into the reason that is shown. */
-  readonly explain: (cause: string) => string;
-  /** False in a dry run (`noop`). */
-  readonly isReal: boolean;
-}
+const hasSucceeded = ({ outcome }: TargetState): boolean => outcome !== undefined && isOk(outcome);
+
+const phaseOrderKey = ({ facts, node }: Target, phase: Phase, orderNumber: number): string =>
+  orderKey(node, facts.id, `${phase.name}.${orderNumber}`);
 
 /** The target's state in the reboot or check phase. `before` is its state after the preceding phase, which succeeded. */
-const stateInLaterPhase = (
-  before: TargetState,
-  { facts, node, phase, activeStatus, explain, isReal }: LaterPhase,
-): TargetState => {
-  const { attempt, sinceMs, last } = before;
-  const runs = [...before.runs];
-  const key = orderKey(node, facts.id, `${phase.name}.1`);
+const stateInLaterPhase = (target: Target, phase: Phase, before: TargetState): TargetState => {
+  const { facts, step } = target;
+  // These two fields describe the step's work, so later phases keep them.
+  const { attempt, last } = before;
+  const key = phaseOrderKey(target, phase, 1);
   const firstOrder = facts.orders.get(key);
-  if (firstOrder === undefined)
-    return { status: activeStatus, attempt, runs, sinceMs, last, next: { key, work: phase.work, atMs: 0 } };
-  const state = stateOfAttempt(
-    latestAttempt(facts, node, phase, firstOrder, runs),
-    runs,
-    activeStatus,
-    explain,
-  );
-  if (state.outcome === undefined || !isOk(state.outcome))
-    return {
-      ...state,
-      attempt,
-      last,
-      // Of the later phases, only the reboot has the status 'working'.
-      ...(state.status === 'working' && isReal && { reason: machineRestarts }),
-    };
-  const after = { ...before, runs, sinceMs: state.sinceMs };
-  // Changes made by a check do not count towards the step's outcome.
-  if (activeStatus === 'checking' || state.outcome === 'unchanged') return after;
-  return { ...after, status: state.outcome, outcome: state.outcome, reason: state.reason };
+  if (firstOrder === undefined) {
+    const status = phaseDisplay[phase.kind].activeStatus;
+    const next = { key, work: phase.work, atMs: 0 };
+    return { status, attempt, runs: before.runs, sinceMs: before.sinceMs, last, next };
+  }
+  const state = stateOfAttempt(phase, latestAttempt(target, phase, firstOrder, before.runs));
+  if (hasSucceeded(state)) {
+    const { status, outcome, reason, runs, sinceMs } = state;
+    // A reboot counts as a change by the step. After a check, even one that changed something, the earlier outcome remains.
+    if (phase.kind === 'reboot' && outcome === 'changed')
+      return { ...before, runs, sinceMs, status, outcome, reason };
+    return { ...before, runs, sinceMs };
+  }
+  const isDryRun = facts.run.noop || step.noop;
+  const isRebooting = phase.kind === 'reboot' && state.status === 'working' && !isDryRun;
+  if (isRebooting) return { ...state, attempt, last, reason: machineRestarts };
+  return { ...state, attempt, last };
 };
 
-/** Walks through the phase's orders to the latest one, and appends their Puppet run ids to `runs`. */
+/** Walks through the phase's orders to the latest one. */
 const latestAttempt = (
-  facts: StateFacts,
-  node: string,
-  { name, work, tries, trySleepMs }: Phase,
+  target: Target,
+  phase: Phase,
   firstOrder: OrderFacts,
-  runs: string[],
-): PhaseState => {
-  let order = firstOrder;
+  earlierRuns: readonly string[] = [],
+): LatestAttempt => {
+  const runs = [...earlierRuns];
+  let latestOrder = firstOrder;
   let attempt = 0;
-  for (let number = 1; ; number += 1) {
-    const { result, endedAtMs = 0 } = order;
-    const wasWithdrawn = result !== undefined && isWithdrawn(result);
-    if (!wasWithdrawn) attempt += 1;
-    // No spread: a node can report more runs than a call can have arguments.
-    for (const run of result?.runs ?? []) runs.push(run);
-    const state = { attempt, order };
-    // A cancelled order is not retried.
-    const needsNoRetry =
-      result === undefined || isOk(result.outcome) || result.outcome === 'cancelled' || attempt >= tries;
-    if (needsNoRetry && !wasWithdrawn) return state;
-    const key = orderKey(node, facts.id, `${name}.${number + 1}`);
-    const nextOrder = facts.orders.get(key);
-    if (nextOrder === undefined) {
-      // An order that was withdrawn just after its start deadline is only extended. If that was long after, there was no leader at the
-      // deadline, so the node gets its full time again.
-      const overdueMs = endedAtMs - (order.order?.beginByMs ?? Infinity);
-      const isExtension = wasWithdrawn && overdueMs > 0 && overdueMs <= reconnectMs;
-      const atMs = wasWithdrawn ? 0 : endedAtMs + trySleepMs;
-      return { ...state, next: { key, work, atMs, ...(isExtension && { isExtension }) } };
-    }
-    order = nextOrder;
+  for (let orderNumber = 1; ; orderNumber += 1) {
+    if (!wasWithdrawn(latestOrder)) attempt += 1;
+    // Not `push(...)`: a node can report more runs than a call can have arguments.
+    for (const run of latestOrder.result?.runs ?? []) runs.push(run);
+    const needsAnotherOrder =
+      wasWithdrawn(latestOrder) || (hasRetryableFailure(latestOrder) && attempt < phase.tries);
+    if (!needsAnotherOrder) return { attempt, latestOrder, runs };
+    const nextKey = phaseOrderKey(target, phase, orderNumber + 1);
+    const successor = target.facts.orders.get(nextKey);
+    if (successor === undefined)
+      return { attempt, latestOrder, runs, next: orderAfter(latestOrder, phase, nextKey) };
+    latestOrder = successor;
   }
 };
 
-/** The target's state for a phase's latest attempt. `explain` turns the cause of a failure into the reason that is shown. */
-const stateOfAttempt = (
-  {
-    attempt,
-    next,
-    order: { result, orderedAtMs, begunAtMs, endedAtMs: sinceMs, order, neverBegun },
-  }: PhaseState,
-  runs: readonly string[],
-  activeStatus: ActiveStatus,
-  explain: (cause: string) => string,
-): TargetState => {
+const wasWithdrawn = ({ result }: OrderFacts): boolean => result !== undefined && isWithdrawn(result);
+
+const hasRetryableFailure = ({ result }: OrderFacts): boolean =>
+  result !== undefined && !isOk(result.outcome) && result.outcome !== 'cancelled';
+
+/** The order to give next. A failed order is retried after a pause, and a withdrawn one is replaced at once. */
+const orderAfter = (previous: OrderFacts, { work, trySleepMs }: Phase, key: string): NextOrder => {
+  const { endedAtMs = 0 } = previous;
+  if (!wasWithdrawn(previous)) return { key, work, atMs: endedAtMs + trySleepMs };
+  if (needsOnlyExtension(previous)) return { key, work, atMs: 0, isExtension: true };
+  return { key, work, atMs: 0 };
+};
+
+/**
+ * An order that misses its start deadline because of an election is withdrawn by the new leader. If that happened soon after the
+ * deadline, the node only needs time to reconnect. After a long outage, the node gets its full time again.
+ */
+const needsOnlyExtension = ({ order, endedAtMs = 0 }: OrderFacts): boolean => {
+  if (order === undefined) return false;
+  const afterDeadlineMs = endedAtMs - order.beginByMs;
+  return afterDeadlineMs > 0 && afterDeadlineMs <= reconnectMs;
+};
+
+/** The state that the target would have if this were its only phase. */
+const stateOfAttempt = (phase: Phase, { attempt, latestOrder, runs, next }: LatestAttempt): TargetState => {
+  const { activeStatus, failureReason } = phaseDisplay[phase.kind];
+  const { result } = latestOrder;
   if (result === undefined) {
+    const { order, orderedAtMs, begunAtMs } = latestOrder;
     if (begunAtMs !== undefined) return { status: activeStatus, attempt, runs, sinceMs: begunAtMs };
-    const reason = notStartedYet((order?.beginByMs ?? orderedAtMs) - orderedAtMs);
-    return { status: 'ordered', reason, attempt, runs, sinceMs: orderedAtMs };
+    const startWithinMs = order === undefined ? 0 : order.beginByMs - orderedAtMs;
+    return { status: 'ordered', reason: notStartedYet(startWithinMs), attempt, runs, sinceMs: orderedAtMs };
   }
+  const sinceMs = latestOrder.endedAtMs;
   // All orders so far were withdrawn, so the target is queued again.
   if (attempt === 0 && next !== undefined)
     return { status: 'waiting', reason: othersGoFirst, attempt, runs, sinceMs, next };
-  const last = result;
   const { outcome } = result;
-  // The common case. A successful order has a cause only with `noop`, where it describes what would change.
+  // The common case: a success with nothing to explain. In a dry run, `cause` describes what would change.
   if (isOk(outcome) && result.cause === undefined)
-    return { status: outcome, outcome, attempt, runs, sinceMs, last };
+    return { status: outcome, outcome, attempt, runs, sinceMs, last: result };
   const cause = causeSentence(result.cause, outcome);
   if (next !== undefined)
-    return { status: 'sleeping', reason: explain(cause), attempt, runs, sinceMs, last, next };
-  const reason = activeStatus === 'checking' && !isOk(outcome) ? explain(cause) : cause;
-  return {
-    status: outcome,
-    outcome,
-    reason,
-    attempt,
-    runs,
-    sinceMs,
-    last,
-    ...(neverBegun && { neverBegun }),
-  };
+    return { status: 'sleeping', reason: failureReason(cause), attempt, runs, sinceMs, last: result, next };
+  const isFailedCheck = phase.kind === 'check' && !isOk(outcome);
+  const reason = isFailedCheck ? failureReason(cause) : cause;
+  const finalState: TargetState = { status: outcome, outcome, reason, attempt, runs, sinceMs, last: result };
+  return latestOrder.neverBegun === true ? { ...finalState, neverBegun: true } : finalState;
 };

@@ -4,8 +4,8 @@
  * A stream joins a client (the opener) to the relay of an order's node, and this connection can be either end. A shared stream only reads
  * from the node, for example an order's output. A private stream belongs to the order's author, and also carries input to the node.
  *
- * A record is one data packet. A stream's window limits the bytes that the receiver has not yet acknowledged with credit. It is charged to
- * the principal's memory budget when the stream opens. Probes measure the round trip, so that records can be paced.
+ * The opener sends `open`, and the relay answers with `accept`. Both then send records (`data` packets), which the receiver acknowledges
+ * with `credit` packets. A stream's window limits the bytes that are not yet acknowledged.
  */
 import { countStreamedBytes } from '../../../lib/garbage/index.ts';
 import { denied, recordCost, streamLimits, StreamPacer, windowWithin } from '../../../protocol/index.ts';
@@ -41,10 +41,10 @@ export interface StreamsParts {
 }
 
 /**
- * This client's end of a stream: the opener, or the node of a shared or a private stream. Each has its own limit, so that viewers cannot
- * lock out the authors of orders.
+ * This client's end of a stream. The streams of each role are limited separately, so that viewers of output (shared streams) cannot lock
+ * the authors of orders (private streams) out of a node.
  */
-type Role = 'opener' | 'shared' | 'private';
+type Role = 'opener' | 'sharedNode' | 'privateNode';
 
 interface OpenStream {
   readonly role: Role;
@@ -52,30 +52,49 @@ interface OpenStream {
   readonly order: string;
   readonly name: string;
   readonly isPrivate: boolean;
+  /** How much of the principal's memory budget the stream reserves while it is open. */
   readonly chargedBytes: number;
   window: number;
   isAccepted: boolean;
-  /** What this client has sent, and the other end has not credited. */
-  sentBytes: number;
-  /** What was written to this client's socket, and it has not credited. */
-  receivedBytes: number;
+  /** Bytes from this client that the other end has not yet acknowledged with credit. */
+  uncreditedFromClient: number;
+  /** Bytes written to this client's socket that the client has not yet acknowledged with credit. */
+  uncreditedToClient: number;
 }
 
 const streamOverheadBytes = 1024;
-/** A well-behaved client has only a handful of unanswered probes. */
+/** Each side of a connection sends probes to measure the round trip. A well-behaved client has only a handful unanswered. */
 const unansweredProbesMax = 1024;
+
+const otherEndRefused: Failure = {
+  code: 'UNAVAILABLE',
+  message: 'the policies do not allow the other end of the stream to take part',
+};
+
+const isFailure = (result: OpenStream | Failure): result is Failure => 'code' in result;
+
+/** Only a private stream identifies the order's author, in `caller`. */
+const opensPrivateStream = (open: StreamOpen): boolean => open.caller !== undefined;
+
+/** The opener is charged a window for each direction that carries data. A node is charged only for the input of a private stream. */
+const chargedWindowCount = (role: Role, isPrivate: boolean): number => {
+  if (role === 'opener') return isPrivate ? 2 : 1;
+  return isPrivate ? 1 : 0;
+};
 
 export class ConnectionStreams {
   readonly #parts: StreamsParts;
   readonly #streams = new Map<number, OpenStream>();
-  readonly #countsByRole: Record<Role, number> = { opener: 0, shared: 0, private: 0 };
-  /** Queues records for the client, and paces them. Created on demand, because most relays never receive one. */
+  readonly #countsByRole: Record<Role, number> = { opener: 0, sharedNode: 0, privateNode: 0 };
+  /** Queues records for the client, and paces them by the round trip. Created on demand, because most relays never receive one. */
   #pacer: StreamPacer | undefined;
   #scope: Scope;
   #chargedBytes = 0;
+  /** The client's probes that `flush` has yet to answer. */
   #unansweredProbes = 0;
-  /** The client, a relay, has asked to be offered streams. `#listens` is true if its permissions also allow that. */
+  /** The client, a relay, has asked to be offered streams. */
   #wantsToListen = false;
+  /** The client wants to listen, and its permissions allow that. */
   #listens = false;
 
   constructor(parts: StreamsParts) {
@@ -97,12 +116,8 @@ export class ConnectionStreams {
         return this.#pacer?.probeAnswered(this.#parts.setup.clock.nowMs());
       case 'open':
         return this.#openForClient(packet);
-      default: {
-        // An unknown stream was closed while the packet was under way.
-        const stream = this.#streams.get(packet.stream);
-        const problem = stream && this.#forwardToServer(packet, stream);
-        if (problem !== undefined) this.#parts.connection.violated(`stream ${packet.stream} ${problem}`);
-      }
+      default:
+        return this.#forwardToServer(packet);
     }
   }
 
@@ -110,33 +125,45 @@ export class ConnectionStreams {
     if (packet.kind === 'open') return this.#offerToRelay(packet);
     const stream = this.#streams.get(packet.stream);
     if (stream === undefined) return;
-    if (packet.kind === 'data') return (this.#pacer ??= new StreamPacer()).add(packet);
-    if (packet.kind === 'credit') stream.sentBytes -= packet.bytes;
-    else if (packet.kind === 'close') this.#remove(packet.stream, stream);
-    else {
-      stream.isAccepted = true;
-      // The relay may have accepted with a smaller window.
-      stream.window = Math.min(stream.window, packet.window);
-      if (stream.isPrivate) this.#parts.audit.streamOpened(stream.order, stream.name);
+    switch (packet.kind) {
+      case 'data':
+        // Records wait for `flush`. All other packets are sent at once.
+        this.#pacer ??= new StreamPacer();
+        return this.#pacer.add(packet);
+      case 'credit':
+        stream.uncreditedFromClient -= packet.bytes;
+        break;
+      case 'close':
+        this.#remove(packet.stream, stream);
+        break;
+      case 'accept':
+        stream.isAccepted = true;
+        // The relay may have accepted with a smaller window.
+        stream.window = Math.min(stream.window, packet.window);
+        if (stream.isPrivate) this.#parts.audit.streamOpened(stream.order, stream.name);
+        break;
     }
     this.#toClient(packet);
   }
 
-  /** Answers probes and sends records, but only while no answer or push waits. */
+  /** Answers probes and sends queued records. Stops when the outbox is congested, because the connection's other messages go first. */
   flush(): void {
     const { outbox, setup } = this.#parts;
-    for (; this.#unansweredProbes > 0 && !outbox.congested; this.#unansweredProbes -= 1)
+    while (this.#unansweredProbes > 0 && !outbox.congested) {
       this.#toClient({ kind: 'probe_answer' });
+      this.#unansweredProbes -= 1;
+    }
     while (this.#pacer !== undefined && !outbox.congested) {
-      const streams = this.#pacer.next(setup.clock.nowMs());
-      if (streams === undefined) return;
-      for (const packet of streams) {
+      const packets = this.#pacer.next(setup.clock.nowMs());
+      if (packets === undefined) return;
+      for (const packet of packets) {
+        // The pacer adds its own probes to the records.
         if (packet.kind !== 'data') continue;
         const stream = this.#streams.get(packet.stream);
-        if (stream !== undefined) stream.receivedBytes += recordCost(packet.bytes.length);
+        if (stream !== undefined) stream.uncreditedToClient += recordCost(packet.bytes.length);
         countStreamedBytes(packet.bytes.length);
       }
-      outbox.sendNow({ answers: [], pushes: [], streams });
+      outbox.sendNow({ answers: [], pushes: [], streams: packets });
     }
   }
 
@@ -163,65 +190,85 @@ export class ConnectionStreams {
     this.#pacer = undefined;
   }
 
-  /** Forwards a client's packet to the server. If the packet violates the protocol, returns the problem instead. */
-  #forwardToServer(packet: Exclude<RoutedPacket, StreamOpen>, stream: OpenStream): string | undefined {
-    if (packet.kind === 'close') this.#remove(packet.stream, stream);
-    else if (packet.kind === 'accept') {
+  #forwardToServer(packet: Exclude<RoutedPacket, StreamOpen>): void {
+    const stream = this.#streams.get(packet.stream);
+    // An unknown stream was closed while the packet was under way.
+    if (stream === undefined) return;
+    const violation = this.#applyClientPacket(packet, stream);
+    if (violation === undefined) this.#toServer(packet);
+    else this.#parts.connection.violated(`stream ${packet.stream} ${violation}`);
+  }
+
+  /** Updates the stream for a packet from the client. Returns how the packet violates the protocol, or undefined if it is valid. */
+  #applyClientPacket(packet: Exclude<RoutedPacket, StreamOpen>, stream: OpenStream): string | undefined {
+    if (packet.kind === 'close') {
+      this.#remove(packet.stream, stream);
+      return undefined;
+    }
+    if (packet.kind === 'accept') {
       if (stream.role === 'opener' || stream.isAccepted) return 'cannot be accepted by this client now';
       if (packet.window > stream.window) return 'was accepted with a larger window than was offered';
       stream.isAccepted = true;
       stream.window = packet.window;
-    } else if (!stream.isAccepted) return 'has not been accepted yet';
-    else if (packet.kind === 'data') {
-      // The opener of a shared stream sends only requests, so it has a small fixed window.
-      const onlyReads = stream.role === 'opener' && !stream.isPrivate;
-      stream.sentBytes += recordCost(packet.bytes.length);
-      countStreamedBytes(packet.bytes.length);
-      if (stream.sentBytes > (onlyReads ? streamLimits.requestWindowBytes : stream.window))
-        return 'has exceeded its window: wait for credit';
-    } else {
-      // Credit must cover at least an empty record, and no more than the client has received.
-      if (packet.bytes < recordCost(0) || packet.bytes > stream.receivedBytes)
-        return `got credit for ${packet.bytes} bytes, which does not match the records that were received`;
-      stream.receivedBytes -= packet.bytes;
+      return undefined;
     }
-    this.#toServer(packet);
-    return undefined;
+    if (!stream.isAccepted) return 'has not been accepted yet';
+    if (packet.kind === 'credit') {
+      // Credit must cover at least an empty record, and no more than the client has received.
+      if (packet.bytes < recordCost(0) || packet.bytes > stream.uncreditedToClient)
+        return `got credit for ${packet.bytes} bytes, which does not match the records that were received`;
+      stream.uncreditedToClient -= packet.bytes;
+      return undefined;
+    }
+    // The packet is a record.
+    stream.uncreditedFromClient += recordCost(packet.bytes.length);
+    countStreamedBytes(packet.bytes.length);
+    // The opener of a shared stream sends only its request for what to read, so it has a small fixed window.
+    const isSharedOpener = stream.role === 'opener' && !stream.isPrivate;
+    const window = isSharedOpener ? streamLimits.requestWindowBytes : stream.window;
+    return stream.uncreditedFromClient > window ? 'has exceeded its window: wait for credit' : undefined;
   }
 
   #openForClient(open: StreamOpen): void {
-    const { connection, audit, setup } = this.#parts;
+    const { connection, audit } = this.#parts;
     // Even numbers are reserved for the streams that the server offers to the client.
     if (open.stream % 2 === 0 || this.#streams.has(open.stream))
       return connection.violated(
         `stream ${open.stream} cannot be opened: use an odd number that is not in use`,
       );
-    // Only a private stream has a `caller`.
-    const isPrivate = open.caller !== undefined;
-    const refusal = this.#rateRefusal() ?? this.#openerRefusal(open.order, isPrivate);
-    if (refusal !== undefined) audit.refused(refusal);
-    const windowOrFailure = refusal?.failure ?? this.#register(open, 'opener');
-    if (typeof windowOrFailure === 'number')
-      return this.#toServer({ ...open, window: windowOrFailure, principal: connection.principal });
-    setup.metrics.refused(windowOrFailure.code);
-    this.#toClient({ kind: 'close', stream: open.stream, failure: windowOrFailure });
+    const refusal = this.#rateRefusal() ?? this.#openerRefusal(open.order, opensPrivateStream(open));
+    if (refusal !== undefined) {
+      audit.refused(refusal);
+      return this.#refuseOpen(open, refusal.failure);
+    }
+    const result = this.#register(open, 'opener');
+    if (isFailure(result)) return this.#refuseOpen(open, result);
+    this.#toServer({ ...open, window: result.window, principal: connection.principal });
+  }
+
+  #refuseOpen(open: StreamOpen, failure: Failure): void {
+    this.#parts.setup.metrics.refused(failure.code);
+    this.#toClient({ kind: 'close', stream: open.stream, failure });
   }
 
   /** Offers another client's stream to this client, which is the relay of the order's node. */
   #offerToRelay(open: StreamOpen): void {
     const { outbox, name } = this.#parts;
     const mayAccept = this.#listens && this.#nodeRefusal(open.order) === undefined;
-    const windowOrFailure = !mayAccept
-      ? otherEndRefused
-      : outbox.full
-        ? ({ code: 'UNAVAILABLE', message: `the relay of ${name} is not reading` } as const)
-        : this.#register(open, open.caller === undefined ? 'shared' : 'private');
-    if (typeof windowOrFailure === 'number') this.#toClient({ ...open, window: windowOrFailure });
-    else this.#toServer({ kind: 'close', stream: open.stream, failure: windowOrFailure });
+    if (!mayAccept) return this.#refuseOffer(open, otherEndRefused);
+    if (outbox.full)
+      return this.#refuseOffer(open, { code: 'UNAVAILABLE', message: `the relay of ${name} is not reading` });
+    const result = this.#register(open, opensPrivateStream(open) ? 'privateNode' : 'sharedNode');
+    if (isFailure(result)) return this.#refuseOffer(open, result);
+    this.#toClient({ ...open, window: result.window });
   }
 
-  /** Registers the stream if the limits allow it. Returns its window, or the failure. */
-  #register(open: StreamOpen, role: Role): number | Failure {
+  #refuseOffer(open: StreamOpen, failure: Failure): void {
+    this.#toServer({ kind: 'close', stream: open.stream, failure });
+  }
+
+  /** Registers the stream if the limits allow it. Its window may be smaller than requested. */
+  #register(open: StreamOpen, role: Role): OpenStream | Failure {
     const { setup, memory, connection } = this.#parts;
     const { limits } = setup;
     const max = role === 'opener' ? limits.streamsOpenedMax : limits.streamsAcceptedMax;
@@ -229,24 +276,33 @@ export class ConnectionStreams {
       const message = `the connection of ${connection.principal} has ${max} streams, which is the maximum: wait for some to finish`;
       return { code: 'TOO_MANY_REQUESTS', message };
     }
-    const isPrivate = open.caller !== undefined;
-    // The opener is charged a window for each direction. A node is charged only for the input of a private stream.
-    const directions = Number(isPrivate) + Number(role === 'opener');
-    const chargeFor = (window: number): number => streamOverheadBytes + directions * window;
-    // Half of the budget stays free for awaits and subscriptions.
-    const fits = (window: number): boolean =>
-      memory.hasRoomFor(chargeFor(window) + limits.bytesPerPrincipalMax / 2);
-    const preferredWindow = windowWithin(open.window, limits.streamBytesPerConnection - this.#chargedBytes);
-    const window = [preferredWindow, streamLimits.windowBytesMin].find(fits);
+    const isPrivate = opensPrivateStream(open);
+    const chargeFor = (window: number): number =>
+      streamOverheadBytes + chargedWindowCount(role, isPrivate) * window;
+    // Half of the principal's budget stays free for awaits and subscriptions.
+    const bytesToKeepFree = limits.bytesPerPrincipalMax / 2;
+    const fitsPrincipalBudget = (window: number): boolean =>
+      memory.hasRoomFor(chargeFor(window) + bytesToKeepFree);
+    const connectionBytesLeft = limits.streamBytesPerConnection - this.#chargedBytes;
+    const preferredWindow = windowWithin(open.window, connectionBytesLeft);
+    const window = [preferredWindow, streamLimits.windowBytesMin].find(fitsPrincipalBudget);
     if (window === undefined)
       return memory.refusal('TOO_MANY_REQUESTS', 'streams may use half of the memory of a principal');
-    const chargedBytes = chargeFor(window);
-    const { order, name } = open;
-    const initialState = { isAccepted: false, sentBytes: 0, receivedBytes: 0 };
-    this.#streams.set(open.stream, { role, order, name, isPrivate, chargedBytes, window, ...initialState });
+    const stream: OpenStream = {
+      role,
+      order: open.order,
+      name: open.name,
+      isPrivate,
+      chargedBytes: chargeFor(window),
+      window,
+      isAccepted: false,
+      uncreditedFromClient: 0,
+      uncreditedToClient: 0,
+    };
+    this.#streams.set(open.stream, stream);
     this.#countsByRole[role] += 1;
-    this.#charge(chargedBytes);
-    return window;
+    this.#charge(stream.chargedBytes);
+    return stream;
   }
 
   #remove(number: number, { role, chargedBytes }: OpenStream): void {
@@ -305,8 +361,3 @@ export class ConnectionStreams {
     this.#parts.gateway.notify({ kind: 'stream', connection: this.#parts.connection.id, packet });
   }
 }
-
-const otherEndRefused: Failure = {
-  code: 'UNAVAILABLE',
-  message: 'the policies do not allow the other end of the stream to take part',
-};

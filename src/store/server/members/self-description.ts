@@ -76,7 +76,8 @@ export class SelfDescription {
   status(): ServerStatus {
     const { options, raft, store, commands, feed, streams, statuses, clusterMs } = this.#parts;
     const clockAheadMs = clockDifference(statuses.clocksAheadMs(options.environment.monotonicMs()));
-    const leads = raft.status().role === 'leader';
+    const isLeader = raft.status().role === 'leader';
+    const majorityWallMs = (): number => options.environment.wallMs() - clockAheadMs;
     return {
       ...this.statusForPeers(),
       leader: raft.status().leader,
@@ -88,27 +89,27 @@ export class SelfDescription {
       streams: streams.streams,
       streamedBytes: streams.passedBytes,
       clockAheadMs,
-      // Subtracting `clockAheadMs` from this server's clock gives the time that most servers have.
-      clusterTimeAheadMs: leads ? clusterMs() - (options.environment.wallMs() - clockAheadMs) : 0,
+      clusterTimeAheadMs: isLeader ? clusterMs() - majorityWallMs() : 0,
       policies: store().access?.policies?.document,
     };
   }
 }
 
 /**
- * By how much this server's clock is ahead of those of most servers, in milliseconds; negative if it is behind. `others`:
- * by how much each other server's clock is ahead of this one's.
+ * How far this server's clock is ahead of the median of all servers' clocks; negative if it is behind. `peersAheadMs` has the opposite
+ * sign: how far each peer's clock is ahead of this server's.
  *
- * Where one clock is wrong, only its own server finds a difference. Where nobody can tell which half is right, as with
- * two servers, both halves find it.
+ * - `[0, 900]` gives 0: one peer's clock is wrong, and only that peer reports a difference.
+ * - `[900, 900]` gives -900: this server's clock is behind.
+ * - `[900]` gives -900: either of the two clocks may be wrong, so both servers report a difference.
  */
-export const clockDifference = (others: readonly number[]): number => {
+export const clockDifference = (peersAheadMs: readonly number[]): number => {
   // The 0 is this server's own clock.
-  const sorted = [0, ...others].sort((a, b) => a - b);
-  const lower = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
-  const upper = sorted[Math.floor(sorted.length / 2)] ?? 0;
-  // With an even number of clocks, take the middle one that is further from this server's.
-  const median = Math.abs(upper) > Math.abs(lower) ? upper : lower;
+  const sorted = [0, ...peersAheadMs].sort((a, b) => a - b);
+  const lowerMedian = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
+  const upperMedian = sorted[Math.floor(sorted.length / 2)] ?? 0;
+  // An even number of clocks has two medians. Take the one that is further from this server's clock.
+  const medianAheadMs = Math.abs(upperMedian) > Math.abs(lowerMedian) ? upperMedian : lowerMedian;
   // Avoid -0.
-  return median === 0 ? 0 : -median;
+  return medianAheadMs === 0 ? 0 : -medianAheadMs;
 };

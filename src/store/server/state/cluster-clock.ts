@@ -1,23 +1,22 @@
 /**
  * Cluster time: the one clock by which TTLs and deadlines are measured.
  *
- * The leader keeps it, and the others follow. It never goes backwards, and no jump of a server's wall clock moves it: it is
- * carried on by monotonic clocks, also from one leader to the next. Every server reports cluster time to its peers, so a
- * server that was restarted knows cluster time again before it can be elected.
+ * The leader's value is authoritative, and the other servers estimate it. Each server advances its estimate with its monotonic clock, so
+ * a jump of a wall clock has no effect. A new leader continues from its own estimate. Servers attach cluster time to their messages, so a
+ * restarted server learns it again before it can be elected.
  *
- * Wall clocks are used only when no server that can be reached knows cluster time, because all were restarted. One of them
- * may be wrong, so the new leader goes by the median. If the clocks disagreed, that is a guess, which may lack the time of
- * the outage. The leader moves cluster time forward once if a majority of the clocks soon shows that the guess was too
- * early. It does so with the time of a log entry, so either all servers make the step or none does.
+ * Cluster time never goes backwards. Its lower bound, `floorMs` in all methods, is the time of the last applied log entry.
  *
- * Otherwise a leader's time drifts towards its wall clock by at most one part in a thousand. So it stays near the time of
- * day, and no TTL is shortened by more than that.
+ * Wall clocks matter in two cases:
+ * - The leader's time drifts towards its wall clock by at most one part in a thousand. That keeps it near the time of day.
+ * - After all servers have restarted, none knows cluster time, so the new leader starts from the median of their wall clocks. If the
+ *   clocks disagree, that start is only a guess. `correctGuess` moves it forward once if a majority of the clocks turns out to be ahead.
  */
 import type { PeerBatch } from '../../peers/index.ts';
 import type { Environment } from '../environment.ts';
 
 /** How fast cluster time may drift towards the leader's wall clock, in milliseconds per millisecond. */
-const slewMax = 1 / 1000;
+const driftRateMax = 1 / 1000;
 
 /** For how long a follower measures how far it is ahead of the leader, before it corrects its estimate. */
 const comparisonMs = 5000;
@@ -31,24 +30,29 @@ const correctableMs = 600_000;
 /** The time that servers attach to their messages. */
 export type TimeMessage = Pick<PeerBatch, 'clusterTimeMs' | 'wallTimeMs'>;
 
+/** A start of cluster time on which the wall clocks did not agree. */
+interface Guess {
+  /** When it was made, by the monotonic clock. */
+  readonly atMs: number;
+  /** How far a correction may move cluster time forward. */
+  readonly correctionMsMax: number;
+}
+
 export class ClusterClock {
   readonly #environment: Environment;
   /** The estimate of cluster time when the monotonic clock was at `#estimatedAtMs`; undefined if it is not known. */
   #timeMs: number | undefined;
   #estimatedAtMs = 0;
   #leading = false;
-  /** Whether a leader has sent the time since this server started, or this server has led. */
+  /** Whether the estimate stems from a leader, possibly this server. From then on, the times that followers send are ignored. */
   #isFromLeader = false;
-  /** Keeps cluster time monotonic: it pauses while the estimate is corrected backwards. */
+  /** The latest result of `nowMs`. If the estimate is corrected backwards, `nowMs` stays at this value until the estimate catches up. */
   #lastReturnedMs = 0;
   /** The smallest amount by which the estimate was ahead of the leader's messages, measured since `sinceMs`. */
   #aheadOfLeader: { leastMs: number; readonly sinceMs: number } | undefined;
-  /** The wall clocks of peers that did not know cluster time either, each as its distance from this monotonic clock. */
-  readonly #wallClocks = new Map<number, number>();
-
-  /** Cluster time was started from clocks that disagreed. `aheadMsMax`: by how much the latest of them was ahead of it. */
-  #guess: { readonly atMs: number; readonly aheadMsMax: number } | undefined;
-
+  /** For each peer that has sent its wall clock: that clock minus this server's monotonic clock. */
+  readonly #wallClockOffsetsMs = new Map<number, number>();
+  #guess: Guess | undefined;
   /** The corrected time that this leader proposes. No server uses it before an entry with it is committed. */
   #proposedCorrectionMs = 0;
 
@@ -56,11 +60,11 @@ export class ClusterClock {
     this.#environment = environment;
   }
 
-  /** The estimate of cluster time, in whole milliseconds. `floorMs` is the time of the last applied entry. */
+  /** The estimate of cluster time, in whole milliseconds. */
   nowMs(floorMs: number): number {
     this.#advance();
-    // If the log is far ahead of the estimate, a leader has moved cluster time forward. Jump to it.
-    if (floorMs - (this.#timeMs ?? floorMs) > agreementMs) this.#set(floorMs);
+    // If the log is far ahead of the estimate, a leader has corrected a guess. Jump to the log's time.
+    if (this.#timeMs !== undefined && floorMs - this.#timeMs > agreementMs) this.#set(floorMs);
     this.#lastReturnedMs = Math.max(this.#lastReturnedMs, floorMs, Math.floor(this.#timeMs ?? floorMs));
     return this.#lastReturnedMs;
   }
@@ -70,23 +74,24 @@ export class ClusterClock {
     return Math.max(this.nowMs(floorMs), this.#proposedCorrectionMs);
   }
 
-  /** The time to send to peers. */
+  /** Cluster time, or the wall clock while this server does not know cluster time. */
   timeForPeers(floorMs: number): TimeMessage {
     return this.#timeMs === undefined
       ? { wallTimeMs: Math.floor(this.#environment.wallMs()) }
       : { clusterTimeMs: this.nowMs(floorMs) };
   }
 
-  /** Handles a peer's time. A message may be slightly old, but is never ahead of its sender's clock. */
-  heard(peer: number, { clusterTimeMs, wallTimeMs }: TimeMessage, isLeader: boolean): void {
+  /** Handles the time in a peer's message. */
+  heard(peer: number, { clusterTimeMs, wallTimeMs }: TimeMessage, isPeerLeader: boolean): void {
     if (this.#leading) return;
-    if (wallTimeMs !== undefined) this.#wallClocks.set(peer, wallTimeMs - this.#environment.monotonicMs());
+    if (wallTimeMs !== undefined)
+      this.#wallClockOffsetsMs.set(peer, wallTimeMs - this.#environment.monotonicMs());
     if (clusterTimeMs === undefined) return;
-    if (isLeader) this.#heardFromLeader(clusterTimeMs);
+    if (isPeerLeader) this.#heardFromLeader(clusterTimeMs);
     else if (!this.#isFromLeader) this.#heardFromFollower(clusterTimeMs);
   }
 
-  /** The latest of several estimates is the best one: a message only loses time on its way. */
+  /** Adopts a later time than the estimate. Network delay can make a message's time too early, but never too late. */
   #heardFromFollower(timeMs: number): void {
     this.#advance();
     if (this.#timeMs === undefined || timeMs > this.#timeMs) this.#set(timeMs);
@@ -98,15 +103,20 @@ export class ClusterClock {
     if (this.#timeMs === undefined || timeMs > this.#timeMs) {
       this.#set(timeMs);
       this.#aheadOfLeader = undefined;
-      return;
-    }
-    // Most of the difference is network delay. The smallest difference over several seconds shows how far this clock runs ahead.
+    } else this.#correctRunningAhead(this.#timeMs, timeMs);
+  }
+
+  /**
+   * The estimate is usually ahead of the leader's message, mostly because of network delay. The smallest difference within `comparisonMs`
+   * contains the least delay, so the estimate is set back by that much at the end of each such period.
+   */
+  #correctRunningAhead(estimateMs: number, leaderTimeMs: number): void {
     const nowMs = this.#environment.monotonicMs();
-    const aheadMs = this.#timeMs - timeMs;
+    const aheadMs = estimateMs - leaderTimeMs;
     if (this.#aheadOfLeader === undefined) this.#aheadOfLeader = { leastMs: aheadMs, sinceMs: nowMs };
     else if (aheadMs < this.#aheadOfLeader.leastMs) this.#aheadOfLeader.leastMs = aheadMs;
     if (nowMs - this.#aheadOfLeader.sinceMs < comparisonMs) return;
-    this.#timeMs -= this.#aheadOfLeader.leastMs;
+    this.#timeMs = estimateMs - this.#aheadOfLeader.leastMs;
     this.#aheadOfLeader = undefined;
   }
 
@@ -115,44 +125,9 @@ export class ClusterClock {
     this.#advance();
     this.#leading = true;
     this.#isFromLeader = true;
-    const isKnown = this.#timeMs !== undefined;
+    const startsFromWallClocks = this.#timeMs === undefined;
     this.#set(Math.max(floorMs, this.#timeMs ?? this.#medianOfWallClocks()));
-    if (isKnown) return;
-    const aheadMs = Math.max(...this.#sortedWallClocks()) - this.nowMs(floorMs);
-    // The start time is a guess if the latest clock disagrees with it. That clock bounds a later correction, unless it is behind the log.
-    if (Math.abs(aheadMs) > agreementMs)
-      this.#guess = { atMs: this.#estimatedAtMs, aheadMsMax: aheadMs > 0 ? aheadMs : Infinity };
-  }
-
-  /** Whether this server has started cluster time from clocks that disagreed, and may still correct it. */
-  get isGuess(): boolean {
-    return this.#guess !== undefined;
-  }
-
-  /**
-   * Compares a guess with the wall clocks, and returns by how much the next log entry moves cluster time forward. `othersAheadMs`: by how much the
-   * clocks of other members are ahead of this server's. `memberCount` includes this server and those that are down.
-   */
-  correctGuess(othersAheadMs: readonly number[], memberCount: number): number {
-    this.#advance();
-    const guess = this.#guess;
-    const timeMs = this.#timeMs;
-    if (guess === undefined || timeMs === undefined || !this.#leading) return 0;
-    const wallMs = this.#environment.wallMs();
-    // How far each wall clock, including this server's, is ahead of cluster time. The furthest comes first.
-    const clocksAheadMs = [0, ...othersAheadMs].map((ms) => wallMs + ms - timeMs).sort((a, b) => b - a);
-    const majority = Math.floor(memberCount / 2) + 1;
-    const isConfirmed = clocksAheadMs.filter((ms) => Math.abs(ms) <= agreementMs).length >= majority;
-    if (isConfirmed || this.#estimatedAtMs - guess.atMs > correctableMs) {
-      this.#guess = undefined;
-      return 0;
-    }
-    // Step forward only as far as a majority of the clocks is ahead.
-    const stepMs = Math.min(clocksAheadMs[majority - 1] ?? 0, guess.aheadMsMax);
-    if (stepMs <= agreementMs) return 0;
-    this.#guess = undefined;
-    this.#proposedCorrectionMs = Math.floor(timeMs + stepMs);
-    return stepMs;
+    if (startsFromWallClocks) this.#recordGuessIfClocksDisagree(floorMs);
   }
 
   follow(): void {
@@ -161,9 +136,58 @@ export class ClusterClock {
     this.#proposedCorrectionMs = 0;
   }
 
+  #recordGuessIfClocksDisagree(floorMs: number): void {
+    const latestClockAheadMs = Math.max(...this.#sortedWallClocks()) - this.nowMs(floorMs);
+    if (latestClockAheadMs > agreementMs) {
+      // The latest wall clock may be the right one, so a correction may go as far as that clock.
+      this.#guess = { atMs: this.#estimatedAtMs, correctionMsMax: latestClockAheadMs };
+    } else if (latestClockAheadMs < -agreementMs) {
+      // All wall clocks are behind the log, so cluster time has started at `floorMs`, and no clock gives an upper bound.
+      this.#guess = { atMs: this.#estimatedAtMs, correctionMsMax: Infinity };
+    }
+  }
+
+  /** Whether this server has started cluster time from clocks that disagreed, and may still correct it. */
+  get isGuess(): boolean {
+    return this.#guess !== undefined;
+  }
+
   /**
-   * The median of the known wall clocks. With two clocks this is the earlier one. If it is wrong, values expire too late. If the later
-   * one were taken and wrong, values would be lost that nobody can bring back.
+   * Moves a guessed cluster time forward if a majority of the wall clocks is ahead of it. The step takes effect through the time of the
+   * next log entry, so either all servers make it or none does. Returns the size of the step, or 0 if there is none.
+   *
+   * `othersAheadMs`: how far the other members' wall clocks are ahead of this server's. `memberCount` includes this server and those that
+   * are down.
+   */
+  correctGuess(othersAheadMs: readonly number[], memberCount: number): number {
+    this.#advance();
+    const guess = this.#guess;
+    const timeMs = this.#timeMs;
+    if (guess === undefined || timeMs === undefined || !this.#leading) return 0;
+    const wallMs = this.#environment.wallMs();
+    const wallClocksMs = [wallMs, ...othersAheadMs.map((aheadMs) => wallMs + aheadMs)];
+    // How far each wall clock is ahead of cluster time, furthest first.
+    const clocksAheadMs = wallClocksMs.map((clockMs) => clockMs - timeMs).sort((a, b) => b - a);
+    const majority = Math.floor(memberCount / 2) + 1;
+    const isConfirmed = clocksAheadMs.filter((ms) => Math.abs(ms) <= agreementMs).length >= majority;
+    // `#advance` has just set `#estimatedAtMs` to the present.
+    const guessAgeMs = this.#estimatedAtMs - guess.atMs;
+    if (isConfirmed || guessAgeMs > correctableMs) {
+      this.#guess = undefined;
+      return 0;
+    }
+    // A majority of the clocks is at least this far ahead.
+    const majorityAheadMs = clocksAheadMs[majority - 1] ?? 0;
+    const stepMs = Math.min(majorityAheadMs, guess.correctionMsMax);
+    if (stepMs <= agreementMs) return 0;
+    this.#guess = undefined;
+    this.#proposedCorrectionMs = Math.floor(timeMs + stepMs);
+    return stepMs;
+  }
+
+  /**
+   * The median of the known wall clocks. Of two middle clocks, the earlier one is safer: a time that is too early only delays expiries,
+   * whereas one that is too late destroys values.
    */
   #medianOfWallClocks(): number {
     const sorted = this.#sortedWallClocks();
@@ -172,8 +196,8 @@ export class ClusterClock {
 
   #sortedWallClocks(): readonly number[] {
     const nowMs = this.#environment.monotonicMs();
-    const heard = [...this.#wallClocks.values()].map((distanceMs) => nowMs + distanceMs);
-    return [this.#environment.wallMs(), ...heard].sort((a, b) => a - b);
+    const peerClocks = [...this.#wallClockOffsetsMs.values()].map((offsetMs) => nowMs + offsetMs);
+    return [this.#environment.wallMs(), ...peerClocks].sort((a, b) => a - b);
   }
 
   #set(timeMs: number): void {
@@ -190,8 +214,9 @@ export class ClusterClock {
     this.#estimatedAtMs = now;
     this.#timeMs += elapsedMs;
     if (this.#leading) {
-      const difference = this.#environment.wallMs() - this.#timeMs;
-      this.#timeMs += Math.max(-elapsedMs * slewMax, Math.min(elapsedMs * slewMax, difference));
+      const wallAheadMs = this.#environment.wallMs() - this.#timeMs;
+      const driftMsMax = elapsedMs * driftRateMax;
+      this.#timeMs += Math.max(-driftMsMax, Math.min(driftMsMax, wallAheadMs));
     }
   }
 }

@@ -1,6 +1,11 @@
 /**
  * Serves snapshots to clients, part by part. A snapshot is a view of the state on disk at one moment. The disk keeps the old data
  * for as long as a view is open, so the number of views is limited, and a view is closed when its client is gone.
+ *
+ * 1. A request for a new snapshot is queued until this server has caught up with the leader. If there is no leader for long, the snapshot
+ *    starts anyway, so that a cluster without a majority can still be saved.
+ * 2. The view is opened, and part 0 is sent. The client requests the other parts in order, and may repeat its latest request.
+ * 3. After the final part, the view is finished: its reader is closed, and that part is kept for a while, in case the answer was lost.
  */
 import type { AnswerBody, SnapshotReadPart } from '../../../protocol/index.ts';
 import type { Configuration, LogIndex } from '../../raft/index.ts';
@@ -9,39 +14,37 @@ import type { Environment, Logger } from '../environment.ts';
 import type { GatewayRequest } from '../port.ts';
 import type { InFlight } from '../requests/in-flight.ts';
 
+/** Counts the views that are queued, opening or being read. */
 const viewsMax = 2;
 
-/** The most finished snapshots that are kept, each with only its last part, in case that has to be sent again. */
-const finishedMax = 8;
-
-/** A request for a new snapshot, which waits until it is known which state it must show. */
-interface WaitingRequest {
-  /** How long to wait for a leader before the local state is used. */
-  readonly leaderWaitMs: number;
-  /** When this server last knew a leader, or when the request arrived if that was later. */
-  sinceMs: number;
-}
+const finishedViewsMax = 8;
 
 /** A client that has asked for nothing for this long is gone. */
 const idleMsMax = 60_000;
 
-/** How long the last part is kept after it was sent. Its answer may have been lost. */
-const idleAfterLastMsMax = 10_000;
+/** How long the final part is kept after it was sent. */
+const finishedKeepMs = 10_000;
 
 type ReadRequest = Extract<GatewayRequest, { readonly kind: 'snapshot_read' }>;
 
+interface QueuedRequest {
+  /** How long to wait for a leader before the local state is used. */
+  readonly leaderWaitMs: number;
+  /** When this server last knew a leader, or when the request arrived if that was later. */
+  leaderlessSinceMs: number;
+}
+
 interface View {
   /** The random id by which the client refers to the snapshot. */
-  readonly number: number;
-  /** Closed as soon as the last part has been read. */
+  readonly id: number;
   readonly reader: SnapshotReader;
   readonly revision: number;
-  /** The last part that was sent. undefined if there was none yet. */
-  lastSent: SnapshotReadPart | undefined;
+  /** The part that was sent most recently. Undefined until part 0 has been read. */
+  latestPart: SnapshotReadPart | undefined;
   /** A part is being read from disk. */
   isBusy: boolean;
   /** When the view is closed, unless its client asks for the next part. */
-  untilMs: number;
+  closeAtMs: number;
 }
 
 export interface SnapshotViewsOptions {
@@ -68,14 +71,16 @@ const failed = (
   failure: { code, message },
 });
 
+/** Whether the final part has been read. */
+const isViewFinished = (view: View): boolean => view.latestPart?.last === true;
+
 export class SnapshotViews {
   readonly #options: SnapshotViewsOptions;
   readonly #views = new Map<number, View>();
   /** In the order in which the requests came. */
-  readonly #waiting = new Map<InFlight, WaitingRequest>();
+  readonly #queue = new Map<InFlight, QueuedRequest>();
   #openingCount = 0;
-  #isClosed = false;
-  /** The reads that are under way. */
+  #isStopped = false;
   readonly #readsInProgress = new Set<Promise<void>>();
 
   constructor(options: SnapshotViewsOptions) {
@@ -86,7 +91,6 @@ export class SnapshotViews {
    * Handles a request for the next part of a snapshot, or for a new snapshot. `inFlight` is the handle through which it is answered.
    *
    * Returns true if a new snapshot was queued. The caller must then call `startQueued` once this server's state is as new as the leader's.
-   * If there is no leader for long, `tick` starts the snapshot anyway, so that a cluster without a majority can still be saved.
    */
   read(inFlight: InFlight, { snapshot, part }: ReadRequest): boolean {
     const { answer } = this.#options;
@@ -106,42 +110,40 @@ export class SnapshotViews {
       return false;
     }
     this.#dropAbandonedRequests();
-    if (this.#openReaders + this.#openingCount + this.#waiting.size >= viewsMax) {
+    const openCount = [...this.#views.values()].filter((view) => !isViewFinished(view)).length;
+    if (openCount + this.#openingCount + this.#queue.size >= viewsMax) {
       const message = `${viewsMax} snapshots are being read from this server: wait, or try another server`;
       answer(inFlight, failed('LIMIT_EXCEEDED', message));
       return false;
     }
-    const sinceMs = environment.monotonicMs();
-    // A request with a short timeout must get its answer in time.
-    const leaderWaitMs = Math.min(leaderlessMsMax, (inFlight.deadlineMs - sinceMs) / 2);
-    this.#waiting.set(inFlight, { leaderWaitMs, sinceMs });
+    const nowMs = environment.monotonicMs();
+    // Wait at most half of the request's remaining time, so that it can still be answered.
+    const leaderWaitMs = Math.min(leaderlessMsMax, (inFlight.deadlineMs - nowMs) / 2);
+    this.#queue.set(inFlight, { leaderWaitMs, leaderlessSinceMs: nowMs });
     return true;
-  }
-
-  /** The snapshots that are still being read. The disk has to keep their data. */
-  get #openReaders(): number {
-    return [...this.#views.values()].filter((view) => view.lastSent?.last !== true).length;
   }
 
   /** Forgets queued requests that have timed out or were cancelled. */
   #dropAbandonedRequests(): void {
-    for (const inFlight of this.#waiting.keys()) if (inFlight.isFinished) this.#waiting.delete(inFlight);
+    for (const inFlight of this.#queue.keys()) if (inFlight.isFinished) this.#queue.delete(inFlight);
   }
 
   /** Starts a queued snapshot. Call it when this server has applied everything that was committed before the request. */
   startQueued(inFlight: InFlight): void {
-    if (this.#waiting.delete(inFlight)) this.#track(inFlight, this.#open(inFlight));
+    const wasQueued = this.#queue.delete(inFlight);
+    if (wasQueued) this.#track(inFlight, this.#openAndSendFirstPart(inFlight));
   }
 
   /** Sends the next part, or the previous one again. Any other part number is refused. */
   #servePart(inFlight: InFlight, view: View, part: number): void {
     const { answer } = this.#options;
-    const { lastSent } = view;
-    if (lastSent?.part === part) answer(inFlight, { kind: 'snapshot_part', part: lastSent });
-    else if (view.isBusy || lastSent === undefined || lastSent.last || part !== lastSent.part + 1) {
-      const message = `part ${part} of snapshot ${view.number} was requested, but the next part is ${(lastSent?.part ?? -1) + 1}: request one part at a time`;
-      answer(inFlight, failed('INVALID_ARGUMENT', message));
-    } else this.#track(inFlight, this.#sendNextPart(inFlight, view));
+    const { latestPart } = view;
+    if (latestPart?.part === part) return answer(inFlight, { kind: 'snapshot_part', part: latestPart });
+    const nextPart = latestPart === undefined ? 0 : latestPart.part + 1;
+    const isBetweenParts = latestPart !== undefined && !view.isBusy && !isViewFinished(view);
+    if (isBetweenParts && part === nextPart) return this.#track(inFlight, this.#sendNextPart(inFlight, view));
+    const message = `part ${part} of snapshot ${view.id} was requested, but the next part is ${nextPart}: request one part at a time`;
+    answer(inFlight, failed('INVALID_ARGUMENT', message));
   }
 
   /** Remembers the work so that `stop` can wait for it, and fails the request if the work fails. */
@@ -158,30 +160,33 @@ export class SnapshotViews {
     this.#readsInProgress.add(tracked);
   }
 
-  async #open(inFlight: InFlight): Promise<void> {
+  async #openAndSendFirstPart(inFlight: InFlight): Promise<void> {
     const { storage, environment, configurationAt, whenOnDisk, revisionAt } = this.#options;
+    const isAbandoned = (): boolean => this.#isStopped || inFlight.isFinished;
     this.#openingCount += 1;
     let view: View;
     try {
       await whenOnDisk();
-      if (this.#isClosed || inFlight.isFinished) return;
+      if (isAbandoned()) return;
       const reader = await storage.openSnapshot(configurationAt);
       const revision = revisionAt(reader.point.index);
-      if (revision === undefined || this.#isClosed || inFlight.isFinished) {
+      if (revision === undefined) {
         await reader.close();
-        if (revision === undefined)
-          throw new Error(`the revision of the state at index ${reader.point.index} is not known`);
+        throw new Error(`the revision of the state at index ${reader.point.index} is not known`);
+      }
+      if (isAbandoned()) {
+        await reader.close();
         return;
       }
       view = {
-        number: Math.floor(environment.random() * 2 ** 48) + 1,
+        id: Math.floor(environment.random() * 2 ** 48) + 1,
         reader,
         revision,
-        lastSent: undefined,
+        latestPart: undefined,
         isBusy: false,
-        untilMs: Infinity,
+        closeAtMs: Infinity,
       };
-      this.#views.set(view.number, view);
+      this.#views.set(view.id, view);
     } finally {
       this.#openingCount -= 1;
     }
@@ -192,10 +197,10 @@ export class SnapshotViews {
     view.isBusy = true;
     try {
       const part = await view.reader.next();
-      if (part === undefined) throw new Error(`snapshot ${view.number} has ended without a last part`);
+      if (part === undefined) throw new Error(`snapshot ${view.id} has ended without a last part`);
       const { point } = view.reader;
-      view.lastSent = {
-        snapshot: view.number,
+      view.latestPart = {
+        snapshot: view.id,
         part: part.number,
         records: part.records,
         checksum: part.checksum,
@@ -207,41 +212,41 @@ export class SnapshotViews {
         index: point.index,
         term: point.term,
       };
-      if (view.lastSent.last) await this.#finish(view);
+      if (isViewFinished(view)) await this.#finish(view);
     } catch (error) {
       await this.#close(view);
       throw error;
     }
     view.isBusy = false;
-    const idleMs = view.lastSent.last ? idleAfterLastMsMax : idleMsMax;
-    view.untilMs = this.#options.environment.monotonicMs() + idleMs;
-    this.#options.answer(inFlight, { kind: 'snapshot_part', part: view.lastSent });
+    const idleMs = isViewFinished(view) ? finishedKeepMs : idleMsMax;
+    view.closeAtMs = this.#options.environment.monotonicMs() + idleMs;
+    this.#options.answer(inFlight, { kind: 'snapshot_part', part: view.latestPart });
   }
 
-  /** Closes the reader after the last part, and drops the oldest finished view if there are too many. */
+  /** Closes the reader after the final part, and drops the oldest finished view if there are too many. */
   async #finish(view: View): Promise<void> {
-    const finished = [...this.#views.values()].filter(
-      (other) => other !== view && other.lastSent?.last === true,
+    const finishedViews = [...this.#views.values()].filter(
+      (other) => other !== view && isViewFinished(other),
     );
-    const [oldest] = finished;
-    if (finished.length >= finishedMax && oldest !== undefined) this.#views.delete(oldest.number);
+    const [oldest] = finishedViews;
+    if (finishedViews.length >= finishedViewsMax && oldest !== undefined) this.#views.delete(oldest.id);
     await view.reader.close();
   }
 
-  /** Whether nobody waits for a view. */
+  /** Whether no request is queued. */
   get isIdle(): boolean {
-    return this.#waiting.size === 0;
+    return this.#queue.size === 0;
   }
 
-  /** Starts the snapshots that have waited too long for a leader, unconfirmed, and closes idle views. */
+  /** Starts the snapshots that have waited too long for a leader, and closes idle views. */
   tick(nowMs: number, hasLeader: boolean): void {
     this.#dropAbandonedRequests();
-    for (const [inFlight, waiting] of this.#waiting) {
-      if (hasLeader) waiting.sinceMs = nowMs;
-      else if (nowMs - waiting.sinceMs >= waiting.leaderWaitMs) this.startQueued(inFlight);
+    for (const [inFlight, request] of this.#queue) {
+      if (hasLeader) request.leaderlessSinceMs = nowMs;
+      else if (nowMs - request.leaderlessSinceMs >= request.leaderWaitMs) this.startQueued(inFlight);
     }
     for (const view of this.#views.values()) {
-      if (view.isBusy || nowMs < view.untilMs) continue;
+      if (view.isBusy || nowMs < view.closeAtMs) continue;
       this.#close(view).catch((error: unknown) =>
         this.#options.logger.warn({ err: error }, 'failed to close a snapshot reader'),
       );
@@ -249,14 +254,15 @@ export class SnapshotViews {
   }
 
   async #close(view: View): Promise<void> {
-    this.#views.delete(view.number);
-    if (view.lastSent?.last !== true) await view.reader.close();
+    this.#views.delete(view.id);
+    // The reader of a finished view is closed already.
+    if (!isViewFinished(view)) await view.reader.close();
   }
 
   /** Must be called before the storage is closed. */
   async stop(): Promise<void> {
-    this.#isClosed = true;
-    this.#waiting.clear();
+    this.#isStopped = true;
+    this.#queue.clear();
     await Promise.all(this.#readsInProgress);
     await Promise.all([...this.#views.values()].map((view) => this.#close(view)));
   }

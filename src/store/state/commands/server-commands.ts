@@ -15,16 +15,34 @@ import type { AccessCommand, CommandOf, CommandResult, Origin } from '../types.t
 
 const unknownDiskId = new Uint8Array(0);
 
+/**
+ * A server may propose an operator's command several times. To recognise a repetition, the server's record stores the last such command:
+ * its `request` number, and the `member` that it changed.
+ */
+type LastChange = NonNullable<ServerState['change']>;
+
+/** The `member` of a change that was refused, or was about access. */
+const noMemberChanged = 0;
+
+const lastChangeOf = (tables: Tables, member: number, incarnation: number): LastChange | undefined => {
+  const server = tables.servers.get(member);
+  return server?.incarnation === incarnation ? server.change : undefined;
+};
+
+const hasLeftOrRestarted = (tables: Tables, member: number, incarnation: number): boolean => {
+  if (tables.members.isGone(member)) return true;
+  const server = tables.servers.get(member);
+  return server !== undefined && server.incarnation > incarnation;
+};
+
 export const startServer = (
   tables: Tables,
   { member, incarnation, diskId }: CommandOf<'server_started'>,
 ): CommandResult => {
-  const server = tables.servers.get(member);
-  // Ignore a late announcement from an earlier incarnation, or from a removed member.
-  if ((server !== undefined && server.incarnation > incarnation) || tables.members.isGone(member))
-    return done;
-  // A repeated announcement must keep the last change, by which `changeOnce` recognises repeated commands.
-  const change = server?.incarnation === incarnation ? server.change : undefined;
+  // Ignore a late announcement.
+  if (hasLeftOrRestarted(tables, member, incarnation)) return done;
+  // A repeated announcement must not erase the last change.
+  const change = lastChangeOf(tables, member, incarnation);
   tables.servers.put({ member, incarnation, diskId, change });
   for (const session of tables.sessions.attachedTo(member))
     if (session.incarnation < incarnation) startGracePeriod(tables, session);
@@ -47,65 +65,52 @@ export const dropServer = (tables: Tables, member: number): void => {
   for (const session of tables.sessions.attachedTo(member)) startGracePeriod(tables, session);
 };
 
-/** Why a change is not made: nobody waits for it any more, or it was decided before. */
-type SkippedChange =
-  { readonly refusal: string } | { readonly lastChange: NonNullable<ServerState['change']> };
+/** Refuses a command whose server has left or restarted, because no client waits for the answer any more. */
+const abandonedCommandProblem = (tables: Tables, { member, incarnation }: Origin): string | undefined =>
+  hasLeftOrRestarted(tables, member, incarnation)
+    ? `member ${member}, which received the request, has left or restarted: retry the request`
+    : undefined;
 
-/**
- * Makes a change once, although its server may send the command several times. The server's record remembers the last
- * change. A change is not made if its server has left or has been restarted since, because nobody waits for it.
- */
-const changeOnce = (
+const recordLastChange = (
   tables: Tables,
   { member, incarnation, request }: Origin,
-  answerSkipped: (skipped: SkippedChange) => CommandResult,
-  makeChange: () => CommandResult,
-): CommandResult => {
-  const server = tables.servers.get(member);
-  if (tables.members.isGone(member) || (server !== undefined && server.incarnation > incarnation))
-    return answerSkipped({
-      refusal: `member ${member}, which received the request, has left or restarted: retry the request`,
-    });
-  const lastChange = server?.incarnation === incarnation ? server.change : undefined;
-  if (lastChange !== undefined && request <= lastChange.request) return answerSkipped({ lastChange });
-  const result = makeChange();
-  // Numbers begin at 1.
+  result: CommandResult,
+): void => {
+  // Request numbers start at 1.
   assert(request > 0, 'a command of an operator has no number');
-  // `member` is the changed member, or 0 if the command was refused or was not about members.
-  const change = { request, member: result.kind === 'member' ? result.member : 0 };
+  const changedMember = result.kind === 'member' ? result.member : noMemberChanged;
   // The server may have no record yet, because its `server_started` command can get lost.
-  tables.servers.put({ member, incarnation, diskId: server?.diskId ?? unknownDiskId, change });
+  const diskId = tables.servers.get(member)?.diskId ?? unknownDiskId;
+  tables.servers.put({ member, incarnation, diskId, change: { request, member: changedMember } });
+};
+
+/** A repeated command changes nothing. It gets its first answer again if that is still stored, and is refused otherwise. */
+export const changeMembers = (tables: Tables, command: MemberCommand, origin: Origin): CommandResult => {
+  const problem = abandonedCommandProblem(tables, origin);
+  if (problem !== undefined) return changeRefused(problem);
+  const lastChange = lastChangeOf(tables, origin.member, origin.incarnation);
+  const isRepeated = lastChange !== undefined && origin.request <= lastChange.request;
+  if (isRepeated) {
+    const isAnswerStored = origin.request === lastChange.request && lastChange.member !== noMemberChanged;
+    if (isAnswerStored) return { kind: 'member', member: lastChange.member };
+    return changeRefused(
+      'this request was already processed: see futurestore member list for the current members',
+    );
+  }
+  const result = tables.access.refusalToChange(command.by, 'member.change') ?? tables.members.change(command);
+  recordLastChange(tables, origin, result);
   return result;
 };
 
-/** A repeated command gets its first answer, whatever has become of the member since. */
-export const changeMembers = (tables: Tables, command: MemberCommand, origin: Origin): CommandResult =>
-  changeOnce(
-    tables,
-    origin,
-    (skipped) => {
-      if ('refusal' in skipped) return changeRefused(skipped.refusal);
-      const { lastChange } = skipped;
-      // Only the answer to the server's last change is stored, and only if it succeeded.
-      if (origin.request < lastChange.request || lastChange.member === 0)
-        return changeRefused(
-          'this request was already processed: see futurestore member list for the current members',
-        );
-      return { kind: 'member', member: lastChange.member };
-    },
-    () => tables.access.refusalToChange(command.by, 'member.change') ?? tables.members.change(command),
-  );
-
 /** A repeated command is refused. Making the change again could undo later changes by others. */
-export const changeAccess = (tables: Tables, command: AccessCommand, origin: Origin): CommandResult =>
-  changeOnce(
-    tables,
-    origin,
-    (skipped) =>
-      accessRefused(
-        'refusal' in skipped
-          ? skipped.refusal
-          : 'this request was already processed: see futurestore acl get for the current state',
-      ),
-    () => tables.access.change(command),
-  );
+export const changeAccess = (tables: Tables, command: AccessCommand, origin: Origin): CommandResult => {
+  const problem = abandonedCommandProblem(tables, origin);
+  if (problem !== undefined) return accessRefused(problem);
+  const lastChange = lastChangeOf(tables, origin.member, origin.incarnation);
+  const isRepeated = lastChange !== undefined && origin.request <= lastChange.request;
+  if (isRepeated)
+    return accessRefused('this request was already processed: see futurestore acl get for the current state');
+  const result = tables.access.change(command);
+  recordLastChange(tables, origin, result);
+  return result;
+};
