@@ -14,7 +14,7 @@ import {
 } from '../../protocol/scopes/index.ts';
 import { hasKeyOf } from '../../lib/certificates/index.ts';
 import { loadProfile } from '../../client/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
+import { FuturestoreError, type Revocation } from '../../protocol/index.ts';
 import { issueLeaf, type Credentials } from '../../lib/issuing/index.ts';
 import { checkName, isInitialized, readAuthority } from '../cluster/cluster-directory.ts';
 import { adminProfileOf, writePrivate } from '../cluster/cluster-files.ts';
@@ -37,30 +37,47 @@ export interface AddOptions extends UserOptions {
   readonly out?: string;
 }
 
-/** Who issues certificates: the directory that `init` made, or Puppet's CA. */
-type Site = { readonly profile: string } & (
-  { readonly kind: 'own'; readonly directory: string } | { readonly kind: 'puppet' }
-);
+/** A cluster that `futurestore init` created. Its CA is in `directory`. */
+interface StandaloneSite {
+  readonly kind: 'standalone';
+  /** The path of the profile with which this command connects. */
+  readonly profile: string;
+  readonly directory: string;
+}
 
-const siteOf = (environment: CommandEnvironment, name: string, options: UserOptions): Site => {
+/** A cluster whose certificates come from Puppet's CA, and whose roles are set in Hiera. */
+interface PuppetSite {
+  readonly kind: 'puppet';
+  readonly profile: string;
+}
+
+type Site = StandaloneSite | PuppetSite;
+
+const checkNameNotReserved = (name: string, directory: string): void => {
+  const advice = 'choose another name, or change its binding with futurestore acl apply';
+  if (name === administratorName)
+    throw new UsageError(`${name} is the name of the first administrator: ${advice}`);
+  if (existsSync(join(directory, 'agents', `${name}.yaml`)))
+    throw new UsageError(`${name} is the name of an agent: ${advice}`);
+};
+
+/** Finds the site, and throws if a user there cannot have this name. */
+const findSiteForUser = (environment: CommandEnvironment, name: string, options: UserOptions): Site => {
   checkName(name);
   const directory = resolve(environment.workingDirectory, options.dir);
   const profile = locateProfile(options.profile, environment, adminProfileOf(directory));
   // Prefer the profile's directory over --dir, because the profile decides which cluster the command connects to.
   const clusterDirectory = [dirname(profile), directory].find(isInitialized);
   if (clusterDirectory === undefined) {
+    // On a Puppet server, root connects with the relay's profile.
     if (profile === relayProfilePath) return { kind: 'puppet', profile };
     throw new UsageError(
       `${directory} is not a cluster directory created by futurestore init: specify one with --dir, ` +
         'or run this command as root on the Puppet server',
     );
   }
-  if (name === administratorName || existsSync(join(clusterDirectory, 'agents', `${name}.yaml`)))
-    throw new UsageError(
-      `${name} is the name of ${name === administratorName ? 'the first administrator' : 'an agent'}: ` +
-        'choose another name, or change its binding with futurestore acl apply',
-    );
-  return { kind: 'own', profile, directory: clusterDirectory };
+  checkNameNotReserved(name, clusterDirectory);
+  return { kind: 'standalone', profile, directory: clusterDirectory };
 };
 
 /** The realm whose certificates this CA issues. `authority` is the CA's certificate. */
@@ -91,28 +108,30 @@ const changeRole = async (
 ): Promise<Principal> => {
   const file = join(directory, 'policy.yaml');
   const state = await client.access({ timeoutMs });
-  // Revision 0 means that no policies have been applied yet, so the servers still use the file.
-  const before =
-    state.revision === 0
-      ? readPolicyDocument(file)
-      : (JSON.parse(Buffer.from(state.document).toString()) as PolicyDocument);
-  const user = { realm: realmOf(before, (await readAuthority(directory, 'agents')).certificate), name };
-  if (role === undefined && !hasRole(before, user))
+  // Until policies are applied for the first time, the servers use the file.
+  const serversUseFile = state.revision === 0;
+  const activePolicies = serversUseFile
+    ? readPolicyDocument(file)
+    : (JSON.parse(Buffer.from(state.document).toString()) as PolicyDocument);
+  const authority = await readAuthority(directory, 'agents');
+  const user = { realm: realmOf(activePolicies, authority.certificate), name };
+  if (role === undefined && !hasRole(activePolicies, user))
     throw new FuturestoreError(
       'NOT_FOUND',
       `${user.realm}:${name} is neither an administrator nor a viewer: see futurestore acl get`,
     );
+  // The file may differ from the active policies. It stays unchanged if it lacks the user's realm.
   const filePolicies = readRawPolicyDocument(file);
   const newFileText =
     user.realm in filePolicies.realms
       ? fileWithRole(await readFile(file, 'utf8'), filePolicies, user, role)
       : undefined;
-  await client.applyPolicies(Buffer.from(canonicalJson(withRole(before, user, role))), {
+  await client.applyPolicies(Buffer.from(canonicalJson(withRole(activePolicies, user, role))), {
     ifRevision: state.revision,
     timeoutMs,
   });
   if (newFileText !== undefined) await writeFile(file, newFileText);
-  if (state.revision === 0)
+  if (serversUseFile)
     environment.stderr.write(
       `futurestore: ${escapeForTerminal(file)} is now applied to the whole cluster: after you edit it, run futurestore acl apply\n`,
     );
@@ -134,8 +153,34 @@ const writeProfile = (
   );
 };
 
+/** Whether this is the revocation of the whole principal that `user remove` adds. */
+const isRemovalOf = (user: Principal, revocation: Revocation): boolean =>
+  revocation.kind === 'principal' && revocation.realm === user.realm && revocation.name === user.name;
+
+/** Certificate times have whole seconds. */
+const startOfSecond = (atMs: number): number => Math.floor(atMs / 1000) * 1000;
+
+const checkCanCreate = (file: string): void => {
+  const advice = 'name another file with --out';
+  if (existsSync(file)) throw new UsageError(`${file} already exists: ${advice}`);
+  if (!existsSync(dirname(file))) throw new UsageError(`${dirname(file)} does not exist: ${advice}`);
+};
+
 const hieraKeyOf = (role: Role): string =>
   role === 'admin' ? 'futurestore::administrators' : 'futurestore::viewers';
+
+const addedUserText = (site: Site, name: string, role: Role, file: string): string => {
+  const roleText = role === 'admin' ? 'an administrator' : 'a viewer';
+  const roleLine =
+    site.kind === 'puppet'
+      ? `${name} becomes ${roleText} once you add the name to ${hieraKeyOf(role)} in Hiera and Puppet has run on the servers.\n`
+      : `${name} is now ${roleText}.\n`;
+  return (
+    roleLine +
+    `Give ${name} this profile, for use with --profile or ${profileVariable}. It contains a private key:\n` +
+    `  ${escapeForTerminal(file)}\n`
+  );
+};
 
 export const addUser = async (
   environment: CommandEnvironment,
@@ -144,31 +189,27 @@ export const addUser = async (
 ): Promise<void> => {
   const { role } = options;
   const timeoutMs = await timeoutOf(options);
-  const site = siteOf(environment, name, options);
+  const site = findSiteForUser(environment, name, options);
   const file = resolve(environment.workingDirectory, options.out ?? `${name}.yaml`);
-  if (existsSync(file) || !existsSync(dirname(file)))
-    throw new UsageError(
-      `${existsSync(file) ? `${file} already exists` : `${dirname(file)} does not exist`}: name another file with --out`,
-    );
+  checkCanCreate(file);
   if (site.kind === 'puppet') await writeProfile(file, site, name, await puppetCertificate(name));
   else {
     const { directory } = site;
     const authority = await readAuthority(directory, 'agents');
     await withClient(environment, { ...options, profile: site.profile }, async (client) => {
       const user = await changeRole(environment, { client, directory, name, role, timeoutMs });
+
       const { revocations } = await client.access({ timeoutMs });
-      // `user remove` revokes the whole principal. To add that user again, replace this with a revocation of only the old certificates.
-      const earlierRemoval = revocations.find(
-        ({ revocation }) =>
-          revocation.kind === 'principal' && revocation.realm === user.realm && revocation.name === name,
-      );
-      // Certificate times have whole seconds. Start in the next second, so that all old certificates can be revoked by date.
-      const issuedAtMs =
-        (Math.floor(environment.now() / 1000) + (earlierRemoval === undefined ? 0 : 1)) * 1000;
+      const earlierRemoval = revocations.find(({ revocation }) => isRemovalOf(user, revocation));
+      let issuedAtMs = startOfSecond(environment.now());
       if (earlierRemoval !== undefined) {
+        // The user is added again, and only the old certificates must stay revoked. Date the new certificate in the next second, revoke
+        // everything issued before that, and then lift the revocation of the principal.
+        issuedAtMs += 1000;
         await client.revoke({ kind: 'issued_before', ...user, atMs: issuedAtMs }, { timeoutMs });
         await client.restore(earlierRemoval.revocation, { timeoutMs });
       }
+
       const issued = await issueLeaf(
         authority,
         { commonName: name, hosts: [], server: false, client: true },
@@ -181,17 +222,11 @@ export const addUser = async (
       });
     });
   }
-  const hieraKey = site.kind === 'puppet' ? hieraKeyOf(role) : undefined;
-  if (options.json === true)
-    return writeJson(environment, { name, role, profile: file, hiera: hieraKey ?? null });
-  const what = role === 'admin' ? 'an administrator' : 'a viewer';
-  environment.stdout.write(
-    (hieraKey === undefined
-      ? `${name} is now ${what}.\n`
-      : `${name} becomes ${what} once you add the name to ${hieraKey} in Hiera and Puppet has run on the servers.\n`) +
-      `Give ${name} this profile, for use with --profile or ${profileVariable}. It contains a private key:\n` +
-      `  ${escapeForTerminal(file)}\n`,
-  );
+  if (options.json === true) {
+    const hiera = site.kind === 'puppet' ? hieraKeyOf(role) : null;
+    return writeJson(environment, { name, role, profile: file, hiera });
+  }
+  environment.stdout.write(addedUserText(site, name, role, file));
 };
 
 export const removeUser = async (
@@ -200,7 +235,7 @@ export const removeUser = async (
   options: UserOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const site = siteOf(environment, name, options);
+  const site = findSiteForUser(environment, name, options);
   if (site.kind === 'puppet')
     throw new UsageError(
       "Puppet manages this cluster's users: " +

@@ -30,21 +30,27 @@ interface RestoreOptions extends LayoutOptions {
   readonly keepRunning?: true;
 }
 
+/** The `policiesRevision` of a cluster that uses its policy file, because no policies have been applied. */
+const noAppliedPolicies = 0;
+
 /**
- * Describes which policies the new cluster in `directory` has, and which certificates agents need. `policiesRevision` is 0 without applied
- * policies. `admitted` is how the new administrator was given access, and is undefined with --file-policies.
+ * Describes the policies and certificates of a cluster with new CAs. `adminAccess` says how the snapshot's policies were changed to admit
+ * the new administrator. It is undefined with --file-policies, which drops the snapshot's policies and revocations.
  */
-const accessLines = ({ policiesRevision, admitted }: RestoredCluster, directory: string): string => {
+const newCaLines = (
+  { policiesRevision, admitted: adminAccess }: RestoredCluster,
+  directory: string,
+): string => {
   const certCommand = `futurestore cert NAME --dir ${directory}`;
+  const defaultPolicyLines =
+    `the cluster has new CAs, so agents need new certificates (${certCommand})\n` +
+    'its policy.yaml is the default: replace it with your own before you start the servers\n';
+  if (adminAccess === undefined) return defaultPolicyLines;
+  if (policiesRevision === noAppliedPolicies)
+    return `${defaultPolicyLines}the snapshot's revocations remain in effect\n`;
+
+  const { changes, realm, forAgents: realmHasAgentPolicies } = adminAccess;
   const profiles = `agent profiles need the new cluster's endpoints, and ${join(directory, 'ca', 'servers.pem')} as their ca`;
-  if (policiesRevision === 0 || admitted === undefined) {
-    return (
-      `the cluster has new CAs, so agents need new certificates (${certCommand})\n` +
-      'its policy.yaml is the default: replace it with your own before you start the servers\n' +
-      (admitted === undefined ? '' : "the snapshot's revocations remain in effect\n")
-    );
-  }
-  const { changes, realm, forAgents: realmHasAgentPolicies } = admitted;
   return (
     `the snapshot's policies remain in effect (as revision ${policiesRevision}), and policy.yaml is ignored: ` +
     'restore with --file-policies to use it\n' +
@@ -56,19 +62,19 @@ const accessLines = ({ policiesRevision, admitted }: RestoredCluster, directory:
   );
 };
 
-/** Like `accessLines`, for a cluster that reuses the old cluster's CAs. */
+/** Like `newCaLines`, for a cluster that reuses the old cluster's CAs. */
 const reusedCaLines = ({
   policiesRevision,
-  admitted,
+  admitted: adminAccess,
   agentsStay: hasSameAddresses,
 }: RestoredCluster): string => {
   const policiesLine =
-    policiesRevision === 0 || admitted === undefined
+    policiesRevision === noAppliedPolicies || adminAccess === undefined
       ? 'policy.yaml is copied from the old cluster\n'
       : `the snapshot's policies remain in effect (as revision ${policiesRevision}), and policy.yaml is ignored\n`;
   return (
     policiesLine +
-    (admitted?.changes ?? []).map((change) => `  changed: ${change}\n`).join('') +
+    (adminAccess?.changes ?? []).map((change) => `  changed: ${change}\n`).join('') +
     "the cluster uses the old cluster's CAs, so agents keep their certificates and their ca\n" +
     (hasSameAddresses
       ? 'the addresses are unchanged, so agents also keep their profiles\n'
@@ -141,21 +147,21 @@ const restoreToDirectory = async (
   }
   const { clusterId, snapshot, serverConfigurations, adminProfile } = restored;
   const servers = serverConfigurations.map((path) => `  futurestore server --config ${path}\n`).join('');
-  if (options.authorities === undefined && isSnapshotOfPuppetSite(snapshot.clusterId)) {
+  const hasNewCas = options.authorities === undefined;
+  if (hasNewCas && isSnapshotOfPuppetSite(snapshot.clusterId)) {
+    const isEncrypted = options.key !== undefined;
     environment.stdout.write(
       summaryLine(clusterId, restored) +
         haltedLines(restored) +
         `this is a separate cluster with its own CAs and ports, which Puppet's nodes cannot use. To inspect its data:\n${servers}` +
         `  futurestore status --profile ${adminProfile}\n` +
-        `${restoreSteps(file, await sha256OfFile(file), options.key !== undefined)}\n`,
+        `${restoreSteps(file, await sha256OfFile(file), isEncrypted)}\n`,
     );
     return;
   }
   environment.stdout.write(
     summaryLine(clusterId, restored) +
-      (options.authorities === undefined
-        ? accessLines(restored, layout.directory)
-        : reusedCaLines(restored)) +
+      (hasNewCas ? newCaLines(restored, layout.directory) : reusedCaLines(restored)) +
       haltedLines(restored) +
       `start its servers:\n${servers}` +
       `then, with the administrator's profile:\n  futurestore status --profile ${adminProfile}\n`,
@@ -184,7 +190,7 @@ const restoreInPlace = async (
     return;
   }
   const policies =
-    restored.policiesRevision === 0
+    restored.policiesRevision === noAppliedPolicies
       ? ''
       : "the snapshot's applied policies remain in effect, and the policy file is ignored\n";
   environment.stdout.write(summaryLine(clusterId, restored) + policies + haltedLines(restored));
@@ -201,17 +207,15 @@ const restore = async (
     if (directory !== undefined) throw new UsageError('specify either a directory or --config, not both');
     return restoreInPlace(environment, file, options.config, options);
   }
-  if ((options.sha256 ?? options.dataIn) !== undefined)
+  if (options.sha256 !== undefined || options.dataIn !== undefined)
     throw new UsageError('--sha256 and --data-in require --config');
   if (directory !== undefined) return restoreToDirectory(environment, file, directory, options);
   // Without a destination, print the instructions for a Puppet site before failing.
   if (options.json !== true && existsSync(file)) {
-    const { encryptedFor } = await verifySnapshotFile(
-      file,
-      undefined,
-      await secretKeysOf(environment, options),
-    );
-    const steps = restoreSteps(file, await sha256OfFile(file), (options.key ?? encryptedFor) !== undefined);
+    const secretKeys = await secretKeysOf(environment, options);
+    const { encryptedFor } = await verifySnapshotFile(file, /* onRead */ undefined, secretKeys);
+    const isEncrypted = options.key !== undefined || encryptedFor !== undefined;
+    const steps = restoreSteps(file, await sha256OfFile(file), isEncrypted);
     environment.stdout.write(`${steps}\n`);
   }
   throw new UsageError(

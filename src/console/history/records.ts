@@ -1,7 +1,8 @@
 /**
  * The stored form of history entries, and the pure functions that update an entry from events and from its run's futures.
  *
- * An entry records one run, or an event without a run. Its actions are the events between start and end, such as approvals.
+ * An entry records one run, or an event without a run. Its actions are the events between start and end, such as approvals. A run's
+ * entry is filled in from three sources: its events (`withEvent`), the future with its plan (`withRun`), and its result (`withResult`).
  */
 import { createHash } from 'node:crypto';
 import {
@@ -28,10 +29,14 @@ export interface EntrySummary extends Omit<HistoryEntry, 'nodeStatus' | 'isParti
   readonly resultAtMs?: number;
 }
 
-/** The targets of a step that have the same outcome. */
-interface OutcomeGroup {
+interface NodeOutcome {
+  /** Absent while the outcome is unknown. */
   readonly status?: string;
   readonly cause?: string;
+}
+
+/** The targets of a step that have the same outcome. */
+interface OutcomeGroup extends NodeOutcome {
   readonly nodes: readonly string[];
 }
 
@@ -61,13 +66,16 @@ const doneEarlier = 'done_earlier';
 const workLengthMax = 4000;
 /** Beyond this, only actions that decide something are kept, so that repeating a write cannot fill the disk. */
 const actionsMax = 1000;
+/** A user's equal actions on single nodes, such as cancellations, merge into one if they are this close in time. */
+const mergeWindowMs = 10_000;
 
-/** Encodes a time with a fixed width, so that ids that start with it sort by time. */
+/** Encodes a time as nine base-36 digits, so that ids that start with it sort by time. */
 export const timePrefix = (atMs: number): string =>
   Math.min(Math.max(0, Math.ceil(atMs)), 36 ** 9 - 1)
     .toString(36)
     .padStart(9, '0');
 
+/** An id is a `timePrefix` followed by a `shortHash`. */
 export const isEntryId = (id: string): boolean => /^[0-9a-z]{9}[0-9a-f]{12}$/.test(id);
 
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 12);
@@ -101,59 +109,62 @@ export const entryOfEvent = ({ id, kind, plan, atMs, by }: RunEvent): EntrySumma
 };
 
 /** Whether the run's future, or the result of a finished run, has not been read. */
-export const isPartial = ({ run, generation, status, resultAtMs }: EntrySummary): boolean =>
-  run !== undefined && (generation === undefined || (status !== 'running' && resultAtMs === undefined));
+export const isPartial = ({ run, generation, status, resultAtMs }: EntrySummary): boolean => {
+  if (run === undefined) return false;
+  const lacksRun = generation === undefined;
+  const lacksResult = status !== 'running' && resultAtMs === undefined;
+  return lacksRun || lacksResult;
+};
 
-const withAction = (
-  actions: readonly HistoryAction[],
-  { kind, atMs, by, step, node }: RunEvent,
-): readonly HistoryAction[] => {
-  // Skip duplicates, since events are read again after a restore. Cancellations of single nodes within 10 s merge into one action.
-  const isSame = (action: HistoryAction): boolean =>
-    action.kind === kind &&
-    action.by === by &&
-    action.step === step &&
-    (node === undefined
-      ? action.nodes === undefined && action.atMs === atMs
-      : action.nodes !== undefined && Math.abs(atMs - action.atMs) < 10_000);
-  const same = actions.findLast(isSame);
-  if (same !== undefined) {
-    const { nodes = [] } = same;
+const hasEndedAtAnotherTime = ({ endedAtMs }: EntrySummary, atMs: number): boolean =>
+  endedAtMs !== undefined && endedAtMs !== atMs;
+
+/** Whether the event repeats the action, or can be merged into it. */
+const belongsToAction = (event: RunEvent, action: HistoryAction): boolean => {
+  if (action.kind !== event.kind || action.by !== event.by || action.step !== event.step) return false;
+  if (event.node === undefined) return action.nodes === undefined && action.atMs === event.atMs;
+  return action.nodes !== undefined && Math.abs(event.atMs - action.atMs) < mergeWindowMs;
+};
+
+const withAction = (actions: readonly HistoryAction[], event: RunEvent): readonly HistoryAction[] => {
+  const { kind, atMs, by, step, node } = event;
+  const existing = actions.findLast((action) => belongsToAction(event, action));
+  if (existing !== undefined) {
+    const { nodes = [] } = existing;
+    // Skip a duplicate. Events are read again after a restore.
     if (node === undefined || nodes.includes(node)) return actions;
-    return actions.with(actions.indexOf(same), { ...same, nodes: [...nodes, node] });
+    return actions.with(actions.indexOf(existing), { ...existing, nodes: [...nodes, node] });
   }
-  if (actions.length >= actionsMax && (kind === 'altered' || kind === 'answered')) return actions;
+  // A valid answer to an approval is followed by a separate event, 'approved' or 'refused'.
+  const decidesNothing = kind === 'altered' || kind === 'answered';
+  if (decidesNothing && actions.length >= actionsMax) return actions;
   return [
     ...actions,
     { kind, atMs, by, ...(step !== undefined && { step }), ...(node !== undefined && { nodes: [node] }) },
   ];
 };
 
-const withoutOutcomes = (details: EntryDetails): EntryDetails => ({
-  ...details,
-  steps: details.steps.map(({ name, work, groups }) => ({
-    name,
-    work,
-    groups: [
-      ...groups.filter(({ status }) => status === doneEarlier),
-      { nodes: groups.flatMap(({ status, nodes }) => (status === doneEarlier ? [] : nodes)) },
-    ],
-  })),
-});
+const stepWithoutResult = ({ name, work, groups }: StoredStep): StoredStep => {
+  const earlierGroups = groups.filter(({ status }) => status === doneEarlier);
+  const otherNodes = groups.filter(({ status }) => status !== doneEarlier).flatMap(({ nodes }) => nodes);
+  return { name, work, groups: [...earlierGroups, { nodes: otherNodes }] };
+};
+
+/** Removes the cause and the outcomes that were taken from the run's result. */
+const withoutResult = ({ summary, details }: StoredEntry): StoredEntry => {
+  const { resultAtMs: _at, cause: _cause, failedCount: _failed, ...rest } = summary;
+  return { summary: rest, details: details && { ...details, steps: details.steps.map(stepWithoutResult) } };
+};
 
 /**
- * Records the end that an event reports, and discards outcomes from a result with another time. Events take precedence, because anyone who
- * may cancel a run can replace its stored result.
+ * Records the end that an event reports. Anyone who may cancel a run can also overwrite its result later. So a result that was not written
+ * at the time of the event is not the original, and is discarded.
  */
-const withEnd = (
-  { summary, details }: StoredEntry,
-  status: HistoryStatus,
-  endedAtMs: number,
-): StoredEntry => {
-  if (summary.resultAtMs === undefined || summary.resultAtMs === endedAtMs)
-    return { summary: { ...summary, status, endedAtMs }, details };
-  const { resultAtMs: _at, cause: _cause, failedCount: _failed, ...rest } = summary;
-  return { summary: { ...rest, status, endedAtMs }, details: details && withoutOutcomes(details) };
+const withEnd = (entry: StoredEntry, status: HistoryStatus, endedAtMs: number): StoredEntry => {
+  const { resultAtMs } = entry.summary;
+  const wasResultOverwritten = resultAtMs !== undefined && resultAtMs !== endedAtMs;
+  const { summary, details } = wasResultOverwritten ? withoutResult(entry) : entry;
+  return { summary: { ...summary, status, endedAtMs }, details };
 };
 
 export const withEvent = (entry: StoredEntry, event: RunEvent): StoredEntry => {
@@ -162,39 +173,38 @@ export const withEvent = (entry: StoredEntry, event: RunEvent): StoredEntry => {
   if (kind === 'ended') return withEnd(entry, statusNamed(outcome) ?? 'failed', atMs);
   const { summary, details } = entry;
   const next = { summary: { ...summary, actions: withAction(summary.actions, event) }, details };
-  // Cancelling the whole run ends it, unless it has already ended at another time.
-  const isEnd = kind === 'cancelled' && node === undefined && (summary.endedAtMs ?? atMs) === atMs;
-  return isEnd ? withEnd(next, 'cancelled', atMs) : next;
+  const cancelsWholeRun = kind === 'cancelled' && node === undefined;
+  if (cancelsWholeRun && !hasEndedAtAnotherTime(summary, atMs)) return withEnd(next, 'cancelled', atMs);
+  return next;
 };
 
 /**
- * Describes a step's work for the history. A plan can put a sensitive parameter into a command line, so that is kept only for ad hoc
- * commands. `rerun` is excluded, because it may repeat a plan's step. Other work, except tasks and classes, shows only its kind.
+ * Describes a step's work for the history. A plan can put a sensitive parameter into its work, such as a command line. So a plan's steps
+ * show only their kind, except for tasks and classes. Ad hoc work is shown in full.
  */
 const workOf = (plan: Plan, { work }: Step): string => {
-  const isSafe = work.kind === 'task' || work.kind === 'apply' || (isAdHoc(plan) && plan.name !== 'rerun');
+  // The ad hoc command `rerun` may repeat a plan's step.
+  const isAdHocWork = isAdHoc(plan) && plan.name !== 'rerun';
+  const isSafe = isAdHocWork || work.kind === 'task' || work.kind === 'apply';
   return isSafe ? workText(work).slice(0, workLengthMax) : work.kind;
 };
 
 const stepOf = ({ plan, resumes }: PlanRun, step: Step): StoredStep => {
   const done = new Set(resumes && Object.hasOwn(resumes.done, step.name) ? resumes.done[step.name] : []);
   const completedEarlier = step.targets.filter((node) => done.has(node));
-  return {
-    name: step.name,
-    work: workOf(plan, step),
-    groups: [
-      ...(completedEarlier.length === 0 ? [] : [{ status: doneEarlier, nodes: completedEarlier }]),
-      { nodes: step.targets.filter((node) => !done.has(node)) },
-    ],
-  };
+  const groups: OutcomeGroup[] = [];
+  if (completedEarlier.length > 0) groups.push({ status: doneEarlier, nodes: completedEarlier });
+  groups.push({ nodes: step.targets.filter((node) => !done.has(node)) });
+  return { name: step.name, work: workOf(plan, step), groups };
 };
 
 /** Adds what the run's future says: its title, parameters, steps and targets. */
 export const withRun = (summary: EntrySummary, run: PlanRun, generation: number): StoredEntry => {
   const { plan, noop, resumes, publication } = run;
   const boltProcess = boltProcessOf({ plan, startedBy: summary.startedBy ?? '' });
-  const [node, otherNode] = plan.steps.flatMap(({ targets }) => targets);
-  const isBolt = boltProcess !== undefined && node !== undefined && otherNode === undefined;
+  const allTargets = plan.steps.flatMap(({ targets }) => targets);
+  const onlyTarget = allTargets.length === 1 ? allTargets[0] : undefined;
+  const isBolt = boltProcess !== undefined && onlyTarget !== undefined;
   const parameters = Object.entries(publication?.parameters ?? {}).map(
     ([name, value]) => [name, typeof value === 'string' ? value : jsonText(value)] as const,
   );
@@ -205,11 +215,11 @@ export const withRun = (summary: EntrySummary, run: PlanRun, generation: number)
       title: isAdHoc(plan) ? runTitle(plan) : summary.plan,
       noop,
       ...triggerOf(run),
-      ...(isBolt && { bolt: { process: shortHash(boltProcess), node } }),
+      ...(isBolt && { bolt: { process: shortHash(boltProcess), node: onlyTarget } }),
       ...(resumes && { resumes: resumes.run }),
       ...(publication && { version: publication.version }),
       ...(publication?.commit !== undefined && { commit: publication.commit }),
-      nodeCount: new Set(plan.steps.flatMap(({ targets }) => targets)).size,
+      nodeCount: new Set(allTargets).size,
     },
     details: {
       ...(publication && { parameters: Object.fromEntries(parameters) }),
@@ -218,50 +228,66 @@ export const withRun = (summary: EntrySummary, run: PlanRun, generation: number)
   };
 };
 
-const stepWithResult = (
-  step: StoredStep,
-  { outcome, cause, done, unchanged, leftOut: failedOrSkipped }: StepResult,
-): StoredStep => {
-  const outcomes = new Map<string, Omit<OutcomeGroup, 'nodes'>>();
+const outcomesByNode = ({
+  done,
+  unchanged,
+  leftOut: failedOrSkipped,
+}: StepResult): ReadonlyMap<string, NodeOutcome> => {
+  const outcomes = new Map<string, NodeOutcome>();
+  // `done` lists all successful nodes, including the unchanged ones.
   for (const node of done) outcomes.set(node, { status: 'changed' });
   for (const node of unchanged ?? []) outcomes.set(node, { status: 'unchanged' });
-  for (const [node, end] of Object.entries(failedOrSkipped))
-    outcomes.set(node, { status: end.outcome, ...(end.cause !== undefined && { cause: end.cause }) });
-  const groups = new Map<string, OutcomeGroup & { readonly nodes: string[] }>();
-  for (const { status, nodes } of step.groups)
-    for (const node of nodes) {
-      const nodeOutcome: Omit<OutcomeGroup, 'nodes'> =
-        status === doneEarlier ? { status } : (outcomes.get(node) ?? {});
-      const name = `${nodeOutcome.status ?? ''} ${nodeOutcome.cause ?? ''}`;
-      const group = groups.get(name);
-      if (group === undefined) groups.set(name, { ...nodeOutcome, nodes: [node] });
-      else group.nodes.push(node);
-    }
-  return { ...step, status: outcome, ...(cause !== undefined && { cause }), groups: [...groups.values()] };
+  for (const [node, { outcome, cause }] of Object.entries(failedOrSkipped))
+    outcomes.set(node, { status: outcome, ...(cause !== undefined && { cause }) });
+  return outcomes;
 };
 
-/** Adds the outcomes from the run's result. `plan` is the run's plan, if the store still has it. */
+/** Groups a step's targets by their new outcomes. Targets that were done earlier keep that status. */
+const regroupTargets = (
+  step: StoredStep,
+  outcomes: ReadonlyMap<string, NodeOutcome>,
+): readonly OutcomeGroup[] => {
+  const groups = new Map<string, NodeOutcome & { readonly nodes: string[] }>();
+  for (const { status, nodes } of step.groups) {
+    for (const node of nodes) {
+      const outcome: NodeOutcome = status === doneEarlier ? { status } : (outcomes.get(node) ?? {});
+      const groupKey = `${outcome.status ?? ''} ${outcome.cause ?? ''}`;
+      const group = groups.get(groupKey);
+      if (group === undefined) groups.set(groupKey, { ...outcome, nodes: [node] });
+      else group.nodes.push(node);
+    }
+  }
+  return [...groups.values()];
+};
+
+const detailsWithResult = (details: EntryDetails, result: PlanResult): EntryDetails => {
+  const stepResults = new Map(result.steps.map((step) => [step.name, step]));
+  const steps = details.steps.map((step): StoredStep => {
+    const stepResult = stepResults.get(step.name);
+    if (stepResult === undefined) return step;
+    const { outcome, cause } = stepResult;
+    const groups = regroupTargets(step, outcomesByNode(stepResult));
+    return { ...step, status: outcome, ...(cause !== undefined && { cause }), groups };
+  });
+  return { ...details, steps };
+};
+
+/** Adds the outcomes from the run's result, which was written at `atMs`. `plan` is the run's plan, if the store still has it. */
 export const withResult = (
   entry: StoredEntry,
   result: PlanResult,
   atMs: number,
   plan?: Plan,
 ): StoredEntry => {
-  const { summary, details: before } = entry;
-  // Ignore a result that was not written at the recorded end: it has replaced the real one.
-  if ((summary.endedAtMs ?? atMs) !== atMs) return entry;
-  const results = new Map(result.steps.map((step) => [step.name, step]));
-  const details = before && {
-    ...before,
-    steps: before.steps.map((step) => {
-      const stepResult = results.get(step.name);
-      return stepResult === undefined ? step : stepWithResult(step, stepResult);
-    }),
-  };
+  const { summary } = entry;
+  // Ignore a result that was not written at the recorded end: it has overwritten the original.
+  if (hasEndedAtAnotherTime(summary, atMs)) return entry;
+  const details = entry.details && detailsWithResult(entry.details, result);
   const { cause } = result;
   return {
     summary: {
       ...summary,
+      // The status of an end that is already recorded takes precedence.
       status: summary.endedAtMs === undefined ? result.outcome : summary.status,
       endedAtMs: atMs,
       resultAtMs: atMs,
@@ -272,15 +298,15 @@ export const withResult = (
   };
 };
 
-/** From best to worst. Any other outcome is a failure, and worse than these. */
-const mildStatuses = [undefined, doneEarlier, 'skipped', 'unchanged', 'changed', 'cancelled'];
+/** From best to worst, starting with an unknown outcome. Any other outcome is a failure, and worse than these. */
+const nonFailureStatuses = [undefined, doneEarlier, 'skipped', 'unchanged', 'changed', 'cancelled'];
 
-const hasFailed = ({ status }: OutcomeGroup): boolean => !mildStatuses.includes(status);
+const hasFailed = ({ status }: OutcomeGroup): boolean => !nonFailureStatuses.includes(status);
 
 const rankOf = (group: OutcomeGroup): number =>
-  hasFailed(group) ? mildStatuses.length : mildStatuses.indexOf(group.status);
+  hasFailed(group) ? nonFailureStatuses.length : nonFailureStatuses.indexOf(group.status);
 
-/** Each node's overall outcome: its first failure, or else its worst status in `mildStatuses`. */
+/** Each node's overall outcome: its first failure, or else its worst status in `nonFailureStatuses`. */
 export const worstOutcomeByNode = ({ steps }: EntryDetails): ReadonlyMap<string, OutcomeGroup> => {
   const worst = new Map<string, OutcomeGroup>();
   for (const group of steps.flatMap(({ groups }) => groups)) {

@@ -12,67 +12,88 @@ import type { CanSeeKey } from './phrases.ts';
 import type { CycleStep } from './wait-graph.ts';
 
 /**
- * Describes the cycle in one sentence. It states only what comes after what, because a resource may follow another merely through
- * catalog order.
+ * Describes the cycle in one sentence, for the waiter in its first step (the reader). The sentence says "after" and not "needs", because
+ * a Puppet resource may follow another merely through catalog order.
  *
  * For a key that the reader may not see, the producer and the location are omitted too, since they often contain the key.
  */
 export function deadlockText(fullCycle: readonly CycleStep[], canSeeKey: CanSeeKey): string {
-  const cycle = withoutQueueSteps(fullCycle);
-  const [first] = cycle;
-  if (first === undefined) return 'this wait is no longer known';
-  // The reader is the first step's waiter. It takes part in the turn that it awaits or holds, and so may see that turn's other nodes.
-  const readerTurns = new Set([first, cycle.at(-1)].map((step) => turnOf(step?.key ?? '')));
+  const cycle = mergeQueueSteps(fullCycle);
+  const first = cycle[0];
+  const last = cycle.at(-1);
+  if (first === undefined || last === undefined) return 'this wait is no longer known';
+
+  // The reader may also see all keys of a turn that it awaits or holds.
+  const awaitedTurn = turnOf(first.key);
+  const heldTurn = turnOf(last.key);
   const canSee: CanSeeKey = (key) => {
     const turn = turnOf(key);
-    return (turn !== undefined && readerTurns.has(turn)) || canSeeKey(key);
+    const isReadersTurn = turn !== undefined && (turn === awaitedTurn || turn === heldTurn);
+    return isReadersTurn || canSeeKey(key);
   };
+
   const clauseAt = (index: number): string => {
-    const step = cycle[index] ?? first;
+    const step = cycle[index];
     const next = cycle[index + 1];
-    const publishes = publishedBy(step, (next ?? first).principal, canSee);
-    const after = next === undefined ? afterFirst(first, canSee) : afterNext(step, next, canSee);
-    return `, ${publishes} ${after}`;
+    if (step !== undefined && next !== undefined) return linkingClause(step, next, canSee);
+    return closingClause(last, first, canSee);
   };
-  const waits = `${principalDisplayName(first.principal)} waits${atPlace(first, canSee)} for ${keyText(first.key, canSee)}`;
-  return sentenceWithinLimit(`these wait for each other: ${waits}`, { length: cycle.length, at: clauseAt });
+  // The clauses are built lazily, because those in the middle of a long cycle are omitted.
+  return sentenceWithinLimit(openingClause(first, canSee), { length: cycle.length, at: clauseAt });
 }
 
+/** The name of the turn to which the key belongs, if any. */
 const turnOf = (key: string): string | undefined => parseTurnKey(key)?.turn;
 
+/** Whether the step's waiter is a turn's queue, and not a node. */
 const isQueueStep = ({ record }: CycleStep): boolean => turnOf(record) !== undefined;
 
 /** A wait for a turn has two steps: a node waits for the turn's queue, which waits for another node. This merges them into one. */
-const withoutQueueSteps = (cycle: readonly CycleStep[]): readonly CycleStep[] =>
-  cycle.flatMap((step, index) => {
-    if (isQueueStep(step)) return [];
+const mergeQueueSteps = (cycle: readonly CycleStep[]): readonly CycleStep[] => {
+  const merged: CycleStep[] = [];
+  for (const [index, step] of cycle.entries()) {
+    if (isQueueStep(step)) continue;
     const next = cycle[index + 1];
-    if (next === undefined || !isQueueStep(next)) return [step];
-    const { record, principal, at } = step;
-    return [{ record, principal, at, key: next.key, by: next.by }];
-  });
+    if (next !== undefined && isQueueStep(next)) merged.push({ ...step, key: next.key, by: next.by });
+    else merged.push(step);
+  }
+  return merged;
+};
 
-const publishedBy = ({ key, by }: CycleStep, principal: string, canSee: CanSeeKey): string => {
+/** "these wait for each other: web1 waits for A" */
+const openingClause = (first: CycleStep, canSee: CanSeeKey): string => {
+  const waiter = principalDisplayName(first.principal);
+  const place = visibleWaitPlace(first, canSee);
+  return `these wait for each other: ${waiter} waits${atPlace(place)} for ${keyText(first.key, canSee)}`;
+};
+
+/** ", which db1 publishes after a wait for B" */
+const linkingClause = (step: CycleStep, next: CycleStep, canSee: CanSeeKey): string => {
+  const publishes = publishedBy(step, next.principal, canSee);
+  // The next wait is in the code of this key's producer, so its location is hidden if this key is.
+  const place = canSee(step.key) ? visibleWaitPlace(next, canSee) : undefined;
+  const nextKey = keyText(next.key, canSee);
+  if (place === undefined) return `, ${publishes} after a wait for ${nextKey}`;
+  return `, ${publishes} after ${place}, which waits for ${nextKey}`;
+};
+
+/** ", which web1 publishes after that wait" */
+const closingClause = (last: CycleStep, first: CycleStep, canSee: CanSeeKey): string => {
+  const publishes = publishedBy(last, first.principal, canSee);
+  const firstWait = visibleWaitPlace(first, canSee) ?? 'that wait';
+  return `, ${publishes} after ${firstWait}`;
+};
+
+const publishedBy = ({ key, by }: CycleStep, producer: string, canSee: CanSeeKey): string => {
   if (!canSee(key)) return 'which is published';
-  if (turnOf(key) !== undefined) return `which ${principalDisplayName(principal)} releases`;
-  const place = placeText(by);
-  return `which ${principalDisplayName(principal)} publishes${place === undefined ? '' : ` at ${place}`}`;
+  if (turnOf(key) !== undefined) return `which ${principalDisplayName(producer)} releases`;
+  return `which ${principalDisplayName(producer)} publishes${atPlace(placeText(by))}`;
 };
 
-/** Refers back to the first wait, which closes the cycle. */
-const afterFirst = (first: CycleStep, canSee: CanSeeKey): string =>
-  `after ${(canSee(first.key) ? placeText(first.at) : undefined) ?? 'that wait'}`;
+const visibleWaitPlace = ({ key, at }: CycleStep, canSee: CanSeeKey): string | undefined =>
+  canSee(key) ? placeText(at) : undefined;
 
-const afterNext = (step: CycleStep, next: CycleStep, canSee: CanSeeKey): string => {
-  const place = canSee(step.key) && canSee(next.key) ? placeText(next.at) : undefined;
-  const key = keyText(next.key, canSee);
-  return place === undefined ? `after a wait for ${key}` : `after ${place}, which waits for ${key}`;
-};
-
-const atPlace = ({ key, at }: CycleStep, canSee: CanSeeKey): string => {
-  const place = canSee(key) ? placeText(at) : undefined;
-  return place === undefined ? '' : ` at ${place}`;
-};
+const atPlace = (place: string | undefined): string => (place === undefined ? '' : ` at ${place}`);
 
 const keyText = (key: string, canSee: CanSeeKey): string => {
   if (!canSee(key)) return hiddenKey;

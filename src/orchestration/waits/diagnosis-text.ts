@@ -24,84 +24,82 @@ export interface DiagnosisReader {
  * The sentence stops at the first key that the reader may not see, since the rest is about that key. Patterns are omitted, because
  * they could reveal such keys.
  */
-export function diagnosisText(
-  { key, delays, rootCause }: Diagnosis,
-  { canSeeKey, nowMs }: DiagnosisReader,
-): string {
-  if (!canSeeKey(key)) return hiddenKey;
-  const firstHiddenIndex = delays.findIndex(({ awaits }) => awaits.kind === 'key' && !canSeeKey(awaits.key));
-  const shown = firstHiddenIndex < 0 ? delays : delays.slice(0, firstHiddenIndex + 1);
-  const parts = shown.map((delay, index) => {
-    const who = principalDisplayName(delay.principal);
-    const isHidden = index === firstHiddenIndex;
-    const publishes = index === 0 ? `${who} publishes ${key}` : `, which ${who} publishes`;
-    return publishes + publishLocationText(delay) + afterText(delay, isHidden);
-  });
-  if (firstHiddenIndex < 0)
-    parts.push(rootCauseText(delays.length === 0 ? key : undefined, rootCause, nowMs, canSeeKey));
-  const [first = '', ...others] = parts;
+export function diagnosisText(diagnosis: Diagnosis, reader: DiagnosisReader): string {
+  if (!reader.canSeeKey(diagnosis.key)) return hiddenKey;
+  const [first = '', ...others] = clausesOf(diagnosis, reader);
   return sentenceWithinLimit(first, others);
 }
+
+/** One clause for each delay, and one for the root cause. */
+const clausesOf = (diagnosis: Diagnosis, reader: DiagnosisReader): readonly string[] => {
+  const clauses: string[] = [];
+  for (const delay of diagnosis.delays) {
+    const producer = principalDisplayName(delay.principal);
+    const opening =
+      clauses.length === 0 ? `${producer} publishes ${diagnosis.key}` : `, which ${producer} publishes`;
+    const publishes = opening + publishLocationText(delay);
+    if (delay.awaits.kind === 'key' && !reader.canSeeKey(delay.awaits.key)) {
+      // The wait's location is omitted too, since it often contains the hidden key.
+      return [...clauses, `${publishes} after a wait for ${hiddenKey}`];
+    }
+    clauses.push(publishes + afterText(delay));
+  }
+  return [...clauses, rootCauseText(diagnosis, reader)];
+};
 
 const publishLocationText = ({ by }: Delay): string => {
   const place = placeText(by);
   return place === undefined ? '' : ` at ${place}`;
 };
 
-/** For a hidden key the location is omitted too, since it often contains the key. */
-const afterText = ({ at, awaits }: Delay, isHidden: boolean): string => {
-  const place = isHidden ? undefined : placeText(at);
+const afterText = ({ at, awaits }: Delay): string => {
+  const place = placeText(at);
   const prefix = place === undefined ? ' after a wait for' : ` after ${place}, which waits for`;
-  if (isHidden) return `${prefix} ${hiddenKey}`;
   if (awaits.kind === 'key') return `${prefix} ${awaits.key}`;
   return `${prefix} ${awaits.atLeast === 1 ? 'one future' : `${awaits.atLeast} futures`} from any producer`;
 };
 
-/** `key` is undefined if the sentence has just named it. */
-function rootCauseText(
-  key: string | undefined,
-  rootCause: RootCause,
-  nowMs: number,
-  canSeeKey: CanSeeKey,
-): string {
-  const subject = key ?? ', which';
-  const ago = (atMs: number): string => durationText(nowMs - atMs);
+/** A whole sentence ("A is resolved"), or after a delay, a clause about the key that the delay awaits (", which is resolved"). */
+function rootCauseText({ key, delays, rootCause }: Diagnosis, { canSeeKey, nowMs }: DiagnosisReader): string {
+  const followsDelay = delays.length > 0;
+  const subject = followsDelay ? ', which' : key;
+  const timeSince = (atMs: number): string => durationText(nowMs - atMs);
   switch (rootCause.kind) {
     case 'unannounced': {
       const { nearest, node = '', awaySinceMs } = rootCause;
-      const worker = workerText(node, rootCause.worker);
+      const ongoingWork = ongoingWorkText(rootCause);
       const offline =
-        awaySinceMs === undefined ? '' : `, and ${node} has been offline for ${ago(awaySinceMs)}`;
+        awaySinceMs === undefined ? '' : `, and ${node} has been offline for ${timeSince(awaySinceMs)}`;
       const hint =
         nearest !== undefined && canSeeKey(nearest) ? `; the most similar declared key is ${nearest}` : '';
-      return `${subject} has not been declared${worker}${offline}${hint}`;
+      return `${subject} has not been declared${ongoingWork}${offline}${hint}`;
     }
     case 'announced': {
-      const by = `${subject} was declared by ${principalDisplayName(rootCause.producer)}`;
+      const declaredBy = `${subject} was declared by ${principalDisplayName(rootCause.producer)}`;
       switch (rootCause.worker.kind) {
         case 'run':
-          return `${by}, whose Puppet run is in progress`;
+          return `${declaredBy}, whose Puppet run is in progress`;
         case 'plan':
-          return `${by}, which still has work in the plan ${rootCause.worker.plan}`;
+          return `${declaredBy}, which still has work in the plan ${rootCause.worker.plan}`;
         default:
-          return `${by} and is still pending`;
+          return `${declaredBy} and is still pending`;
       }
     }
     case 'abandoned':
-      return `${subject} was declared by ${principalDisplayName(rootCause.producer)}, but nothing on that node has worked on it for ${ago(rootCause.idleSinceMs)}`;
+      return `${subject} was declared by ${principalDisplayName(rootCause.producer)}, but nothing on that node has worked on it for ${timeSince(rootCause.idleSinceMs)}`;
     case 'gone': {
       const timeLeft = durationText(rootCause.lostAtMs - nowMs);
-      return `${subject} was declared by ${principalDisplayName(rootCause.producer)}, which has been offline for ${ago(rootCause.sinceMs)}; it will be rejected with PRODUCER_LOST in ${timeLeft}`;
+      return `${subject} was declared by ${principalDisplayName(rootCause.producer)}, which has been offline for ${timeSince(rootCause.sinceMs)}; it will be rejected with PRODUCER_LOST in ${timeLeft}`;
     }
     case 'expired':
-      return `${subject} expired ${ago(rootCause.atMs)} ago${nextValueText(rootCause)}`;
+      return `${subject} expired ${timeSince(rootCause.atMs)} ago${ongoingWorkText(rootCause)}`;
     case 'rejected':
-      return `${subject} was rejected with ${shownText(rootCause.code)}: ${shownText(rootCause.message)}${nextValueText(rootCause)}`;
+      return `${subject} was rejected with ${shownText(rootCause.code)}: ${shownText(rootCause.message)}${ongoingWorkText(rootCause)}`;
     case 'turn': {
       const { seeker: waiter, queue } = rootCause;
       // The queue was listed with the reader's own permissions, so nothing in it is hidden.
       const why = turnWaitExplanation(queue, waiter, () => true);
-      return key === undefined
+      return followsDelay
         ? `, which resolves when ${waiter.node} gets turn ${waiter.turn}: ${why}`
         : `${waiter.turn}: ${why}`;
     }
@@ -110,8 +108,8 @@ function rootCauseText(
     // The key is settled, but the wait is for a later generation.
     case 'earlier':
       if (rootCause.sealedFor !== undefined)
-        return `${subject} is sealed for ${namesText(rootCause.sealedFor)}; ${rootCause.node} must run again to add readers${nextValueText(rootCause)}`;
-      return `${subject} is at generation ${rootCause.generation}, but generation ${rootCause.leastGeneration} is required${nextValueText(rootCause)}`;
+        return `${subject} is sealed for ${namesText(rootCause.sealedFor)}; ${rootCause.node} must run again to add readers${ongoingWorkText(rootCause)}`;
+      return `${subject} is at generation ${rootCause.generation}, but generation ${rootCause.leastGeneration} is required${ongoingWorkText(rootCause)}`;
     // `afterText` has already described the wait for a pattern.
     case 'pattern':
       return '';
@@ -134,24 +132,28 @@ const namesText = (names: readonly string[]): string => {
 };
 
 /** Names the run or plan that may still produce the next value. */
-const nextValueText = ({ node, worker }: { readonly node: string; readonly worker?: Worker }): string =>
-  workerText(node, worker);
-
-const workerText = (node: string, worker: Worker | undefined): string => {
+const ongoingWorkText = ({
+  node = '',
+  worker,
+}: {
+  readonly node?: string;
+  readonly worker?: Worker;
+}): string => {
   if (worker === undefined) return '';
   return worker.kind === 'plan'
     ? `, but ${node} still has work in the plan ${worker.plan}`
     : `, but a Puppet run is in progress on ${node}`;
 };
 
-const units = [
-  ['days', 24 * 3600 * 1000],
-  ['h', 3600 * 1000],
-  ['min', 60 * 1000],
-] as const;
+const second = { name: 's', ms: 1000 };
+const largerUnits = [
+  { name: 'days', ms: 24 * 3600 * 1000 },
+  { name: 'h', ms: 3600 * 1000 },
+  { name: 'min', ms: 60 * 1000 },
+];
 
 /** Rounded, in the largest unit of which there are at least two. */
 function durationText(milliseconds: number): string {
-  const [unit, size] = units.find(([, size]) => milliseconds >= 2 * size) ?? ['s', 1000];
-  return `${Math.max(0, Math.round(milliseconds / size))} ${unit}`;
+  const unit = largerUnits.find(({ ms }) => milliseconds >= 2 * ms) ?? second;
+  return `${Math.max(0, Math.round(milliseconds / unit.ms))} ${unit.name}`;
 }

@@ -65,81 +65,87 @@ export class WaitGraph {
   /**
    * The waits that must fail, one per deadlock: the wait in the most recently written record. The result does not depend on the
    * order in which facts were added.
-   *
-   * This also brings each vertex's label (stuck or not) up to date, which is why the methods below call it first.
    */
   verdicts(): readonly Verdict[] {
-    this.#verdicts ??= this.#computeVerdicts();
+    return this.#analyseIfChanged();
+  }
+
+  /** Brings each vertex's label (stuck or not) and the verdicts up to date. */
+  #analyseIfChanged(): readonly Verdict[] {
+    if (this.#verdicts === undefined) {
+      const { graph } = this.#facts;
+      const deadlocks = this.#deadlocks.update(graph, updateLabels(graph));
+      this.#verdicts = deadlocks.map((deadlock) => this.#verdictOn(deadlock)).sort(byRecordAndWait);
+    }
     return this.#verdicts;
   }
 
-  #computeVerdicts(): readonly Verdict[] {
-    const { graph } = this.#facts;
-    return this.#deadlocks
-      .update(graph, updateLabels(graph))
-      .map((deadlock) => this.#verdictOn(deadlock))
-      .sort((a, b) => (a.record === b.record ? a.wait - b.wait : a.record < b.record ? -1 : 1));
+  /** Picks the newest record's first wait in the deadlock. A deadlock is a list of vertices. */
+  #verdictOn(deadlock: Deadlock): Verdict {
+    const newest = this.#newestRecordIn(deadlock);
+    const verticesOfNewest = deadlock.filter((vertex) => this.#recordOf(vertex) === newest);
+    const wait = newest.waitNodes.findIndex((vertex) => verticesOfNewest.includes(vertex));
+    return { record: newest.key, revision: newest.revision, wait };
   }
 
-  /**
-   * Picks the newest record's first wait in the deadlock. A deadlock is a list of vertices, and `subjects` maps each to its key or record.
-   */
-  #verdictOn(deadlock: Deadlock): Verdict {
-    const { graph, subjects } = this.#facts;
+  #newestRecordIn(deadlock: Deadlock): KnownRecord {
     let newest: KnownRecord | undefined;
-    let verticesOfNewest: number[] = [];
     for (const vertex of deadlock) {
-      if (graph.kind[vertex] === keyKind) continue;
-      const subject = subjects[vertex];
-      if (
-        subject !== newest &&
-        subject instanceof KnownRecord &&
-        (newest === undefined || isLater(subject, newest))
-      ) {
-        newest = subject;
-        verticesOfNewest = [];
-      }
-      if (subject === newest) verticesOfNewest.push(vertex);
+      const record = this.#recordOf(vertex);
+      if (record === undefined) continue;
+      if (newest === undefined || isLater(record, newest)) newest = record;
     }
     assert(newest !== undefined, 'a deadlock without a waiting record');
-    const { key: record, revision, waitNodes } = newest;
-    return { record, revision, wait: waitNodes.findIndex((vertex) => verticesOfNewest.includes(vertex)) };
+    return newest;
+  }
+
+  /** The waiting record to which a vertex belongs. Undefined for the vertex of a key. */
+  #recordOf(vertex: number): KnownRecord | undefined {
+    const { graph, subjects } = this.#facts;
+    if (graph.kind[vertex] === keyKind) return undefined;
+    const subject = subjects[vertex];
+    return subject instanceof KnownRecord ? subject : undefined;
   }
 
   /** Whether the wait can never be met unless another one fails. */
   isStuck(record: string, wait: number): boolean {
-    this.verdicts();
+    this.#analyseIfChanged();
     return this.#facts.graph.label[this.#vertexOf({ record, wait })] === labels.stuck;
   }
 
   /** A small set of facts that proves the wait stuck. */
   evidenceFor(verdict: Pick<Verdict, 'record' | 'wait'>): Evidence {
-    this.verdicts();
+    this.#analyseIfChanged();
     return this.#explanations.evidenceFor(this.#vertexOf(verdict));
   }
 
   /** The waits that keep the key's producer from publishing it. For a stuck key, following them leads to the deadlock. */
   delaysOf(key: string): Iterator<Delay> {
-    this.verdicts();
+    this.#analyseIfChanged();
     return this.#explanations.delaysOf(key);
   }
 
   /** The shortest cycle through the wait, starting at the wait. Empty if there is none. */
   cycleOf(verdict: Pick<Verdict, 'record' | 'wait'>): readonly CycleStep[] {
-    this.verdicts();
+    this.#analyseIfChanged();
     return this.#explanations.cycleOf(this.#vertexOf(verdict));
   }
 
   /** Finds the waits for keys that are not declared and never will be. */
-  stalledWaits(isLost: WillNeverBeDeclared): Generator<StalledWait> {
-    return stalledWaits(this.#facts, isLost);
+  stalledWaits(willNeverBeDeclared: WillNeverBeDeclared): Generator<StalledWait> {
+    return stalledWaits(this.#facts, willNeverBeDeclared);
   }
 
-  /** The wait's vertex in the graph, or 0 if it is unknown. */
+  /** The wait's vertex in the graph, or 0, which no vertex has, if the wait is unknown. */
   #vertexOf({ record, wait }: Pick<Verdict, 'record' | 'wait'>): number {
     return this.#facts.records.get(record)?.waitNodes[wait] ?? 0;
   }
 }
+
+const byRecordAndWait = (one: Verdict, other: Verdict): number => {
+  if (one.record === other.record) return one.wait - other.wait;
+  return one.record < other.record ? -1 : 1;
+};
 
 const isLater = (one: KnownRecord, other: KnownRecord): boolean =>
   one.revision === other.revision ? one.key > other.key : one.revision > other.revision;

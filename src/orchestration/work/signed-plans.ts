@@ -26,6 +26,7 @@ import type {
   SignedStep,
   SignedText,
   SignedWork,
+  Step,
 } from '../plans/index.ts';
 import { checkSigned } from './signatures.ts';
 import type { SignatureCheck } from './signatures.ts';
@@ -65,54 +66,69 @@ export interface StepCheck extends Pick<SignatureCheck, 'keys' | 'node' | 'ownNa
 /** The dummy target of the steps that do not run on this node. */
 const otherNode = '~';
 
-/** Replaces the compiler's node selection: the signed plan records whether each list of selectors includes this node. */
-const selectorFor =
-  ({ nodes }: SignedWork, { selections, hasOpenTargets }: SignedPlan, node: string) =>
-  (selectors: readonly string[]): SelectedNodes => {
-    const signedSelection = selections.find(
-      (candidate) => JSON.stringify(candidate.selectors) === JSON.stringify(selectors),
-    );
-    // A selection lists its nodes as indexes into `nodes`. Unrecorded selectors count only if the plan lets requesters choose targets.
-    const isTarget =
-      signedSelection === undefined ? hasOpenTargets : signedSelection.nodes.includes(nodes.indexOf(node));
-    return { ok: true, nodes: [isTarget ? node : otherNode] };
-  };
-
-/** Why the order is not what the signed plan's step asks of this node. Undefined if it is. */
-const stepProblem = (
-  order: Order,
-  { step: name, parameters }: SignedStep,
-  signed: SignedWork,
-  plan: SignedPlan,
+/** Whether a step's selectors include the node, according to the selections that were recorded when the plan was signed. */
+const selectsNode = (
+  selectors: readonly string[],
   node: string,
-): string | undefined => {
-  const fixed = Object.keys(parameters).find((parameter) => Object.hasOwn(plan.fixed, parameter));
-  if (fixed !== undefined) return `the publisher of ${plan.plan} has fixed the parameter ${fixed}`;
-  const compiled = compilePlan(storedSources(plan, 'a published plan'), plan.plan, {
-    parameters: { ...parameters, ...plan.fixed },
-    // The compiler needs no list of nodes, because the hook selects the targets.
-    nodes: [],
-    hooks: { select: selectorFor(signed, plan, node) },
-  });
-  if (!compiled.ok)
-    return `${plan.plan} does not permit these values: ${compiled.problems[0]?.message ?? ''}`;
-  const step = compiled.plan.steps.find((candidate) => candidate.name === name);
-  if (step === undefined) return `${plan.plan} has no step ${name}`;
-  const stepLabel = `step ${name} of ${plan.plan}`;
+  signedWork: SignedWork,
+  signedPlan: SignedPlan,
+): boolean => {
+  const selection = signedPlan.selections.find(
+    (candidate) => JSON.stringify(candidate.selectors) === JSON.stringify(selectors),
+  );
+  // Selectors that were not recorded are accepted only if the plan lets requesters choose targets.
+  if (selection === undefined) return signedPlan.hasOpenTargets;
+  // A selection lists its nodes as indexes into the permitted nodes.
+  return selection.nodes.includes(signedWork.nodes.indexOf(node));
+};
+
+/** Why the order is not what the compiled step asks of this node. Undefined if it is. */
+const orderMismatch = (order: Order, step: Step, planName: string, node: string): string | undefined => {
+  const stepLabel = `step ${step.name} of ${planName}`;
   if (!step.targets.includes(node)) return `${stepLabel} was not signed for ${node}`;
   if (step.values !== undefined)
     return `${stepLabel} uses the result of another step, which no signature covers`;
-  if (
-    !worksOf(step).some((work) => canonicalWorkJson(work) === canonicalWorkJson(order.work)) ||
-    'signed' in order.work
-  )
-    return `its work is not that of ${stepLabel}`;
+  const isWorkOfStep = worksOf(step).some(
+    (work) => canonicalWorkJson(work) === canonicalWorkJson(order.work),
+  );
+  // The canonical JSON omits a signature on the work itself, so that field needs a separate check.
+  if (!isWorkOfStep || 'signed' in order.work) return `its work is not that of ${stepLabel}`;
   if (step.noop && !order.noop) return `${stepLabel} was signed only for noop`;
+  // The orchestrator gives each order a timeout of at least 1 ms.
   if (order.timeoutMs > Math.max(1, step.timeoutMs)) return `its timeout is longer than that of ${stepLabel}`;
   // The purpose is checked too, because it appears in logs and on the terminals of a machine that reboots.
-  return order.purpose === `${plan.plan}, step ${name}`
-    ? undefined
-    : `its purpose does not name ${stepLabel}`;
+  if (order.purpose !== `${planName}, step ${step.name}`) return `its purpose does not name ${stepLabel}`;
+  return undefined;
+};
+
+/** Compiles the signed plan with the order's parameters, and compares the order with its step. Undefined if they agree. */
+const stepProblem = (
+  order: Order,
+  { step: stepName, parameters }: SignedStep,
+  signedWork: SignedWork,
+  signedPlan: SignedPlan,
+  node: string,
+): string | undefined => {
+  const { plan: planName, fixed: fixedParameters } = signedPlan;
+  const overriddenName = Object.keys(parameters).find((name) => Object.hasOwn(fixedParameters, name));
+  if (overriddenName !== undefined)
+    return `the publisher of ${planName} has fixed the parameter ${overriddenName}`;
+
+  const select = (selectors: readonly string[]): SelectedNodes => ({
+    ok: true,
+    nodes: [selectsNode(selectors, node, signedWork, signedPlan) ? node : otherNode],
+  });
+  const compiled = compilePlan(storedSources(signedPlan, 'a published plan'), planName, {
+    parameters: { ...parameters, ...fixedParameters },
+    // The compiler needs no list of nodes, because the hook selects the targets.
+    nodes: [],
+    hooks: { select },
+  });
+  if (!compiled.ok) return `${planName} does not permit these values: ${compiled.problems[0]?.message ?? ''}`;
+
+  const step = compiled.plan.steps.find((candidate) => candidate.name === stepName);
+  if (step === undefined) return `${planName} has no step ${stepName}`;
+  return orderMismatch(order, step, planName, node);
 };
 
 /** The version of the plan that permits the order, or why it must not be carried out. `bytes` is the encrypted `SignedText`. */
@@ -124,21 +140,23 @@ export const checkSignedStep = (
 ): PlanVersion | string => {
   const decrypted = decryptSignedText(bytes, signedStep.place.secret);
   if (!decrypted.ok) return `the signed plan cannot be read: ${decrypted.problem}`;
-  // A plan's signature is valid for any number of orders.
-  const signed = checkSigned(decrypted.value, {
+  const workOrProblem = checkSigned(decrypted.value, {
     ...check,
     kinds: ['plan'],
     noop: order.noop,
+    // A plan's signature is valid for any number of orders.
     isUsed: () => false,
   });
-  if (typeof signed === 'string') return signed;
-  const read = readSignedPlan(signed.content);
-  if (!read.ok) return `the signed plan cannot be read: ${read.problem}`;
-  const { plan, signedAtMs } = read.value;
-  const latest = latestOf(plan);
-  if (latest !== undefined && latest.id !== signed.id && latest.signedAtMs > signedAtMs)
-    return `this version of ${plan} was replaced at ${new Date(latest.signedAtMs).toISOString()}: start a new run`;
-  return (
-    stepProblem(order, signedStep, signed, read.value, check.node) ?? { plan, id: signed.id, signedAtMs }
-  );
+  if (typeof workOrProblem === 'string') return workOrProblem;
+  const signedWork = workOrProblem;
+
+  const parsed = readSignedPlan(signedWork.content);
+  if (!parsed.ok) return `the signed plan cannot be read: ${parsed.problem}`;
+  const signedPlan = parsed.value;
+
+  const version = { plan: signedPlan.plan, id: signedWork.id, signedAtMs: signedPlan.signedAtMs };
+  const latest = latestOf(version.plan);
+  if (latest !== undefined && latest.id !== version.id && latest.signedAtMs > version.signedAtMs)
+    return `this version of ${version.plan} was replaced at ${new Date(latest.signedAtMs).toISOString()}: start a new run`;
+  return stepProblem(order, signedStep, signedWork, signedPlan, check.node) ?? version;
 };

@@ -5,10 +5,40 @@
  */
 import { maskedCrc32c } from './crc32c.ts';
 
+/** The manifest is in LevelDB's log format. That splits each record into fragments, so that none crosses the end of a block. */
 const logBlockBytes = 32 * 1024;
-/** A checksum (4 bytes), the length (2) and the type (1). */
-const logHeaderBytes = 7;
-const logRecordTypes = { full: 1, first: 2, middle: 3, last: 4 } as const;
+const fragmentHeaderBytes = 7;
+const fragmentOffsets = { checksum: 0, length: 4, type: 6 } as const;
+const fragmentTypes = { full: 1, first: 2, middle: 3, last: 4 } as const;
+
+interface Fragment {
+  readonly startsRecord: boolean;
+  readonly endsRecord: boolean;
+  readonly data: Buffer;
+}
+
+/** Reads and checks the fragment at byte `at`. Returns undefined if the file ends within it. */
+const readFragment = (
+  file: Buffer,
+  at: number,
+  blockEnd: number,
+  refuse: (what: string) => Error,
+): Fragment | undefined => {
+  const dataStart = at + fragmentHeaderBytes;
+  const end = dataStart + file.readUInt16LE(at + fragmentOffsets.length);
+  const isBlockComplete = blockEnd <= file.length;
+  if (isBlockComplete && end > blockEnd) throw refuse(`has a record with an invalid length at byte ${at}`);
+  if (end > file.length) return undefined;
+  // The checksum covers the type and the data.
+  if (file.readUInt32LE(at + fragmentOffsets.checksum) !== maskedCrc32c(file, at + fragmentOffsets.type, end))
+    throw refuse(`has a record with a wrong checksum at byte ${at}`);
+  const type = file[at + fragmentOffsets.type];
+  return {
+    startsRecord: type === fragmentTypes.full || type === fragmentTypes.first,
+    endsRecord: type === fragmentTypes.full || type === fragmentTypes.last,
+    data: file.subarray(dataStart, end),
+  };
+};
 
 /**
  * The records of a file in LevelDB's log format. If the file ends within a record, its writer died, and that record is
@@ -17,37 +47,30 @@ const logRecordTypes = { full: 1, first: 2, middle: 3, last: 4 } as const;
  */
 const readLogRecords = (file: Buffer, refuse: (what: string) => Error): Buffer[] => {
   const records: Buffer[] = [];
-  let fragments: Buffer[] | undefined;
-  for (let at = 0; at + logHeaderBytes <= file.length;) {
-    const blockEnd = Math.ceil((at + 1) / logBlockBytes) * logBlockBytes;
-    if (at + logHeaderBytes > blockEnd) {
+  let unfinishedRecord: Buffer[] = [];
+  let at = 0;
+  while (at + fragmentHeaderBytes <= file.length) {
+    const blockEnd = (Math.floor(at / logBlockBytes) + 1) * logBlockBytes;
+    if (at + fragmentHeaderBytes > blockEnd) {
+      // The rest of the block is padding, because no header fits into it.
       at = blockEnd;
       continue;
     }
-    if (isZero(file, at, at + logHeaderBytes) && fragments === undefined) {
-      // LevelDB would skip zeros anywhere, and with them the records that a failing disk has lost.
-      if (!isZero(file, at, file.length)) throw refuse(`has zeros in place of a record at byte ${at}`);
-      break;
+    const expectsNewRecord = unfinishedRecord.length === 0;
+    if (expectsNewRecord && isZero(file, at, at + fragmentHeaderBytes)) {
+      if (isZero(file, at, file.length)) break;
+      // Zeros before other data are records that a failing disk has lost. LevelDB would skip them silently.
+      throw refuse(`has zeros in place of a record at byte ${at}`);
     }
-    const end = at + logHeaderBytes + file.readUInt16LE(at + 4);
-    if (end > blockEnd && blockEnd <= file.length)
-      throw refuse(`has a record with an invalid length at byte ${at}`);
-    if (end > file.length) break;
-    if (file.readUInt32LE(at) !== maskedCrc32c(file, at + 6, end)) {
-      throw refuse(`has a record with a wrong checksum at byte ${at}`);
+    const fragment = readFragment(file, at, blockEnd, refuse);
+    if (fragment === undefined) break;
+    if (fragment.startsRecord !== expectsNewRecord) throw refuse(`has a misplaced record at byte ${at}`);
+    unfinishedRecord.push(fragment.data);
+    if (fragment.endsRecord) {
+      records.push(Buffer.concat(unfinishedRecord));
+      unfinishedRecord = [];
     }
-    const type = file[at + 6];
-    const begins = type === logRecordTypes.full || type === logRecordTypes.first;
-    const isInsideRecord = fragments !== undefined;
-    // A record must begin exactly when no other is unfinished.
-    if (begins === isInsideRecord) throw refuse(`has a misplaced record at byte ${at}`);
-    fragments ??= [];
-    fragments.push(file.subarray(at + logHeaderBytes, end));
-    if (type === logRecordTypes.full || type === logRecordTypes.last) {
-      records.push(Buffer.concat(fragments));
-      fragments = undefined;
-    }
-    at = end;
+    at += fragmentHeaderBytes + fragment.data.length;
   }
   return records;
 };
@@ -112,7 +135,7 @@ export const internalKeyBytes = 8;
 
 const userKey = (key: Buffer): Buffer => key.subarray(0, -internalKeyBytes);
 
-/** Applies one version edit to the set of live tables. */
+/** Applies one record of the manifest (a version edit) to the set of live tables. Fields about anything else are skipped. */
 const applyEdit = (record: Buffer, tables: Map<number, LiveTable>): void => {
   const edit = new VarintReader(record);
   while (!edit.done) {
@@ -143,7 +166,8 @@ const applyEdit = (record: Buffer, tables: Map<number, LiveTable>): void => {
         const number = edit.varint();
         const bytes = edit.varint();
         const first = userKey(edit.string());
-        tables.set(number, { level, number, bytes, first, last: userKey(edit.string()) });
+        const last = userKey(edit.string());
+        tables.set(number, { level, number, bytes, first, last });
         break;
       }
       default:
@@ -164,6 +188,7 @@ const tableMagic = Buffer.from('57fb808b247547db', 'hex');
 /** A compression type and a checksum. */
 export const blockTrailerBytes = 5;
 
+/** Where a block is in a table file. */
 export interface BlockHandle {
   readonly offset: number;
   readonly size: number;
@@ -184,8 +209,9 @@ const readHandle = (reader: VarintReader): BlockHandle => ({
 /** The values of an index or metaindex block, which are handles. */
 export const handlesIn = (file: Buffer, { offset, size }: BlockHandle): BlockHandle[] => {
   // A block ends with its restart offsets and their count, of four bytes each. They are not needed here.
-  const restarts = file.readUInt32LE(offset + size - 4);
-  const entries = new VarintReader(file, offset, offset + size - 4 - 4 * restarts);
+  const restartCountAt = offset + size - 4;
+  const entriesEnd = restartCountAt - 4 * file.readUInt32LE(restartCountAt);
+  const entries = new VarintReader(file, offset, entriesEnd);
   const handles: BlockHandle[] = [];
   while (!entries.done) {
     entries.varint(); // bytes shared with the key before
@@ -197,8 +223,8 @@ export const handlesIn = (file: Buffer, { offset, size }: BlockHandle): BlockHan
   return handles;
 };
 
-export const tableName = (number: number, names: ReadonlySet<string>): string => {
+export const tableName = (number: number, existingFiles: ReadonlySet<string>): string => {
   const digits = number.toString().padStart(6, '0');
   // Very old versions of LevelDB used .sst, and LevelDB still reads those files.
-  return names.has(`${digits}.sst`) ? `${digits}.sst` : `${digits}.ldb`;
+  return existingFiles.has(`${digits}.sst`) ? `${digits}.sst` : `${digits}.ldb`;
 };

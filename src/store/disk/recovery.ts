@@ -41,6 +41,11 @@ export interface Position {
 
 export const emptyLogPosition: Position = { index: asLogIndex(0), term: asTerm(0) };
 
+/** Generations start at 1. */
+const noGeneration = 0;
+
+type RawRecord = Row[1];
+
 export interface DiskContents {
   readonly identity: DiskIdentity;
   /** How often it was opened before. */
@@ -90,14 +95,8 @@ const checkNotOutdated = (where: string, { member }: StorageIdentity, why: strin
   );
 };
 
-/** Throws if LevelDB has silently lost batches. `stagedBatches`: the number that `staging` had when the current state was installed. */
-const checkNothingLost = (
-  engine: Engine,
-  writes: BatchChain,
-  staging: BatchChain,
-  stagedBatches: number,
-): void => {
-  const { where, syncedMark } = engine;
+/** Throws if LevelDB has silently lost batches of ordinary writes. */
+const checkNoWritesLost = ({ where, syncedMark }: Engine, writes: BatchChain): void => {
   if (syncedMark === undefined) {
     // The mark is written right after the first batch. So it can be missing only if there is no other batch.
     if (writes.number > 1) throw damaged(where, 'the file that counts its synced writes is missing');
@@ -107,6 +106,10 @@ const checkNothingLost = (
       `synced writes are missing: the last one found is number ${writes.number} of ${syncedMark}`,
     );
   }
+};
+
+/** Throws if LevelDB has silently lost batches of the installed snapshot. `stagedBatches` is the count recorded at its installation. */
+const checkNoSnapshotPartsLost = (where: string, staging: BatchChain, stagedBatches: number): void => {
   if (staging.number < stagedBatches) {
     throw damaged(
       where,
@@ -122,35 +125,41 @@ const lastingCopy = (record: Buffer): Buffer => {
   return copy;
 };
 
+/** `base` is the position just before the log's first entry. */
 const readLog = async (where: string, view: View, base: Position): Promise<Entry[]> => {
   const entries: Entry[] = [];
-  let { index, term }: Position = base;
   for await (const page of view.rows(logPrefix)) {
     for (const { key, record } of page) {
-      index = asLogIndex(index + 1);
+      const index = asLogIndex(base.index + entries.length + 1);
       if (logPrefix + key !== logKey(index)) {
         throw damaged(where, `log entry ${index} is missing: found the record "${logPrefix}${key}" instead`);
       }
       const entry = decodeEntry(where, index, lastingCopy(record));
-      if (entry.term < term) {
+      const previousTerm = entries.at(-1)?.term ?? base.term;
+      if (entry.term < previousTerm) {
         throw damaged(
           where,
-          `log entry ${index} has term ${entry.term}, but the previous entry has the later term ${term}`,
+          `log entry ${index} has term ${entry.term}, but the previous entry has the later term ${previousTerm}`,
         );
       }
-      ({ term } = entry);
       entries.push(entry);
     }
   }
   return entries;
 };
 
-const checkBounds = (
+/** The log must end at the index that the last synced batch has stored as its `note`. */
+const checkLogEnd = (where: string, last: number, writes: BatchChain): void => {
+  if (last !== writes.note) {
+    throw damaged(where, `the log ends at entry ${last}, but the last batch recorded ${writes.note}`);
+  }
+};
+
+const checkAppliedIsInLog = (
   where: string,
   base: Position,
   entries: readonly Entry[],
   applied: Position,
-  hardState: HardState | undefined,
 ): void => {
   const last = base.index + entries.length;
   if (applied.index < base.index || applied.index > last) {
@@ -166,6 +175,15 @@ const checkBounds = (
       `the state is at entry ${applied.index} of term ${applied.term}, but that entry has term ${expected} in the log`,
     );
   }
+};
+
+const checkHardStateMatchesLog = (
+  where: string,
+  base: Position,
+  entries: readonly Entry[],
+  hardState: HardState | undefined,
+): void => {
+  const last = base.index + entries.length;
   if (hardState === undefined) {
     if (last > 0)
       throw damaged(
@@ -186,7 +204,19 @@ const checkBounds = (
   }
 };
 
-const readPeers = (where: string, metaRecords: ReadonlyMap<string, Row[1]>): DiskContents['peerRecords'] => {
+/** The range that contains only the key of Raft's hard state, which is not among the meta records. */
+const hardStateRange = { from: keys.hardState, below: `${keys.hardState}\0` };
+
+const hardStateOf = (where: string, row: Row | undefined): HardState | undefined => {
+  if (row === undefined) return undefined;
+  const [, record] = row;
+  return decodeRecord(where, keys.hardState, record, decodeHardState);
+};
+
+const readPeers = (
+  where: string,
+  metaRecords: ReadonlyMap<string, RawRecord>,
+): DiskContents['peerRecords'] => {
   const records = new Map<string, Uint8Array>();
   for (const [key, record] of metaRecords) {
     if (key.startsWith(peerPrefix))
@@ -205,12 +235,12 @@ export const readDisk = async (
   expected: StorageIdentity,
 ): Promise<DiskContents | undefined> => {
   const { where } = engine;
-  const metaRecords = new Map<string, Row[1]>(await allRows(engine, metaRange));
-  const read = <Value>(key: string, decode: (content: Buffer) => Value): Value | undefined => {
+  const metaRecords = new Map<string, RawRecord>(await allRows(engine, metaRange));
+  const readMeta = <Value>(key: string, decode: (content: Buffer) => Value): Value | undefined => {
     const record = metaRecords.get(key);
     return record === undefined ? undefined : decodeRecord(where, key, record, decode);
   };
-  const identity = read(keys.identity, decodeIdentity);
+  const identity = readMeta(keys.identity, decodeIdentity);
   if (identity === undefined) {
     if (engine.syncedMark !== undefined || (await engine.lastKey(wholeRange)) !== undefined) {
       throw damaged(where, `the record "${keys.identity}" is missing, but other records exist`);
@@ -218,44 +248,39 @@ export const readDisk = async (
     return undefined;
   }
   checkIdentity(where, identity, expected);
-  // This record exists if the disk was found to be an old copy. It has the reason.
-  const outdated = read(keys.outdated, (content) => content.toString());
-  checkNotOutdated(where, identity, outdated);
+  // This record exists if the disk was found to be an old copy.
+  const outdatedReason = readMeta(keys.outdated, (content) => content.toString());
+  checkNotOutdated(where, identity, outdatedReason);
 
   const writes = await BatchChain.recover(engine, 'writes');
   const staging = await BatchChain.recover(engine, 'staging');
-  // Generations start at 1, so 0 marks a missing record.
-  const [generation, stagedBatches] = read(keys.generation, decodePair) ?? [0, 0];
+  const [generation, stagedBatches] = readMeta(keys.generation, decodePair) ?? [noGeneration, 0];
   // Only the first number of this pair, the start count, is used.
-  const starts = read(keys.starts, decodePair);
-  const lineage = read(keys.lineage, decodeNumbers) ?? [];
+  const starts = readMeta(keys.starts, decodePair)?.[0];
+  const lineage = readMeta(keys.lineage, decodeNumbers) ?? [];
   const peerRecords = readPeers(where, metaRecords);
-  checkNothingLost(engine, writes, staging, stagedBatches);
-  if (starts === undefined || generation === 0)
+  checkNoWritesLost(engine, writes);
+  checkNoSnapshotPartsLost(where, staging, stagedBatches);
+  if (starts === undefined || generation === noGeneration)
     throw damaged(where, 'its start count or generation number is missing');
 
-  const snapshot = read(keys.logBase, decodeSnapshotPoint);
-  const applied = read(keys.applied, decodePosition) ?? emptyLogPosition;
-  const entries = await readLog(where, view, snapshot ?? emptyLogPosition);
-  const last = (snapshot ?? emptyLogPosition).index + entries.length;
-  // Each synced batch notes the last log index.
-  if (last !== writes.note) {
-    throw damaged(where, `the log ends at entry ${last}, but the last batch recorded ${writes.note}`);
-  }
-  // This range contains exactly one key.
-  const [hardRow] = await allRows(engine, { from: keys.hardState, below: `${keys.hardState}\0` });
-  const hardState =
-    hardRow === undefined ? undefined : decodeRecord(where, keys.hardState, hardRow[1], decodeHardState);
-  checkBounds(where, snapshot ?? emptyLogPosition, entries, applied, hardState);
+  const snapshot = readMeta(keys.logBase, decodeSnapshotPoint);
+  const applied = readMeta(keys.applied, decodePosition) ?? emptyLogPosition;
+  const base = snapshot ?? emptyLogPosition;
+  const entries = await readLog(where, view, base);
+  checkLogEnd(where, base.index + entries.length, writes);
+  const [hardStateRow] = await allRows(engine, hardStateRange);
+  const hardState = hardStateOf(where, hardStateRow);
+  checkAppliedIsInLog(where, base, entries, applied);
+  checkHardStateMatchesLog(where, base, entries, hardState);
 
+  // A snapshot that was received but not installed leaves keys of a later generation, which sort last.
   const lastStateKey = await engine.lastKey(stateRange);
-  const generationHighest = Math.max(
-    generation,
-    lastStateKey === undefined ? 0 : (generationOf(lastStateKey) ?? 0),
-  );
+  const lastGeneration = lastStateKey === undefined ? undefined : generationOf(lastStateKey);
+  const generationHighest = Math.max(generation, lastGeneration ?? noGeneration);
   return {
     identity,
-    starts: starts[0],
+    starts,
     lineage,
     peerRecords,
     writes,

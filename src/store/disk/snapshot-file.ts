@@ -6,13 +6,14 @@
  *   parts    kind (1: more follow, 2: the last), number (4), length (4), CRC-32 of the records (4), CRC-32 of these
  *            13 bytes (4), records as in snapshot-parts.ts
  *   trailer  kind (3), records in all (8), SHA-256 of every byte before it (32)
+ *
+ * The whole file may be encrypted in the age format. The age header then has an extra `section`, with a readable copy of the metadata.
  */
 import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';
 import { open, rename, rm } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { crc32 } from 'node:zlib';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { damagedFile } from './damage.ts';
@@ -20,57 +21,39 @@ import type { Damage } from './damage.ts';
 import { decryptedInput, encryptedOutput, readAgeHeader, verifyEncrypted } from './encrypted-file.ts';
 import type { Input, Output } from './encrypted-file.ts';
 import { readSafeInteger, writeSafeInteger } from './sealed.ts';
+import {
+  decodeHeader,
+  decodePartHeader,
+  encodeHeader,
+  encodePartHeader,
+  headerStartBytes,
+  partHeaderBytes,
+  remainingHeaderBytes,
+  sectionKinds,
+} from './snapshot-file-headers.ts';
 import { checkedInfo } from './snapshot-info.ts';
 import type { GivenSnapshotInfo, SnapshotFileInfo, SnapshotFileSummary } from './snapshot-info.ts';
 import { PartChecker } from './snapshot-parts.ts';
 import { syncDirectory } from './sync-directory.ts';
 import type { SnapshotPart } from './types.ts';
 
-const magic = Buffer.from('futurestore snapshot\r\n\x1a\0', 'latin1');
-const fileVersion = 1;
-const headerStartBytes = magic.length + 8;
-const checksumBytes = 4;
-/** The header's JSON has a few hundred bytes. The limit keeps a damaged length from filling the memory. */
-const headerTextBytesMax = 64 * 1024;
-const partHeaderBytes = 17;
 const digestBytes = 32;
-const trailerBytes = 1 + 8 + digestBytes;
-const kinds = { part: 1, lastPart: 2, trailer: 3 } as const;
+/** The trailer up to its digest: the kind and the number of records. */
+const trailerStartBytes = 1 + 8;
 /** Only the owner may read the file, because it has all values, also the sensitive ones. */
 const fileMode = 0o600;
 
-const encodeHeader = (info: SnapshotFileInfo): Buffer => {
-  const text = Buffer.from(JSON.stringify(info));
-  const header = Buffer.alloc(headerStartBytes + text.length + checksumBytes);
-  header.set(magic);
-  header.writeUInt32BE(fileVersion, magic.length);
-  header.writeUInt32BE(text.length, magic.length + 4);
-  header.set(text, headerStartBytes);
-  header.writeUInt32BE(crc32(header.subarray(0, -checksumBytes)), header.length - checksumBytes);
-  return header;
+const unusable = (path: string, action: 'made' | 'read' | 'decrypted', cause: unknown): FuturestoreError => {
+  const message = `The snapshot file ${path} cannot be ${action}: ${errorMessage(cause)}`;
+  return new FuturestoreError('CONFIGURATION_INVALID', message, { cause });
 };
 
-/** The offsets follow the layout at the top of this file. */
-const encodePartHeader = ({ number, records, checksum, last }: SnapshotPart): Buffer => {
-  const header = Buffer.alloc(partHeaderBytes);
-  header[0] = last ? kinds.lastPart : kinds.part;
-  header.writeUInt32BE(number, 1);
-  header.writeUInt32BE(records.length, 5);
-  header.writeUInt32BE(checksum, 9);
-  header.writeUInt32BE(crc32(header.subarray(0, -checksumBytes)), partHeaderBytes - checksumBytes);
-  return header;
-};
-
-const unusable = (path: string, what: string, cause: unknown): FuturestoreError => {
-  const why = errorMessage(cause);
-  return new FuturestoreError(
-    'CONFIGURATION_INVALID',
-    `The snapshot file ${path} cannot be ${what}: ${why}`,
-    {
-      cause,
-    },
+const damagedInTransit: Damage = (what, cause) =>
+  new FuturestoreError(
+    'DATA_DAMAGED',
+    `The received snapshot is damaged: ${what}. Save it again; if that also fails, use another server.`,
+    cause === undefined ? undefined : { cause },
   );
-};
 
 /** Writes all of `bytes`. The system may accept only a part at a time. */
 const writeAll = async (file: FileHandle, bytes: Uint8Array): Promise<void> => {
@@ -127,8 +110,8 @@ export class SnapshotFileWriter {
   }
 
   /**
-   * Throws CONFIGURATION_INVALID if the file cannot be made here, a RangeError for an info that no snapshot has, such as
-   * index 0 (nothing was ever written in that cluster). With public keys the file is encrypted.
+   * With `publicKeys`, the file is encrypted. Throws CONFIGURATION_INVALID if the file cannot be created, and a RangeError if `info` is
+   * invalid, for example with index 0 (nothing was ever written in that cluster).
    */
   static async create(
     path: string,
@@ -154,6 +137,7 @@ export class SnapshotFileWriter {
       return writer;
     } catch (error) {
       await writer?.discard();
+      // Clean up even if there is no writer yet. Repeating these steps after `discard` is harmless.
       await file.close();
       await rm(temporary, { force: true });
       throw error;
@@ -173,8 +157,8 @@ export class SnapshotFileWriter {
     assert(this.#open, 'a snapshot file was finished after it was closed');
     if (!this.#checker.complete) throw damagedInTransit('the last part of the snapshot was not received');
     const records = this.#checker.recordsTotal;
-    const trailer = Buffer.alloc(trailerBytes - digestBytes);
-    trailer[0] = kinds.trailer;
+    const trailer = Buffer.alloc(trailerStartBytes);
+    trailer[0] = sectionKinds.trailer;
     writeSafeInteger(trailer, records, 1);
     await this.#write(trailer);
     await this.#write(this.#digest.copy().digest());
@@ -204,23 +188,14 @@ export class SnapshotFileWriter {
   }
 }
 
-const damagedInTransit: Damage = (what, cause) =>
-  new FuturestoreError(
-    'DATA_DAMAGED',
-    `The received snapshot is damaged: ${what}. Save it again; if that also fails, use another server.`,
-    cause === undefined ? undefined : { cause },
-  );
+/** The unencrypted content of a snapshot file. */
+interface Content {
+  readonly input: Input;
+  readonly size: number;
+}
 
-const wrongMagicReason = (start: Buffer): string => {
-  const begins = (hex: string): boolean => start.toString('hex').startsWith(hex);
-  // The magic numbers of gzip, zstd and xz.
-  if (begins('1f8b') || begins('28b52ffd') || begins('fd377a58'))
-    return 'it is compressed, so unpack it first (gunzip, unzstd or unxz)';
-  // The magic has both kinds of line ends, which a program that copies texts changes.
-  if (start.toString('latin1').startsWith('futurestore snapshot'))
-    return 'its line endings were changed, probably by a text-mode transfer: copy it in binary mode';
-  return 'it is not a Futurestore snapshot';
-};
+/** The file as it is on disk. If it is encrypted, it is larger than its content. */
+type StoredFile = Pick<SnapshotFileSummary, 'bytes' | 'encryptedFor'>;
 
 /**
  * Reads a snapshot file part by part and checks every byte. The last part is returned only if the whole file is as it
@@ -228,79 +203,64 @@ const wrongMagicReason = (start: Buffer): string => {
  */
 export class SnapshotFileReader {
   readonly info: SnapshotFileInfo;
-  readonly #input: Input;
+  readonly #content: Content;
+  readonly #storedFile: StoredFile;
   readonly #damage: Damage;
-  /** The size of the plain content. An encrypted file is larger. */
-  readonly #size: number;
-  readonly #file: Pick<SnapshotFileSummary, 'bytes' | 'encryptedFor'>;
   readonly #checker: PartChecker;
   readonly #digest = createHash('sha256');
-  #at = 0;
+  #at: number;
 
   private constructor(
-    input: Input,
+    content: Content,
     damage: Damage,
     header: Buffer,
     info: SnapshotFileInfo,
-    size: number,
-    file: Pick<SnapshotFileSummary, 'bytes' | 'encryptedFor'>,
+    storedFile: StoredFile,
   ) {
     this.info = info;
-    this.#file = file;
-    this.#input = input;
+    this.#content = content;
+    this.#storedFile = storedFile;
     this.#damage = damage;
-    this.#size = size;
     this.#checker = new PartChecker(damage, info.index);
     this.#digest.update(header);
     this.#at = header.length;
   }
 
   /**
-   * Throws CONFIGURATION_INVALID if there is no such file to read, DATA_FOREIGN if a later version wrote it,
-   * DATA_DAMAGED. An encrypted file needs a secret key, and a plain one is refused with it.
+   * `secretKeys` is required for an encrypted file, and refused for a plain one. Throws CONFIGURATION_INVALID if the file cannot be read,
+   * DATA_FOREIGN if a later version wrote it, and DATA_DAMAGED if its header is damaged.
    */
   static async open(path: string, secretKeys?: readonly string[]): Promise<SnapshotFileReader> {
     const damage: Damage = (what, cause) => damagedFile(path, what, cause);
     const file = await openToRead(path);
-    let input: Input = file;
+    let content: Content | undefined;
     try {
       const { size: bytes } = await file.stat();
-      let size = bytes;
-      const encrypted = await readAgeHeader(file, path);
-      if (encrypted !== undefined && secretKeys === undefined)
-        throw unusable(path, 'read', 'it is encrypted: pass its secret key file with --key');
-      if (encrypted === undefined && secretKeys !== undefined)
-        throw unusable(
-          path,
-          'decrypted',
-          'it is not encrypted. If it should be, find out who wrote it; otherwise omit --key',
-        );
-      if (encrypted !== undefined && secretKeys !== undefined)
-        ({ input, size } = await decryptedInput(file, path, encrypted, secretKeys));
-      const start = await readAt(input, 0, headerStartBytes, size, damage);
-      if (!start.subarray(0, magic.length).equals(magic)) throw damage(wrongMagicReason(start));
-      const textBytes = start.readUInt32BE(magic.length + 4);
-      if (textBytes > headerTextBytesMax) throw damage(`its header has a length of ${textBytes} bytes`);
-      const text = await readAt(input, headerStartBytes, textBytes + checksumBytes, size, damage);
-      const header = Buffer.concat([start, text]);
-      if (crc32(header.subarray(0, -checksumBytes)) !== header.readUInt32BE(header.length - checksumBytes))
-        throw damage('its header has a wrong checksum');
-      const version = header.readUInt32BE(magic.length);
-      if (version !== fileVersion) {
-        throw new FuturestoreError(
-          'DATA_FOREIGN',
-          `The snapshot file ${path} has format version ${version}; this program reads ${fileVersion}. ` +
-            'Use the version of futurestore that wrote it.',
-        );
+      const encryption = await readAgeHeader(file, path);
+      if (encryption === undefined) {
+        if (secretKeys !== undefined)
+          throw unusable(
+            path,
+            'decrypted',
+            'it is not encrypted. If it should be, find out who wrote it; otherwise omit --key',
+          );
+        content = { input: file, size: bytes };
+      } else {
+        if (secretKeys === undefined)
+          throw unusable(path, 'read', 'it is encrypted: pass its secret key file with --key');
+        content = await decryptedInput(file, path, encryption, secretKeys);
       }
-      const info = infoFromText(header.subarray(headerStartBytes, -checksumBytes).toString(), damage);
-      const encryptedFor = encrypted?.section?.encryptedFor;
-      return new SnapshotFileReader(input, damage, header, info, size, {
-        bytes,
-        ...(encryptedFor && { encryptedFor }),
-      });
+
+      const start = await readAt(content, 0, headerStartBytes, damage);
+      const rest = await readAt(content, headerStartBytes, remainingHeaderBytes(start, damage), damage);
+      const header = Buffer.concat([start, rest]);
+      const info = decodeHeader(header, path, damage);
+
+      const encryptedFor = encryption?.section?.encryptedFor;
+      const storedFile = encryptedFor ? { bytes, encryptedFor } : { bytes };
+      return new SnapshotFileReader(content, damage, header, info, storedFile);
     } catch (error) {
-      await input.close();
+      await (content?.input ?? file).close();
       throw error;
     }
   }
@@ -308,12 +268,12 @@ export class SnapshotFileReader {
   /** The file's metadata and totals. Available after the last part has been read. */
   get summary(): SnapshotFileSummary {
     assert(this.#checker.complete, 'a snapshot file was summarised before it was read to its end');
-    return { ...this.info, records: this.#checker.recordsTotal, ...this.#file };
+    return { ...this.info, records: this.#checker.recordsTotal, ...this.#storedFile };
   }
 
   /** The share of the file that has been read, from 0 to 1. */
   get shareRead(): number {
-    return this.#at / this.#size;
+    return this.#at / this.#content.size;
   }
 
   /** The next part, or undefined after the last one. Throws DATA_DAMAGED, naming what and where. */
@@ -321,58 +281,39 @@ export class SnapshotFileReader {
     if (this.#checker.complete) return undefined;
     const at = this.#at;
     const header = await this.#read(partHeaderBytes);
-    if (crc32(header.subarray(0, -checksumBytes)) !== header.readUInt32BE(partHeaderBytes - checksumBytes))
-      throw this.#damage(`the part header at byte ${at} has a wrong checksum`);
-    const kind = header[0];
-    if (kind !== kinds.part && kind !== kinds.lastPart)
-      throw this.#damage(`expected a part at byte ${at}, but found a block of kind ${kind}`);
-    const records = await this.#read(header.readUInt32BE(5));
-    const last = kind === kinds.lastPart;
+    const { number, length, checksum, last } = decodePartHeader(header, at, this.#damage);
+    const records = await this.#read(length);
     const recordsTotal = last ? await this.#readTrailer() : 0;
-    const part = {
-      number: header.readUInt32BE(1),
-      records,
-      checksum: header.readUInt32BE(9),
-      last,
-      recordsTotal,
-    };
+    const part = { number, records, checksum, last, recordsTotal };
     this.#checker.check(part);
     return part;
   }
 
   async close(): Promise<void> {
-    await this.#input.close();
+    await this.#content.input.close();
   }
 
   /** Returns the number of records in the file. */
   async #readTrailer(): Promise<number> {
     const at = this.#at;
-    const start = await this.#read(trailerBytes - digestBytes);
+    const start = await this.#read(trailerStartBytes);
     const expected = this.#digest.copy().digest();
     const digest = await this.#read(digestBytes);
-    if (start[0] !== kinds.trailer)
+    if (start[0] !== sectionKinds.trailer)
       throw this.#damage(`expected the trailer at byte ${at}, but found a block of kind ${start[0]}`);
     if (!digest.equals(expected)) throw this.#damage('its overall checksum is wrong');
-    if (this.#at !== this.#size)
-      throw this.#damage(`it has ${this.#size - this.#at} trailing bytes after byte ${this.#at}`);
+    if (this.#at !== this.#content.size)
+      throw this.#damage(`it has ${this.#content.size - this.#at} trailing bytes after byte ${this.#at}`);
     return readSafeInteger(start, 1);
   }
 
   async #read(length: number): Promise<Buffer> {
-    const bytes = await readAt(this.#input, this.#at, length, this.#size, this.#damage);
+    const bytes = await readAt(this.#content, this.#at, length, this.#damage);
     this.#digest.update(bytes);
     this.#at += length;
     return bytes;
   }
 }
-
-const infoFromText = (text: string, damage: Damage): SnapshotFileInfo => {
-  try {
-    return checkedInfo(JSON.parse(text));
-  } catch (error) {
-    throw damage('its header is malformed', error);
-  }
-};
 
 const openToRead = async (path: string): Promise<FileHandle> => {
   try {
@@ -383,10 +324,9 @@ const openToRead = async (path: string): Promise<FileHandle> => {
 };
 
 const readAt = async (
-  input: Input,
+  { input, size }: Content,
   from: number,
   length: number,
-  size: number,
   damage: Damage,
 ): Promise<Buffer> => {
   if (from + length > size)
@@ -413,7 +353,7 @@ export const encryptedSnapshotInfo = async (path: string): Promise<SnapshotFileI
 };
 
 /**
- * Checks every byte of a snapshot file. An encrypted one is checked without its secret key, or with it, if it is given.
+ * Checks every byte of a snapshot file. An encrypted file is decrypted if `secretKeys` is given, and otherwise checked in encrypted form.
  *
  * Throws DATA_DAMAGED, naming what and where; CONFIGURATION_INVALID if there is no such file to read, DATA_FOREIGN if a
  * later version wrote it.

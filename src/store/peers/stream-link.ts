@@ -1,6 +1,6 @@
 /**
  * The link that carries stream packets to one peer, so that they never queue in front of Raft's messages. It is opened with the first
- * packet, and not reopened: its end means that packets may be lost.
+ * packet, and is never reopened: if the connection fails, packets may be missing, and `onLost` is called.
  */
 import type { RoutedPacket } from '../../protocol/index.ts';
 import type { LinkOptions, PeerTimes } from './options.ts';
@@ -24,7 +24,8 @@ export class StreamLink {
       this.#queuedFrames = undefined;
     };
     const events = { connected, disconnected: onLost, refused: onLost, ended: onLost };
-    // Claiming an incoming link turns off the detection of a peer's exit, which is left to the link for Raft's messages.
+    // `OutgoingLink` reports a peer's exit only if there is no incoming link from that peer. Always answering true turns the report off,
+    // because the link for Raft's messages already makes it.
     const hasIncomingLink = (): boolean => true;
     this.#link = new OutgoingLink(options, times, peer, events, hasIncomingLink, 'streams');
     this.#connectDeadline = setTimeout(onLost, times.helloMax);

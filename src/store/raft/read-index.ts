@@ -45,16 +45,16 @@ export const handleReadRequest = (core: Core, peer: MemberId, context: number): 
   acceptAsLeader(core, { kind: 'peer', peer, context });
 };
 
+/** `context` is the id of this follower's request. `index` is undefined if the leader has refused it. */
 export const handleReadResponse = (core: Core, context: number, index: LogIndex | undefined): void => {
   const reads = core.forwardedReads;
-  const at = reads.asked.findIndex((asked) => asked.context === context);
-  if (at === -1) return;
-  for (const asked of reads.asked.splice(at, 1)) {
-    reads.count -= asked.tokens.length;
-    for (const token of asked.tokens) {
-      if (index === undefined) core.outbox.drop('read', token, 'lost_leadership');
-      else core.outbox.confirmRead(token, index);
-    }
+  const request = reads.asked.find((candidate) => candidate.context === context);
+  if (request === undefined) return;
+  reads.asked.splice(reads.asked.indexOf(request), 1);
+  reads.count -= request.tokens.length;
+  for (const token of request.tokens) {
+    if (index === undefined) core.outbox.drop('read', token, 'lost_leadership');
+    else core.outbox.confirmRead(token, index);
   }
 };
 
@@ -111,12 +111,12 @@ export const flushReads = (core: Core): void => {
 export const tickForwardedReads = (core: Core): void => {
   const reads = core.forwardedReads;
   let overdue = 0;
-  for (const asked of reads.asked) {
-    asked.elapsedTicks += 1;
-    if (asked.elapsedTicks < core.settings.electionTicks) continue;
+  for (const request of reads.asked) {
+    request.elapsedTicks += 1;
+    if (request.elapsedTicks < core.settings.electionTicks) continue;
     overdue += 1;
-    reads.count -= asked.tokens.length;
-    for (const token of asked.tokens) core.outbox.drop('read', token, 'no_leader');
+    reads.count -= request.tokens.length;
+    for (const token of request.tokens) core.outbox.drop('read', token, 'no_leader');
   }
   // Requests are kept in the order in which they were sent, so the overdue ones come first.
   if (overdue > 0) reads.asked.splice(0, overdue);
@@ -125,7 +125,8 @@ export const tickForwardedReads = (core: Core): void => {
 export const dropForwardedReads = (core: Core, reason: DropReason): void => {
   const reads = core.forwardedReads;
   if (reads.count === 0) return;
-  for (const asked of reads.asked) for (const token of asked.tokens) core.outbox.drop('read', token, reason);
+  for (const request of reads.asked)
+    for (const token of request.tokens) core.outbox.drop('read', token, reason);
   for (const token of reads.waiting) core.outbox.drop('read', token, reason);
   reads.asked = [];
   reads.waiting = [];

@@ -51,6 +51,10 @@ export interface NodeOutput extends NodeLimit {
 export const needsFetch = ({ problem }: ArchivedOutput): boolean =>
   problem === 'pending' || problem === 'offline' || problem === 'denied';
 
+/** A UTF-8 character has up to three bytes of the form 10xxxxxx after its first byte. */
+const continuationBytesMax = 3;
+const isContinuationByte = (byte: number): boolean => (byte & 0xc0) === 0x80;
+
 /** Decodes the last bytes, from a whole character on. `offset` is the position of `bytes` in the output. */
 export const tailOf = (
   bytes: Buffer,
@@ -58,10 +62,27 @@ export const tailOf = (
   bytesMax: number,
 ): Pick<ArchivedOutput, 'text' | 'omittedBytes'> => {
   let start = Math.max(0, bytes.length - bytesMax);
-  // If the beginning is cut off, skip up to three UTF-8 continuation bytes (10xxxxxx).
-  const latestStart = offset + start > 0 ? start + 3 : 0;
-  while (start < latestStart && ((bytes[start] ?? 0) & 0xc0) === 0x80) start += 1;
+  const isBeginningCutOff = offset + start > 0;
+  if (isBeginningCutOff) {
+    const latestStart = start + continuationBytesMax;
+    while (start < latestStart && isContinuationByte(bytes[start] ?? 0)) start += 1;
+  }
   return { text: bytes.toString('utf8', start), omittedBytes: offset + start };
+};
+
+/**
+ * The size to which the longest outputs must be cut, or undefined if all fit. For example, with sizes 10, 80 and 90 and a limit of 100, the
+ * first output stays whole, and the others get 45 each.
+ */
+const sizeCap = (outputs: readonly ArchivedOutput[], bytesMax: number): number | undefined => {
+  const sizes = outputs.map(({ text }) => Buffer.byteLength(text)).sort((one, other) => one - other);
+  let bytesLeft = bytesMax;
+  for (const [index, size] of sizes.entries()) {
+    const equalShare = Math.floor(bytesLeft / (sizes.length - index));
+    if (size > equalShare) return equalShare;
+    bytesLeft -= size;
+  }
+  return undefined;
 };
 
 /** Shortens the longest outputs until all fit, so that one noisy step does not displace the others. */
@@ -69,19 +90,12 @@ export const truncateToLimit = (
   outputs: readonly ArchivedOutput[],
   bytesMax: number,
 ): readonly ArchivedOutput[] => {
-  const sizes = outputs.map(({ text }) => Buffer.byteLength(text)).sort((one, other) => one - other);
-  let left = bytesMax;
-  for (const [index, size] of sizes.entries()) {
-    const share = Math.floor(left / (sizes.length - index));
-    if (size > share)
-      return outputs.map((output) =>
-        Buffer.byteLength(output.text) <= share
-          ? output
-          : { ...output, ...tailOf(Buffer.from(output.text), output.omittedBytes, share), isLimited: true },
-      );
-    left -= size;
-  }
-  return outputs;
+  const cap = sizeCap(outputs, bytesMax);
+  if (cap === undefined) return outputs;
+  return outputs.map((output) => {
+    if (Buffer.byteLength(output.text) <= cap) return output;
+    return { ...output, ...tailOf(Buffer.from(output.text), output.omittedBytes, cap), isLimited: true };
+  });
 };
 
 /** Divides a run's limit among its nodes. The failed ones may use at least half of it, because people look at those. */
@@ -94,7 +108,10 @@ export const nodeLimits = (
     share < nodeBytes
       ? { bytesMax: Math.floor(share), setting: 'run_size' }
       : { bytesMax: nodeBytes, setting: 'node_size' };
-  // Each failed node gets an equal share of the whole, or its share of one half if that is more. The others divide the rest.
-  const failed = limitOf(runBytes / Math.min(nodeCount, 2 * failedCount));
-  return { failed, other: limitOf((runBytes - failed.bytesMax * failedCount) / (nodeCount - failedCount)) };
+  // If no node or every node has failed, one limit results from a division by zero, but then applies to no node.
+  const equalShare = runBytes / nodeCount;
+  const shareOfHalf = runBytes / 2 / failedCount;
+  const failed = limitOf(Math.max(equalShare, shareOfHalf));
+  const bytesForOthers = runBytes - failed.bytesMax * failedCount;
+  return { failed, other: limitOf(bytesForOthers / (nodeCount - failedCount)) };
 };

@@ -7,77 +7,114 @@ const width = 1080;
 const box = { width: 230, height: 36 };
 const rowHeight = 48;
 const headingHeight = 34;
-/** The left edges of columns 0 (producers), 1 (values) and 2 (consumers). */
-const columnLefts = [1, (width - box.width) / 2, width - box.width - 1] as const;
+/** How many characters fit into a box, for its label and note together. */
+const boxCharactersMax = 24;
 
 interface Box {
   readonly label: string;
   readonly note: string;
+  /** Only the boxes of values have a tone. They are drawn with round ends. */
   readonly tone?: StatusTone;
 }
 
+interface Column {
+  readonly heading: string;
+  readonly left: number;
+  /** By id, from top to bottom. */
+  readonly boxes: ReadonlyMap<string, Box>;
+}
+
+interface Point {
+  readonly x: number;
+  readonly y: number;
+}
+
 /** One box for each group of nodes. A group can appear with a different node count for each value, and its box shows the largest. */
-const groupBoxes = (groups: readonly NodeGroup[]): ReadonlyMap<string, Box> =>
-  new Map(
-    groups.map(({ name }) => {
-      const counts = groups.flatMap((other) => (other.name === name ? [other.count] : []));
-      const largestCount = Math.max(...counts);
-      return [name, { label: name, note: largestCount > 1 ? plural(largestCount, 'node') : '' }];
-    }),
+const groupBoxes = (groups: readonly NodeGroup[]): ReadonlyMap<string, Box> => {
+  const boxes = new Map<string, Box>();
+  for (const { name } of groups) {
+    const counts = groups.filter((group) => group.name === name).map(({ count }) => count);
+    const largestCount = Math.max(...counts);
+    boxes.set(name, { label: name, note: largestCount > 1 ? plural(largestCount, 'node') : '' });
+  }
+  return boxes;
+};
+
+const valueBoxes = (flows: readonly Flow[]): ReadonlyMap<string, Box> => {
+  const boxes = new Map<string, Box>();
+  for (const { id, value, tone, status } of flows)
+    boxes.set(id, { label: value, note: status === 'delivered' ? '' : status, tone });
+  return boxes;
+};
+
+/** Makes each producer's values adjacent, so that its lines cross no others. */
+const orderedByProducer = (flows: readonly Flow[]): readonly Flow[] => {
+  const producerNames = new Set(flows.map(({ from }) => from.name));
+  return [...producerNames].flatMap((name) => flows.filter(({ from }) => from.name === name));
+};
+
+/** An S-shaped line, whose width grows with the number of nodes. */
+const curve = (key: string, start: Point, end: Point, nodeCount: number, tone: StatusTone): JSX.Element => {
+  const middleX = (start.x + end.x) / 2;
+  return (
+    <path
+      key={key}
+      class={tone}
+      d={`M${start.x} ${start.y}C${middleX} ${start.y} ${middleX} ${end.y} ${end.x} ${end.y}`}
+      stroke-width={2 + Math.log2(Math.max(1, nodeCount))}
+    />
   );
+};
 
 const shortened = (text: string, length: number): string =>
   text.length > length ? `${text.slice(0, length - 1)}…` : text;
 
-export function FlowDiagram({ flows: ranked }: { readonly flows: readonly Flow[] }): JSX.Element {
-  const producers = groupBoxes(ranked.map(({ from }) => from));
-  // A producer's values are adjacent, so that its lines cross no others.
-  const flows = [...producers.keys()].flatMap((name) => ranked.filter(({ from }) => from.name === name));
-  const values = new Map(
-    flows.map(({ id, value, tone, status }): [string, Box] => [
-      id,
-      { label: value, note: status === 'delivered' ? '' : status, tone },
-    ]),
-  );
-  const columns = [producers, values, groupBoxes(flows.flatMap(({ to }) => to))] as const;
-  const height = rowHeight * Math.max(...columns.map(({ size }) => size));
-  const middleOf = (column: 0 | 1 | 2, id: string): number =>
-    headingHeight + (height * ([...columns[column].keys()].indexOf(id) + 0.5)) / columns[column].size;
-  /** A curve from a box in `column` to one in the next column. Its width grows with the number of nodes. */
-  const line = (column: 0 | 1, from: string, to: string, count: number, tone: StatusTone): JSX.Element => {
-    const next = column === 0 ? 1 : 2;
-    const [x1, y1, x2, y2] = [
-      columnLefts[column] + box.width,
-      middleOf(column, from),
-      columnLefts[next],
-      middleOf(next, to),
-    ];
-    const x = (x1 + x2) / 2;
-    return (
-      <path
-        key={`${from} ${to}`}
-        class={tone}
-        d={`M${x1} ${y1}C${x} ${y1} ${x} ${y2} ${x2} ${y2}`}
-        stroke-width={2 + Math.log2(Math.max(1, count))}
-      />
-    );
+export function FlowDiagram(props: { readonly flows: readonly Flow[] }): JSX.Element {
+  const flows = orderedByProducer(props.flows);
+  const producers: Column = {
+    heading: 'Producers',
+    left: 1,
+    boxes: groupBoxes(flows.map(({ from }) => from)),
   };
+  const values: Column = { heading: 'Values', left: (width - box.width) / 2, boxes: valueBoxes(flows) };
+  const consumers: Column = {
+    heading: 'Consumers',
+    left: width - box.width - 1,
+    boxes: groupBoxes(flows.flatMap(({ to }) => to)),
+  };
+  const columns = [producers, values, consumers];
+  const height = rowHeight * Math.max(...columns.map(({ boxes }) => boxes.size));
+
+  /** The vertical centre of a box. Each column spreads its boxes evenly over the whole height. */
+  const middleOf = ({ boxes }: Column, id: string): number => {
+    const row = [...boxes.keys()].indexOf(id);
+    return headingHeight + (height * (row + 0.5)) / boxes.size;
+  };
+  const leftEdge = (column: Column, id: string): Point => ({ x: column.left, y: middleOf(column, id) });
+  const rightEdge = (column: Column, id: string): Point => ({
+    x: column.left + box.width,
+    y: middleOf(column, id),
+  });
+  const producerLine = ({ id, from, tone }: Flow): JSX.Element =>
+    curve(`${from.name} ${id}`, rightEdge(producers, from.name), leftEdge(values, id), from.count, tone);
+  const consumerLines = ({ id, to }: Flow): JSX.Element[] =>
+    to.map(({ name, count, tone }) =>
+      curve(`${id} ${name}`, rightEdge(values, id), leftEdge(consumers, name), count, tone),
+    );
+
   return (
     <svg class="flow" viewBox={`0 0 ${width} ${headingHeight + height}`} aria-hidden="true">
-      {flows.flatMap(({ id, from, to, tone }) => [
-        line(0, from.name, id, from.count, tone),
-        ...to.map((group) => line(1, id, group.name, group.count, group.tone)),
-      ])}
-      {([0, 1, 2] as const).map((column) => (
-        <g key={column} transform={`translate(${columnLefts[column]})`}>
+      {flows.flatMap((flow) => [producerLine(flow), ...consumerLines(flow)])}
+      {columns.map((column) => (
+        <g key={column.heading} transform={`translate(${column.left})`}>
           <text class="aside" y="16">
-            {['Producers', 'Values', 'Consumers'][column]}
+            {column.heading}
           </text>
-          {[...columns[column]].map(([id, { label, note, tone }]) => (
+          {[...column.boxes].map(([id, { label, note, tone }]) => (
             <g key={id} class={tone} transform={`translate(0 ${middleOf(column, id)})`}>
               <title>{label}</title>
               <rect y={-box.height / 2} {...box} rx={tone === undefined ? 7 : box.height / 2} />
-              <text x="14">{shortened(label, 24 - note.length)}</text>
+              <text x="14">{shortened(label, boxCharactersMax - note.length)}</text>
               <text class="aside" x={box.width - 14} text-anchor="end">
                 {note}
               </text>

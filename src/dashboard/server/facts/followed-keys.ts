@@ -20,15 +20,15 @@ export interface FollowedKeysOptions<Fact> {
   readonly signal: AbortSignal;
 }
 
-/** A denied subscription is retried, because policies can change. */
+/** A subscription that has ended is retried after this time. So is a denied one, because policies can change. */
 const retryAfterMs = 30_000;
 
 export class FollowedKeys<Fact> {
   readonly #options: FollowedKeysOptions<Fact>;
   readonly #keys = new Set<string>();
   #pattern: string | undefined;
-  #isLimited = false;
-  /** True once the subscription has caught up, or if all patterns are denied. */
+  #isPreferredPatternDenied = false;
+  /** Whether there is nothing left to load: the subscription has caught up, or all patterns are denied. */
   isComplete = false;
 
   constructor(options: FollowedKeysOptions<Fact>) {
@@ -41,9 +41,9 @@ export class FollowedKeys<Fact> {
     return this.#pattern;
   }
 
-  /** Whether the first pattern is denied. */
+  /** Whether the preferred pattern is denied. */
   get isLimited(): boolean {
-    return this.#isLimited;
+    return this.#isPreferredPatternDenied;
   }
 
   async #follow(): Promise<void> {
@@ -51,45 +51,57 @@ export class FollowedKeys<Fact> {
     while (!signal.aborted) {
       for (const pattern of patterns) {
         this.#pattern = pattern;
-        const error = await this.#subscribe(pattern);
-        if (error?.code !== 'PERMISSION_DENIED') break;
+        const ending = await this.#subscribeUntilEnd(pattern);
+        // Only a denial is a reason to try the next pattern.
+        if (ending !== 'denied') break;
         this.#pattern = undefined;
-        this.#isLimited = true;
+        this.#isPreferredPatternDenied = true;
       }
-      // Drop the data if access is denied. After other errors, keep the last known state.
-      this.isComplete = this.#pattern === undefined;
-      if (this.isComplete) this.removeStoredData();
+      const areAllDenied = this.#pattern === undefined;
+      this.isComplete = areAllDenied;
+      // After errors other than a denial, the last known data is kept.
+      if (areAllDenied) this.removeStoredData();
       this.#options.changed();
       await pause(retryAfterMs, signal);
     }
   }
 
-  /** Resolves when the subscription ends, with its error if there is one. */
-  async #subscribe(pattern: string): Promise<FuturestoreError | undefined> {
+  async #subscribeUntilEnd(pattern: string): Promise<'denied' | 'ended'> {
     const { client, patterns, signal, changed } = this.#options;
-    let isFirst = true;
+    let isFirstEvent = true;
     try {
       for await (const event of client.subscribe([pattern], { signal })) {
-        if (isFirst || event.kind === 'reset') {
-          this.isComplete = false;
-          this.removeStoredData();
+        // The first event shows that the pattern is allowed. Only now is the previous subscription's data replaced.
+        if (isFirstEvent) {
+          isFirstEvent = false;
+          this.#startOver();
+          this.#isPreferredPatternDenied = pattern !== patterns[0];
         }
-        isFirst = false;
-        this.#isLimited = pattern !== patterns[0];
-        if (event.kind === 'caught_up') this.isComplete = true;
-        else if (event.kind !== 'reset')
-          this.#put(event.key, event.kind === 'future' ? event.future : undefined);
+        this.#apply(event);
         changed();
       }
     } catch (error) {
-      return error instanceof FuturestoreError ? error : undefined;
+      if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED') return 'denied';
     }
-    return undefined;
+    return 'ended';
+  }
+
+  #apply(event: SubscriptionEvent): void {
+    if (event.kind === 'reset') this.#startOver();
+    else if (event.kind === 'caught_up') this.isComplete = true;
+    else if (event.kind === 'future') this.#put(event.key, event.future);
+    else this.#put(event.key, undefined);
+  }
+
+  #startOver(): void {
+    this.isComplete = false;
+    this.removeStoredData();
   }
 
   #put(key: string, future: Future | undefined): void {
     const { read, put } = this.#options;
-    const fact = future === undefined ? undefined : read(future.sensitive ? withoutValue(future) : future);
+    const safeFuture = future?.sensitive === true ? withoutValue(future) : future;
+    const fact = safeFuture === undefined ? undefined : read(safeFuture);
     if (fact === undefined) this.#keys.delete(key);
     else this.#keys.add(key);
     put(key, fact);

@@ -37,22 +37,33 @@ export const parametersOf = ({ publication }: PlanRun): readonly RunParameter[] 
     text: typeof value === 'string' ? value : jsonText(value),
   }));
 
-/** Matches the prefix of a skipped row's reason, such as 'step db failed: ' or 'web1 failed in step db: '. That failure's cause follows. */
-const earlierFailure = /^(step \S+ [^:]+|\S+ [a-z ]+ in step \S+): /;
-const exitStatus = /^(exited with code \d+): (.*)$/s;
+/** Such as 'step db failed'. */
+const stepFailure = /step \S+ [^:]+/;
+/** Such as 'web1 failed in step db'. */
+const nodeFailure = /\S+ [a-z ]+ in step \S+/;
+/** The reason for skipped work names the earlier failure, and after a colon that failure's cause. */
+const skipReason = new RegExp(`^(?<failure>${stepFailure.source}|${nodeFailure.source}): `);
+
+/** Splits a reason such as 'exited with code 1: disk full'. For any other reason, `exitText` is empty. */
+const splitExitText = (reason: string): { readonly exitText: string; readonly message: string } => {
+  const parts = /^(?<exitText>exited with code \d+): (?<message>.*)$/s.exec(reason)?.groups;
+  return { exitText: parts?.['exitText'] ?? '', message: parts?.['message'] ?? reason };
+};
+
+/** Whether the run's cause is 'MESSAGE', '…: MESSAGE', 'step db MESSAGE' or 'step db was MESSAGE'. */
+const quotesMessage = (cause: string, message: string): boolean =>
+  cause === message || cause.endsWith(`: ${message}`) || cause.replace(/^step \S+ (was )?/, '') === message;
 
 /** Removes from a step's or node's reason what the page already shows: the run's `cause`, or that of an earlier step. */
 export const withoutRepeatedCause = <Row extends { readonly status: string; readonly reason: string }>(
   row: Row,
   cause: string,
 ): Row => {
-  const { status, reason } = row;
-  // For skipped work, keep which step failed, and drop why.
-  const [, failurePrefix] = (status === 'skipped' && earlierFailure.exec(reason)) || [];
-  if (failurePrefix !== undefined) return { ...row, reason: failurePrefix };
-  // If the run's cause already quotes the message, keep only 'exited with code N', or nothing.
-  const [, exitText = '', message = reason] = exitStatus.exec(reason) ?? [];
-  const isInRunCause =
-    cause === message || cause.endsWith(`: ${message}`) || cause.replace(/^step \S+ (was )?/, '') === message;
-  return isInRunCause ? { ...row, reason: exitText } : row;
+  if (row.status === 'skipped') {
+    // Keep which step failed, and drop why.
+    const failure = skipReason.exec(row.reason)?.groups?.['failure'];
+    if (failure !== undefined) return { ...row, reason: failure };
+  }
+  const { exitText, message } = splitExitText(row.reason);
+  return quotesMessage(cause, message) ? { ...row, reason: exitText } : row;
 };

@@ -23,6 +23,9 @@ export interface Drawing {
   readonly arcs: readonly DrawnArc[];
 }
 
+/** A Petri net's places are drawn as circles, and its transitions as squares. */
+type Shape = 'circle' | 'square';
+
 type ArcEnds = Omit<DrawnArc, 'points'>;
 
 /** Two opposite arcs of the same weight are drawn as one. */
@@ -52,14 +55,17 @@ const ownPositions = (net: Net): Map<string, Position> | undefined => {
   return distinctPoints.size === nodes.length ? positions : undefined;
 };
 
-/** Room for the name under a node. */
-const widthOf = (name: string): number => Math.max(nodeSize, Math.min(name.length, 24) * 6.5);
+/** Each node is laid out as a box that also has space for the label under it. */
+const label = { charactersMax: 24, characterWidth: 6.5, height: 18 };
+
+const boxWidth = (name: string): number =>
+  Math.max(nodeSize, Math.min(name.length, label.charactersMax) * label.characterWidth);
 
 const inLayers = (net: Net, arcs: readonly ArcEnds[], places: ReadonlySet<string>): Drawing => {
   const graph = new graphlib.Graph({ multigraph: true });
   graph.setGraph({ rankdir: 'LR', nodesep: 32, ranksep: 36 });
   for (const { id, name } of [...net.places, ...net.transitions])
-    graph.setNode(id, { width: widthOf(name), height: nodeSize + 18 });
+    graph.setNode(id, { width: boxWidth(name), height: nodeSize + label.height });
   for (const [index, { source, target }] of arcs.entries()) graph.setEdge(source, target, {}, String(index));
   layout(graph);
   const positions = new Map<string, Position>();
@@ -71,20 +77,22 @@ const inLayers = (net: Net, arcs: readonly ArcEnds[], places: ReadonlySet<string
     positions,
     arcs: arcs.map((arc, index) => {
       const edge = graph.edge(arc.source, arc.target, String(index)) as { readonly points: Position[] };
-      // The first and the last point are on the borders of the boxes, which have room for the names, too.
+      // Drop dagre's end points: they touch the boxes, which are larger than the drawn nodes.
       const bends = edge.points.slice(1, -1).map(({ x, y }) => ({ x, y }));
       return { ...arc, points: pointsOfArc(positions, arc, bends, places) };
     }),
   };
 };
 
-/** Where a line from outside meets the node's border, so that the arrow's head is seen. */
-const border = (middle: Position, from: Position, isCircle: boolean): Position => {
-  const dx = from.x - middle.x;
-  const dy = from.y - middle.y;
-  const length = isCircle ? Math.hypot(dx, dy) : Math.max(Math.abs(dx), Math.abs(dy));
-  const share = length === 0 ? 0 : (nodeSize / 2 + 1) / length;
-  return { x: middle.x + dx * share, y: middle.y + dy * share };
+/** The point just outside a node's border, on the line from its centre towards another point. */
+const borderPoint = (centre: Position, towards: Position, shape: Shape): Position => {
+  const dx = towards.x - centre.x;
+  const dy = towards.y - centre.y;
+  // The radius (for a square, half the side) at which the shape would touch the other point.
+  const radiusToPoint = shape === 'circle' ? Math.hypot(dx, dy) : Math.max(Math.abs(dx), Math.abs(dy));
+  const borderRadius = nodeSize / 2 + 1;
+  const scale = radiusToPoint === 0 ? 0 : borderRadius / radiusToPoint;
+  return { x: centre.x + dx * scale, y: centre.y + dy * scale };
 };
 
 const pointsOfArc = (
@@ -93,12 +101,14 @@ const pointsOfArc = (
   bends: readonly Position[],
   places: ReadonlySet<string>,
 ): readonly Position[] => {
-  const nowhere = { x: 0, y: 0 };
-  const [first, last] = [positions.get(source) ?? nowhere, positions.get(target) ?? nowhere];
+  const shapeOf = (id: string): Shape => (places.has(id) ? 'circle' : 'square');
+  const origin = { x: 0, y: 0 };
+  const sourceCentre = positions.get(source) ?? origin;
+  const targetCentre = positions.get(target) ?? origin;
   return [
-    border(first, bends[0] ?? last, places.has(source)),
+    borderPoint(sourceCentre, bends[0] ?? targetCentre, shapeOf(source)),
     ...bends,
-    border(last, bends.at(-1) ?? first, places.has(target)),
+    borderPoint(targetCentre, bends.at(-1) ?? sourceCentre, shapeOf(target)),
   ];
 };
 

@@ -12,33 +12,33 @@ import type { CatalogValues } from './catalog-values.ts';
 /** By step and node, as far as it is known: what the work waits for and publishes. */
 export type KnownValues = ReadonlyMap<string, ReadonlyMap<string, CatalogValues>>;
 
-/** Removes the keys that already have a value from all waits. */
-export const withExistingValues = (known: KnownValues, existing: ReadonlySet<string>): KnownValues => {
-  const remainingWait = (wait: Wait): Wait => {
-    // Patterns stay unchanged. So do waits for a minimum generation, which an existing value may not satisfy.
-    if (wait.kind !== 'sets' || wait.leastGeneration !== undefined) return wait;
-    const sets = wait.sets
-      .map((set) => set.filter((key) => !existing.has(key)))
-      .filter((set) => set.length > 0);
-    const atLeast = (wait.atLeast ?? 1) - (wait.sets.length - sets.length);
-    return atLeast > 0 ? { ...wait, sets, atLeast } : { ...wait, sets: [] };
-  };
-  const remainingValues = ({ waits, ...rest }: CatalogValues): CatalogValues => ({
-    ...rest,
-    // Satisfied waits stay in the list, because `owes` refers to waits by index.
-    waits: waits.map(remainingWait),
-  });
-  return new Map(
-    [...known].map(([step, byNode]) => [
-      step,
-      new Map([...byNode].map(([node, values]) => [node, remainingValues(values)])),
-    ]),
-  );
+/** What a wait still needs, given the keys that already have a value. A satisfied wait has no sets left. */
+const remainingWait = (wait: Wait, existing: ReadonlySet<string>): Wait => {
+  // Patterns stay unchanged. So do waits for a minimum generation, which an existing value may not satisfy.
+  if (wait.kind !== 'sets' || wait.leastGeneration !== undefined) return wait;
+  const incompleteSets = wait.sets
+    .map((set) => set.filter((key) => !existing.has(key)))
+    .filter((set) => set.length > 0);
+  const completeCount = wait.sets.length - incompleteSets.length;
+  const stillNeeded = (wait.atLeast ?? 1) - completeCount;
+  return stillNeeded > 0 ? { ...wait, sets: incompleteSets, atLeast: stillNeeded } : { ...wait, sets: [] };
 };
 
-/** The keys that the plan publishes and that count for a wait. Waits for the same keys share one supply. */
+/** Removes the keys that already have a value from all waits. Satisfied waits stay listed, because `owes` refers to waits by index. */
+export const withExistingValues = (valuesByStep: KnownValues, existing: ReadonlySet<string>): KnownValues => {
+  const remainingByStep = new Map<string, ReadonlyMap<string, CatalogValues>>();
+  for (const [step, valuesByNode] of valuesByStep) {
+    const remainingByNode = new Map<string, CatalogValues>();
+    for (const [node, { waits, ...rest }] of valuesByNode)
+      remainingByNode.set(node, { ...rest, waits: waits.map((wait) => remainingWait(wait, existing)) });
+    remainingByStep.set(step, remainingByNode);
+  }
+  return remainingByStep;
+};
+
+/** The keys that the plan publishes and that can satisfy a wait. Waits for the same keys share one supply. */
 export interface Supply {
-  /** A key, several ones, or a pattern. */
+  /** What is awaited: a key, several keys separated by spaces, or a pattern. */
   readonly name: string;
   readonly keys: ReadonlySet<string>;
 }
@@ -66,82 +66,107 @@ export interface TargetValues {
 
 const noValues: TargetValues = { needs: [], publishes: [] };
 
-/** The raw form of a `SupplyNeed`, before its keys are replaced with a shared `Supply`. */
-interface Requirement {
-  readonly name: string;
-  readonly keys: readonly string[];
-  readonly atLeast: number;
-}
-
-const requirementsOf = (wait: Wait, keys: ReadonlySet<string>): readonly Requirement[] => {
-  const { atLeast = 1 } = wait;
-  if (wait.kind === 'pattern') {
-    const parsed = parsePattern(wait.pattern);
-    return [
-      {
-        name: wait.pattern,
-        keys: parsed.ok ? [...keys].filter((key) => matches(parsed.pattern, key)) : [],
-        atLeast,
-      },
-    ];
-  }
-  const isPublished = (key: string): boolean => keys.has(key);
-  // A single set needs all of its keys, so each is a requirement of its own. Several sets are alternatives.
-  if (wait.sets.length === 1)
-    return (wait.sets[0] ?? []).map((key) => ({ name: key, keys: [key].filter(isPublished), atLeast: 1 }));
-  const all = wait.sets.flat();
-  return [{ name: all.join(' '), keys: all.filter(isPublished), atLeast }];
-};
-
 export interface StepTarget {
   readonly step: string;
   readonly node: string;
 }
 
+interface TargetCatalog extends StepTarget {
+  readonly values: CatalogValues;
+}
+
+/** The catalogs that are known, in the order of the plan's steps and targets. */
+const catalogsOf = (plan: Plan, valuesByStep: KnownValues): readonly TargetCatalog[] => {
+  const catalogs: TargetCatalog[] = [];
+  for (const { name: step, targets } of plan.steps) {
+    for (const node of targets) {
+      const values = valuesByStep.get(step)?.get(node);
+      if (values !== undefined) catalogs.push({ step, node, values });
+    }
+  }
+  return catalogs;
+};
+
+/** Maps each key to the first target that publishes it. If there are several, `key-report.ts` reports the conflict. */
+const firstPublishers = (catalogs: readonly TargetCatalog[]): ReadonlyMap<string, StepTarget> => {
+  const publishers = new Map<string, StepTarget>();
+  for (const { step, node, values } of catalogs) {
+    for (const { key } of values.owes) if (!publishers.has(key)) publishers.set(key, { step, node });
+  }
+  return publishers;
+};
+
 /** Matches the waits of all targets with the keys that the plan publishes. Keys that no target waits for are dropped. */
 export class PlanValues {
   readonly #byTarget = new Map<string, TargetValues>();
-  readonly #publishers = new Map<string, StepTarget>();
+  readonly #publishers: ReadonlyMap<string, StepTarget>;
+  readonly #suppliesByName = new Map<string, Supply>();
   readonly supplies: readonly Supply[];
 
-  constructor(plan: Plan, known: KnownValues) {
-    const targets = plan.steps.flatMap(({ name, targets: nodes }) =>
-      nodes.flatMap((node) => {
-        const values = known.get(name)?.get(node);
-        return values === undefined ? [] : [{ step: name, node, values }];
-      }),
-    );
-    // If several targets publish a key, the first is used here. `key-report.ts` reports the conflict.
-    for (const { step, node, values } of targets)
-      for (const { key } of values.owes)
-        if (!this.#publishers.has(key)) this.#publishers.set(key, { step, node });
-    const keys = new Set(this.#publishers.keys());
-    const supplies = new Map<string, Supply>();
-    const needsOf = (wait: Wait): readonly SupplyNeed[] =>
-      requirementsOf(wait, keys).flatMap(({ name, keys: candidates, atLeast }) => {
-        // Keys that the plan does not publish must come from elsewhere, so they are not modelled.
-        if (candidates.length < atLeast) return [];
-        const supply = supplies.get(name) ?? { name, keys: new Set(candidates) };
-        supplies.set(name, supply);
-        return [{ supply, atLeast, wait }];
-      });
-    const needs = targets.map(({ values }) => values.waits.map(needsOf));
-    this.supplies = [...supplies.values()];
-    for (const [index, { step, node, values }] of targets.entries()) {
-      const needsByWait = needs[index] ?? [];
-      this.#byTarget.set(targetId(step, node), {
+  constructor(plan: Plan, valuesByStep: KnownValues) {
+    const catalogs = catalogsOf(plan, valuesByStep);
+    this.#publishers = firstPublishers(catalogs);
+
+    // The waits create the supplies, so all waits are registered before published keys are matched with supplies.
+    const catalogsWithNeeds = catalogs.map((catalog) => ({
+      catalog,
+      needsByWait: catalog.values.waits.map((wait) => this.#registerWait(wait)),
+    }));
+    this.supplies = [...this.#suppliesByName.values()];
+
+    for (const { catalog, needsByWait } of catalogsWithNeeds) {
+      this.#byTarget.set(targetId(catalog.step, catalog.node), {
         needs: needsByWait.flat(),
-        publishes: values.owes.flatMap(({ key, after }) => {
-          const containing = [...supplies.values()].filter((supply) => supply.keys.has(key));
-          const publisher = this.#publishers.get(key);
-          const isPublisher = publisher?.step === step && publisher.node === node;
-          if (!isPublisher || containing.length === 0) return [];
-          return [
-            { key, supplies: containing, after: after.flatMap((waitIndex) => needsByWait[waitIndex] ?? []) },
-          ];
-        }),
+        publishes: this.#publishedValues(catalog, needsByWait),
       });
     }
+  }
+
+  /** Translates a wait into needs, and creates their supplies if they are new. */
+  #registerWait(wait: Wait): readonly SupplyNeed[] {
+    const needs: SupplyNeed[] = [];
+    const addNeed = (name: string, awaitedKeys: readonly string[], atLeast: number): void => {
+      const publishedKeys = awaitedKeys.filter((key) => this.#publishers.has(key));
+      // If the plan publishes too few keys, they must come from elsewhere, so the need is not modelled.
+      if (publishedKeys.length < atLeast) return;
+      const supply = this.#suppliesByName.get(name) ?? { name, keys: new Set(publishedKeys) };
+      this.#suppliesByName.set(name, supply);
+      needs.push({ supply, atLeast, wait });
+    };
+
+    if (wait.kind === 'pattern') {
+      addNeed(wait.pattern, this.#publishedKeysMatching(wait.pattern), wait.atLeast ?? 1);
+    } else if (wait.sets.length === 1) {
+      // A single set needs every one of its keys.
+      for (const key of wait.sets.flat()) addNeed(key, [key], 1);
+    } else {
+      // Several sets are alternatives. As an approximation, any one of their keys counts as a complete set.
+      const keys = wait.sets.flat();
+      addNeed(keys.join(' '), keys, wait.atLeast ?? 1);
+    }
+    return needs;
+  }
+
+  #publishedKeysMatching(pattern: string): readonly string[] {
+    const parsed = parsePattern(pattern);
+    return parsed.ok ? [...this.#publishers.keys()].filter((key) => matches(parsed.pattern, key)) : [];
+  }
+
+  #publishedValues(
+    { step, node, values }: TargetCatalog,
+    needsByWait: readonly (readonly SupplyNeed[])[],
+  ): readonly PublishedValue[] {
+    const publishedValues: PublishedValue[] = [];
+    for (const { key, after: waitIndexes } of values.owes) {
+      const publisher = this.#publishers.get(key);
+      const isFirstPublisher = publisher?.step === step && publisher.node === node;
+      if (!isFirstPublisher) continue;
+      const supplies = this.supplies.filter((supply) => supply.keys.has(key));
+      if (supplies.length === 0) continue;
+      const after = waitIndexes.flatMap((index) => needsByWait[index] ?? []);
+      publishedValues.push({ key, supplies, after });
+    }
+    return publishedValues;
   }
 
   publisherOf(key: string): StepTarget | undefined {
@@ -154,17 +179,15 @@ export class PlanValues {
 
   /** The nodes that are in several steps and await a value in one. A node runs one order at a time, so that wait blocks the others. */
   nodesBlockedByWaits(plan: Plan): ReadonlySet<string> {
-    const steps = new Map<string, string[]>();
+    const stepsByNode = new Map<string, string[]>();
     for (const { name, targets } of plan.steps)
-      for (const node of targets) steps.set(node, [...(steps.get(node) ?? []), name]);
-    return new Set(
-      [...steps]
-        .filter(
-          ([node, names]) =>
-            names.length > 1 && names.some((name) => this.ofTarget(name, node).needs.length > 0),
-        )
-        .map(([node]) => node),
-    );
+      for (const node of targets) stepsByNode.set(node, [...(stepsByNode.get(node) ?? []), name]);
+    const blockedNodes = new Set<string>();
+    for (const [node, steps] of stepsByNode) {
+      const awaitsValue = steps.some((step) => this.ofTarget(step, node).needs.length > 0);
+      if (steps.length > 1 && awaitsValue) blockedNodes.add(node);
+    }
+    return blockedNodes;
   }
 }
 

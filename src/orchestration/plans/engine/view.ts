@@ -46,15 +46,12 @@ const liveStepView = ({ step, targets, hasStarted, outcome, reason, asks }: Step
   ),
 });
 
+/** What a target's orders show. `runs` has the ids of their Puppet runs. */
+type TargetProgress = Omit<TargetState, 'status'>;
+
 const targetView = (
   node: string,
-  {
-    attempt,
-    sinceMs,
-    runs,
-    last: lastResult,
-    turn,
-  }: Pick<TargetState, 'attempt' | 'sinceMs' | 'runs' | 'last' | 'turn'>,
+  { attempt, sinceMs, runs, last: lastResult, turn }: TargetProgress,
   status: TargetView['status'],
   reason: string | undefined,
 ): TargetView => ({
@@ -81,28 +78,30 @@ const finishedStepView = (
   state: StepState | undefined,
 ): StepView => {
   const outcomeIfUnfinished = outcomeOfUnfinished(result.outcome, result.cause);
-  const resultOfStep = stored ?? (state === undefined ? undefined : stepResult(state, outcomeIfUnfinished));
+  const resultOfStep = stored ?? (state && stepResult(state, outcomeIfUnfinished));
   const { outcome, cause } = resultOfStep ?? outcomeIfUnfinished;
-  const done = new Set(resultOfStep?.done);
-  const unchanged = new Set(resultOfStep?.unchanged);
-  const unsuccessfulTargets = new Map(Object.entries(resultOfStep?.leftOut ?? {}));
+  const successfulNodes = new Set(resultOfStep?.done);
+  const unchangedNodes = new Set(resultOfStep?.unchanged);
+  const failedOrSkipped = new Map(Object.entries(resultOfStep?.leftOut ?? {}));
+
+  const finishedTargetView = (node: string): TargetView => {
+    const progress: TargetProgress = state?.targets.get(node) ?? { attempt: 0, runs: [] };
+    if (successfulNodes.has(node)) {
+      const status = unchangedNodes.has(node) ? 'unchanged' : 'changed';
+      // The reason comes from the target's orders, so show it only if they agree with the step's result.
+      const reason = progress.outcome === status ? progress.reason : undefined;
+      return targetView(node, progress, status, reason);
+    }
+    const ownResult = failedOrSkipped.get(node);
+    if (ownResult !== undefined) return targetView(node, progress, ownResult.outcome, ownResult.cause);
+    // A target that the result does not list shares the step's outcome.
+    return targetView(node, progress, outcome, cause);
+  };
+
   return {
     name: step.name,
     status: outcome,
     ...(cause !== undefined && !isOk(outcome) && { reason: cause }),
-    targets: step.targets.map((node) => {
-      const target: Pick<TargetState, 'attempt' | 'runs' | 'outcome' | 'reason' | 'last'> =
-        state?.targets.get(node) ?? {
-          attempt: 0,
-          runs: [],
-        };
-      if (done.has(node)) {
-        const status = unchanged.has(node) ? 'unchanged' : 'changed';
-        // The reason comes from the target's orders, so show it only if they agree with the step's result.
-        return targetView(node, target, status, target.outcome === status ? target.reason : undefined);
-      }
-      const targetResult = unsuccessfulTargets.get(node) ?? { outcome, cause };
-      return targetView(node, target, targetResult.outcome, targetResult.cause);
-    }),
+    targets: step.targets.map(finishedTargetView),
   };
 };

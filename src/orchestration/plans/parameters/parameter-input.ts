@@ -1,7 +1,7 @@
 /** How a form asks for a parameter of a given type. The servers still check the value. */
 import { anyType, parseType } from '../language/types.ts';
 import type { ParameterValue } from './parameter-values.ts';
-import { domainOf, isNumber } from '../proof/domains.ts';
+import { domainOf, isNumber, type Domain } from '../proof/domains.ts';
 
 export interface ParameterInput {
   /** `lines`: a list of strings. `json`: any other list or map. */
@@ -13,19 +13,27 @@ export interface ParameterInput {
   readonly isOptional: boolean;
 }
 
+/** Whether a collection type is a flat list of strings, such as `Array[String]`. `kinds` has the kinds of its values at any depth. */
+const isListOfStrings = (type: string, { kinds, keys: mapKeys }: Domain): boolean => {
+  // `mapKeys` is undefined if the type allows maps with arbitrary keys.
+  const allowsMaps = mapKeys === undefined || mapKeys.length > 0;
+  if (allowsMaps || kinds.has('number') || kinds.has('boolean')) return false;
+  // With exactly one list type in the expression, lists are not nested.
+  const listTypes = type.match(/\b(?:Array|Tuple|TargetSpec)\b/gi) ?? [];
+  return listTypes.length === 1;
+};
+
+/** `type` is a Puppet type expression, such as `Optional[Integer]`. */
 export const parameterInput = (type: string): ParameterInput => {
   const parsed = parseType(type);
   const parameterType = parsed.ok ? parsed.type : anyType;
   const common = { what: parameterType.what, isOptional: parameterType.isOptional };
-  // What the type allows: all its values if they are few (`choices`), the `kinds` of values at any depth, and the `keys` of its maps.
+  // The domain describes the values that the type allows. If they are few, it lists them as `choices`.
   const domain = domainOf(type);
-  const { choices, kinds, keys } = domain;
+  const { choices, kinds } = domain;
   if (choices !== undefined)
     return { ...common, kind: 'choice', choices: choices.filter((one) => one !== null) };
   if (isNumber(domain)) return { ...common, kind: 'number' };
   if (!kinds.has('collection') || parameterType === anyType) return { ...common, kind: 'text' };
-  const hasOnlyStrings = keys?.length === 0 && !kinds.has('number') && !kinds.has('boolean');
-  // With exactly one list type in the expression, lists are not nested.
-  const isFlat = (type.match(/\b(?:Array|Tuple|TargetSpec)\b/gi) ?? []).length === 1;
-  return { ...common, kind: hasOnlyStrings && isFlat ? 'lines' : 'json' };
+  return { ...common, kind: isListOfStrings(type, domain) ? 'lines' : 'json' };
 };

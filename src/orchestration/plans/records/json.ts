@@ -1,4 +1,7 @@
-/** What all records of plans and orders share: their limits, and numbers that keep the form in which they were written. */
+/**
+ * Reads and writes the JSON records of plans and orders. The parser returns an object as a `Map`, and keeps two kinds of numbers as they
+ * were written: a `WholeFloat` such as 4.0, and a `LongNumber`, which JavaScript might round.
+ */
 import * as v from 'valibot';
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import { converted, dictionary, list, readRecord, wholeNumber } from '../../../protocol/schemas/index.ts';
@@ -34,21 +37,22 @@ const plainNumber = converted(v.unknown(), (json) => (json instanceof WholeFloat
 export const integerFromZero: Schema<number> = v.pipe(plainNumber, wholeNumber(0));
 export const integerFromOne: Schema<number> = v.pipe(plainNumber, wholeNumber(1));
 
-const scalar = v.custom<ParameterValue>(() => true);
+const acceptUnchanged = v.custom<ParameterValue>(() => true);
 
-/** Any JSON, as plain data. `longNumber` is the schema for a number that JavaScript might round. */
-const dataWith = (longNumber: Schema<ParameterValue>): Schema<ParameterValue> => {
-  const any: Schema<ParameterValue> = v.lazy((json) => {
-    if (json instanceof Map) return members;
-    if (Array.isArray(json)) return items;
-    return json instanceof LongNumber ? longNumber : scalar;
+/** Builds a recursive schema that converts any JSON to plain data. */
+const anyJsonSchema = (longNumberSchema: Schema<ParameterValue>): Schema<ParameterValue> => {
+  const valueSchema: Schema<ParameterValue> = v.lazy((json) => {
+    if (json instanceof Map) return objectSchema;
+    if (Array.isArray(json)) return arraySchema;
+    return json instanceof LongNumber ? longNumberSchema : acceptUnchanged;
   });
-  const [members, items] = [dictionary(any), list(any)];
-  return any;
+  const objectSchema = dictionary(valueSchema);
+  const arraySchema = list(valueSchema);
+  return valueSchema;
 };
 
 /** Any JSON, except numbers that JavaScript might round. */
-export const jsonData = dataWith(v.never('is a number that would be rounded: write it as a string'));
+export const jsonData = anyJsonSchema(v.never('is a number that would be rounded: write it as a string'));
 
-/** For tasks, which get all digits of a number. */
-export const exactJsonData = dataWith(scalar);
+/** Any JSON, including long numbers. It is for tasks, which receive all digits of a number. */
+export const exactJsonData = anyJsonSchema(acceptUnchanged);

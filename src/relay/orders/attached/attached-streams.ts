@@ -20,28 +20,30 @@ type Dependencies = Pick<OrderServices, 'records' | 'seen' | 'changed' | 'host' 
 const isFinishedOrCancelled = ({ records, seen }: Dependencies, order: string): boolean =>
   records.get(order)?.phase === 'done' || !seen.isWanted(order);
 
-/**
- * Waits for the order to start, and returns its directory. For an order that is not running, returns undefined only once the store has
- * the result, so that the caller reports that result instead of a stream error.
- */
+type OrderStatus = { readonly kind: 'running'; readonly directory: string } | { readonly kind: 'finished' };
+
+/** Undefined while the order has not started, or while its result is still on its way to the store. */
+const statusOf = (relay: Dependencies, order: string): OrderStatus | undefined => {
+  const record = relay.records.get(order);
+  if (record?.phase === 'begun') return { kind: 'running', directory: record.directory };
+  return isFinishedOrCancelled(relay, order) ? { kind: 'finished' } : undefined;
+};
+
+/** Waits for the order to start, and returns its directory. Returns undefined if the order has finished or was cancelled. */
 const waitForOrderDirectory = async (
   relay: Dependencies,
   order: string,
   signal: AbortSignal,
 ): Promise<string | undefined> => {
-  // Undefined keeps waiting. An object ends the wait, and has a directory only if the order is running.
-  const check = (): { readonly directory?: string } | undefined => {
-    const record = relay.records.get(order);
-    if (record?.phase === 'begun') return record;
-    return isFinishedOrCancelled(relay, order) ? {} : undefined;
-  };
-  return (await until([relay.changed, relay.records.changed], check, signal)).directory;
+  // `until` polls after each change, until it gets a value other than undefined.
+  const status = await until([relay.changed, relay.records.changed], () => statusOf(relay, order), signal);
+  return status.kind === 'running' ? status.directory : undefined;
 };
 
 const waitUntilFinished = (relay: Dependencies, order: string, signal: AbortSignal): Promise<true> =>
   until(
     [relay.changed, relay.records.changed],
-    () => isFinishedOrCancelled(relay, order) || undefined,
+    () => (isFinishedOrCancelled(relay, order) ? true : undefined),
     signal,
   );
 
@@ -50,8 +52,11 @@ export const attachedStreams = (relay: Dependencies): StreamHandler => ({
   // Read the caller key from the input file of the order's process, not from the store, where a server could have replaced the order.
   callerKey: async (order) => {
     const directory = await waitForOrderDirectory(relay, order, relay.stopping);
-    const runnerInputJson = directory && relay.host.files.read(join(directory, runnerFiles.task));
-    return runnerInputJson ? (JSON.parse(runnerInputJson) as RunnerInput).attached?.caller : undefined;
+    if (directory === undefined) return undefined;
+    const inputJson = relay.host.files.read(join(directory, runnerFiles.task));
+    if (!inputJson) return undefined;
+    const input = JSON.parse(inputJson) as RunnerInput;
+    return input.attached?.caller;
   },
   serve: async (stream: IncomingStream) => {
     const { order, signal } = stream;

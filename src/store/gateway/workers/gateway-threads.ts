@@ -13,7 +13,7 @@ import { gatewayLimits, systemClock } from '../settings.ts';
 import type { GatewayClock, GatewayLimits, GatewayLogger } from '../settings.ts';
 import { SocketCounts } from '../sockets/socket-counts.ts';
 import type { CallName, Calls } from './calls.ts';
-import { takeDescriptor } from './shared-descriptor.ts';
+import { SharedListener } from './shared-listener.ts';
 import { PrincipalLedger } from './principal-ledger.ts';
 import type { GatewayThreadData, ThreadListenOptions, ThreadReport } from './thread.ts';
 import { ThreadLink } from './thread-link.ts';
@@ -63,6 +63,15 @@ export interface GatewayThreadsOptions {
   readonly onFatal: (error: unknown) => void;
 }
 
+/**
+ * Each connected principal's memory use has a counter in an array that all threads share. Threads learn of each other's sockets with a
+ * delay, so in the worst case every thread reaches the server's socket limit by itself.
+ */
+const memoryCountersNeeded = ({ threads, limits }: GatewayThreadsOptions): number => {
+  const { connectionsMax, refusalsMax } = { ...gatewayLimits, ...limits };
+  return threads * (connectionsMax + refusalsMax);
+};
+
 class GatewayThreads implements AgentGateway, ThreadLinkOwner {
   readonly logger: GatewayLogger;
   readonly #metrics: ThreadMetrics;
@@ -72,14 +81,9 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
   readonly #ledger: PrincipalLedger;
   readonly #clock: GatewayClock;
   #stopTicking: (() => void) | undefined;
-  /** The descriptor of the listening socket, if threads share one. */
-  #descriptor: number | undefined;
+  readonly #listener: SharedListener;
   /** Set while the server is drained or closing. Resolves when no thread accepts connections. */
   #acceptingStopped: Promise<void> | undefined;
-  /** The threads that accept connections. */
-  readonly #accepting = new Set<ThreadLink>();
-  /** Threads that must never close their listener, because the system has reused its descriptor number. They cannot listen again. */
-  readonly #withStaleDescriptor = new Set<ThreadLink>();
 
   constructor(options: GatewayThreadsOptions) {
     const { threads, logger, metrics, onFatal, clock = systemClock } = options;
@@ -87,10 +91,7 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
     this.#metrics = metrics;
     this.#onFatal = onFatal;
     this.#clock = clock;
-    // Each connected principal's memory use is counted in a slot of a shared array. Threads learn of each other's sockets with a delay, so
-    // there are enough slots for every thread to reach the server's socket limit by itself.
-    const { connectionsMax, refusalsMax } = { ...gatewayLimits, ...options.limits };
-    const counters = threads * (connectionsMax + refusalsMax);
+    const counters = memoryCountersNeeded(options);
     this.#ledger = new PrincipalLedger(
       {
         tellShare: (threadIndex, principal, share) => this.#link(threadIndex).sendRateShare(principal, share),
@@ -106,36 +107,18 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
     this.#links = Array.from({ length: threads }, (_, threadIndex) =>
       startLink(options, threadIndex, shared, this),
     );
+    this.#listener = new SharedListener(this.#links);
   }
+
+  // ---- calls from the server ----
 
   get connections(): number {
     return this.#links.reduce((sum, { connections }) => sum + connections, 0);
   }
 
   async listen(): Promise<Listening> {
-    const listening = await this.#openSocket('listen');
+    const listening = await this.#listener.open('listen');
     this.#stopTicking = this.#clock.every(1000, () => this.#tick());
-    return listening;
-  }
-
-  /** The first thread opens the socket, and the others share it. */
-  async #openSocket(callName: 'listen' | 'admit'): Promise<Listening> {
-    const [first, ...others] = this.#links.filter((link) => !this.#withStaleDescriptor.has(link));
-    if (first === undefined) throw new Error('there is no gateway thread that could listen');
-    const listening = await first.call(callName, null);
-    this.#accepting.add(first);
-    const { descriptor } = listening;
-    if (others.length > 0) {
-      if (descriptor === undefined)
-        throw new Error(
-          'this version of Node.js does not expose the descriptor of a listening socket: set gateway.workers to 1',
-        );
-      this.#descriptor = descriptor;
-      for (const link of others) {
-        await link.call(callName, { descriptor });
-        this.#accepting.add(link);
-      }
-    }
     return listening;
   }
 
@@ -150,16 +133,18 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
     if (stopped === undefined) return;
     await stopped;
     try {
-      await this.#openSocket('admit');
+      await this.#listener.open('admit');
     } catch (error) {
       // Some threads may listen already. A server that stays drained must accept nobody.
-      this.#acceptingStopped = this.#closeSocket();
+      this.#acceptingStopped = this.#listener.close();
       await this.#acceptingStopped;
       throw error;
     }
     this.#acceptingStopped = undefined;
-    // These threads were not asked to `admit`, but their drain must end too.
-    await Promise.all(Array.from(this.#withStaleDescriptor, (link) => link.call('cancelDrain', null)));
+    // Threads that could not close their descriptor cannot listen again, so `open` has skipped them. Their drain must end too.
+    await Promise.all(
+      Array.from(this.#listener.withStaleDescriptor, (link) => link.call('cancelDrain', null)),
+    );
   }
 
   /** Asks agents to move to other servers. Returns how many are leaving. */
@@ -183,7 +168,7 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
       await this.#callAll('close', null);
     } finally {
       // Even after a failure: a thread that is left would keep the process alive.
-      await Promise.all(this.#links.map((link) => link.end(this.#withStaleDescriptor.has(link))));
+      await Promise.all(this.#links.map((link) => link.end(this.#listener.withStaleDescriptor.has(link))));
     }
   }
 
@@ -200,6 +185,8 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
     return this.#callAll('lookForLists', null);
   }
 
+  // ---- messages from the threads ----
+
   /** Decides whether the principal may have one more connection. `ticket` matches the answer with the thread's request. */
   admissionRequested(threadIndex: number, ticket: number, principal: string, max: number): void {
     const admitted = this.#ledger.enter(threadIndex, principal, max, this.#clock.nowMs());
@@ -208,12 +195,13 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
       return;
     }
     this.#link(threadIndex).admit(ticket, this.#ledger.memoryCounterOf(principal));
-    // Divide the principal's rate limit among the threads. A thread would ignore its share before the admission.
+    // Divide the principal's rate limit among the threads. This must follow `admit`, or the thread would ignore its share.
     this.#ledger.sendRateShares(principal);
+    // With a limit of one, a new connection is always admitted, and replaces the old one.
     if (max === 1) this.#ledger.closeOlderElsewhere(threadIndex, principal, this.#clock.nowMs());
   }
 
-  /** For a principal that may have only one connection: has all but its newest closed. `ageMs` is the age of the one in this thread. */
+  /** For a principal that may have only one connection: closes all but its newest. `ageMs` is the age of the one in this thread. */
   keepOnlyNewest(threadIndex: number, principal: string, ageMs: number): void {
     this.#ledger.keepOnlyNewest(threadIndex, principal, this.#clock.nowMs() - ageMs);
   }
@@ -235,6 +223,9 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
     this.#onFatal(error);
   }
 
+  // ---- internals ----
+
+  /** A thread that does not answer sends no reports, so its metrics are set here. */
   #tick(): void {
     for (const link of this.#links) {
       link.tick();
@@ -251,23 +242,8 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
 
   /** Closes the shared socket once, however often it is called. */
   #stopAccepting(): Promise<void> {
-    return (this.#acceptingStopped ??= this.#closeSocket());
-  }
-
-  /**
-   * Every thread closes the same descriptor number, but only the first one closes the socket. Before each further close, a dummy file takes
-   * the number, so that nothing else is closed by accident.
-   */
-  async #closeSocket(): Promise<void> {
-    const [first, ...others] = this.#accepting;
-    this.#accepting.clear();
-    await first?.call('stopAccepting', { keepDescriptor: false });
-    for (const link of others) {
-      const descriptor = this.#descriptor;
-      const keepDescriptor = descriptor !== undefined && !(await takeDescriptor(descriptor));
-      if (keepDescriptor) this.#withStaleDescriptor.add(link);
-      await link.call('stopAccepting', { keepDescriptor });
-    }
+    this.#acceptingStopped ??= this.#listener.close();
+    return this.#acceptingStopped;
   }
 
   /** Waits for all threads. Rejects if one of them failed. */
@@ -283,7 +259,7 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
   }
 }
 
-/** Splits each move among the threads, in proportion to their connections. */
+/** Splits each move among the threads, in proportion to their connections. Running totals are rounded, so that the shares add up. */
 const splitMoves = (moves: readonly AgentsMove[], connections: readonly number[]): AgentsMove[][] => {
   const total = connections.reduce((sum, count) => sum + count, 0);
   const shares: AgentsMove[][] = connections.map(() => []);

@@ -5,8 +5,8 @@
  * - Its principal has a newer session at another server. If policies allow only one connection, the gateway closes the older one. This is
  *   reported after a delay, since the servers may still be deciding which connection stays.
  *
- * Gateways also learn of newer sessions from the log, but the policy may be applied later, and sessions from a snapshot are not announced.
- * So this class scans all local sessions repeatedly, a few at each tick. One such scan is a round.
+ * A gateway normally learns of a newer session from its log entry. That is not enough if the one-connection policy is applied later, or if
+ * the session arrives in a snapshot. So this class scans all local sessions repeatedly, a few at each tick. One such scan is a round.
  */
 import type { Store } from '../../state/index.ts';
 import type { Gateways } from '../requests/gateways.ts';
@@ -37,6 +37,12 @@ interface Conflict {
 }
 
 type Sessions = ReturnType<Gateways['sessions']>;
+type LocalSession = Sessions extends Iterator<infer Value> ? Value : never;
+
+const isReportDue = ({ sinceMs, reportedAtMs }: Conflict, nowMs: number): boolean => {
+  if (nowMs - sinceMs < firstReportAfterMs) return false;
+  return reportedAtMs === undefined || nowMs - reportedAtMs >= reportAgainAfterMs;
+};
 
 export class RivalSessions {
   readonly #options: RivalSessionsOptions;
@@ -79,23 +85,26 @@ export class RivalSessions {
   #check({ gateway, session, principal, connection }: LocalSession, nowMs: number): void {
     const { member, incarnation, store, gateways } = this.#options;
     const attachment = { member, incarnation, connection };
-    // An abandoned connection's `session_open` can reach the log after this connection's, and leave the session detached. Notify the
-    // gateway, or the session would expire while its client is connected.
+    // If a client gives up on a connection and opens this one, the old connection's `session_open` can reach the log last. The session is
+    // then detached when the old connection closes, and would expire while its client is connected here.
     if (store().isDetachedFromOther(session, attachment))
       return gateways().sessionDetached(gateway, connection, session);
     if (!store().isAttachedTo(session, attachment)) return;
     const newer = store().newerSessionElsewhere(session);
     if (newer === undefined) return;
-    const previous = this.#previousConflicts.get(session);
-    const conflict =
-      previous?.newer === newer ? previous : { newer, sinceMs: nowMs, reportedAtMs: undefined };
-    this.#currentConflicts.set(session, conflict);
-    if (nowMs - conflict.sinceMs < firstReportAfterMs) return;
-    if (conflict.reportedAtMs !== undefined && nowMs - conflict.reportedAtMs < reportAgainAfterMs) return;
+    const conflict = this.#recordConflict(session, newer, nowMs);
+    if (!isReportDue(conflict, nowMs)) return;
     conflict.reportedAtMs = nowMs;
     // The newer session's age is unknown, so `agoMs` is a placeholder: `newerThan` says which session it supersedes.
     gateways().sessionReplaced(gateway, { session: newer, principal, agoMs: 0, newerThan: session });
   }
-}
 
-type LocalSession = Sessions extends Iterator<infer Value> ? Value : never;
+  /** A conflict that the previous round also found keeps its times. */
+  #recordConflict(session: string, newer: string, nowMs: number): Conflict {
+    const previous = this.#previousConflicts.get(session);
+    const conflict =
+      previous?.newer === newer ? previous : { newer, sinceMs: nowMs, reportedAtMs: undefined };
+    this.#currentConflicts.set(session, conflict);
+    return conflict;
+  }
+}

@@ -3,7 +3,8 @@
  * a few at a time. If a hundred thousand futures expired at once, rewriting their records would otherwise take two thirds of the time
  * and of the disk writes.
  *
- * Such a record is an expiry group. It applies only to keys whose own record is older. So an outdated group does no harm.
+ * The shared record is an expiry group. It is deleted once all its keys have been rewritten. At startup, a group expires only those keys
+ * whose own record is older than the group, so an outdated group does no harm.
  */
 import { encodeMessage, receivedNumber, messages, numberToSend } from '../../../protocol/index.ts';
 import type { KeyRecord, ExpiryGroup } from './key-record.ts';
@@ -61,15 +62,16 @@ export class ExpiryGroups implements StateTable {
     if (group.keysToRewrite === 0) this.#finished.push(group);
   }
 
-  /** Whether there are records to be rewritten. */
   get hasRecordsToRewrite(): boolean {
     return this.#recordsToRewrite > 0;
   }
 
   /** Calls `rewrite` for at most `max` of the waiting records. `rewrite` must take the record out of its group. */
   rewriteWaiting(max: number, rewrite: (record: KeyRecord) => void): void {
-    for (let left = max; left > 0 && this.#queueHead < this.#rewriteQueue.length; this.#queueHead += 1) {
+    let left = max;
+    while (left > 0 && this.#queueHead < this.#rewriteQueue.length) {
       const record = this.#rewriteQueue[this.#queueHead];
+      this.#queueHead += 1;
       if (record?.expiryGroup === undefined) continue;
       rewrite(record);
       left -= 1;
@@ -89,7 +91,7 @@ export class ExpiryGroups implements StateTable {
     this.#loaded.push(group);
   }
 
-  /** The loaded groups in the order of their revisions. `add` and then `finishLoaded` must follow for each. */
+  /** The loaded groups, oldest first. For each group, the caller must `add` the keys that it still applies to, and call `finishLoaded`. */
   takeLoaded(stateRevision: number): readonly ExpiryGroup[] {
     const groups = this.#loaded.sort((a, b) => a.revision - b.revision);
     this.#loaded = [];
@@ -117,7 +119,7 @@ export class ExpiryGroups implements StateTable {
     this.#finished = [];
   }
 
-  /** Writes nothing, because the keys' own records carry the same information. */
+  /** Writes nothing: when the whole state is written, each key's own record includes its expiry. */
   writeAll(): void {}
 
   #keyOf({ revision }: ExpiryGroup): string {
