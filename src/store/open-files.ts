@@ -11,8 +11,10 @@ import { openFilesMax } from './disk/index.ts';
  */
 const reservedFiles = 300;
 
-/** How many connections above the maximum are still answered, with a time to retry. */
-const refusalsMax = 128;
+/** A connection above the maximum needs a socket too, to be told when to retry. This many can be open at once, if there are enough files. */
+const defaultRefusalsMax = 128;
+/** If files are scarce, those refusals get at most this share of the sockets. */
+const refusalsShare = 1 / 8;
 
 interface ConnectionCapacity {
   readonly connectionsMax: number;
@@ -21,18 +23,16 @@ interface ConnectionCapacity {
   readonly filesNeeded?: number;
 }
 
-/** How many agent connections fit within the open file limit. `wanted`: `limits.connections`. */
+/** How many agent connections fit within the open file limit. `wanted` is the setting `limits.connections`. */
 export const capacityWithin = (wanted: number, filesMax: number | undefined): ConnectionCapacity => {
-  const needed = wanted + refusalsMax + reservedFiles;
-  if (filesMax === undefined || filesMax >= needed) return { connectionsMax: wanted, refusalsMax };
-  // With a very low limit, half of the files must do for the rest.
-  const sockets = Math.max(2, filesMax - Math.min(reservedFiles, Math.ceil(filesMax / 2)));
-  const refusals = Math.min(refusalsMax, Math.ceil(sockets / 8));
-  return {
-    connectionsMax: Math.min(wanted, sockets - refusals),
-    refusalsMax: refusals,
-    filesNeeded: needed,
-  };
+  const filesNeeded = wanted + defaultRefusalsMax + reservedFiles;
+  if (filesMax === undefined || filesMax >= filesNeeded)
+    return { connectionsMax: wanted, refusalsMax: defaultRefusalsMax };
+  // With a very low limit, reserve only half of the files, and keep at least one socket for a connection and one for a refusal.
+  const reserve = Math.min(reservedFiles, Math.ceil(filesMax / 2));
+  const sockets = Math.max(2, filesMax - reserve);
+  const refusalsMax = Math.min(defaultRefusalsMax, Math.ceil(sockets * refusalsShare));
+  return { connectionsMax: Math.min(wanted, sockets - refusalsMax), refusalsMax, filesNeeded };
 };
 
 /**

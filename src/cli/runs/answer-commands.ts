@@ -20,8 +20,8 @@ interface AnswerOptions extends ClientOptions {
 }
 
 /**
- * Prints what would be approved, and asks for confirmation. Without a terminal it throws instead, and the user confirms by repeating the
- * command with --question.
+ * Prints what would be approved, and returns only if the user confirms. Without a terminal, `confirm` only prints, and the user confirms
+ * by repeating the command with --question.
  */
 const confirmApproval = async (environment: CommandEnvironment, preview: ApprovalPreview): Promise<void> => {
   const { step, text, needs, question } = preview;
@@ -36,13 +36,16 @@ const confirmApproval = async (environment: CommandEnvironment, preview: Approva
 const answer = async (
   environment: CommandEnvironment,
   action: 'approve' | 'refuse',
-  [runOrPlan, stepName]: readonly [string, string | undefined],
+  runOrPlan: string,
+  stepName: string | undefined,
   options: AnswerOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const question =
     options.question === undefined ? undefined : wholeNumber('--question', options.question, 1);
   const approved = action === 'approve';
+  // With --question, the user has already seen the preview.
+  const needsConfirmation = approved && question === undefined;
   await withOperations(environment, options, timeoutMs, async (context) => {
     const { plan, run } = await findRun(context, runOrPlan, 'running');
     const { step, missing: missingApprovals } = await answerStep(
@@ -53,8 +56,7 @@ const answer = async (
         // Any string refuses the step, even an empty one.
         refusal: approved ? undefined : (options.reason ?? ''),
         question,
-        confirm:
-          approved && question === undefined ? (preview) => confirmApproval(environment, preview) : undefined,
+        confirm: needsConfirmation ? (preview) => confirmApproval(environment, preview) : undefined,
       },
     );
     if (options.json === true)
@@ -65,10 +67,8 @@ const answer = async (
         approved,
         ...(missingApprovals > 0 && { missing: missingApprovals }),
       });
-    const result =
-      missingApprovals > 0
-        ? `has your approval, and needs ${missingApprovals} more`
-        : `was ${approved ? 'approved' : 'refused'}`;
+    const verdict = approved ? 'was approved' : 'was refused';
+    const result = missingApprovals > 0 ? `has your approval, and needs ${missingApprovals} more` : verdict;
     environment.stdout.write(`${escapeForTerminal(step)} ${result}\n`);
   });
 };
@@ -83,7 +83,7 @@ export const addAnswerCommands = (plan: Command, environment: CommandEnvironment
       'for a step with a rule, without a terminal: approve what this command has shown',
     )
     .action((runOrPlan: string, step: string | undefined, options: AnswerOptions) =>
-      answer(environment, 'approve', [runOrPlan, step], options),
+      answer(environment, 'approve', runOrPlan, step, options),
     );
   clientCommand(plan, 'refuse')
     .description('refuse a step that is waiting for approval, so that it fails')
@@ -91,6 +91,6 @@ export const addAnswerCommands = (plan: Command, environment: CommandEnvironment
     .argument('[step]', 'required if several steps are waiting for approval')
     .option('--reason <text>', 'the reason, recorded with the run')
     .action((runOrPlan: string, step: string | undefined, options: AnswerOptions) =>
-      answer(environment, 'refuse', [runOrPlan, step], options),
+      answer(environment, 'refuse', runOrPlan, step, options),
     );
 };

@@ -5,7 +5,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { accessSync, constants as modes, statSync } from 'node:fs';
 import { constants } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { delimiter, join, normalize } from 'node:path';
 import process from 'node:process';
 import { Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -39,7 +39,8 @@ const waitForExit = (child: ChildProcess): Promise<ProcessExit> =>
     });
   });
 
-const interruptible = (
+/** Resolves like `ended`. Until then, an interruption sends SIGTERM to the child. */
+const terminateOnInterrupt = (
   child: ChildProcess,
   ended: Promise<ProcessExit>,
   interrupted: AbortSignal,
@@ -53,7 +54,10 @@ const interruptible = (
 /** Where a child's standard output goes. With --json, standard output is kept for the result. */
 export type Output = 'stdout' | 'stderr';
 
-const stdioFor = (output: Output) => ['inherit', output === 'stdout' ? 'inherit' : 2, 'inherit'] as const;
+const stderrDescriptor = 2;
+
+const stdioFor = (output: Output) =>
+  ['inherit', output === 'stdout' ? 'inherit' : stderrDescriptor, 'inherit'] as const;
 
 export const runCheck = (
   check: string,
@@ -63,17 +67,20 @@ export const runCheck = (
 ): Promise<ProcessExit> => {
   const child = spawn('/bin/sh', ['-c', check], { stdio: [...stdioFor(output)] });
   timedOut.addEventListener('abort', () => child.kill('SIGKILL'));
-  return interruptible(child, waitForExit(child), interrupted);
+  return terminateOnInterrupt(child, waitForExit(child), interrupted);
 };
 
-/** The error code with which `exec` would fail. */
+/** The files that `exec` would try for a program. */
+const candidateFiles = (program: string): readonly string[] => {
+  if (program.includes('/')) return [normalize(program)];
+  const directories = (process.env['PATH'] ?? '/usr/bin:/bin').split(delimiter);
+  return directories.map((directory) => join(directory, program));
+};
+
+/** The error code with which `exec` would fail, or undefined if it would find an executable file. */
 const execProblem = (program: string): string | undefined => {
-  const directories = program.includes('/')
-    ? ['']
-    : (process.env['PATH'] ?? '/usr/bin:/bin').split(delimiter);
   let problem = 'ENOENT';
-  for (const directory of directories) {
-    const file = join(directory, program);
+  for (const file of candidateFiles(program)) {
     try {
       accessSync(file, modes.X_OK);
       if (statSync(file).isFile()) return undefined;
@@ -85,15 +92,22 @@ const execProblem = (program: string): string | undefined => {
   return problem;
 };
 
-/** The variables that /bin/sh would drop for their names, such as bash's exported functions. They are restored with `env`. */
-const droppedVariables = (): readonly string[] =>
-  Object.entries(process.env).flatMap(([name, value = '']) =>
-    /^[A-Za-z_]\w*$/.test(name) ? [] : [`${name}=${value}`],
-  );
+/** /bin/sh drops environment variables whose names are not identifiers, such as bash's exported functions. `env` sets them again. */
+const withRestoredVariables = (command: readonly string[]): readonly string[] => {
+  const assignments = Object.entries(process.env)
+    .filter(([name]) => !/^[A-Za-z_]\w*$/.test(name))
+    .map(([name, value = '']) => `${name}=${value}`);
+  return assignments.length === 0 ? command : ['/usr/bin/env', '--', ...assignments, ...command];
+};
+
+/** The child's file descriptor for the pipe that tells it to start. */
+const startDescriptor = 3;
+/** A shell script that waits for a line on that pipe, closes the pipe, and replaces itself with the command in its arguments. */
+const waitThenExec = `read -r _ <&${startDescriptor} && exec "$@" ${startDescriptor}<&-`;
 
 /**
- * The command's process is made before the turn is requested, and waits until `run` is called. So the turn names its process ID from the
- * start, and there is no moment in which killing `futurestore turn` leaves a command that nobody knows of.
+ * A command whose process is created before the turn is requested, and waits until `run` is called. The request can therefore include the
+ * process ID, so the command is tracked even if `futurestore turn` is killed right after starting it.
  */
 export class PreforkedCommand {
   readonly #program: string;
@@ -101,16 +115,14 @@ export class PreforkedCommand {
   readonly #ended: Promise<ProcessExit>;
 
   constructor(command: readonly string[], output: Output) {
-    const variables = droppedVariables();
-    const line = variables.length === 0 ? command : ['/usr/bin/env', '--', ...variables, ...command];
     this.#program = command[0] ?? '';
-    // The shell waits for a line on descriptor 3, then replaces itself with the command.
-    this.#child = spawn('/bin/sh', ['-c', 'read -r _ <&3 && exec "$@" 3<&-', 'futurestore', ...line], {
+    // 'futurestore' becomes the script's $0.
+    this.#child = spawn('/bin/sh', ['-c', waitThenExec, 'futurestore', ...withRestoredVariables(command)], {
       stdio: [...stdioFor(output), 'pipe'],
     });
     this.#ended = waitForExit(this.#child);
     // Ignore pipe errors: `startProblem` and the exit code report a process that is gone.
-    this.#child.stdio[3]?.on('error', () => undefined);
+    this.#child.stdio[startDescriptor]?.on('error', () => undefined);
   }
 
   /** The IDs of this process and of the command's process. */
@@ -132,24 +144,34 @@ export class PreforkedCommand {
   async run(interrupted: AbortSignal, onOrphans: (pids: readonly number[]) => void): Promise<ProcessExit> {
     const root = processId(this.#child.pid ?? 0);
     let descendants: readonly Descendant[] = [];
-    const track = (): readonly Descendant[] =>
-      (descendants = trackDescendants(root === undefined ? [] : [root], descendants, systemProcesses));
-    const timer = setInterval(track, trackEveryMs);
+    // After the command has exited, this keeps the descendants that were seen earlier and are still alive.
+    const refreshDescendants = (): void => {
+      descendants = trackDescendants(root === undefined ? [] : [root], descendants, systemProcesses);
+    };
+    const timer = setInterval(refreshDescendants, trackEveryMs);
     // Added before the listener that forwards the signal, so that descendants are recorded while their parent is alive.
-    interrupted.addEventListener('abort', track);
-    const startPipe = this.#child.stdio[3];
+    interrupted.addEventListener('abort', refreshDescendants);
+
+    const startPipe = this.#child.stdio[startDescriptor];
     if (startPipe instanceof Writable) startPipe.end('\n');
-    const ended = await interruptible(this.#child, this.#ended, interrupted);
+    const ended = await terminateOnInterrupt(this.#child, this.#ended, interrupted);
     clearInterval(timer);
-    interrupted.removeEventListener('abort', track);
-    if (!interrupted.aborted && this.#child.signalCode === null) return ended;
-    if (track().length > 0) onOrphans(descendants.map(({ pid }) => pid));
-    while (track().length > 0) await sleep(trackEveryMs);
+    interrupted.removeEventListener('abort', refreshDescendants);
+
+    const wasCutShort = interrupted.aborted || this.#child.signalCode !== null;
+    if (!wasCutShort) return ended;
+    const findOrphans = (): readonly number[] => {
+      refreshDescendants();
+      return descendants.map(({ pid }) => pid);
+    };
+    const orphans = findOrphans();
+    if (orphans.length > 0) onOrphans(orphans);
+    while (findOrphans().length > 0) await sleep(trackEveryMs);
     return ended;
   }
 
   /** The process exits without running the command, unless `run` was called. */
   dismiss(): void {
-    this.#child.stdio[3]?.destroy();
+    this.#child.stdio[startDescriptor]?.destroy();
   }
 }

@@ -10,7 +10,9 @@ import { runJson, findVisibleRun, runParams, runSchema } from './runs.ts';
 
 /** Proxies close a connection that is silent for a minute. */
 const keepAliveMs = 15_000;
-/** The status of thousands of nodes is large, and changes often. */
+/** An empty comment in the event stream, which clients ignore. */
+const keepAliveComment = ':\n\n';
+/** The pause between two events. The status of thousands of nodes is large, and changes often. */
 const pauseMs = 250;
 
 export const runEvents: Endpoint = streamEndpoint(
@@ -30,18 +32,22 @@ export const runEvents: Endpoint = streamEndpoint(
       .flushHeaders();
     const send = (event: string, data: unknown): boolean =>
       response.write(`event: ${event}\ndata: ${jsonText(data)}\n\n`);
-    const timer = setInterval(() => response.writableNeedDrain || response.write(':\n\n'), keepAliveMs);
+    const timer = setInterval(() => {
+      if (!response.writableNeedDrain) response.write(keepAliveComment);
+    }, keepAliveMs);
     try {
       for await (const status of watchRun(person.context, address, signal)) {
         const hasEnded = status.outcome !== undefined;
-        if (!send(hasEnded ? 'end' : 'status', v.parse(runSchema, runJson(status))))
-          await once(response, 'drain', { signal });
+        // Parsing drops the fields that are not part of the API.
+        const data = v.parse(runSchema, runJson(status));
+        const hasBufferSpace = send(hasEnded ? 'end' : 'status', data);
+        if (!hasBufferSpace) await once(response, 'drain', { signal });
         if (!hasEnded) await sleep(pauseMs, undefined, { signal });
       }
     } catch (error) {
-      const known = httpErrorOf(error);
-      if (known === undefined || signal.aborted) throw error;
-      send('problem', problemOf(known));
+      const httpError = httpErrorOf(error);
+      if (httpError === undefined || signal.aborted) throw error;
+      send('problem', problemOf(httpError));
     } finally {
       clearInterval(timer);
     }

@@ -2,11 +2,8 @@
  * Finds the new notifications for a destination, such as a webhook or a mail address, and adds them to its outbox: a queue in the store.
  *
  * Notifications come from the servers' events, and from conditions: ongoing problems, such as a stuck turn, that are found by polling. The
- * destination's state is written together with them, and prevents duplicates:
- * - `sinceMs`: when the destination was first used. Earlier events are not sent.
- * - `after`: the id of the last handled event, or 'start'.
- * - `known`: the conditions that have been handled, each with the time at which it disappeared.
- * - `settlesAtMs`: the end of a new destination's warm-up, during which it learns which conditions already existed.
+ * destination's state records which events and conditions have been handled. It is written together with the notifications, which
+ * prevents duplicates.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { listEvents } from '../../orchestration/operations/index.ts';
@@ -20,13 +17,18 @@ import type { Destination } from './settings.ts';
 const outboxMax = 1000;
 /** The limit for events, and also for conditions. Both together must fit into one write. */
 const batchSize = 100;
-/** The length of the warm-up. A new console needs this long to record the existing incidents, which are conditions. */
+/**
+ * A new destination has a warm-up, in which conditions that are older than the destination are remembered but not sent. A new console
+ * needs this long to find them all.
+ */
 const warmUpMs = 60_000;
 /** A condition is remembered this long after it disappears, so that flapping or a lagging console causes no second notification. */
 const forgetAfterMs = 3600 * 1000;
 /** The most conditions that are remembered, because the state must fit into one value. */
 const knownMax = 20_000;
-/** In `state.known`, this replaces the time at which a condition disappeared. */
+
+/** The conditions that have been handled, by id: the time at which each disappeared, or `stillPresent`. Stored as `state.known`. */
+type KnownConditions = Map<string, number>;
 const stillPresent = 0;
 
 interface CollectContext {
@@ -44,7 +46,7 @@ interface Collected {
   readonly found: readonly Notification[];
 }
 
-/** A new destination begins at this console's start. */
+/** A new destination is notified of what has happened since this console started. `after` is the id of the last handled event. */
 const initialState = async ({ client, startedAtMs }: CollectContext): Promise<DestinationState> => {
   const { events } = await listEvents({ client, timeoutMs }, { limit: 1000 });
   const after = events.findLast(({ atMs }) => atMs < startedAtMs)?.id ?? 'start';
@@ -60,10 +62,10 @@ const fromEvents = async (
     { after: state.after, limit: batchSize },
   );
   if (missed > 0) warn(`the servers deleted ${missed} events before they were checked for notifications`);
-  const sinceFirstStart = events.filter(({ atMs }) => atMs >= state.sinceMs);
-  const recent = sinceFirstStart.filter(({ atMs }) => atMs >= nowMs - notificationAgeMsMax);
-  if (recent.length < sinceFirstStart.length)
-    warn(`skipped ${sinceFirstStart.length - recent.length} events that are over three days old`);
+  const sinceFirstUse = events.filter(({ atMs }) => atMs >= state.sinceMs);
+  const recent = sinceFirstUse.filter(({ atMs }) => atMs >= nowMs - notificationAgeMsMax);
+  if (recent.length < sinceFirstUse.length)
+    warn(`skipped ${sinceFirstUse.length - recent.length} events that are over three days old`);
   const found = await Promise.all(recent.map((event) => notificationOfEvent(client, event)));
   return {
     state: { ...state, after: events.at(-1)?.id ?? state.after },
@@ -71,38 +73,55 @@ const fromEvents = async (
   };
 };
 
-/** Finds the new conditions. Those that the destination filters out are remembered too, so widening its filter sends no old ones. */
-const fromConditions = ({ observed, nowMs }: CollectContext, state: DestinationState): Collected => {
-  const { conditions, isWhole: seesEverything } = observed;
-  // The warm-up's timer starts once the console sees all of the cluster's data.
-  const settlesAtMs = state.settlesAtMs ?? (seesEverything ? nowMs + warmUpMs : undefined);
-  const isWarmedUp = nowMs >= (settlesAtMs ?? Infinity);
-  const present = new Set(conditions.map(({ notification }) => notification.id));
-  const before = Object.entries(state.known);
+/** Records which known conditions have disappeared or returned, and forgets those that have been gone for long enough. */
+const refreshedKnownConditions = (
+  { observed, nowMs }: CollectContext,
+  state: DestinationState,
+): KnownConditions => {
+  const presentIds = new Set(observed.conditions.map(({ notification }) => notification.id));
+  const previous = Object.entries(state.known);
   // At the limit, make room by forgetting the conditions that are gone.
-  const rememberGoneForMs = before.length < knownMax ? forgetAfterMs : 0;
-  // When each condition disappeared, by id. A missing condition counts as gone only while the console sees all of the cluster's data.
-  const known = new Map<string, number>();
-  for (const [id, goneAtMs] of before) {
-    if (present.has(id)) known.set(id, stillPresent);
-    else if (goneAtMs === stillPresent) known.set(id, seesEverything ? nowMs : stillPresent);
-    else if (!seesEverything || nowMs - goneAtMs < rememberGoneForMs) known.set(id, goneAtMs);
-  }
-  const found: Notification[] = [];
-  for (const { notification, sinceMs } of conditions) {
-    if (known.has(notification.id) || known.size >= knownMax) continue;
-    // During the warm-up, a condition that is older than the destination is remembered but not sent.
-    if (isWarmedUp || sinceMs >= state.sinceMs) {
-      // The batch is full. The condition stays unknown, so the next round finds it.
-      if (found.length === batchSize) continue;
-      found.push(notification);
+  const rememberGoneForMs = previous.length < knownMax ? forgetAfterMs : 0;
+  const knownConditions: KnownConditions = new Map();
+  for (const [id, goneAtMs] of previous) {
+    if (presentIds.has(id)) {
+      knownConditions.set(id, stillPresent);
+    } else if (!observed.isWhole) {
+      // The console sees only part of the cluster's data, so the condition's absence proves nothing.
+      knownConditions.set(id, goneAtMs);
+    } else if (goneAtMs === stillPresent) {
+      // The condition has just disappeared.
+      knownConditions.set(id, nowMs);
+    } else if (nowMs - goneAtMs < rememberGoneForMs) {
+      knownConditions.set(id, goneAtMs);
     }
-    known.set(notification.id, stillPresent);
   }
-  return {
-    state: { ...state, ...(settlesAtMs !== undefined && { settlesAtMs }), known: Object.fromEntries(known) },
-    found,
-  };
+  return knownConditions;
+};
+
+/** Sets `settlesAtMs`, the end of the warm-up, the first time that the console sees all of the cluster's data. */
+const withWarmUpEnd = ({ observed, nowMs }: CollectContext, state: DestinationState): DestinationState =>
+  state.settlesAtMs === undefined && observed.isWhole ? { ...state, settlesAtMs: nowMs + warmUpMs } : state;
+
+/** Finds the new conditions. Those that the destination filters out are remembered too, so widening its filter sends no old ones. */
+const fromConditions = (context: CollectContext, previousState: DestinationState): Collected => {
+  const state = withWarmUpEnd(context, previousState);
+  const isWarmingUp = state.settlesAtMs === undefined || context.nowMs < state.settlesAtMs;
+  const knownConditions = refreshedKnownConditions(context, state);
+  const found: Notification[] = [];
+  for (const { notification, sinceMs } of context.observed.conditions) {
+    if (knownConditions.has(notification.id) || knownConditions.size >= knownMax) continue;
+    const isOlderThanDestination = sinceMs < state.sinceMs;
+    if (isWarmingUp && isOlderThanDestination) {
+      knownConditions.set(notification.id, stillPresent);
+      continue;
+    }
+    // If the batch is full, the condition stays unknown, so the next round finds it.
+    if (found.length === batchSize) continue;
+    found.push(notification);
+    knownConditions.set(notification.id, stillPresent);
+  }
+  return { state: { ...state, known: Object.fromEntries(knownConditions) }, found };
 };
 
 export const queueNewNotifications = async (outbox: Outbox, context: CollectContext): Promise<void> => {

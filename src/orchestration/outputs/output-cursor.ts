@@ -28,7 +28,7 @@ interface OpenStream {
   readonly stream: Stream;
   readonly chunks: AsyncIterator<StreamChunk>;
   /** A read that is still pending after a timeout. The next call waits for it again. */
-  next?: Promise<IteratorResult<StreamChunk>> | undefined;
+  pendingRead?: Promise<IteratorResult<StreamChunk>> | undefined;
 }
 
 /** Resolves like `promise`, or with undefined after `timeoutMs`. */
@@ -77,11 +77,13 @@ export class OutputCursor {
     const isRelayTooOld = this.#openStream === undefined && (await this.#hasOldRelay());
     if (isRelayTooOld) return this.#fallBackToFutures(quietMs);
     try {
-      const openStream = (this.#openStream ??= await this.#open(quietMs));
-      const next = await withTimeout(quietMs, (openStream.next ??= openStream.chunks.next()));
-      if (next === undefined) return undefined;
-      openStream.next = undefined;
-      if (next.done !== true) return { at: next.value.offset, bytes: next.value.bytes, isLast: false };
+      this.#openStream ??= await this.#open(quietMs);
+      const openStream = this.#openStream;
+      openStream.pendingRead ??= openStream.chunks.next();
+      const chunk = await withTimeout(quietMs, openStream.pendingRead);
+      if (chunk === undefined) return undefined;
+      openStream.pendingRead = undefined;
+      if (chunk.done !== true) return { at: chunk.value.offset, bytes: chunk.value.bytes, isLast: false };
       // The stream has finished. Its final value says whether the node had any data for the order.
       const isGone = (await openStream.stream.finished) === outputIsGone;
       this.close();
@@ -109,8 +111,9 @@ export class OutputCursor {
     try {
       const limits = { timeoutMs: this.#timeoutMs, ...(signal && { signal }) };
       const future = await this.#client.get?.(nodeRecordKey(nodeOfKey(order) ?? ''), limits);
-      const read = future?.value && readNodeRecord(future.value);
-      return read?.ok === true && !knowsStreams(read.value);
+      if (future?.value === undefined) return false;
+      const record = readNodeRecord(future.value);
+      return record.ok && !knowsStreams(record.value);
     } catch (error) {
       // Without permission to read the node record, just try a stream.
       if (codeOf(error) === 'PERMISSION_DENIED') return false;
@@ -125,14 +128,20 @@ export class OutputCursor {
 
   async #readThroughFutures(timeoutMs = this.#timeoutMs): Promise<FetchedOutput | undefined> {
     const { order, kind, signal } = this.#options;
-    const tooOld = `the relay of ${nodeOfKey(order)} or a server is too old for streams`;
-    if (kind === 'sensitive') throw new FuturestoreError('VERSION_NOT_SUPPORTED', `${tooOld}: upgrade it`);
+    const fallbackReason = `the relay of ${nodeOfKey(order)} or a server is too old for streams`;
+    // Sensitive data is available only through a stream.
+    if (kind === 'sensitive')
+      throw new FuturestoreError('VERSION_NOT_SUPPORTED', `${fallbackReason}: upgrade it`);
     const question = { order, from: this.#offset, viewer: this.#viewer, timeoutMs, signal };
     try {
       return await askForPart(this.#client, { ...question, ...(kind === 'result' && { isResult: true }) });
     } catch (error) {
-      if (codeOf(error) !== 'PERMISSION_DENIED' || !(error instanceof Error)) throw error;
-      throw new FuturestoreError('PERMISSION_DENIED', `${error.message} (needed because ${tooOld})`);
+      if (error instanceof Error && codeOf(error) === 'PERMISSION_DENIED')
+        throw new FuturestoreError(
+          'PERMISSION_DENIED',
+          `${error.message} (needed because ${fallbackReason})`,
+        );
+      throw error;
     }
   }
 }

@@ -3,9 +3,6 @@
  *
  * The order's node has no relay, so its next regular Puppet run counts: the first that started after the order, without one-off options
  * such as tags or noop.
- *
- * A report's own start time comes from the node's clock, which may be wrong. `runTiming` therefore also uses `compilation`: when PuppetDB
- * received the node's latest facts and catalog. A catalog and a report belong to the same run if they have the same `transaction`.
  */
 import { formatDuration } from '../../protocol/index.ts';
 import type { OrderResult } from '../plans/index.ts';
@@ -18,6 +15,22 @@ import { caveats, irregularity } from './regular-runs.ts';
 import type { Candidate } from './regular-runs.ts';
 import { runTiming } from './run-timing.ts';
 import type { AgentRun } from './work.ts';
+
+/**
+ * A report's start time comes from the node's clock, which may be wrong. `runTiming` measures the error by comparing the node's latest
+ * catalog with the report of the same run. If all later runs failed to compile, that report can be older than all of `reports`.
+ *
+ * Returns that run's transaction id if its report has to be fetched separately.
+ */
+const missingCalibrationRun = (
+  { catalog }: Compilation,
+  reports: readonly Report[],
+  orderedAtMs: number,
+): string | undefined => {
+  if (catalog === undefined || catalog.receivedAtMs > orderedAtMs) return undefined;
+  const hasReport = reports.some(({ transaction }) => transaction === catalog.transaction);
+  return hasReport ? undefined : catalog.transaction;
+};
 
 /** The search for one order. Its state is only a cache, so a new search for the same order reaches the same result. */
 export class ReportSearch {
@@ -37,37 +50,41 @@ export class ReportSearch {
     this.#requestedRun = run;
   }
 
-  /** The order's result, or undefined if no report qualifies yet. `arrived`: the reports since `orderedAtMs`, on PuppetDB's clock. */
+  /**
+   * The order's result, or undefined if no report qualifies yet. `compilation` says when PuppetDB received the node's latest facts and
+   * catalog. `orderedAtMs` is on PuppetDB's clock.
+   */
   async result(
-    arrived: readonly Report[],
+    reportsSinceOrder: readonly Report[],
     compilation: Compilation,
     orderedAtMs: number,
     signal: AbortSignal,
   ): Promise<OrderResult | undefined> {
-    if (arrived.length === 0) return undefined;
+    if (reportsSinceOrder.length === 0) return undefined;
     this.#reportsBeforeOrder ??= await this.#puppetDb.history(this.#node, orderedAtMs, signal);
     const history = this.#reportsBeforeOrder;
-    const reports = [...history, ...arrived];
-    // `runTiming` measures the node's clock by comparing the latest catalog with the report of the same run. That report can be too old for
-    // `history`, if all runs since then failed to compile.
-    const { transaction, receivedAtMs = Infinity } = compilation.catalog ?? {};
-    const lacksReportOfLatestCatalog =
-      transaction !== undefined &&
-      receivedAtMs <= orderedAtMs &&
-      reports.every((report) => report.transaction !== transaction);
-    if (lacksReportOfLatestCatalog)
-      reports.push(...(await this.#puppetDb.reportsOfRun(this.#node, transaction, signal)));
+    const reports = [...history, ...reportsSinceOrder];
+    const missingRun = missingCalibrationRun(compilation, reports, orderedAtMs);
+    if (missingRun !== undefined)
+      reports.push(...(await this.#puppetDb.reportsOfRun(this.#node, missingRun, signal)));
+
     const { after: startedAfterOrder, unknown: withUnknownStart } = runTiming(
       { ...compilation, reports },
       orderedAtMs,
     );
     this.#reportWithUnknownStart = withUnknownStart.at(-1);
+
     for (const report of startedAfterOrder) {
       if (this.#irregularities.has(report.hash)) continue;
-      // A run that skipped nothing was not limited by tags, so no query is needed. Otherwise, the history shows whether tags are usual.
+      // Only a run that skipped resources can have been limited by tags. The history shows whether that is usual for this node.
       const reportsToCheckForTags = report.skippedCount > 0 ? [report, ...history] : [];
-      const tagged = await this.#puppetDb.reportsLimitedByTags(reportsToCheckForTags, signal);
-      const candidate = { report, tagged, history, environment: this.#requestedRun.environment };
+      const taggedHashes = await this.#puppetDb.reportsLimitedByTags(reportsToCheckForTags, signal);
+      const candidate = {
+        report,
+        tagged: taggedHashes,
+        history,
+        environment: this.#requestedRun.environment,
+      };
       const reason = irregularity(candidate);
       if (reason === undefined) return this.#resultFromReport(candidate, signal);
       this.#irregularities.set(report.hash, reason);
@@ -98,15 +115,15 @@ export class ReportSearch {
 
   async #resultFromReport(candidate: Candidate, signal: AbortSignal): Promise<OrderResult> {
     const { report } = candidate;
-    const unreadable = new Set<string>();
+    const readProblems = new Set<string>();
     // Other errors are thrown, so that the next poll tries again.
     const skipIfTooLarge = (error: unknown): readonly never[] => {
       if (!(error instanceof ResponseTooLargeError)) throw error;
-      unreadable.add(`a part of the report could not be read: ${error.message}`);
+      readProblems.add(`a part of the report could not be read: ${error.message}`);
       return [];
     };
-    const hasEvents = report.status === 'failed' || report.hasPendingChanges;
-    const events = hasEvents
+    const hasUnappliedChanges = report.status === 'failed' || report.hasPendingChanges;
+    const events = hasUnappliedChanges
       ? await this.#puppetDb.unappliedEvents(report, signal).catch(skipIfTooLarge)
       : [];
     const { outcome, cause } = reportOutcome(
@@ -120,7 +137,10 @@ export class ReportSearch {
       },
       this.#requestedRun,
     );
-    const causes = [...(cause === undefined ? caveats(candidate) : [cause]), ...unreadable];
-    return { outcome, ...(causes.length > 0 && { cause: causes.join('; ') }), runs: [] };
+    // Caveats are warnings about what the report leaves uncertain. They are shown only if the outcome has no cause of its own.
+    const explanations = cause === undefined ? caveats(candidate) : [cause];
+    const causes = [...explanations, ...readProblems];
+    if (causes.length === 0) return { outcome, runs: [] };
+    return { outcome, cause: causes.join('; '), runs: [] };
   }
 }

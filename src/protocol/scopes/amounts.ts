@@ -6,9 +6,10 @@ const durationUnits: Units = { ms: 1, s: 1000, m: 60 * 1000, h: 3600 * 1000, d: 
 const sizeUnits: Units = { B: 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 };
 
 const amountIn = (text: string, units: Units): number | undefined => {
-  const [, number, unit = ''] = /^([0-9]{1,15}) ?([A-Za-z]+)$/.exec(text) ?? [];
+  const [, digits, unit = ''] = /^([0-9]{1,15}) ?([A-Za-z]+)$/.exec(text) ?? [];
   const factor = Object.hasOwn(units, unit) ? units[unit] : undefined;
-  const amount = Number(number) * (factor ?? Number.NaN);
+  if (factor === undefined) return undefined;
+  const amount = Number(digits) * factor;
   return Number.isSafeInteger(amount) ? amount : undefined;
 };
 

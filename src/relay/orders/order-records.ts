@@ -1,8 +1,7 @@
 /**
  * The relay's on-disk record of each accepted order, which ensures that no order is executed twice or forgotten.
  *
- * It also records used signatures and the latest versions of signed plans, against replay. An order's caller key identifies the command
- * that sent the order, when that command opens a stream to the node.
+ * It also records used signatures and the latest versions of signed plans, against replay.
  */
 import { strict as assert } from 'node:assert';
 import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
@@ -10,10 +9,11 @@ import type { PlanVersion } from '../../orchestration/work/index.ts';
 import { Notifier } from '../notifier.ts';
 import type { StateDirectory } from '../state-directory.ts';
 
+/** An order's phases, in sequence. `revision` is the revision of its pending result future. */
 export type OrderRecord =
   /** The relay has claimed the order by declaring its result future, or is doing so. Nothing has been executed. */
   | { readonly phase: 'claimed' }
-  /** A process is executing the order in `directory`, or is about to. In all phases, `revision` is that of the pending result future. */
+  /** A process is executing the order in `directory`, or is about to. */
   | {
       readonly phase: 'begun';
       readonly revision: number;
@@ -24,11 +24,13 @@ export type OrderRecord =
       /** The node has a copy of the files that were sent with the order. */
       readonly keepsSent?: true;
     }
-  /** The relay is restarting. `start` identifies the relay process that exited for it. `update` is the version to run next. */
+  /** Instead of `begun`, for an order that restarts the relay itself. */
   | {
       readonly phase: 'restarting';
       readonly revision: number;
+      /** Identifies the relay process that exited for the restart. */
       readonly start: string;
+      /** The version to run next. */
       readonly update?: PackageFacts;
     }
   /** The order has finished, but the store may not have its result yet. */
@@ -40,6 +42,7 @@ interface StoredOrder {
   readonly record: OrderRecord;
   /** The order's start deadline, in cluster time. After it, a finished order can be forgotten. */
   readonly beginByMs: number;
+  /** The public key of the client that sent the order. It identifies that client when it opens a stream to the node. */
   readonly callerKey?: string;
   /** The order runs in parallel with others. */
   readonly isParallel?: true;
@@ -49,6 +52,19 @@ const orderPrefix = 'order/';
 const signedPrefix = 'signed/';
 const planPrefix = 'plan/';
 
+/** The checks that keep an order from being executed twice. `from` is undefined for a new record. */
+const assertPhaseChange = (
+  order: string,
+  from: OrderRecord['phase'] | undefined,
+  to: OrderRecord['phase'],
+): void => {
+  if (to === 'begun' || to === 'restarting')
+    assert(from === 'claimed', `${order} would start, but its record is ${from}`);
+  if (to === 'claimed')
+    assert(from === undefined || from === 'claimed', `${order} would be claimed, but its record is ${from}`);
+};
+
+/** Each `order` argument is the order's key in the store. Changes are on disk once `synced` resolves. */
 export class OrderRecords {
   /** Notifies when a record is set. */
   readonly changed = new Notifier();
@@ -68,77 +84,73 @@ export class OrderRecords {
   }
 
   async load(): Promise<void> {
-    for await (const [key, stored] of this.#stateDirectory.readAll(orderPrefix))
-      this.#orders.set(key, stored as StoredOrder);
+    for await (const [order, stored] of this.#stateDirectory.readAll(orderPrefix))
+      this.#orders.set(order, stored as StoredOrder);
     for await (const [id, untilMs] of this.#stateDirectory.readAll(signedPrefix))
       this.#usedSignatures.set(id, untilMs as number);
     for await (const [plan, version] of this.#stateDirectory.readAll(planPrefix))
       this.#plans.set(plan, version as PlanVersion);
   }
 
-  get(key: string): OrderRecord | undefined {
-    return this.#orders.get(key)?.record;
+  get(order: string): OrderRecord | undefined {
+    return this.#orders.get(order)?.record;
   }
 
-  beginByMs(key: string): number {
-    return this.#orders.get(key)?.beginByMs ?? 0;
+  beginByMs(order: string): number {
+    return this.#orders.get(order)?.beginByMs ?? 0;
   }
 
   /** Replaces the caller key that came from the store. For signed work, only the key in the signature is valid. */
-  setCallerKey(key: string, callerKey: string | undefined): void {
-    const known = this.#orders.get(key);
-    if (known === undefined) return;
-    const { callerKey: _, ...rest } = known;
-    const stored = { ...rest, ...(callerKey !== undefined && { callerKey }) };
-    this.#orders.set(key, stored);
-    this.#stateDirectory.put(orderPrefix + key, stored);
+  setCallerKey(order: string, callerKey: string | undefined): void {
+    const stored = this.#orders.get(order);
+    if (stored === undefined) return;
+    const { callerKey: _, ...rest } = stored;
+    this.#save(order, callerKey === undefined ? rest : { ...rest, callerKey });
   }
 
   /** The caller key that the order had when it was claimed. */
-  callerKey(key: string): string | undefined {
-    return this.#orders.get(key)?.callerKey;
+  callerKey(order: string): string | undefined {
+    return this.#orders.get(order)?.callerKey;
   }
 
-  isParallel(key: string): boolean {
-    return this.#orders.get(key)?.isParallel === true;
+  isParallel(order: string): boolean {
+    return this.#orders.get(order)?.isParallel === true;
   }
 
   /** The records that are not `done`. */
-  get unfinished(): readonly (readonly [key: string, record: OrderRecord])[] {
-    return [...this.#orders].flatMap(([key, { record }]) =>
-      record.phase === 'done' ? [] : [[key, record] as const],
-    );
+  get unfinished(): readonly (readonly [order: string, record: OrderRecord])[] {
+    return [...this.#orders]
+      .filter(([, { record }]) => record.phase !== 'done')
+      .map(([order, { record }]) => [order, record] as const);
   }
 
-  /** `beginByMs` and `isParallel` are needed for a new record only. On disk after `synced`. */
+  /** `beginByMs` and `isParallel` are needed for a new record only. */
   set(
-    key: string,
+    order: string,
     record: OrderRecord,
-    beginByMs = this.beginByMs(key),
-    isParallel = this.isParallel(key),
+    beginByMs = this.beginByMs(order),
+    isParallel = this.isParallel(order),
   ): void {
-    const before = this.get(key)?.phase;
-    const isStart = record.phase === 'begun' || record.phase === 'restarting';
-    assert(!isStart || before === 'claimed', `${key} would start, but its record is ${before}`);
-    assert(
-      record.phase !== 'claimed' || (before ?? 'claimed') === 'claimed',
-      `${key} would be claimed, but its record is ${before}`,
-    );
-    const callerKey = before === undefined ? this.#callerKeyInStore(key) : this.callerKey(key);
-    const stored = {
+    const previous = this.#orders.get(order);
+    assertPhaseChange(order, previous?.record.phase, record.phase);
+    const callerKey = previous === undefined ? this.#callerKeyInStore(order) : previous.callerKey;
+    this.#save(order, {
       record,
       beginByMs,
       ...(callerKey !== undefined && { callerKey }),
       ...(isParallel && { isParallel }),
-    };
-    this.#orders.set(key, stored);
-    this.#stateDirectory.put(orderPrefix + key, stored);
+    });
     this.changed.notify();
   }
 
-  forget(key: string): void {
-    this.#orders.delete(key);
-    this.#stateDirectory.remove(orderPrefix + key);
+  #save(order: string, stored: StoredOrder): void {
+    this.#orders.set(order, stored);
+    this.#stateDirectory.put(orderPrefix + order, stored);
+  }
+
+  forget(order: string): void {
+    this.#orders.delete(order);
+    this.#stateDirectory.remove(orderPrefix + order);
   }
 
   isSignatureUsed(signedId: string): boolean {
@@ -154,7 +166,7 @@ export class OrderRecords {
     return this.#plans.get(plan);
   }
 
-  /** Has no effect if a later version is known. On disk after `synced`. */
+  /** Has no effect if a later version is known. */
   recordPlanVersion(version: PlanVersion): void {
     if (version.signedAtMs <= (this.#plans.get(version.plan)?.signedAtMs ?? -1)) return;
     this.#plans.set(version.plan, version);
@@ -166,9 +178,9 @@ export class OrderRecords {
   }
 
   /** Forgets expired signatures, and finished orders that are past their start deadline and no longer in the store. */
-  prune(nowMs: number, isInStore: (key: string) => boolean): void {
-    for (const [key, { record, beginByMs }] of this.#orders)
-      if (record.phase === 'done' && beginByMs < nowMs && !isInStore(key)) this.forget(key);
+  prune(nowMs: number, isInStore: (order: string) => boolean): void {
+    for (const [order, { record, beginByMs }] of this.#orders)
+      if (record.phase === 'done' && beginByMs < nowMs && !isInStore(order)) this.forget(order);
     for (const [id, untilMs] of this.#usedSignatures)
       if (untilMs < nowMs) {
         this.#usedSignatures.delete(id);

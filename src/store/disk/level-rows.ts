@@ -2,7 +2,7 @@
  * Opens LevelDB's tables for direct reading. The Node.js binding allocates three objects per row, which makes loading a million futures
  * take 6 s instead of one.
  *
- * A table is a sorted file, and the manifest lists the current ones. A run is a sequence of tables whose keys do not overlap.
+ * A table is a file of sorted rows. LevelDB's manifest lists the tables that are in use, and the file CURRENT names the manifest.
  */
 import { open, readdir, readFile, stat, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,6 +25,13 @@ interface OpenTable extends LiveTable {
   readonly file: FileHandle;
 }
 
+/** Whether the range from the table's first to its last key overlaps the keys that start with `prefix`. */
+const mayHavePrefix = ({ first, last }: LiveTable, prefix: Buffer): boolean => {
+  const startsAfterPrefix = first.subarray(0, prefix.length).compare(prefix) > 0;
+  const endsBeforePrefix = last.compare(prefix) < 0;
+  return !startsAfterPrefix && !endsBeforePrefix;
+};
+
 /** Whether LevelDB has written everything from its log to tables, as it does when it opens. */
 export const isLogEmpty = async (directory: string): Promise<boolean> => {
   const logs = (await readdir(directory)).filter((name) => name.endsWith('.log'));
@@ -33,8 +40,8 @@ export const isLogEmpty = async (directory: string): Promise<boolean> => {
 };
 
 /**
- * The tables of an open database at one moment. Together they have everything up to some batch, because LevelDB writes the rows
- * of its log to tables in their order. The files stay readable when LevelDB removes them.
+ * The tables of an open database at one moment. They may lack the latest writes, but have no gaps, because LevelDB moves writes from its
+ * log to tables in order. The files stay readable when LevelDB removes them.
  */
 export class LevelRows {
   readonly #tables: readonly OpenTable[];
@@ -78,21 +85,25 @@ export class LevelRows {
   }
 
   /**
-   * Groups the tables that may have keys with the prefix. Level 0 tables can overlap, so each is its own run. Any other level is one run.
+   * Groups the tables that may have keys with the prefix into runs: sorted sequences of tables whose keys do not overlap. Level 0 tables
+   * can overlap, so each is its own run. Any other level is one run.
    */
   #runsWith(prefix: Buffer): readonly OpenTable[][] {
     const runs: OpenTable[][] = [];
-    const byLevel = new Map<number, OpenTable[]>();
+    const runByLevel = new Map<number, OpenTable[]>();
     for (const table of this.#tables) {
-      const from = table.first.subarray(0, prefix.length);
-      if (from.compare(prefix) > 0 || table.last.compare(prefix) < 0) continue;
-      const runOfLevel = table.level === 0 ? undefined : byLevel.get(table.level);
-      if (runOfLevel !== undefined) runOfLevel.push(table);
-      else {
-        const run = [table];
-        runs.push(run);
-        if (table.level > 0) byLevel.set(table.level, run);
+      if (!mayHavePrefix(table, prefix)) continue;
+      if (table.level === 0) {
+        runs.push([table]);
+        continue;
       }
+      let run = runByLevel.get(table.level);
+      if (run === undefined) {
+        run = [];
+        runByLevel.set(table.level, run);
+        runs.push(run);
+      }
+      run.push(table);
     }
     for (const run of runs) run.sort((one, other) => one.first.compare(other.first));
     return runs;

@@ -4,25 +4,16 @@
  */
 import type { TLSSocket } from 'node:tls';
 import { errorMessage } from '../../lib/values/index.ts';
+import { batchForVersion } from './batch-for-version.ts';
 import { dial, isConnectionRefused } from './dialing.ts';
 import type { LinkPurpose } from './dialing.ts';
 import { FrameAssembler, helloBytesMax } from './framing.ts';
 import { silentLogger } from './options.ts';
 import type { PeerTimes, LinkOptions } from './options.ts';
-import type { Message } from '../raft/index.ts';
 import { decodeFrame, encodeBatch, encodeFrame, isProtocolError, protocolError } from './peer-codec.ts';
 import type { PeerAddress, PeerBatch, PeerEvents } from './types.ts';
 import { withDateAdvice } from './certificate-dates.ts';
-import type { PeerStatus } from './types.ts';
-import {
-  agreedVersion,
-  peerProtocolVersion,
-  backupsSince,
-  policyChecksSince,
-  unansweredHeartbeatsSince,
-  waitsSince,
-  wallTimeSince,
-} from './versions.ts';
+import { agreedVersion, peerProtocolVersion } from './versions.ts';
 
 /**
  * The most bytes that are buffered for a peer that does not read. Beyond it batches are dropped, which raft allows.
@@ -56,15 +47,16 @@ export class OutgoingLink {
   #corked = false;
   /** Connection attempts since the link was last up. */
   #attempts = 0;
-  /** Starts the next attempt, or ends the present one. */
-  #timer: NodeJS.Timeout | undefined;
-  #pinger: NodeJS.Timeout | undefined;
-  /** Whether a ping was sent in the current round, which is one ping interval. */
+  /** While waiting: the backoff before the next attempt. While connecting: the timeout for the answer to the hello. */
+  #connectTimer: NodeJS.Timeout | undefined;
+
+  /** Fires at the end of each ping round. Each round has one ping: with its first batch, or at its end if it had no batch. */
+  #pingTimer: NodeJS.Timeout | undefined;
   #pingedInRound = false;
-  /** No ping was answered since `#pingedAt`. */
   #awaitsPong = false;
-  #pingedAt = 0;
+  #firstUnansweredPingAtMs = 0;
   #roundsWithoutPong = 0;
+
   /** The last reason that was logged. It is not repeated, so an absent peer does not fill the log. */
   #lastLoggedReason = '';
 
@@ -100,7 +92,7 @@ export class OutgoingLink {
   /** Connects at once instead of waiting for the backoff, because the peer has just shown that it is there. */
   reconnectNow(): void {
     if (this.#closed || this.#socket !== undefined) return;
-    clearTimeout(this.#timer);
+    clearTimeout(this.#connectTimer);
     this.#attempts = 0;
     this.#connect();
   }
@@ -109,24 +101,24 @@ export class OutgoingLink {
   send(batch: PeerBatch): boolean {
     const socket = this.#socket;
     if (!this.#up || socket === undefined || socket.writableLength > bufferBytesMax) return false;
+    // Raft's messages leave at once: the peer waits for them, and this server is about to write to its own disk. Other batches are
+    // collected until the next tick, and share one write.
+    const isUrgent = batch.raft.length > 0;
     if (!this.#corked) {
       this.#corked = true;
       socket.cork();
-      // Combine everything that is sent until the next tick into one write.
-      if (batch.raft.length === 0) process.nextTick(() => this.#uncork(socket));
+      if (!isUrgent) process.nextTick(() => this.#uncork(socket));
     }
-    for (const frame of encodeBatch(this.#forPeerVersion(batch))) socket.write(frame);
+    for (const frame of encodeBatch(batchForVersion(batch, this.#protocolVersion))) socket.write(frame);
     // The ping goes in the same write, because a ping by itself would wake the peer.
     if (!this.#pingedInRound) this.#ping(socket);
-    // Raft's messages leave at once: the peer waits for them, and this server is about to write to its own disk.
-    if (batch.raft.length > 0) this.#uncork(socket);
+    if (isUrgent) this.#uncork(socket);
     return true;
   }
 
-  /** Sends an encoded frame, unless more than `bufferedBytesMax` are unsent. */
-  write(frame: Buffer, bufferedBytesMax: number): boolean {
-    if (!this.#up || this.#socket === undefined || this.#socket.writableLength > bufferedBytesMax)
-      return false;
+  /** Sends an encoded frame. Returns false instead if the link is down, or its buffer exceeds the caller's limit. */
+  write(frame: Buffer, unsentBytesMax: number): boolean {
+    if (!this.#up || this.#socket === undefined || this.#socket.writableLength > unsentBytesMax) return false;
     this.#socket.write(frame);
     return true;
   }
@@ -135,38 +127,6 @@ export class OutgoingLink {
     if (!this.#corked || socket !== this.#socket) return;
     this.#corked = false;
     socket.uncork();
-  }
-
-  /** The batch without the fields that the peer's version does not know. */
-  #forPeerVersion(batch: PeerBatch): PeerBatch {
-    let supported = batch;
-    if (supported.wallTimeMs !== undefined && this.#protocolVersion < wallTimeSince) {
-      const { wallTimeMs: _unknown, ...rest } = supported;
-      supported = rest;
-    }
-    if (supported.status?.backupAtMs !== undefined && this.#protocolVersion < backupsSince) {
-      const { backupAtMs: _unknown, ...status } = supported.status;
-      supported = { ...supported, status };
-    }
-    if (supported.status !== undefined && this.#protocolVersion < wallTimeSince)
-      supported = { ...supported, status: firstReleaseStatus(supported.status) };
-    if (
-      (supported.waitsQuestion ?? supported.waitsAnswer) !== undefined &&
-      this.#protocolVersion < waitsSince
-    ) {
-      const { waitsQuestion: _question, waitsAnswer: _answer, ...rest } = supported;
-      supported = rest;
-    }
-    if (
-      (supported.policyQuestion ?? supported.policyAnswer) !== undefined &&
-      this.#protocolVersion < policyChecksSince
-    ) {
-      const { policyQuestion: _question, policyAnswer: _answer, ...rest } = supported;
-      supported = rest;
-    }
-    if (this.#protocolVersion < unansweredHeartbeatsSince)
-      supported = { ...supported, raft: supported.raft.map(requiringAnswer) };
-    return supported;
   }
 
   /** Ends the link for good, without reporting `disconnected`. */
@@ -178,7 +138,7 @@ export class OutgoingLink {
   /** Ends the link for good, because the peer is no longer a member. If it was up, `disconnected` is still reported. */
   remove(): void {
     this.#closed = true;
-    clearTimeout(this.#timer);
+    clearTimeout(this.#connectTimer);
     this.#socket?.destroy();
   }
 
@@ -189,13 +149,13 @@ export class OutgoingLink {
       socket = dial(this.#options, this.#peer, this.#purpose);
     } catch (error) {
       this.#logFailure(errorMessage(error));
-      this.#connectLater();
+      this.#connectLater(this.#backoffMs());
       return;
     }
     this.#socket = socket;
     this.#corked = false;
     const frames = new FrameAssembler(helloBytesMax);
-    this.#timer = setTimeout(() => {
+    this.#connectTimer = setTimeout(() => {
       socket.destroy(new Error(`no answer within ${this.#times.helloMax} ms`));
     }, this.#times.helloMax);
     socket.on('data', (chunk: Buffer) => {
@@ -211,7 +171,7 @@ export class OutgoingLink {
     });
     socket.on('error', (error) => {
       this.#logFailure(withDateAdvice(error.message, 'code' in error ? error.code : undefined));
-      if (isConnectionRefused(error)) this.#reportPeerExit();
+      if (isConnectionRefused(error)) this.#onConnectionRefused();
     });
     socket.on('end', () => socket.destroy());
     socket.on('close', (withError) => this.#onSocketClosed(withError));
@@ -234,16 +194,13 @@ export class OutgoingLink {
   }
 
   #onHelloAccepted(socket: TLSSocket): void {
-    clearTimeout(this.#timer);
+    clearTimeout(this.#connectTimer);
     this.#protocolVersion = agreedVersion(socket) ?? this.#protocolVersion;
     this.#up = true;
     this.#upSinceMs = performance.now();
     this.#mayHaveExited = false;
     this.#attempts = 0;
-    this.#awaitsPong = false;
-    this.#roundsWithoutPong = 0;
-    this.#pingedInRound = false;
-    this.#pinger = setInterval(() => this.#endPingRound(socket), this.#times.pingEvery);
+    this.#startPinging(socket);
     this.#lastLoggedReason = '';
     const { logger = silentLogger } = this.#options;
     const { id, name } = this.#peer;
@@ -252,9 +209,16 @@ export class OutgoingLink {
     this.#events.connected(id, this.#protocolVersion);
   }
 
-  /** Ends a round, which is one ping interval. Each round has one ping: with its first batch, or here if there was no batch. */
+  #startPinging(socket: TLSSocket): void {
+    this.#awaitsPong = false;
+    this.#roundsWithoutPong = 0;
+    this.#pingedInRound = false;
+    this.#pingTimer = setInterval(() => this.#endPingRound(socket), this.#times.pingEvery);
+  }
+
   #endPingRound(socket: TLSSocket): void {
-    // Counts rounds instead of milliseconds: if this process was suspended, the answers that have arrived are read first.
+    // Silence is counted in rounds, not by the clock. Otherwise a process that was suspended would close the link before it has read the
+    // answers that arrived meanwhile.
     if (this.#awaitsPong) this.#roundsWithoutPong += 1;
     if (this.#roundsWithoutPong * this.#times.pingEvery >= this.#times.silenceMax) {
       socket.destroy(new Error(`no answer to pings in ${this.#roundsWithoutPong} rounds`));
@@ -266,37 +230,37 @@ export class OutgoingLink {
 
   #ping(socket: TLSSocket): void {
     this.#pingedInRound = true;
-    if (!this.#awaitsPong) this.#pingedAt = performance.now();
+    if (!this.#awaitsPong) this.#firstUnansweredPingAtMs = performance.now();
     this.#awaitsPong = true;
     if (socket.writableLength <= bufferBytesMax) socket.write(encodeFrame({ kind: 'empty' }));
   }
 
   #onPong(): void {
     if (this.#awaitsPong && this.#purpose === 'messages')
-      this.#options.roundTrip?.(this.#peer.id, performance.now() - this.#pingedAt);
+      this.#options.roundTrip?.(this.#peer.id, performance.now() - this.#firstUnansweredPingAtMs);
     this.#awaitsPong = false;
     this.#roundsWithoutPong = 0;
   }
 
   /**
-   * Called when the peer's port refuses a connection. Reports that its process has exited, unless it still has a link to this server: then
-   * something else refuses, such as a firewall.
+   * If the link broke and the peer's port now refuses connections, the peer's process has exited. The exception is a peer that still has
+   * a link to this server: then something else refuses, such as a firewall.
    */
-  #reportPeerExit(): void {
+  #onConnectionRefused(): void {
     if (!this.#mayHaveExited || this.#closed || this.#hasIncomingLink()) return;
     this.#mayHaveExited = false;
     this.#events.ended(this.#peer.id);
   }
 
   #onSocketClosed(withError: boolean): void {
-    clearTimeout(this.#timer);
-    clearInterval(this.#pinger);
+    clearTimeout(this.#connectTimer);
+    clearInterval(this.#pingTimer);
     const wasUp = this.#up;
     this.#socket = undefined;
     this.#up = false;
     // Reconnect quickly only if the link has lasted. Otherwise back off: two servers may be closing each other's links in a loop.
     const hasLasted = wasUp && performance.now() - this.#upSinceMs >= this.#times.reconnectMin;
-    if (!this.#closed) this.#connectLater(hasLasted ? this.#times.reconnectFirst : undefined);
+    if (!this.#closed) this.#connectLater(hasLasted ? this.#times.reconnectFirst : this.#backoffMs());
     if (wasUp) {
       this.#mayHaveExited = true;
       this.#logFailure('the connection was closed');
@@ -306,11 +270,11 @@ export class OutgoingLink {
     }
   }
 
-  #connectLater(delay = this.#backoff()): void {
-    this.#timer = setTimeout(() => this.#connect(), delay);
+  #connectLater(delayMs: number): void {
+    this.#connectTimer = setTimeout(() => this.#connect(), delayMs);
   }
 
-  #backoff(): number {
+  #backoffMs(): number {
     const { reconnectMin, reconnectMax } = this.#times;
     const highest = Math.min(reconnectMax, reconnectMin * 2 ** this.#attempts);
     return reconnectMin + this.#options.random() * (highest - reconnectMin);
@@ -323,15 +287,3 @@ export class OutgoingLink {
     logger.warn({ peer: this.#peer.id, name: this.#peer.name, reason }, 'cannot reach a peer');
   }
 }
-
-/** The message as servers of the first release know it. */
-const requiringAnswer = (message: Message): Message =>
-  message.kind === 'heartbeat_request' && message.needsNoAnswer
-    ? { ...message, needsNoAnswer: false }
-    : message;
-
-const firstReleaseStatus = ({
-  wallTimeMs: _time,
-  warnings: _warnings,
-  ...supported
-}: PeerStatus): PeerStatus => supported;

@@ -4,11 +4,10 @@
  * `ServerParts` are the basics that exist already: storage, transport, raft and the loaded store. `Loop` holds the callbacks into the
  * server's loop. The components are built on these two. Their order in the constructor follows their dependencies.
  *
- * Some recurring options: `answer` responds to a client's open request (`inFlight`), `tell` queues an event for a gateway, and `agents`
- * counts the connected clients. `store` is a function, because installing a snapshot replaces the store.
+ * Components get `store` as a function, because installing a snapshot replaces the store.
  */
 import { Feed } from '../feed/index.ts';
-import { orchestratorSince } from '../peers/index.ts';
+import { orchestratorSince, type PolicyTrial } from '../peers/index.ts';
 import { asMemberId, type Message, type Raft, type SoftState } from '../raft/index.ts';
 import { AccessRequests } from './requests/access-requests.ts';
 import { AgentsRequests } from './agents/agents-requests.ts';
@@ -44,7 +43,7 @@ const leaderlessTimeouts = 3;
 
 /** What the components need from the server's loop. */
 export interface Loop {
-  /** Raft's "soft state": its current role, term and leader. */
+  /** Raft's current role, term and leader. */
   readonly soft: () => SoftState;
   /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
   readonly leaderlessSinceMs: () => number | undefined;
@@ -117,70 +116,24 @@ export class Components {
     this.feed = new Feed({ source: parts.store });
     this.clock = new ClusterClock(options.environment);
     this.writer = this.#createDiskWriter();
-    this.outgoing = new Outgoing({
-      transport: parts.transport,
-      soft: loop.soft,
-      time: () => this.clock.timeForPeers(this.state.store.timeMs),
-      onUnreachable: (peer) => loop.stepRaft({ kind: 'unreachable', peer }),
-    });
-    this.commands = new Commands({
-      member: options.self.id,
-      incarnation: parts.incarnation,
-      entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
-      forward: (commands) => this.outgoing.forward(commands),
-      logger: options.logger,
-    });
+    this.outgoing = this.#createOutgoing();
+    this.commands = this.#createCommands();
     this.membership = this.#createMembership();
-    this.housekeeping = new Housekeeping({
-      commands: this.commands,
-      others: () => this.membership.otherMemberIds,
-      // A server that is silent for this long is declared lost, which detaches its clients' sessions.
-      lostAfterMs: Math.max(5000, 5 * options.electionTimeoutMs),
-      randomBytes: (count) => options.environment.randomBytes(count),
-    });
+    this.housekeeping = this.#createHousekeeping();
     this.compaction = new CompactionPolicy(options.logRetainBytes);
     this.#countRecoveredEntries();
     this.leadership = this.#createLeadership();
     this.drain = this.#createDrain();
     this.agentsRequests = this.#createAgentsRequests();
-    this.ownAwaits = new OwnAwaits({
-      self: options.self,
-      feed: this.feed,
-      nowMs: () => options.environment.monotonicMs(),
-      tell: (gateway, event) => this.gateways.queueEvent(gateway, event),
-    });
-    this.waitsRequests = new WaitsRequests({
-      self: options.self.id,
-      own: this.ownAwaits,
-      membership: this.membership,
-      outgoing: this.outgoing,
-      nowMs: () => options.environment.monotonicMs(),
-      answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
-    });
+    this.ownAwaits = this.#createOwnAwaits();
+    this.waitsRequests = this.#createWaitsRequests();
     this.policyChecks = this.#createPolicyChecks();
     this.snapshotViews = this.#createSnapshotViews();
     this.outdated = this.#createOutdatedDisk();
     this.streams = this.#createStreamRouter();
-    this.description = new SelfDescription({
-      streams: this.streams,
-      options,
-      raft: parts.raft,
-      store: () => this.state.store,
-      membership: this.membership,
-      statuses: this.peerStatuses,
-      gateways: () => this.gateways,
-      commands: this.commands,
-      feed: this.feed,
-      isDraining: () => this.drain.isDraining,
-      clusterMs: () => this.clusterMs(),
-    });
+    this.description = this.#createSelfDescription();
     this.gateways = this.#createGateways();
-    this.rivals = new RivalSessions({
-      member: options.self.id,
-      incarnation: parts.incarnation,
-      store: () => this.state.store,
-      gateways: () => this.gateways,
-    });
+    this.rivals = this.#createRivalSessions();
     this.snapshots = this.#createSnapshots();
   }
 
@@ -205,6 +158,26 @@ export class Components {
     return writer;
   }
 
+  #createOutgoing(): Outgoing {
+    return new Outgoing({
+      transport: this.#parts.transport,
+      soft: this.#loop.soft,
+      time: () => this.clock.timeForPeers(this.state.store.timeMs),
+      onUnreachable: (peer) => this.#loop.stepRaft({ kind: 'unreachable', peer }),
+    });
+  }
+
+  #createCommands(): Commands {
+    const { self, logger } = this.#options;
+    return new Commands({
+      member: self.id,
+      incarnation: this.#parts.incarnation,
+      entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
+      forward: (commands) => this.outgoing.forward(commands),
+      logger,
+    });
+  }
+
   #createMembership(): Membership {
     const { self, members, environment, logger, onRemoved } = this.#options;
     const { recovered } = this.#parts.storage;
@@ -221,6 +194,17 @@ export class Components {
       unapplied: recovered.entries.filter(({ index }) => index > recovered.applied.index),
       onRemoved: (reason) => onRemoved?.(reason),
       onOutdated: (reason) => this.outdated.markAndStop(reason),
+    });
+  }
+
+  #createHousekeeping(): Housekeeping {
+    const { electionTimeoutMs, environment } = this.#options;
+    return new Housekeeping({
+      commands: this.commands,
+      others: () => this.membership.otherMemberIds,
+      // A server that is silent for this long is declared lost, which detaches its clients' sessions.
+      lostAfterMs: Math.max(5000, 5 * electionTimeoutMs),
+      randomBytes: (count) => environment.randomBytes(count),
     });
   }
 
@@ -248,11 +232,11 @@ export class Components {
     });
   }
 
-  readonly #isDraining = (member: number): boolean =>
-    member === this.#options.self.id
-      ? this.drain.isDraining
-      : // A server also drains before it stops. Ignore that last report once it is unreachable.
-        this.membership.isReachable(member) && this.peerStatuses.isDraining(member);
+  readonly #isDraining = (member: number): boolean => {
+    if (member === this.#options.self.id) return this.drain.isDraining;
+    // A server also drains before it stops, so the last status of an unreachable server is ignored.
+    return this.membership.isReachable(member) && this.peerStatuses.isDraining(member);
+  };
 
   #createDrain(): Drain {
     return new Drain({
@@ -282,9 +266,30 @@ export class Components {
     });
   }
 
+  #createOwnAwaits(): OwnAwaits {
+    const { self, environment } = this.#options;
+    return new OwnAwaits({
+      self,
+      feed: this.feed,
+      nowMs: () => environment.monotonicMs(),
+      tell: (gateway, event) => this.gateways.queueEvent(gateway, event),
+    });
+  }
+
+  #createWaitsRequests(): WaitsRequests {
+    const { self, environment } = this.#options;
+    return new WaitsRequests({
+      self: self.id,
+      own: this.ownAwaits,
+      membership: this.membership,
+      outgoing: this.outgoing,
+      nowMs: () => environment.monotonicMs(),
+      answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
+    });
+  }
+
   #createPolicyChecks(): PolicyChecks {
-    const { self, environment, tryPolicies } = this.#options;
-    const { guard, isRunning, schedule } = this.#loop;
+    const { self, environment } = this.#options;
     return new PolicyChecks({
       self: self.id,
       membership: this.membership,
@@ -292,32 +297,27 @@ export class Components {
       nowMs: () => environment.monotonicMs(),
       // Starting from the time makes the ids differ from those used before a restart.
       firstId: Math.floor(environment.wallMs()),
-      tryHere: (trial, done) => {
-        const finish = (problem: string | undefined): void =>
-          guard(() => {
-            if (!isRunning()) return;
-            done(problem);
-            schedule();
-          });
-        // `done` receives the reason why this server cannot use the new policies, or undefined if it can.
-        if (tryPolicies === undefined) done(undefined);
-        else tryPolicies(trial, this.state.store.access?.policies?.document, finish);
-      },
+      tryHere: (trial, done) => this.#tryPoliciesHere(trial, done),
     });
   }
 
-  #createStreamRouter(): StreamRouter {
-    return new StreamRouter({
-      transport: this.#parts.transport,
-      peers: () => this.membership.otherMemberIds,
-      versionOf: (peer) => this.membership.versionOf(peer),
-      tell: (gateway, event) => {
-        this.gateways.queueEvent(gateway, event);
-        this.#loop.schedule();
-      },
-      // The time in microseconds, so that stream numbers exceed those used before a restart.
-      firstNumber: Math.max(0, this.#options.environment.wallMs()) * 1000,
-    });
+  /** Calls `done` with the reason why this server cannot use the new policies, or with undefined if it can. */
+  #tryPoliciesHere(trial: PolicyTrial, done: (problem: string | undefined) => void): void {
+    const { tryPolicies } = this.#options;
+    if (tryPolicies === undefined) {
+      done(undefined);
+      return;
+    }
+    const { guard, isRunning, schedule } = this.#loop;
+    const currentPolicies = this.state.store.access?.policies?.document;
+    // The result can arrive outside an iteration, and even after the server has stopped.
+    tryPolicies(trial, currentPolicies, (problem) =>
+      guard(() => {
+        if (!isRunning()) return;
+        done(problem);
+        schedule();
+      }),
+    );
   }
 
   #createSnapshotViews(): SnapshotViews {
@@ -351,6 +351,36 @@ export class Components {
       isRunning: this.#loop.isRunning,
       onFound: this.#loop.halt,
       onEnded: onFatal,
+    });
+  }
+
+  #createStreamRouter(): StreamRouter {
+    return new StreamRouter({
+      transport: this.#parts.transport,
+      peers: () => this.membership.otherMemberIds,
+      versionOf: (peer) => this.membership.versionOf(peer),
+      tell: (gateway, event) => {
+        this.gateways.queueEvent(gateway, event);
+        this.#loop.schedule();
+      },
+      // The time in microseconds, so that stream numbers exceed those used before a restart.
+      firstNumber: Math.max(0, this.#options.environment.wallMs()) * 1000,
+    });
+  }
+
+  #createSelfDescription(): SelfDescription {
+    return new SelfDescription({
+      streams: this.streams,
+      options: this.#options,
+      raft: this.#parts.raft,
+      store: () => this.state.store,
+      membership: this.membership,
+      statuses: this.peerStatuses,
+      gateways: () => this.gateways,
+      commands: this.commands,
+      feed: this.feed,
+      isDraining: () => this.drain.isDraining,
+      clusterMs: () => this.clusterMs(),
     });
   }
 
@@ -393,15 +423,25 @@ export class Components {
       views: this.snapshotViews,
       streams: this.streams,
       leaderlessSinceMs: this.#loop.leaderlessSinceMs,
-      // A leader also reports whether a member is too old to run the orchestrator.
-      leading: () =>
-        this.#loop.soft().role === 'leader'
-          ? { olderMember: knownOlderMemberProblem({ self: self.id, membership }, orchestratorSince) }
-          : undefined,
+      leading: () => {
+        if (this.#loop.soft().role !== 'leader') return undefined;
+        // A leader's status also says whether a member's version is too old to have an orchestrator.
+        return { olderMember: knownOlderMemberProblem({ self: self.id, membership }, orchestratorSince) };
+      },
       hasHeardMajoritySince: (sinceMs) => membership.hasHeardMajoritySince(sinceMs),
       electionTimeoutMs,
       schedule: this.#loop.schedule,
       guard: this.#loop.guard,
+    });
+  }
+
+  #createRivalSessions(): RivalSessions {
+    const { self } = this.#options;
+    return new RivalSessions({
+      member: self.id,
+      incarnation: this.#parts.incarnation,
+      store: () => this.state.store,
+      gateways: () => this.gateways,
     });
   }
 

@@ -25,13 +25,13 @@ import { ProgressLog } from './progress-log.ts';
 export interface StartServerOptions extends ServerOptions {
   readonly storage: Storage;
   /**
-   * Makes the transport. `acceptPeer` decides which peers may take part. The other arguments are what peers are told about
-   * this server. The server sets the members before it starts the transport.
+   * Makes the transport. `acceptPeer` returns a refusal for a peer that may not take part. The other arguments are what peers are told
+   * about this server. The server sets the members before it starts the transport.
    */
   readonly transport: (
     acceptPeer: AcceptPeer,
     incarnation: number,
-    status: ReadLogStatus,
+    status: () => PeerLogStatus,
     lineage: readonly number[],
   ) => PeerTransport;
   /**
@@ -53,12 +53,6 @@ export interface StartServerOptions extends ServerOptions {
 /** The most bytes of entries that raft gives out at once. Small commands of this size are applied within an iteration (10 ms). */
 const applyBytesMax = 128 * 1024;
 
-/**
- * Returns the log's status at startup, from which peers detect lost data. The current status would hide a loss: one peer could refill the
- * log, and the others would not notice that this server has also forgotten its votes.
- */
-type ReadLogStatus = () => PeerLogStatus;
-
 /** Starts a server on what is on its disk. Throws DATA_DAMAGED if that cannot be read. */
 export const startServer = async (options: StartServerOptions): Promise<Server> => {
   const { storage, environment } = options;
@@ -74,8 +68,35 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
   }
   store.finishLoad();
   const snapshot = recovered.snapshot ?? (await bootstrap(options));
+  const raft = createRaft(options, snapshot);
+
+  const incarnation = makeIncarnation(recovered.starts, environment);
+  const incarnationKnownToCluster = store.announcedIncarnationOf(options.self.id)?.incarnation;
+  const lineage = lineageOf(recovered.lineage, incarnationKnownToCluster);
+  // Write this incarnation before any peer hears of it: after a crash, the peer would take a disk without it for an old copy.
+  await storage.write({ entries: [], stateWrites: [], lineage: [...lineage, incarnation], sync: true });
+
+  // Transport and server need each other. The transport is made first, and reaches the server through this holder.
+  const started: { server?: Server } = {};
+  const acceptPeer: AcceptPeer = (member, presence) =>
+    started.server === undefined
+      ? { reason: 'this server is still starting', removed: false }
+      : started.server.refusePeer(member, presence);
+  const status = logStatusAtStart(storage, snapshot);
+  const transport = options.transport(acceptPeer, incarnation, () => status, lineage);
+  const server = new Server(options, { storage, transport, raft, incarnation, lineage, store, storeOptions });
+  started.server = server;
+  // Raft holds the recovered entries now, so the storage can drop its references to them.
+  storage.forgetEntries();
+  await server.start();
+  return server;
+};
+
+const createRaft = (options: StartServerOptions, snapshot: SnapshotPoint): Raft => {
+  const { environment } = options;
+  const { recovered } = options.storage;
   const emptyHardState: HardState = { term: asTerm(0), vote: undefined, commit: asLogIndex(0) };
-  const raft = new Raft({
+  return new Raft({
     applyBytesMax,
     ...options.raft,
     id: asMemberId(options.self.id),
@@ -87,30 +108,18 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
     electionTicks: Math.max(2, Math.round(options.electionTimeoutMs / tickMsOf(options))),
     heartbeatTicks: ticksPerHeartbeatOf(options),
   });
-  // Transport and server need each other. The transport is made first, and reaches the server through this holder.
-  const started: { server?: Server } = {};
-  const incarnation = makeIncarnation(recovered.starts, environment);
-  const lineage = lineageOf(recovered.lineage, store.announcedIncarnationOf(options.self.id)?.incarnation);
-  // Written before any peer hears of this incarnation, because from then on the disk must have it.
-  await storage.write({ entries: [], stateWrites: [], lineage: [...lineage, incarnation], sync: true });
-  const acceptPeer: AcceptPeer = (member, presence) =>
-    started.server === undefined
-      ? { reason: 'this server is still starting', removed: false }
-      : started.server.refusePeer(member, presence);
+};
+
+/**
+ * Peers use this status to detect that the disk has lost data. It is never updated, because that would hide a loss: one peer could refill
+ * the log, and the others would not notice that this server has also forgotten its votes.
+ */
+const logStatusAtStart = ({ recovered }: Storage, snapshot: SnapshotPoint): PeerLogStatus => {
+  const term = recovered.hardState?.term ?? 0;
   const lastIndex = recovered.entries.at(-1)?.index ?? snapshot.index;
-  const status: PeerLogStatus = {
-    term: recovered.hardState?.term ?? 0,
-    lastIndex,
-    // A server with voters but no log is founding a new cluster, rather than joining one.
-    ...(lastIndex === 0 && snapshot.configuration.voters.length > 0 && { founds: true }),
-  };
-  const transport = options.transport(acceptPeer, incarnation, () => status, lineage);
-  const server = new Server(options, { storage, transport, raft, incarnation, lineage, store, storeOptions });
-  started.server = server;
-  // Raft holds the recovered entries now, so the storage can drop its references to them.
-  storage.forgetEntries();
-  await server.start();
-  return server;
+  // A server that joins an existing cluster also has no log, but it knows no voters yet.
+  const isFoundingCluster = lastIndex === 0 && snapshot.configuration.voters.length > 0;
+  return isFoundingCluster ? { term, lastIndex, founds: true } : { term, lastIndex };
 };
 
 /**

@@ -1,12 +1,12 @@
-/** What an approver sees in the dialog: a summary that fits on a phone, and all that the run does one tap away. */
+/** What an approver sees in the dialog: a summary that fits on a phone, and a button that expands it to all details of the run. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { ApprovalReview, PendingApproval } from '../../models/index.ts';
 import { StatusIcon } from './signs.tsx';
 import { Ago, plural } from './texts.tsx';
 
-const parametersShown = 4;
-const stepsShown = 2;
+const summaryParametersMax = 4;
+const summaryStepsMax = 2;
 
 export const RequestSummary = ({
   approval: { requester, triggeredBy, plan, isNoop, askedAtMs },
@@ -59,6 +59,29 @@ const row = (name: string, value: ComponentChildren): JSX.Element => (
   </tr>
 );
 
+/** While the review is collapsed, CSS limits its `.brief` elements to a few lines. Returns whether that hides any text. */
+function useHasTruncatedText(element: { readonly current: HTMLElement | null }): boolean {
+  const [hasTruncatedText, setHasTruncatedText] = useState(false);
+  useLayoutEffect(() => {
+    const texts = Array.from(element.current?.querySelectorAll('.brief') ?? []);
+    const observer = new ResizeObserver(() =>
+      setHasTruncatedText(texts.some((text) => text.scrollHeight > text.clientHeight + 1)),
+    );
+    for (const text of texts) observer.observe(text);
+    return () => observer.disconnect();
+  }, []);
+  return hasTruncatedText;
+}
+
+/** For example, 'Show 2 more parameters, full texts, all steps'. */
+const expandLabel = (hiddenParameterCount: number, hasTruncatedText: boolean): string => {
+  const hiddenParts: string[] = [];
+  if (hiddenParameterCount > 0) hiddenParts.push(plural(hiddenParameterCount, 'more parameter'));
+  if (hasTruncatedText) hiddenParts.push('full texts');
+  hiddenParts.push('all steps');
+  return `Show ${hiddenParts.join(', ')}`;
+};
+
 /** `children` are shown only when the review is expanded, below the steps. */
 export function Review({
   review,
@@ -70,29 +93,12 @@ export function Review({
   const { question, parameters, nodes, next, needs: approvalRule, warnings } = review;
   const element = useRef<HTMLDivElement>(null);
   const [isExpanded, setIsExpanded] = useState(false);
-  const [hasTruncatedText, setHasTruncatedText] = useState(false);
-  // While the review is collapsed, CSS limits `.brief` elements to a few lines. Detect whether that hides any text.
-  useLayoutEffect(() => {
-    const texts = Array.from(element.current?.querySelectorAll('.brief') ?? []);
-    const observer = new ResizeObserver(() =>
-      setHasTruncatedText(texts.some((text) => text.scrollHeight > text.clientHeight + 1)),
-    );
-    for (const text of texts) observer.observe(text);
-    return () => observer.disconnect();
-  }, []);
-  const shownParameters = isExpanded ? parameters : parameters.slice(0, parametersShown);
+  const hasTruncatedText = useHasTruncatedText(element);
+  const shownParameters = isExpanded ? parameters : parameters.slice(0, summaryParametersMax);
   // A run from a file records no parameters, so the summary shows its first steps instead, which contain the values.
-  const summarySteps =
-    parameters.length > 0 || isExpanded
-      ? []
-      : review.steps.filter(({ targets }) => targets.length > 0).slice(0, stepsShown);
-  const omitted = [
-    ...(shownParameters.length < parameters.length
-      ? [plural(parameters.length - shownParameters.length, 'more parameter')]
-      : []),
-    ...(hasTruncatedText ? ['full texts'] : []),
-    'all steps',
-  ];
+  const summarizesSteps = !isExpanded && parameters.length === 0;
+  const stepsOnNodes = review.steps.filter(({ targets }) => targets.length > 0);
+  const summarySteps = summarizesSteps ? stepsOnNodes.slice(0, summaryStepsMax) : [];
   return (
     <div ref={element} class={isExpanded ? 'review' : 'review collapsed'}>
       <p id="question-text" class="brief" dir="auto">
@@ -117,7 +123,7 @@ export function Review({
         aria-expanded={isExpanded}
         onClick={() => setIsExpanded(!isExpanded)}
       >
-        {isExpanded ? 'Show less' : `Show ${omitted.join(', ')}`}
+        {isExpanded ? 'Show less' : expandLabel(parameters.length - shownParameters.length, hasTruncatedText)}
       </button>
       {isExpanded && (
         <>

@@ -2,12 +2,14 @@
  * Bounds the number of tokens in each place of a Petri net, without exploring its states. It uses weighted sums of tokens that no
  * transition increases. If `2·a + b` never grows and begins as 6, then `a` has at most 3 tokens.
  *
- * The sums are found by Farkas' elimination: begin with each place by itself, and for one transition after the other combine the
- * sums that it increases with those that it decreases until none is increased. That can take exponentially many sums, so
- * there is a limit: a sum that is left out can only make a bound larger or unknown, never wrong.
+ * The sums are found by Farkas' elimination. It starts with one sum for each place, and then handles one transition at a time: each sum
+ * that the transition increases is replaced by combinations with sums that it decreases. For example, a transition that takes one token
+ * from `a` and puts two into `b` increases the sum `b` and decreases the sum `a`, so `b` is replaced by `2·a + b`.
+ *
+ * The number of sums can grow exponentially, so it is limited. Dropping a sum can only make a bound larger or unknown, never wrong.
  */
 import { transitionsOf } from '../incidence.ts';
-import type { Incidence } from '../incidence.ts';
+import type { Arcs, Incidence } from '../incidence.ts';
 
 /** Stands for "no bound was found". */
 export const unknownBound = 2 ** 31 - 1;
@@ -24,7 +26,7 @@ const entriesMax = 2e6;
 interface WeightedSum {
   /** By place: its factor in the sum. */
   readonly weights: ReadonlyMap<number, number>;
-  /** By transition: by how much it changes the sum. Only where it does. */
+  /** By transition: how much firing it changes the sum. Zeros are omitted. */
   readonly changes: ReadonlyMap<number, number>;
 }
 
@@ -33,6 +35,7 @@ const weightMax = 2 ** 20;
 
 const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
+/** `one · oneFactor + other · otherFactor`, for sparse vectors. */
 const combined = (
   one: ReadonlyMap<number, number>,
   oneFactor: number,
@@ -52,17 +55,20 @@ const combined = (
 const divided = (values: ReadonlyMap<number, number>, by: number): ReadonlyMap<number, number> =>
   by === 1 ? values : new Map([...values].map(([key, value]) => [key, value / by]));
 
-/** The smallest combination that the transition does not change. undefined: its weights are too large. */
-const withoutChangeBy = (
+/** Combines two sums so that the transition's effects on them cancel out. Returns undefined if a weight would exceed `weightMax`. */
+const cancellingCombination = (
   transition: number,
-  grows: WeightedSum,
-  shrinks: WeightedSum,
+  growing: WeightedSum,
+  shrinking: WeightedSum,
 ): WeightedSum | undefined => {
-  const increase = grows.changes.get(transition) ?? 0;
-  const decrease = -(shrinks.changes.get(transition) ?? 0);
+  const increase = growing.changes.get(transition) ?? 0;
+  const decrease = -(shrinking.changes.get(transition) ?? 0);
   const common = gcd(increase, decrease);
-  const weights = combined(grows.weights, decrease / common, shrinks.weights, increase / common);
-  const changes = combined(grows.changes, decrease / common, shrinks.changes, increase / common);
+  const growingFactor = decrease / common;
+  const shrinkingFactor = increase / common;
+  const weights = combined(growing.weights, growingFactor, shrinking.weights, shrinkingFactor);
+  const changes = combined(growing.changes, growingFactor, shrinking.changes, shrinkingFactor);
+  // Reduce to lowest terms.
   let divisor = 0;
   for (const weight of weights.values()) divisor = gcd(weight, divisor);
   for (const change of changes.values()) divisor = gcd(Math.abs(change), divisor);
@@ -71,73 +77,103 @@ const withoutChangeBy = (
   return sum;
 };
 
-const addEntryCount = (count: number, { weights, changes }: WeightedSum): number =>
-  count + weights.size + changes.size;
+const entryCountOf = ({ weights, changes }: WeightedSum): number => weights.size + changes.size;
 
-/** Keeps the `max` sums with the fewest places, which tend to give the tightest bounds. */
-const smallest = (sums: WeightedSum[], max: number): WeightedSum[] =>
+/** The `max` sums with the fewest places, which tend to give the tightest bounds. May reorder `sums`. */
+const withFewestPlaces = (sums: WeightedSum[], max: number): WeightedSum[] =>
   sums.length <= max ? sums : sums.sort((one, other) => one.weights.size - other.weights.size).slice(0, max);
 
-const sumsThatNeverGrow = (net: Incidence, isTimeOver: () => boolean): readonly WeightedSum[] => {
-  const changes = Array.from({ length: net.placeCount }, () => new Map<number, number>());
+/** For each place, the sum that consists of only that place. */
+const singlePlaceSums = (net: Incidence): WeightedSum[] => {
+  const changesByPlace = Array.from({ length: net.placeCount }, () => new Map<number, number>());
+  const addChange = (place: number, transition: number, tokens: number): void => {
+    const changes = changesByPlace[place];
+    if (changes === undefined) return;
+    const total = (changes.get(transition) ?? 0) + tokens;
+    if (total === 0) changes.delete(transition);
+    else changes.set(transition, total);
+  };
   for (const [transition, { inputs, outputs }] of transitionsOf(net).entries()) {
-    const change = (place: number, by: number): void => {
-      const total = (changes[place]?.get(transition) ?? 0) + by;
-      if (total === 0) changes[place]?.delete(transition);
-      else changes[place]?.set(transition, total);
-    };
-    for (const [place, weight] of inputs) change(place, -weight);
-    for (const [place, weight] of outputs) change(place, weight);
+    for (const [place, weight] of inputs) addChange(place, transition, -weight);
+    for (const [place, weight] of outputs) addChange(place, transition, weight);
   }
-  const sumsMax = 4 * net.placeCount + 256;
-  let sums: WeightedSum[] = changes.map((placeChanges, place) => ({
-    weights: new Map([[place, 1]]),
-    changes: placeChanges,
-  }));
+  return changesByPlace.map((changes, place) => ({ weights: new Map([[place, 1]]), changes }));
+};
+
+/** Sums, grouped by how one transition changes them. */
+interface SumsByEffect {
+  readonly growing: WeightedSum[];
+  readonly shrinking: WeightedSum[];
+  readonly unchanged: WeightedSum[];
+}
+
+const groupByEffect = (transition: number, sums: readonly WeightedSum[]): SumsByEffect => {
+  const groups: SumsByEffect = { growing: [], shrinking: [], unchanged: [] };
+  for (const sum of sums) {
+    const change = sum.changes.get(transition) ?? 0;
+    if (change > 0) groups.growing.push(sum);
+    else if (change < 0) groups.shrinking.push(sum);
+    else groups.unchanged.push(sum);
+  }
+  return groups;
+};
+
+/** Combines each growing sum with a few shrinking ones, as far as `entriesMax` allows. */
+const replacementsForGrowing = (
+  transition: number,
+  { growing, shrinking, unchanged }: SumsByEffect,
+  isTimeOver: () => boolean,
+): WeightedSum[] | 'timed_out' => {
+  const replacements: WeightedSum[] = [];
+  let entryCount = 0;
+  for (const sum of shrinking) entryCount += entryCountOf(sum);
+  for (const sum of unchanged) entryCount += entryCountOf(sum);
+  const partners = withFewestPlaces(shrinking, partnersMax);
+  for (const sum of growing) {
+    if (isTimeOver()) return 'timed_out';
+    if (entryCount > entriesMax) break;
+    for (const partner of partners) {
+      const combination = cancellingCombination(transition, sum, partner);
+      if (combination === undefined) continue;
+      replacements.push(combination);
+      entryCount += entryCountOf(combination);
+    }
+  }
+  return replacements;
+};
+
+const sumsThatNeverGrow = (net: Incidence, isTimeOver: () => boolean): readonly WeightedSum[] => {
+  const newSumsMax = 4 * net.placeCount + 256;
+  const sumsMax = 2 * newSumsMax;
+  let sums = singlePlaceSums(net);
   for (let transition = 0; transition < net.transitionCount; transition += 1) {
-    const growing: WeightedSum[] = [];
-    const shrinking: WeightedSum[] = [];
-    const others: WeightedSum[] = [];
-    for (const sum of sums) {
-      const change = sum.changes.get(transition) ?? 0;
-      (change > 0 ? growing : change < 0 ? shrinking : others).push(sum);
-    }
-    if (growing.length === 0) continue;
-    const combinations: WeightedSum[] = [];
-    let entryCount = others.reduce(addEntryCount, shrinking.reduce(addEntryCount, 0));
-    const partners = smallest(shrinking, partnersMax);
-    for (const grows of growing) {
-      // The sums prove nothing until all transitions are processed, so return none.
-      if (isTimeOver()) return [];
-      if (entryCount > entriesMax) break;
-      for (const shrinks of partners) {
-        const sum = withoutChangeBy(transition, grows, shrinks);
-        if (sum === undefined) continue;
-        combinations.push(sum);
-        entryCount = addEntryCount(entryCount, sum);
-      }
-    }
-    sums = [...others, ...shrinking, ...smallest(combinations, sumsMax)];
-    sums = smallest(sums, 2 * sumsMax);
+    const groups = groupByEffect(transition, sums);
+    if (groups.growing.length === 0) continue;
+    const replacements = replacementsForGrowing(transition, groups, isTimeOver);
+    // The sums prove nothing until all transitions are processed, so return none.
+    if (replacements === 'timed_out') return [];
+    const newSums = withFewestPlaces(replacements, newSumsMax);
+    sums = withFewestPlaces([...groups.unchanged, ...groups.shrinking, ...newSums], sumsMax);
   }
   return sums;
 };
 
-const sumOf = (numbers: Int32Array, start: number, end: number): number => {
+const totalOfRange = (numbers: Int32Array, start: number, end: number): number => {
   let sum = 0;
   for (let at = start; at < end; at += 1) sum += numbers[at] as number;
   return sum;
 };
 
+/** How many tokens a transition's arcs carry. The arcs of transition `t` are stored from `start[t]` up to `start[t + 1]`. */
+const tokensOnArcs = ({ start, weight }: Arcs, transition: number): number =>
+  totalOfRange(weight, start[transition] as number, start[transition + 1] as number);
+
 /** The initial number of tokens, which bounds every place if no transition increases it. Otherwise `unknownBound`. */
 const totalTokensBound = ({ inputs, outputs, initial, transitionCount }: Incidence): number => {
   for (let transition = 0; transition < transitionCount; transition += 1) {
-    const [taken, given] = [inputs, outputs].map(({ start, weight }) =>
-      sumOf(weight, start[transition] as number, start[transition + 1] as number),
-    );
-    if ((given ?? 0) > (taken ?? 0)) return unknownBound;
+    if (tokensOnArcs(outputs, transition) > tokensOnArcs(inputs, transition)) return unknownBound;
   }
-  return Math.min(sumOf(initial, 0, initial.length), unknownBound);
+  return Math.min(totalOfRange(initial, 0, initial.length), unknownBound);
 };
 
 /** An upper bound for each place's tokens, or `unknownBound`. */
@@ -145,10 +181,10 @@ export const placeBounds = (net: Incidence, isTimeOver = (): boolean => false): 
   const bounds = new Int32Array(net.placeCount).fill(totalTokensBound(net));
   if (net.placeCount * net.transitionCount > cellsMax) return bounds;
   for (const { weights } of sumsThatNeverGrow(net, isTimeOver)) {
-    let total = 0;
-    for (const [place, weight] of weights) total += weight * (net.initial[place] ?? 0);
+    let initialValue = 0;
+    for (const [place, weight] of weights) initialValue += weight * (net.initial[place] ?? 0);
     for (const [place, weight] of weights) {
-      bounds[place] = Math.min(bounds[place] ?? unknownBound, Math.floor(total / weight));
+      bounds[place] = Math.min(bounds[place] ?? unknownBound, Math.floor(initialValue / weight));
     }
   }
   return bounds;

@@ -37,31 +37,46 @@ const style = `
 
 const round = (value: number): number => Math.round(value * 10) / 10;
 
-const shortened = (name: string): string =>
-  name.length <= nameLengthMax ? name : `${name.slice(0, nameLengthMax - 1).replace(/\p{Cs}$/u, '')}…`;
+/** What remains at the end of a string that was cut in the middle of a surrogate pair. */
+const trailingSurrogate = /\p{Cs}$/u;
 
-/** Straight at both ends, and round where it bends. */
+const shortened = (name: string): string =>
+  name.length <= nameLengthMax ? name : `${name.slice(0, nameLengthMax - 1).replace(trailingSurrogate, '')}…`;
+
+const origin: Position = { x: 0, y: 0 };
+
+const midpoint = (one: Position, other: Position): Position => ({
+  x: (one.x + other.x) / 2,
+  y: (one.y + other.y) / 2,
+});
+
+/** SVG path data with rounded bends: each inner point is the control point of a curve that ends halfway to the next point. */
 const pathThrough = (points: readonly Position[]): string => {
-  const [first = { x: 0, y: 0 }, ...rest] = points;
+  const [first = origin, ...rest] = points;
   let path = `M${round(first.x)} ${round(first.y)}`;
   for (const [index, point] of rest.entries()) {
     const next = rest[index + 1];
     if (next === undefined) path += ` L${round(point.x)} ${round(point.y)}`;
     else {
-      const middle = { x: (point.x + next.x) / 2, y: (point.y + next.y) / 2 };
+      const middle = midpoint(point, next);
       path += ` Q${round(point.x)} ${round(point.y)} ${round(middle.x)} ${round(middle.y)}`;
     }
   }
   return path;
 };
 
+/** Where an arc's weight is written: at its middle bend, or halfway along a straight arc. */
+const weightPosition = (points: readonly Position[]): Position => {
+  const bends = points.slice(1, -1);
+  const middleBend = bends[Math.floor(bends.length / 2)];
+  return middleBend ?? midpoint(points[0] ?? origin, points.at(-1) ?? origin);
+};
+
 const arcOf = ({ points, weight, isBothWays }: DrawnArc): string => {
   const heads = `marker-end="url(#head)"${isBothWays ? ' marker-start="url(#head)"' : ''}`;
   const line = `<path class="arc" ${heads} d="${pathThrough(points)}"/>`;
   if (weight === 1) return line;
-  const bends = points.slice(1, -1);
-  const [start = { x: 0, y: 0 }, end = start] = [points[0], points.at(-1)];
-  const at = bends[Math.floor(bends.length / 2)] ?? { x: (start.x + end.x) / 2, y: (start.y + end.y) / 2 };
+  const at = weightPosition(points);
   return `${line}\n<text class="weight" x="${round(at.x + 5)}" y="${round(at.y - 5)}">${weight}</text>`;
 };
 
@@ -69,10 +84,11 @@ const tokensAt = ({ x, y }: Position, tokens: number): string => {
   if (tokens === 0) return '';
   if (tokens > dotsMax)
     return `<text class="token" text-anchor="middle" x="${round(x)}" y="${round(y + 4)}">${tokens}</text>`;
-  const distance = tokens === 1 ? 0 : 7;
+  // One dot is centred. Several form a ring that starts at the top.
+  const ringRadius = tokens === 1 ? 0 : 7;
   return Array.from({ length: tokens }, (_, index) => {
     const angle = (2 * Math.PI * index) / tokens - Math.PI / 2;
-    const dot = { x: round(x + distance * Math.cos(angle)), y: round(y + distance * Math.sin(angle)) };
+    const dot = { x: round(x + ringRadius * Math.cos(angle)), y: round(y + ringRadius * Math.sin(angle)) };
     return `<circle class="token" cx="${dot.x}" cy="${dot.y}" r="3"/>`;
   }).join('');
 };
@@ -80,30 +96,40 @@ const tokensAt = ({ x, y }: Position, tokens: number): string => {
 const nameAt = ({ x, y }: Position, name: string): string =>
   `<text text-anchor="middle" x="${round(x)}" y="${round(y + radius + 13)}">${xmlText(shortened(name))}</text>`;
 
+const placeAt = (at: Position, name: string, tokens: number): string => {
+  const classes = tokens > 0 ? 'place marked' : 'place';
+  const circle = `<circle class="${classes}" cx="${round(at.x)}" cy="${round(at.y)}" r="${radius}"/>`;
+  return `<g><title>${xmlText(name)}: ${tokens}</title>${circle}${tokensAt(at, tokens)}${nameAt(at, name)}</g>`;
+};
+
+const transitionAt = (at: Position, name: string): string => {
+  const box = `<rect class="transition" x="${round(at.x - radius)}" y="${round(at.y - radius)}" width="${nodeSize}" height="${nodeSize}" rx="3"/>`;
+  return `<g><title>${xmlText(name)}</title>${box}${nameAt(at, name)}</g>`;
+};
+
+const viewBoxAround = (
+  points: readonly Position[],
+): { left: number; top: number; width: number; height: number } => {
+  if (points.length === 0) return { left: 0, top: 0, width: 1, height: 1 };
+  const left = points.reduce((min, { x }) => Math.min(min, x), Infinity) - margin;
+  const top = points.reduce((min, { y }) => Math.min(min, y), Infinity) - margin;
+  const right = points.reduce((max, { x }) => Math.max(max, x), -Infinity) + margin;
+  const bottom = points.reduce((max, { y }) => Math.max(max, y), -Infinity) + margin;
+  return { left: round(left), top: round(top), width: round(right - left), height: round(bottom - top) };
+};
+
 /** `marking`: the tokens to draw, by place id. Default: the initial marking. */
 export const toSvg = (net: Net, marking?: ReadonlyMap<string, number>): string => {
   const { positions, arcs } = drawingOf(net);
-  const all = [...positions.values(), ...arcs.flatMap(({ points }) => points)];
-  const least = (coordinate: (position: Position) => number): number =>
-    all.reduce((min, at) => Math.min(min, coordinate(at)), Infinity);
-  const most = (coordinate: (position: Position) => number): number =>
-    all.reduce((max, at) => Math.max(max, coordinate(at)), -Infinity);
-  const [left, top] =
-    all.length === 0 ? [0, 0] : [least(({ x }) => x) - margin, least(({ y }) => y) - margin];
-  const [right, bottom] =
-    all.length === 0 ? [1, 1] : [most(({ x }) => x) + margin, most(({ y }) => y) + margin];
-  const positionOf = (id: string): Position => positions.get(id) ?? { x: 0, y: 0 };
-  const places = net.places.map(({ id, name, tokens }) => {
-    const at = positionOf(id);
-    const shownTokens = marking?.get(id) ?? (marking === undefined ? tokens : 0);
-    return `<g><title>${xmlText(name)}: ${shownTokens}</title><circle class="place${shownTokens > 0 ? ' marked' : ''}" cx="${round(at.x)}" cy="${round(at.y)}" r="${radius}"/>${tokensAt(at, shownTokens)}${nameAt(at, name)}</g>`;
+  const allPoints = [...positions.values(), ...arcs.flatMap(({ points }) => points)];
+  const { left, top, width, height } = viewBoxAround(allPoints);
+  const positionOf = (id: string): Position => positions.get(id) ?? origin;
+  const places = net.places.map(({ id, name, tokens: initialTokens }) => {
+    const tokens = marking === undefined ? initialTokens : (marking.get(id) ?? 0);
+    return placeAt(positionOf(id), name, tokens);
   });
-  const transitions = net.transitions.map(({ id, name }) => {
-    const at = positionOf(id);
-    return `<g><title>${xmlText(name)}</title><rect class="transition" x="${round(at.x - radius)}" y="${round(at.y - radius)}" width="${nodeSize}" height="${nodeSize}" rx="3"/>${nameAt(at, name)}</g>`;
-  });
-  const size = { width: round(right - left), height: round(bottom - top) };
-  return `<svg xmlns="http://www.w3.org/2000/svg" class="net" role="img" viewBox="${round(left)} ${round(top)} ${size.width} ${size.height}" width="${size.width}" height="${size.height}">
+  const transitions = net.transitions.map(({ id, name }) => transitionAt(positionOf(id), name));
+  return `<svg xmlns="http://www.w3.org/2000/svg" class="net" role="img" viewBox="${left} ${top} ${width} ${height}" width="${width}" height="${height}">
 <title>${xmlText(net.name)}</title>
 <style>${style}
 </style>

@@ -61,12 +61,14 @@ export class FollowedRun {
   readonly #clusterTime: () => number;
   readonly #futures = new Futures();
   readonly #waitingRecords = new Futures();
+  /** Who holds or waits for each turn, a permit that a step can require before a node starts. */
   #turns = new TurnQueues();
+  /** Whether `#futures` has the run's complete current state. */
   #isCaughtUp = false;
   /** The number of events so far, so that a reader can detect changes. */
   changeCount = 0;
 
-  /** `clusterTime`: without it, the window of the run counts as open. */
+  /** `view` uses `clusterTime` to tell whether the run's maintenance window has closed. With the default, it never closes. */
   constructor(client: StoreClient, address: RunAddress, clusterTime = () => 0) {
     this.#client = client;
     this.#clusterTime = clusterTime;
@@ -93,31 +95,37 @@ export class FollowedRun {
 
   /** The present state is known, and the run is in the store without a result. */
   get isRunning(): boolean {
-    return this.#isCaughtUp && this.endedAtMs === undefined && !this.#isGone();
+    return this.#isCaughtUp && this.endedAtMs === undefined && !this.#isDeleted();
   }
 
   /** The orders in progress. `sinceMs` is cluster time. */
   get runningOrders(): readonly { readonly order: string; readonly sinceMs: number }[] {
-    return [...this.#futures.byKey.values()].flatMap(({ key, state, changedAtMs: sinceMs }) => {
-      const part = state === 'pending' ? parsePlanOrOrderKey(key) : undefined;
-      return part?.kind === 'order_result' ? [{ order: part.order, sinceMs }] : [];
-    });
+    const orders: { order: string; sinceMs: number }[] = [];
+    for (const { key, state, changedAtMs } of this.#futures.byKey.values()) {
+      // A relay claims an order by declaring its result, which stays pending until the order finishes.
+      if (state !== 'pending') continue;
+      const parsedKey = parsePlanOrOrderKey(key);
+      if (parsedKey?.kind === 'order_result') orders.push({ order: parsedKey.order, sinceMs: changedAtMs });
+    }
+    return orders;
   }
 
-  /** False only if the order or the run is known to have finished. */
+  /** `order` is the order's key. Until the run's state is loaded, every order is assumed to be running. */
   isOrderRunning(order: string): boolean {
-    const { state = 'pending' } = this.#futures.byKey.get(orderResultKey(order)) ?? {};
-    return !this.#isCaughtUp || (this.isRunning && state === 'pending' && this.#futures.byKey.has(order));
+    if (!this.#isCaughtUp) return true;
+    if (!this.isRunning || !this.#futures.byKey.has(order)) return false;
+    const result = this.#futures.byKey.get(orderResultKey(order));
+    return result === undefined || result.state === 'pending';
   }
 
-  /** What the runs of nodes wait for, by node. */
+  /** What blocked Puppet runs wait for, by node. */
   get waits(): ReadonlyMap<string, string> {
-    return new Map(
-      [...this.#waitingRecords.byKey].flatMap(([key, future]) => {
-        const text = waitText(future);
-        return text === undefined ? [] : [[nodeOfKey(key) ?? '', text] as const];
-      }),
-    );
+    const textByNode = new Map<string, string>();
+    for (const [key, future] of this.#waitingRecords.byKey) {
+      const text = waitText(future);
+      if (text !== undefined) textByNode.set(nodeOfKey(key) ?? '', text);
+    }
+    return textByNode;
   }
 
   /** Reads the present state once. */
@@ -131,9 +139,11 @@ export class FollowedRun {
       read(this.#waitingRecords, waitingRecordsPattern),
     ]);
     const takesTurns = this.facts?.run.plan.steps.some(({ turn }) => turn !== undefined) === true;
-    for (const pattern of takesTurns ? turnPatterns() : [])
-      for (const future of await listAll(this.#client, pattern, { timeoutMs, values: true }))
-        this.#turns.set(future.key, future);
+    if (takesTurns) {
+      for (const pattern of turnPatterns())
+        for (const future of await listAll(this.#client, pattern, { timeoutMs, values: true }))
+          this.#turns.set(future.key, future);
+    }
     this.#isCaughtUp = true;
   }
 
@@ -141,16 +151,8 @@ export class FollowedRun {
   async follow(signal: AbortSignal, changed?: () => void): Promise<void> {
     // After `load`, the subscription still has to catch up.
     this.#isCaughtUp = false;
-    const stopDetails = new AbortController();
-    const detailsSignal = AbortSignal.any([signal, stopDetails.signal]);
-    const details = Promise.all([
-      this.#followDetails(
-        [waitingRecordsPattern],
-        (event) => this.#waitingRecords.apply(event),
-        detailsSignal,
-      ),
-      this.#followDetails(turnPatterns(), (event) => this.#applyTurnEvent(event), detailsSignal),
-    ]);
+    const stopWaitsAndTurns = new AbortController();
+    const waitsAndTurns = this.#followWaitsAndTurns(AbortSignal.any([signal, stopWaitsAndTurns.signal]));
     try {
       const events = this.#client.subscribe(patternsOfRun(this.address), { from: 'present', signal });
       for await (const event of events) {
@@ -159,7 +161,7 @@ export class FollowedRun {
         if (event.kind === 'caught_up') this.#isCaughtUp = true;
         this.changeCount += 1;
         changed?.();
-        if (this.#isCaughtUp && (this.endedAtMs !== undefined || this.#isGone())) return;
+        if (this.#isCaughtUp && !this.isRunning) return;
       }
       // Closing the client ends its subscriptions without an error.
       throw new FuturestoreError(
@@ -167,14 +169,22 @@ export class FollowedRun {
         `the connection was closed before run ${this.address.run} finished`,
       );
     } finally {
-      stopDetails.abort();
-      await details;
+      stopWaitsAndTurns.abort();
+      await waitsAndTurns;
     }
   }
 
-  #isGone(): boolean {
+  #isDeleted(): boolean {
     const { plan, run } = this.address;
     return !this.#futures.byKey.has(planRunKey(plan, run));
+  }
+
+  /** Waits and turns only explain why the run is delayed, so the run can be followed without them. */
+  #followWaitsAndTurns(signal: AbortSignal): Promise<unknown> {
+    return Promise.all([
+      this.#followIfPossible([waitingRecordsPattern], (event) => this.#waitingRecords.apply(event), signal),
+      this.#followIfPossible(turnPatterns(), (event) => this.#applyTurnEvent(event), signal),
+    ]);
   }
 
   #applyTurnEvent(event: SubscriptionEvent): void {
@@ -183,8 +193,8 @@ export class FollowedRun {
     else if (event.kind === 'deleted') this.#turns.set(event.key, undefined);
   }
 
-  /** Follows the waits or turns that explain delays. They are optional, so a denied or closed subscription is ignored. */
-  async #followDetails(
+  /** Returns without an error if the subscription is denied or closed. */
+  async #followIfPossible(
     patterns: readonly string[],
     apply: (event: SubscriptionEvent) => void,
     signal: AbortSignal,

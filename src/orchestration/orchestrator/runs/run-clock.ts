@@ -5,15 +5,19 @@
 import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 
-/** If cluster time gains more than this on the monotonic clock, the cluster's clocks were changed. */
+/** If cluster time advances by this much more than the monotonic clock, the servers' clocks were set forward. */
 const jumpMs = 10_000;
 
 export class RunClock {
   readonly #context: JobContext;
   #nowMs = 0;
   #isStale = true;
+  /**
+   * Since when nodes have been able to report results to this leader. The engine gives nodes time to reconnect from then on, before it
+   * lets their orders time out.
+   */
   #reachableSinceMs: number | undefined;
-  /** Cluster time minus monotonic time. */
+  /** Cluster time minus monotonic time, at the last call of `updateReachableSince`. */
   #offsetMs = 0;
 
   constructor(context: JobContext) {
@@ -45,13 +49,13 @@ export class RunClock {
   }
 
   /**
-   * Returns since when nodes could report results to this leader: the time of the first call, or of the last forward jump of cluster time.
-   * The engine gives nodes time to reconnect from then on, before it lets their orders time out.
+   * Returns `#reachableSinceMs`, which the first call sets. A forward jump of cluster time resets it, because nodes had no chance to
+   * report during the skipped time.
    */
   updateReachableSince(nowMs: number): number {
     const offsetMs = nowMs - this.#context.monotonicMs();
-    if (this.#reachableSinceMs === undefined || offsetMs - this.#offsetMs > jumpMs)
-      this.#reachableSinceMs = nowMs;
+    const hasJumpedForward = offsetMs - this.#offsetMs > jumpMs;
+    if (this.#reachableSinceMs === undefined || hasJumpedForward) this.#reachableSinceMs = nowMs;
     this.#offsetMs = offsetMs;
     return this.#reachableSinceMs;
   }

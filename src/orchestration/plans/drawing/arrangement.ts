@@ -13,7 +13,7 @@ const gap = 90;
 /** Stands in for a step name on the elements that belong to the plan as a whole. They form the first row. */
 const wholePlan = '';
 
-/** A piece of the net that is laid out on its own. A row has two: `STEP` and `STEP/answers`. */
+/** A piece of the net that is laid out on its own. A row has two: the step's main part, named after the step, and its outcome part. */
 interface Part {
   readonly places: NetPlace[];
   readonly transitions: NetTransition[];
@@ -26,12 +26,17 @@ interface Size {
 }
 
 /**
- * The name of the part for an element, whose id usually starts with `STEP/`. The elements that report the step's outcome change when later
- * steps do. They go into `STEP/answers` at the end of the row, so that the rest of the row does not move.
+ * The outcome part has the elements that report a step's outcome to later steps. These elements change when later steps do, so they are
+ * drawn at the end of the row, where they move nothing else.
  */
+const outcomePartName = (step: string): string => `${step}/answers`;
+
+/** The part for an element. For example, `deploy/ok` belongs to the outcome part of the step `deploy`. */
 const partNameOf = (id: string, step: string): string => {
-  const reportsOutcome = /^(ok|failed|ended|changed|failed itself|over)\b/.test(id.slice(step.length + 1));
-  return step !== wholePlan && reportsOutcome ? `${step}/answers` : step;
+  if (step === wholePlan) return wholePlan;
+  const idWithinStep = id.slice(`${step}/`.length);
+  const reportsOutcome = /^(ok|failed|ended|changed|failed itself|over)\b/.test(idWithinStep);
+  return reportsOutcome ? outcomePartName(step) : step;
 };
 
 /** Splits the net into parts, by name. `steps` maps each element's id to its step. Arcs between parts do not affect the layout. */
@@ -52,34 +57,46 @@ const partsOf = (net: Net, steps: ReadonlyMap<string, string>): ReadonlyMap<stri
   return parts;
 };
 
-/** Adds a position to each node of the net. Returns it unchanged if a step is too large to draw. */
-export const arrangedNet = (plan: Plan, net: Net): Net => {
+const isTooLargeToDraw = ({ places, transitions }: Part): boolean =>
+  places.length + transitions.length > drawnNodesMax;
+
+/** The position of each element, by id. `rows` are step names, from top to bottom. */
+const layOutRows = (
+  rows: readonly string[],
+  parts: ReadonlyMap<string, Part>,
+): ReadonlyMap<string, Position> => {
   const positions = new Map<string, Position>();
-  const parts = partsOf(net, planNet(plan).steps);
-  /** Lays out one part with its top left at `corner`, and returns its size. */
-  const draw = (name: string, corner: Position): Size => {
+  /** Adds one part to `positions` with its top left at `corner`, and returns its size. */
+  const addPart = (name: string, corner: Position): Size => {
     const part = parts.get(name);
     if (part === undefined) return { width: 0, height: 0 };
-    const drawn = [...drawingOf({ id: name, name, ...part }).positions];
-    const left = Math.min(...drawn.map(([, { x }]) => x));
-    const top = Math.min(...drawn.map(([, { y }]) => y));
-    for (const [id, { x, y }] of drawn) positions.set(id, { x: corner.x + x - left, y: corner.y + y - top });
-    return {
-      width: Math.max(...drawn.map(([, { x }]) => x)) - left,
-      height: Math.max(...drawn.map(([, { y }]) => y)) - top,
-    };
+    const localPositions = drawingOf({ id: name, name, ...part }).positions;
+    const xs = Array.from(localPositions.values(), ({ x }) => x);
+    const ys = Array.from(localPositions.values(), ({ y }) => y);
+    const left = Math.min(...xs);
+    const top = Math.min(...ys);
+    for (const [id, { x, y }] of localPositions)
+      positions.set(id, { x: corner.x + x - left, y: corner.y + y - top });
+    return { width: Math.max(...xs) - left, height: Math.max(...ys) - top };
   };
-  for (const { places, transitions } of parts.values())
-    if (places.length + transitions.length > drawnNodesMax) return net;
-  let y = gap;
-  for (const step of [wholePlan, ...plan.steps.map(({ name }) => name)]) {
-    const row = draw(step, { x: gap, y });
-    const answers = draw(`${step}/answers`, { x: 2 * gap + row.width, y });
-    y += Math.max(row.height, answers.height) + gap;
+  let rowTop = gap;
+  for (const step of rows) {
+    const mainSize = addPart(step, { x: gap, y: rowTop });
+    const outcomeSize = addPart(outcomePartName(step), { x: 2 * gap + mainSize.width, y: rowTop });
+    rowTop += Math.max(mainSize.height, outcomeSize.height) + gap;
   }
-  const placed = <Node extends { readonly id: string }>(node: Node): Node => {
+  return positions;
+};
+
+/** Adds a position to each node of the plan's net. Returns the net unchanged if a step is too large to draw. */
+export const arrangedNet = (plan: Plan, net: Net): Net => {
+  const stepByElement = planNet(plan).steps;
+  const parts = partsOf(net, stepByElement);
+  if ([...parts.values()].some(isTooLargeToDraw)) return net;
+  const positions = layOutRows([wholePlan, ...plan.steps.map(({ name }) => name)], parts);
+  const withPosition = <Node extends { readonly id: string }>(node: Node): Node => {
     const position = positions.get(node.id);
     return position === undefined ? node : { ...node, position };
   };
-  return { ...net, places: net.places.map(placed), transitions: net.transitions.map(placed) };
+  return { ...net, places: net.places.map(withPosition), transitions: net.transitions.map(withPosition) };
 };

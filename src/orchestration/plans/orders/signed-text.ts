@@ -1,7 +1,7 @@
 /** An operator's signature on work, and what it covers. */
 
-/** The exact text that was signed. It is the JSON of a `SignedWork`. */
 export interface SignedText {
+  /** The exact text that was signed. It is the JSON of a `SignedWork`. */
   readonly text: string;
   /** The name of the operator's key, as in the profiles of the relays. */
   readonly key: string;
@@ -21,6 +21,13 @@ export interface SignedWork {
   readonly untilMs: number;
   /** A node accepts each id only once. For a plan, the id names the plan's version instead, and can be reused. */
   readonly id: string;
-  /** As JSON text: the catalog; the `StoredPackage` with the encrypted catalog; `PackageFacts`; the work, as `programText` has it; or a `SignedPlan`. */
+  /**
+   * JSON text, which depends on `kind`:
+   * - `catalog`: the Puppet catalog.
+   * - `encrypted_catalog`: a `StoredPackage`, which refers to the encrypted catalog.
+   * - `update`: `PackageFacts`, which describe the release to install.
+   * - `program`: the work to run, such as a task, as `canonicalWorkJson` writes it.
+   * - `plan`: a `SignedPlan`.
+   */
   readonly content: string;
 }

@@ -40,14 +40,17 @@ export const planOfWork = (name: string, work: Work, nodes: readonly string[], l
   timeoutMs: planTimeoutMs,
 });
 
-/**
- * Builds a plan that repeats steps independently of each other. Only steps that reboot keep their limits, so that machines never
- * all go down at once.
- */
+/** Removes the step's `concurrency` and `maxFailures`. A step that reboots keeps them, so that machines never all go down at once. */
+const withoutLimitsUnlessRebooting = (step: Step): Step => {
+  const reboots = step.work.kind === 'reboot' || step.reboot !== undefined;
+  return reboots ? step : withLimits(step, () => undefined);
+};
+
+/** Builds a plan that repeats steps of an earlier run, independently of each other. `limits` override those of every step. */
 export const planOfSteps = (name: string, steps: readonly Step[], limits: WorkLimits): Plan => ({
   name,
   steps: steps.map((step, index) => ({
-    ...(step.work.kind === 'reboot' || step.reboot !== undefined ? step : withLimits(step, () => undefined)),
+    ...withoutLimitsUnlessRebooting(step),
     name: steps.length === 1 ? name : `${name}-${index + 1}`,
     require: [],
     after: [],

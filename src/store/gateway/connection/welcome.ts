@@ -13,20 +13,21 @@ export interface ConnectionLimits {
 
 export const welcomeOf = (
   { limits, advertise }: GatewaySetup,
-  { identity, revision }: LocalStatus,
-  { principal, identity: client }: Pick<Authentication, 'principal' | 'identity'>,
+  { identity: serverIdentity, revision }: LocalStatus,
+  { principal: principalName, identity: clientIdentity }: Pick<Authentication, 'principal' | 'identity'>,
   clientLevel: number,
   { requestsInFlightMax, subscriptionsMax }: ConnectionLimits,
 ): Welcome => {
-  const variables = client?.principal.variables;
-  const { clusterId, epoch, serverId, serverName, endpoints } = identity;
+  // The values that policies substitute into this client's key patterns.
+  const variables = clientIdentity?.principal.variables;
+  const { clusterId, epoch, serverId, serverName, endpoints } = serverIdentity;
   return {
     clusterId,
     epoch,
     revision,
     serverId,
     serverName,
-    principal,
+    principal: principalName,
     limits: {
       frameBytesMax: limits.frameBytesMax,
       valueBytesMax: protocolLimits.valueBytesMax,

@@ -1,10 +1,9 @@
 /**
- * A gateway in a thread of its own. It reaches its server through a message channel.
+ * A gateway in a thread of its own. It reaches its server, which runs in the main thread, through a message channel.
  *
  * Each message is an array that starts with a tag from `toServer` or `toGateway`.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { Counts } from '../../../lib/collections/index.ts';
 import { compilePolicies } from '../../../protocol/scopes/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import type { GatewayEvent, LocalStatus } from '../../server/index.ts';
@@ -12,7 +11,6 @@ import { RemoteServer, toGateway, toServer } from '../../threads/index.ts';
 import type { Item, ThreadPort } from '../../threads/index.ts';
 import { createGateway } from '../gateway.ts';
 import type { LocalGateway } from '../gateway.ts';
-import type { Principals } from '../quotas/principals.ts';
 import { gatewayLimits, systemClock } from '../settings.ts';
 import type {
   GatewayClock,
@@ -21,13 +19,11 @@ import type {
   GatewayMetrics,
   GatewayOptions,
 } from '../settings.ts';
-import { SharedMemory } from '../quotas/principal-memory.ts';
-import type { PrincipalMemory } from '../quotas/principal-memory.ts';
 import { SocketCounts } from '../sockets/socket-counts.ts';
 import { errorToData, perform } from './calls.ts';
 import type { CallName, Calls } from './calls.ts';
+import { RemotePrincipals } from './remote-principals.ts';
 
-/** The same as for any gateway. */
 export type ThreadListenOptions = Pick<
   GatewayOptions,
   'listen' | 'cert' | 'key' | 'origins' | 'proxies' | 'advertise'
@@ -92,77 +88,7 @@ class CountedMetrics implements GatewayMetrics {
   }
 }
 
-/** Applies the limits for each principal (client identity). They span all threads, so this class asks the main thread, which counts. */
-class RemotePrincipals implements Principals {
-  readonly #server: RemoteServer;
-  /** Admissions that the main thread has not answered yet. A ticket is the number that matches the answer with its request. */
-  readonly #pendingByTicket = new Map<number, (memoryCounter: number | undefined) => void>();
-  readonly #memoryCounters: Int32Array;
-  readonly #memory = new Map<string, PrincipalMemory>();
-  /** This thread's fraction of each principal's rate limit. Only for principals that also have connections at other threads. */
-  readonly #rateShares = new Map<string, number>();
-  /** The number of each principal's connections at this thread. */
-  readonly #connections = new Counts<string>();
-  #lastTicket = 0;
-
-  constructor(server: RemoteServer, memoryCounters: SharedArrayBuffer) {
-    this.#server = server;
-    this.#memoryCounters = new Int32Array(memoryCounters);
-  }
-
-  /** Asks whether the principal may open another connection, given its limit of `max`. */
-  enter(principal: string, max: number, onDecision: (admitted: boolean) => void): void {
-    this.#lastTicket += 1;
-    this.#pendingByTicket.set(this.#lastTicket, (memoryCounter) => {
-      if (memoryCounter !== undefined) {
-        this.#connections.add(principal);
-        this.#memory.set(principal, new SharedMemory(this.#memoryCounters, memoryCounter));
-      }
-      onDecision(memoryCounter !== undefined);
-    });
-    this.#server.send([toServer.enter, this.#lastTicket, principal, max]);
-  }
-
-  /** For a principal with only one allowed connection: reports this one's age, so that only the newest of all threads stays. */
-  keepOnlyNewest(principal: string, ageMs: number): void {
-    this.#server.send([toServer.sole, principal, ageMs]);
-  }
-
-  leave(principal: string): void {
-    if (this.#connections.add(principal, -1) <= 0) {
-      this.#rateShares.delete(principal);
-      this.#memory.delete(principal);
-    }
-    this.#server.send([toServer.leave, principal]);
-  }
-
-  memoryOf(principal: string): PrincipalMemory {
-    const memory = this.#memory.get(principal);
-    if (memory === undefined) throw new Error(`${principal} has no connection at this gateway thread`);
-    return memory;
-  }
-
-  rateShareOf(principal: string): number {
-    return this.#rateShares.get(principal) ?? 1;
-  }
-
-  /** Handles the answer to `enter`. `memoryCounter` is the index of the principal's shared counter, or undefined if it was refused. */
-  decided(ticket: number, memoryCounter: number | undefined): void {
-    const onDecision = this.#pendingByTicket.get(ticket);
-    if (onDecision === undefined)
-      throw new Error(`the server answered admission ${ticket}, which was never requested`);
-    this.#pendingByTicket.delete(ticket);
-    onDecision(memoryCounter);
-  }
-
-  /** Ignored if the principal's last connection at this thread has ended in the meantime. */
-  setRateShare(principal: string, share: number): void {
-    if (share < 1 && this.#connections.of(principal) > 0) this.#rateShares.set(principal, share);
-    else this.#rateShares.delete(principal);
-  }
-}
-
-/** How often the delay of the event loop is measured. Each time wakes the thread up, also if it has nothing to do. */
+/** How often the delay of the event loop is measured. Each measurement wakes the thread, even if it is idle. */
 const delayEveryMs = 100;
 
 class GatewayThread {
@@ -172,6 +98,7 @@ class GatewayThread {
   readonly #gateway: LocalGateway;
   readonly #eventLoopDelay = monitorEventLoopDelay({ resolution: delayEveryMs });
   readonly #clock: GatewayClock;
+  /** A server that is silent for this long is treated as having no leader. */
   readonly #serverSilenceMsMax: number;
   /** As the server last reported it. */
   #lastStatus: LocalStatus;
@@ -183,7 +110,8 @@ class GatewayThread {
     this.#lastStatus = data.status;
     this.#clock = clock;
     this.#serverHeardAtMs = clock.nowMs();
-    this.#serverSilenceMsMax = { ...gatewayLimits, ...data.limits }.leaderlessMs;
+    const limits = { ...gatewayLimits, ...data.limits };
+    this.#serverSilenceMsMax = limits.leaderlessMs;
     const server = new RemoteServer(port);
     this.#server = server;
     this.#principals = new RemotePrincipals(server, data.principalMemory);
@@ -224,7 +152,8 @@ class GatewayThread {
     switch (item[0]) {
       case toGateway.admission: {
         const [, ticket, isAdmitted, memoryCounter] = item;
-        this.#principals.decided(Number(ticket), isAdmitted === true ? Number(memoryCounter) : undefined);
+        if (isAdmitted === true) this.#principals.onAdmitted(Number(ticket), Number(memoryCounter));
+        else this.#principals.onRefused(Number(ticket));
         return;
       }
       case toGateway.share: {
@@ -271,20 +200,20 @@ class GatewayThread {
   #report(): void {
     // What Node.js measures includes the time between two measurements.
     const delayMs = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e6 - delayEveryMs);
-    const measured = this.#eventLoopDelay.count > 0;
+    const hasSamples = this.#eventLoopDelay.count > 0;
     const report: ThreadReport = {
       connections: this.#gateway.connections,
       ...this.#metrics.take(),
-      delayP99Ms: measured ? delayMs(this.#eventLoopDelay.percentile(99)) : 0,
-      delayMaxMs: measured ? delayMs(this.#eventLoopDelay.max) : 0,
+      delayP99Ms: hasSamples ? delayMs(this.#eventLoopDelay.percentile(99)) : 0,
+      delayMaxMs: hasSamples ? delayMs(this.#eventLoopDelay.max) : 0,
     };
     this.#eventLoopDelay.reset();
     this.#server.send([toServer.report, report]);
   }
 
   /**
-   * A server whose event loop stands still cannot even report that it knows no leader. Its agents still get pings
-   * from this thread and would wait for ever. So its silence counts as having no leader.
+   * A server whose event loop is blocked cannot report any problem. Its agents still get pings from this thread, and would wait for ever.
+   * So this thread tells the gateway that the server has had no leader since it fell silent.
    */
   #checkServerSilence(): void {
     const silentMs = this.#clock.nowMs() - this.#serverHeardAtMs;
@@ -297,6 +226,7 @@ class GatewayThread {
     this.#serverHeardAtMs = this.#clock.nowMs();
     if (!this.#isServerSilent) return;
     this.#isServerSilent = false;
+    // Replace the status that `#checkServerSilence` made up.
     this.#gateway.deliver([{ kind: 'status', status: this.#lastStatus }]);
   }
 }

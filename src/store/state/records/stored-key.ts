@@ -1,9 +1,11 @@
 /**
- * Decodes futures, which the store keeps in memory as protobuf records. This runs on every read, and for all futures at startup. So a
- * plain record has a zero-copy fast path, which is three times as fast as the general reader.
+ * Decodes futures and their keys from the protobuf records in which the store keeps them in memory. A record is laid out like this:
  *
- * A plain record is a future without a rejection, a tied session, an author or a payer (a principal other than the producer whose quota
- * is charged). The readers share a module-level cursor, to avoid allocations.
+ *     future { key, generation, state, … }, created revision, [payer], [author]
+ *
+ * Decoding runs on every read, and for all futures at startup. So plain records have a zero-copy fast path, which is three times as fast
+ * as the general reader. A record is plain if it ends after the created revision, has no rejection, and is encoded exactly as
+ * `encodeKeyRecord` would encode it, with only ASCII strings.
  */
 import {
   defaultContentType,
@@ -20,17 +22,31 @@ import type { RecordByteRange } from '../indexes/record-memory.ts';
 export interface StoredFuture {
   readonly future: Future;
   readonly createdRevision: number;
+  /** The principal whose quota is charged, if that is not the producer. */
   readonly payer: string | undefined;
 }
 
-// A tag is the field's number in agent.proto or log.proto, shifted by three, plus its wire type.
+// A tag is the field's number, shifted by three, plus its wire type.
 const varint = (field: number): number => field << 3;
 const delimited = (field: number): number => (field << 3) | 2;
+
+// The fields of `FutureRecord` in log.proto.
 const futureTag = delimited(1);
 const createdRevisionTag = varint(2);
 const authorTag = delimited(6);
-/** The first field inside the future. */
+
+// The fields of `Future` in agent.proto that a plain record can have.
 const keyTag = delimited(1);
+const generationTag = varint(2);
+const stateTag = varint(3);
+const revisionTag = varint(4);
+const valueTag = delimited(5);
+const contentTypeTag = delimited(6);
+const sensitiveTag = varint(7);
+const producerTag = delimited(9);
+const changedAtTag = varint(10);
+const expiresAtTag = varint(11);
+const deadlineTag = varint(12);
 
 /** Indexed by the state's number in agent.proto. */
 const states: readonly (FutureState | undefined)[] = [
@@ -41,13 +57,21 @@ const states: readonly (FutureState | undefined)[] = [
   'expired',
 ];
 
-/** The buffer and the offset of the record that is being read. */
+// The functions below share the state of the current read, to avoid allocations.
 let bytes: Buffer = Buffer.alloc(0);
 let cursor = 0;
-/** Whether everything so far was as `encodeKeyRecord` writes it for most futures. */
-let isPlain = true;
+/** Set by `readNumber` and `readText` if they meet something that a plain record cannot have. */
+let needsGeneralReader = false;
 
-/** Reads a protobuf varint. */
+const startReading = (range: RecordByteRange): void => {
+  bytes = range.bytes;
+  cursor = range.from;
+};
+
+/** All tags of a plain record fit into one byte. */
+const readTag = (): number => bytes[cursor++] ?? 0;
+
+/** Reads a protobuf varint: seven bits in each byte, lowest first. A byte above 127 means that another follows. */
 const readNumber = (): number => {
   let byte = bytes[cursor++] ?? 0;
   if (byte < 128) return byte;
@@ -56,24 +80,13 @@ const readNumber = (): number => {
     byte = bytes[cursor++] ?? 0;
     value += (byte & 127) * scale;
   }
-  // Leave the fast path for a number that is too large or padded with zeros. The negated comparison also catches NaN, from very many bytes.
-  if (!(value <= Number.MAX_SAFE_INTEGER) || byte === 0) isPlain = false;
+  const isPaddedWithZeros = byte === 0;
+  if (isPaddedWithZeros || !Number.isSafeInteger(value)) needsGeneralReader = true;
   return value;
 };
 
 const skip = (length: number): void => {
   cursor += length;
-};
-
-/** Returns `known` if the bytes equal it. Consecutive records often share strings, so this saves allocations. */
-const readText = (known: string): string => {
-  const length = readNumber();
-  const from = cursor;
-  skip(length);
-  if (equalsAscii(bytes, from, length, known)) return known;
-  const text = bytes.toString('latin1', from, cursor);
-  if (length === 0 || !ascii.test(text)) isPlain = false;
-  return text;
 };
 
 const ascii = /^[\0-\x7f]*$/;
@@ -83,19 +96,29 @@ const equalsAscii = (buffer: Buffer, from: number, length: number, text: string)
   if (length !== text.length) return false;
   // From the end, because most keys begin alike.
   for (let index = length - 1; index >= 0; index -= 1) {
-    const byte = buffer[from + index] ?? 128;
-    if (byte > 127 || byte !== text.charCodeAt(index)) return false;
+    const byte = buffer[from + index];
+    if (byte === undefined || byte > 127 || byte !== text.charCodeAt(index)) return false;
   }
   return true;
 };
 
-/** Goes to the record's key, and returns its length. */
+/** Reads a string, and returns `likelyText` itself if the bytes equal it. Consecutive records often share strings, so this saves allocations. */
+const readText = (likelyText: string): string => {
+  const length = readNumber();
+  const from = cursor;
+  skip(length);
+  if (equalsAscii(bytes, from, length, likelyText)) return likelyText;
+  const text = bytes.toString('latin1', from, cursor);
+  if (length === 0 || !ascii.test(text)) needsGeneralReader = true;
+  return text;
+};
+
+/** Moves the cursor to the record's key, and returns the key's length. */
 const seekToKey = (range: RecordByteRange): number => {
-  ({ bytes, from: cursor } = range);
-  // The tag of the future and its length come before the tag of the key and its length.
-  cursor += 1;
-  readNumber();
-  cursor += 1;
+  startReading(range);
+  cursor += 1; // The future's tag.
+  readNumber(); // The future's length.
+  cursor += 1; // The key's tag.
   return readNumber();
 };
 
@@ -128,19 +151,21 @@ export const storedCharactersAt = (range: RecordByteRange, from: number): number
   return characters >>> 0;
 };
 
+const absent = -1;
+
 /** The fields of a plain record. `scanPlainFields` reuses one instance. */
 export interface PlainRecordFields {
   generation: number;
   state: FutureState;
   revision: number;
-  /** Where the value is. Both are -1 if there is none. */
+  /** The value's offsets in the buffer, or `absent`. */
   valueFrom: number;
   valueTo: number;
   contentType: string;
   sensitive: boolean;
   producer: string;
   changedAtMs: number;
-  /** -1 if there is none, as with the deadline. */
+  /** These two times can be `absent`. */
   expiresAtMs: number;
   deadlineAtMs: number;
   createdRevision: number;
@@ -150,15 +175,93 @@ const scanned: PlainRecordFields = {
   generation: 0,
   state: 'pending',
   revision: 0,
-  valueFrom: -1,
-  valueTo: -1,
+  valueFrom: absent,
+  valueTo: absent,
   contentType: '',
   sensitive: false,
   producer: '',
   changedAtMs: 0,
-  expiresAtMs: -1,
-  deadlineAtMs: -1,
+  expiresAtMs: absent,
+  deadlineAtMs: absent,
   createdRevision: 0,
+};
+
+/** Keeps `producer`, so that `readText` can reuse the previous record's string. */
+const resetScanned = (): void => {
+  scanned.generation = 0;
+  scanned.revision = 0;
+  scanned.valueFrom = absent;
+  scanned.valueTo = absent;
+  scanned.contentType = '';
+  scanned.sensitive = false;
+  scanned.changedAtMs = 0;
+  scanned.expiresAtMs = absent;
+  scanned.deadlineAtMs = absent;
+};
+
+/** Reads the future's fields, from the cursor to `end`, into `scanned`. Returns whether they are those of a plain record. */
+const scanFuture = (end: number): boolean => {
+  resetScanned();
+  if (bytes[cursor] !== keyTag) return false;
+  let state: FutureState | undefined;
+  let producer = '';
+  let previousTag = 0;
+  while (cursor < end) {
+    const tag = readTag();
+    // Each field appears at most once, in order.
+    if (tag <= previousTag) return false;
+    previousTag = tag;
+    switch (tag) {
+      case keyTag:
+        skip(readNumber());
+        break;
+      case generationTag:
+        scanned.generation = readNumber();
+        break;
+      case stateTag:
+        state = states[readNumber()];
+        break;
+      case revisionTag:
+        scanned.revision = readNumber();
+        break;
+      case valueTag: {
+        const size = readNumber();
+        if (cursor + size > end) return false;
+        scanned.valueFrom = cursor;
+        skip(size);
+        scanned.valueTo = cursor;
+        break;
+      }
+      case contentTypeTag:
+        scanned.contentType = readText(defaultContentType);
+        break;
+      case sensitiveTag:
+        // `encodeKeyRecord` writes this field only if it is true.
+        if (readNumber() !== 1) return false;
+        scanned.sensitive = true;
+        break;
+      case producerTag:
+        producer = readText(scanned.producer);
+        break;
+      case changedAtTag:
+        scanned.changedAtMs = readNumber();
+        // `encodeKeyRecord` would have omitted a 0.
+        if (scanned.changedAtMs === 0) return false;
+        break;
+      case expiresAtTag:
+        scanned.expiresAtMs = readNumber();
+        break;
+      case deadlineTag:
+        scanned.deadlineAtMs = readNumber();
+        break;
+      default:
+        return false;
+    }
+  }
+  if (state === undefined || cursor !== end || needsGeneralReader) return false;
+  scanned.state = state;
+  scanned.producer = producer;
+  return true;
 };
 
 /**
@@ -166,59 +269,17 @@ const scanned: PlainRecordFields = {
  * call.
  */
 export const scanPlainFields = (range: RecordByteRange): Readonly<PlainRecordFields> | undefined => {
-  ({ bytes, from: cursor } = range);
-  isPlain = bytes[cursor] === futureTag;
-  cursor += 1;
-  const length = readNumber();
-  const end = cursor + length;
-  if (!isPlain || end > range.to) return undefined;
-  let state: FutureState | undefined;
-  // `scanned.producer` keeps the previous record's string for now, so that `readText` can reuse it.
-  let producer = '';
-  scanned.generation = 0;
-  scanned.revision = 0;
-  scanned.valueFrom = -1;
-  scanned.valueTo = -1;
-  scanned.contentType = '';
-  scanned.sensitive = false;
-  scanned.changedAtMs = 0;
-  scanned.expiresAtMs = -1;
-  scanned.deadlineAtMs = -1;
-  let previousTag = 0;
-  while (cursor < end) {
-    const tag = bytes[cursor++] ?? 0;
-    // Each field once, in order, and the key first.
-    if (tag <= previousTag || (previousTag === 0 && tag !== keyTag)) return undefined;
-    previousTag = tag;
-    if (tag === keyTag) skip(readNumber());
-    else if (tag === varint(2)) scanned.generation = readNumber();
-    else if (tag === varint(3)) state = states[readNumber()];
-    else if (tag === varint(4)) scanned.revision = readNumber();
-    else if (tag === delimited(5)) {
-      const size = readNumber();
-      if (cursor + size > end) return undefined;
-      scanned.valueFrom = cursor;
-      skip(size);
-      scanned.valueTo = cursor;
-    } else if (tag === delimited(6)) scanned.contentType = readText(defaultContentType);
-    else if (tag === varint(7)) {
-      // `encodeKeyRecord` leaves out what is false or 0.
-      if (readNumber() !== 1) return undefined;
-      scanned.sensitive = true;
-    } else if (tag === delimited(9)) producer = readText(scanned.producer);
-    else if (tag === varint(10)) {
-      scanned.changedAtMs = readNumber();
-      if (scanned.changedAtMs === 0) return undefined;
-    } else if (tag === varint(11)) scanned.expiresAtMs = readNumber();
-    else if (tag === varint(12)) scanned.deadlineAtMs = readNumber();
-    else return undefined;
-  }
-  if (state === undefined || cursor !== end || !isPlain) return undefined;
-  scanned.state = state;
-  scanned.producer = producer;
-  if (bytes[cursor++] !== createdRevisionTag) return undefined;
+  startReading(range);
+  needsGeneralReader = false;
+  if (readTag() !== futureTag) return undefined;
+  const futureLength = readNumber();
+  const futureEnd = cursor + futureLength;
+  if (needsGeneralReader || futureEnd > range.to) return undefined;
+  if (!scanFuture(futureEnd)) return undefined;
+  if (readTag() !== createdRevisionTag) return undefined;
   scanned.createdRevision = readNumber();
-  return cursor === range.to && isPlain ? scanned : undefined;
+  if (needsGeneralReader || cursor !== range.to) return undefined;
+  return scanned;
 };
 
 /** Decodes a plain record. `key` is the record's key, if the caller has it. The future's value is a view of the record. */
@@ -231,15 +292,15 @@ export const decodePlainFuture = (
   const { generation, state, revision, contentType, sensitive, producer, changedAtMs } = fields;
   const { valueFrom, valueTo, expiresAtMs, deadlineAtMs, createdRevision } = fields;
   const value =
-    valueFrom < 0
+    valueFrom === absent
       ? undefined
       : new Uint8Array(range.bytes.buffer, range.bytes.byteOffset + valueFrom, valueTo - valueFrom);
   const future: { -readonly [Name in keyof Future]: Future[Name] } =
     value === undefined
       ? { key, generation, state, revision, contentType, sensitive, producer, changedAtMs }
       : { key, generation, state, revision, value, contentType, sensitive, producer, changedAtMs };
-  if (expiresAtMs >= 0) future.expiresAtMs = expiresAtMs;
-  if (deadlineAtMs >= 0) future.deadlineAtMs = deadlineAtMs;
+  if (expiresAtMs !== absent) future.expiresAtMs = expiresAtMs;
+  if (deadlineAtMs !== absent) future.deadlineAtMs = deadlineAtMs;
   return { future, createdRevision, payer: undefined };
 };
 
@@ -250,7 +311,7 @@ export const decodeStoredFuture = (range: RecordByteRange, key?: string): Stored
 /** The general reader, which also handles a rejection, a payer or an author. */
 const decodeAnyFuture = ({ bytes: buffer, from, to }: RecordByteRange): StoredFuture => {
   const reader = new StrictReader(buffer.subarray(from, to), partsWithoutBound);
-  reader.tag();
+  reader.tag(); // The future's tag.
   const length = reader.size();
   const future = readFuture(reader, reader.pos + length);
   assert(future !== undefined, 'a record in memory cannot be read');
