@@ -54,21 +54,21 @@ export interface ServerDirectory {
 
 /** Returns the path of the server.yaml. */
 export const writeServerDirectory = async (server: ServerDirectory): Promise<string> => {
-  const { path, clusterId, certificates, members, self, join: joins, taken } = server;
+  const { path, clusterId, certificates, members, self, taken: settingsToCopy } = server;
   await makeDirectory(path);
   await writeCredentials(path, 'server', certificates.forAgents);
   await writeCredentials(path, 'peer', certificates.forPeers);
   const file = join(path, 'server.yaml');
-  const text = serverText(clusterId, members, self, joins);
-  const { samePlace = false } = taken ?? {};
-  await writePublic(
-    file,
-    taken === undefined ? text : withSettingsOf(text, taken.from, { memberId: self.id, samePlace }),
-  );
+  let text = serverText(clusterId, members, self, server.join);
+  if (settingsToCopy !== undefined) {
+    const { from, samePlace } = settingsToCopy;
+    text = withSettingsOf(text, from, { memberId: self.id, samePlace });
+  }
+  await writePublic(file, text);
   return file;
 };
 
-/** Whether a server.yaml in the directory names the cluster. The CA's name is not enough, because a restored cluster can reuse a CA. */
+/** Whether a server.yaml in the directory names the cluster. */
 const isDirectoryOf = async (directory: string, clusterId: string): Promise<boolean> => {
   const servers = readdirSync(directory).filter((name) => /^server-[0-9]+$/.test(name));
   const files = servers
@@ -76,6 +76,12 @@ const isDirectoryOf = async (directory: string, clusterId: string): Promise<bool
     .filter((file) => existsSync(file));
   const texts = await Promise.all(files.map((file) => readClusterFile(file)));
   return texts.some((text) => text.includes(clusterId));
+};
+
+/** The start of the id of the cluster for which a CA was created. Undefined if the CA's name has another form. */
+const clusterIdPrefixOf = (caCertificate: string): string | undefined => {
+  const { subject } = new X509Certificate(caCertificate);
+  return /CN=Futurestore ([0-9a-f]{8}) servers CA/.exec(subject)?.[1];
 };
 
 /** The authority for servers. Throws CONFIGURATION_INVALID if the directory has none, or belongs to another cluster. */
@@ -89,14 +95,10 @@ export const readServersAuthority = async (directory: string, clusterId: string)
     );
   const certificate = await readClusterFile(file);
   const privateKey = await readClusterFile(join(directory, 'ca', 'servers.key'));
-  const clusterIdPrefix = /CN=Futurestore ([0-9a-f]{8}) servers CA/.exec(
-    new X509Certificate(certificate).subject,
-  )?.[1];
-  if (
-    clusterIdPrefix !== undefined &&
-    !clusterId.startsWith(clusterIdPrefix) &&
-    !(await isDirectoryOf(directory, clusterId))
-  ) {
+  const clusterIdPrefix = clusterIdPrefixOf(certificate);
+  const namesOtherCluster = clusterIdPrefix !== undefined && !clusterId.startsWith(clusterIdPrefix);
+  // A restored cluster can reuse the CA of the original one, so the servers' files are checked too.
+  if (namesOtherCluster && !(await isDirectoryOf(directory, clusterId))) {
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
       `${file} belongs to cluster ${clusterIdPrefix}…, but this cluster is ${clusterId}: specify this cluster's directory with --dir`,
@@ -127,9 +129,7 @@ export const updateAdminEndpoints = async (
   await writePublic(profile, String(document));
 };
 
-/**
- * Removes one endpoint, unless it is the only one. Changes only the administrator's profile in a cluster's directory.
- */
+/** Removes an endpoint from the profile, unless it is the only one. Does nothing if this is not the admin profile in a cluster's directory. */
 export const removeAdminEndpoint = async (profile: string, endpoint: string): Promise<void> => {
   const directory = dirname(profile);
   if (profile !== adminProfileOf(directory) || !existsSync(join(directory, 'ca', 'servers.pem'))) return;

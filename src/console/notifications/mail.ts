@@ -23,25 +23,34 @@ const advice: Readonly<Record<string, string>> = {
 };
 
 const adviceFor = ({ code = '', command = '', response = '' }: NodemailerError, greeting: string): string => {
-  // The status codes of Exchange Online. It also uses 5.7.139 for a wrong password.
+  // Exchange Online's responses when password logins are off. The text is matched too, because 5.7.139 can also mean a wrong password.
   if (/\b5\.7\.30 Basic|\b5\.7\.139 .*(disabled|security defaults)/i.test(response))
     return 'the mail server does not accept passwords: send through a relay or a connector, without user and password';
-  // Postfix reports a refused greeting only when it gets a recipient.
+  // Postfix reports a refused greeting only when it gets a recipient, so the response is searched as well as the failed command.
   if (/\b(EHLO|HELO)\b/i.test(`${command} ${response}`))
     return `the mail server refused the greeting ${greeting}: set helo to a host name that it accepts`;
   return advice[code] ?? 'the connection to the mail server failed';
 };
 
-/** Omits the server's response, which can repeat what it was sent. */
-const problemOf = (error: NodemailerError, greeting: string): string => {
-  const { code = 'unknown error', responseCode, message, response } = error;
-  const detail = response === undefined ? message : `SMTP status ${responseCode ?? 'unknown'}`;
-  const isDetailSafe = ['ESOCKET', 'ETLS', 'EDNS'].includes(code) || response !== undefined;
-  return `${adviceFor(error, greeting)} (${isDetailSafe ? escapeForTerminal(detail) : code})`;
+/** The part of an error that is safe to show. That excludes the text of the server's response, which can repeat what it was sent. */
+const safeDetailOf = ({
+  code = 'unknown error',
+  responseCode,
+  message,
+  response,
+}: NodemailerError): string => {
+  if (response !== undefined) return `SMTP status ${responseCode ?? 'unknown'}`;
+  const isNetworkError = ['ESOCKET', 'ETLS', 'EDNS'].includes(code);
+  return isNetworkError ? escapeForTerminal(message) : code;
 };
 
-const isFullHostName = (name: string): boolean =>
-  /^([a-z\d-]+\.)+[a-z][a-z\d-]*$/i.test(name) && !/^localhost\.|\.local(domain|host)$/i.test(name);
+const problemOf = (error: NodemailerError, greeting: string): string =>
+  `${adviceFor(error, greeting)} (${safeDetailOf(error)})`;
+
+const dottedHostName = /^([a-z\d-]+\.)+[a-z][a-z\d-]*$/i;
+const localHostName = /^localhost\.|\.local(domain|host)$/i;
+
+const isFullHostName = (name: string): boolean => dottedHostName.test(name) && !localHostName.test(name);
 
 /** The host name for SMTP's EHLO greeting. It prefers a fully qualified name, because strict servers refuse any other. */
 export const greetingOf = (
@@ -94,9 +103,10 @@ export const mail = async (
     });
     if (rejectedErrors.length === 0) return { isDelivered: true };
     const refused = rejectedErrors.map(({ recipient, responseCode }) => `${recipient} (${responseCode})`);
-    // Permanent refusals (5xx) are not retried. After a temporary one, such as greylisting, all recipients get the message again.
-    const isDelivered = rejectedErrors.every(({ responseCode = 0 }) => responseCode >= 500);
-    return { isDelivered, problem: `the mail server refused ${refused.join(', ')}` };
+    // If all refusals are permanent (5xx), the message counts as delivered, so that it is not retried. After a temporary refusal, such
+    // as greylisting, all recipients get the message again.
+    const areAllPermanent = rejectedErrors.every(({ responseCode = 0 }) => responseCode >= 500);
+    return { isDelivered: areAllPermanent, problem: `the mail server refused ${refused.join(', ')}` };
   } catch (error) {
     const problem = stop.signal.aborted
       ? `the mail server did not accept the message within ${timeoutMs / 60_000} minutes`

@@ -1,13 +1,15 @@
 /**
  * Decides which Puppet runs started after an order. All results are times on PuppetDB's clock.
  *
- * A report alone cannot decide this: a late report looks like a punctual one from a node whose clock is behind. But the Puppet server
- * submits a run's facts before it compiles, and its catalog before the agent receives it, so these times lie within the run.
+ * A report alone cannot decide this, because it may arrive late, and its `startedAtMs` is on the node's clock, which may be wrong. Better
+ * evidence is what the Puppet server submits to PuppetDB during a run:
  *
- * Three clocks are involved: the node's (`startedAtMs`), the Puppet server's (`producedAtMs`), and PuppetDB's (`receivedAtMs`,
- * `factsAtMs`). A submission is a report or a catalog, `producer` is the Puppet server that sent it, and `transaction` identifies its run.
+ *   1. The agent requests a catalog, and the server submits the node's facts (`factsAtMs`).
+ *   2. The server compiles the catalog and submits it. The agent has waited for `retrievalMs`.
+ *   3. The agent applies the catalog, for `applicationMs`.
+ *   4. The server submits the report, which has the same `transaction` id as the catalog. The whole run took `durationMs`.
  *
- * A run's `durationMs` includes waiting for its catalog (`retrievalMs`) and applying it (`applicationMs`).
+ * PuppetDB keeps only a node's latest facts and catalog, if any. All other runs must be dated by the node's clock.
  */
 import type { Compilation, Report, Submission } from './answers.ts';
 
@@ -41,10 +43,12 @@ export const runTiming = (evidence: NodeEvidence, orderedAtMs: number): RunTimin
 };
 
 /**
- * When the Puppet server sent the submission, on PuppetDB's clock. That server's smallest lag is taken as the offset between the clocks.
+ * When a report or a catalog was submitted. Its `producedAtMs` is on the clock of the Puppet server that sent it (`producer`), and its
+ * `receivedAtMs` on PuppetDB's. The smallest lag among that server's submissions is taken as the offset between the two clocks.
  */
 const submittedAt = (submission: Submission, { reports, catalog }: NodeEvidence): number => {
-  const lagsMs = [...reports, catalog ?? submission]
+  const submissions: readonly Submission[] = catalog === undefined ? reports : [...reports, catalog];
+  const lagsMs = submissions
     .filter(({ producer }) => producer === submission.producer)
     .map(({ receivedAtMs, producedAtMs }) => receivedAtMs - producedAtMs);
   return submission.producedAtMs + Math.min(...lagsMs);
@@ -56,47 +60,78 @@ const latestPossibleStart = (report: Report, evidence: NodeEvidence): number =>
 
 /** The earliest time at which the run can have requested its catalog. Undefined unless PuppetDB has that run's catalog. */
 const earliestCatalogRequest = (report: Report, evidence: NodeEvidence): number | undefined => {
-  const { catalog, factsAtMs = -Infinity } = evidence;
+  const { catalog, factsAtMs } = evidence;
   if (catalog === undefined || catalog.transaction !== report.transaction) return undefined;
   const compiledAtMs = submittedAt(catalog, evidence);
   const requestedAtMs = compiledAtMs - (report.retrievalMs ?? report.durationMs);
-  // Facts from before the compilation tighten the bound. Later ones are ignored: they come from the next run, or from `resubmit_facts`.
-  return factsAtMs <= compiledAtMs ? Math.max(factsAtMs, requestedAtMs) : requestedAtMs;
+  // Facts from after the compilation are not those of this request: they come from the next run, or from `resubmit_facts`.
+  if (factsAtMs === undefined || factsAtMs > compiledAtMs) return requestedAtMs;
+  return Math.max(factsAtMs, requestedAtMs);
 };
 
 /**
- * Estimates the start of a run whose catalog PuppetDB lacks, because it did not compile or a later one replaced it. This uses the node's
- * clock, calibrated by a reference: the run that got the latest catalog. Undefined if the evidence is inconclusive.
+ * Estimates the start of a run whose catalog PuppetDB lacks, because it did not compile or a later one replaced it. Undefined if the
+ * evidence is inconclusive.
  */
 const startFromNodeClock = (
   report: Report,
   evidence: NodeEvidence,
   orderedAtMs: number,
 ): number | undefined => {
-  const { catalog, factsAtMs = -Infinity, reports } = evidence;
-  const latestMs = latestPossibleStart(report, evidence);
-  const compiledAtMs = catalog === undefined ? -Infinity : submittedAt(catalog, evidence);
-  const lastRequestMs = Math.max(compiledAtMs, factsAtMs);
-  const gotCatalog = report.status !== 'failed' && report.cachedCatalogStatus === 'not_used';
+  const gotFreshCatalog = report.status !== 'failed' && report.cachedCatalogStatus === 'not_used';
+  const lastRequestMs = lastCatalogRequest(evidence);
   // The run got a fresh catalog, yet PuppetDB has seen no request for one since the order. So the report may just be late.
-  if (gotCatalog && lastRequestMs > -Infinity && lastRequestMs <= orderedAtMs) return undefined;
+  if (gotFreshCatalog && lastRequestMs !== undefined && lastRequestMs <= orderedAtMs) return undefined;
+  if (evidence.catalog !== undefined)
+    return startFromReferenceRun(report, evidence.catalog, evidence, orderedAtMs);
+  const startMs = report.startedAtMs - nodeClockLeadMs(evidence);
+  // A start before the order proves nothing, because the node's clock may be behind.
+  return startMs > orderedAtMs ? startMs : undefined;
+};
 
-  const reference = catalog && reports.find(({ transaction }) => transaction === catalog.transaction);
-  if (reference === undefined) {
-    // There is a catalog, but its run's report has not arrived yet, so the node's clock cannot be calibrated.
-    if (catalog !== undefined) return undefined;
-    // Without catalogs, the fastest report reveals a clock that is ahead. A clock that is behind looks like a delay, so it is not corrected.
-    const aheadMs = Math.max(
-      0,
-      ...reports.map((one) => one.startedAtMs - latestPossibleStart(one, evidence)),
-    );
-    return report.startedAtMs - aheadMs > orderedAtMs ? report.startedAtMs - aheadMs : undefined;
-  }
-  // Date the reference run by its compilation, and add the time between the two starts on the node's clock.
-  const referenceStartMs = compiledAtMs - (reference.durationMs - (reference.applicationMs ?? 0));
+/** The latest sign that the node requested a catalog: its facts, or the catalog itself. Undefined if PuppetDB has neither. */
+const lastCatalogRequest = (evidence: NodeEvidence): number | undefined => {
+  const { catalog, factsAtMs } = evidence;
+  if (catalog === undefined) return factsAtMs;
+  const compiledAtMs = submittedAt(catalog, evidence);
+  return factsAtMs === undefined ? compiledAtMs : Math.max(compiledAtMs, factsAtMs);
+};
+
+/**
+ * How far the node's clock is provably ahead: a report then claims a later start than is possible. A clock that is behind looks like a
+ * delayed report, and results in 0.
+ */
+const nodeClockLeadMs = (evidence: NodeEvidence): number => {
+  const leadsMs = evidence.reports.map(
+    (report) => report.startedAtMs - latestPossibleStart(report, evidence),
+  );
+  return Math.max(0, ...leadsMs);
+};
+
+/**
+ * Dates a run relative to a reference: the run that got the latest catalog, which is dated by its compilation. The node's clock then
+ * only measures the time between the two starts. Undefined if the evidence is inconclusive.
+ */
+const startFromReferenceRun = (
+  report: Report,
+  catalog: Submission,
+  evidence: NodeEvidence,
+  orderedAtMs: number,
+): number | undefined => {
+  const { reports, factsAtMs } = evidence;
+  const reference = reports.find(({ transaction }) => transaction === catalog.transaction);
+  // The reference run's report has not arrived yet.
+  if (reference === undefined) return undefined;
+  const compiledAtMs = submittedAt(catalog, evidence);
+  const startToCatalogMs = reference.durationMs - (reference.applicationMs ?? 0);
+  const referenceStartMs = compiledAtMs - startToCatalogMs;
   const startMs = referenceStartMs + report.startedAtMs - reference.startedAtMs;
-  // Either means that the node's clock may have been set between the two runs.
-  const isImpossible = startMs > latestMs + driftMs;
-  const hasUnexplainedRequest = startMs <= orderedAtMs && factsAtMs > Math.max(orderedAtMs, compiledAtMs);
-  return isImpossible || hasUnexplainedRequest ? undefined : startMs;
+
+  // The node's clock may have been set between the two runs, so discard an estimate that other evidence contradicts.
+  const isImpossiblyLate = startMs > latestPossibleStart(report, evidence) + driftMs;
+  if (isImpossiblyLate) return undefined;
+  // Facts that are newer than the order and the catalog show that some run requested a catalog after the order. It may be this run.
+  const hasNewerFacts = factsAtMs !== undefined && factsAtMs > Math.max(orderedAtMs, compiledAtMs);
+  if (hasNewerFacts && startMs <= orderedAtMs) return undefined;
+  return startMs;
 };

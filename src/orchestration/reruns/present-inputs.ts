@@ -23,7 +23,7 @@ export interface PresentInput {
   readonly name: string;
   /** How many nodes have this input. */
   references: number;
-  /** How many of those nodes are online and take part in reruns. */
+  /** How many of those nodes are online and take part in reruns. The caller maintains this count. */
   consumers: number;
   /** Counts the changes of `keys`. */
   updates: number;
@@ -53,8 +53,51 @@ export const presentAnswer = (answer: Answer, revision: number): PresentAnswer =
     : undefined,
 });
 
-/** A pattern's deleted keys are remembered only to explain reruns. They are dropped whenever it has gained this many keys. */
+/** A pattern's deleted keys are remembered only to explain reruns. They are dropped whenever its number of keys reaches a multiple of this. */
 const keysBetweenPrunes = 1024;
+
+interface KeyChange {
+  readonly key: string;
+  readonly revision: number;
+  /** Undefined if the key was deleted. */
+  readonly future: Future | undefined;
+  readonly atMs: number;
+}
+
+const noValueDigest = 0;
+
+/** What a key contributes to the digest of an input of this kind. */
+const keyDigest = (kind: Input['kind'], { key, future }: KeyChange): number => {
+  if (future?.state !== 'resolved') return noValueDigest;
+  return kind === 'key' ? future.generation : digestOf(`${key} ${future.generation}`);
+};
+
+const withoutRealm = (principal: string): string => principal.slice(principal.indexOf(':') + 1);
+
+/** The starting point for a key that an input has not seen before. */
+const unseenKey = { digest: noValueDigest, previous: noValueDigest, atMs: 0, producer: '' } as const;
+
+const sourceAfter = (change: KeyChange, kind: Input['kind'], oldSource: KeySource | undefined): KeySource => {
+  const { key, revision, future, atMs } = change;
+  const old = oldSource ?? unseenKey;
+  const digest = keyDigest(kind, change);
+  const hasNewDigest = digest !== old.digest;
+  return {
+    name: key,
+    digest,
+    previous: hasNewDigest ? old.digest : old.previous,
+    atMs: hasNewDigest ? atMs : old.atMs,
+    revision,
+    producer: future === undefined ? old.producer : withoutRealm(future.producer),
+    state: future?.state ?? 'deleted',
+  };
+};
+
+/** The key's index in `keys`, or the next free index if the key is new. */
+const positionOf = ({ kind, keys, positions }: PresentInput, key: string): number => {
+  if (kind === 'key') return 0;
+  return positions?.get(key) ?? keys.length;
+};
 
 export class PresentInputs {
   /** New keys and patterns, whose digests are unknown until the caller lists their futures and calls `applyListing`. */
@@ -81,7 +124,9 @@ export class PresentInputs {
 
   release(input: Input): void {
     const present = this.get(input);
-    if (present === undefined || (present.references -= 1) > 0) return;
+    if (present === undefined) return;
+    present.references -= 1;
+    if (present.references > 0) return;
     this.#byName[input.kind].delete(input.name);
     this.awaitingListing.delete(present);
     const parsed = parsePattern(input.name);
@@ -89,16 +134,23 @@ export class PresentInputs {
   }
 
   applyListing(present: PresentInput, futures: readonly Future[]): void {
-    for (const future of futures) this.#updateKey(present, future, future, future.changedAtMs);
+    for (const future of futures) {
+      const { key, revision, changedAtMs } = future;
+      this.#updateKey(present, { key, revision, future, atMs: changedAtMs });
+    }
     this.awaitingListing.delete(present);
   }
 
   /** Returns whether any node uses the key. */
-  applyChange(change: Pick<Future, 'key' | 'revision'>, future: Future | undefined, atMs: number): boolean {
-    const exact = this.#byName.key.get(change.key);
+  applyChange(
+    { key, revision }: Pick<Future, 'key' | 'revision'>,
+    future: Future | undefined,
+    atMs: number,
+  ): boolean {
+    const exact = this.#byName.key.get(key);
     const affected = exact === undefined ? [] : [exact];
-    this.#patterns.match(change.key, (present) => affected.push(present));
-    for (const present of affected) this.#updateKey(present, change, future, atMs);
+    this.#patterns.match(key, (present) => affected.push(present));
+    for (const present of affected) this.#updateKey(present, { key, revision, future, atMs });
     return affected.length > 0;
   }
 
@@ -122,40 +174,29 @@ export class PresentInputs {
     return present;
   }
 
-  /** Records one key's new state in the input, and adjusts the input's digest. `future` is undefined if the key was deleted. */
-  #updateKey(
-    present: PresentInput,
-    { key, revision }: Pick<Future, 'key' | 'revision'>,
-    future: Future | undefined,
-    atMs: number,
-  ): void {
-    const { keys, positions } = present;
-    const position = positions === undefined ? 0 : (positions.get(key) ?? keys.length);
-    const known = keys[position];
+  /** Records one key's new state in the input, and adjusts the input's digest. */
+  #updateKey(present: PresentInput, change: KeyChange): void {
+    const position = positionOf(present, change.key);
+    const oldSource = present.keys[position];
     // A listing can be older or newer than the subscription, so the higher revision wins.
-    if (known !== undefined && known.revision >= revision) return;
-    const generation = future?.state === 'resolved' ? future.generation : 0;
-    const digest = present.kind === 'key' || generation === 0 ? generation : digestOf(`${key} ${generation}`);
-    const previous = known?.digest ?? 0;
-    const isSame = digest === previous;
-    const source: KeySource = {
-      name: key,
-      digest,
-      previous: isSame ? (known?.previous ?? 0) : previous,
-      atMs: isSame ? (known?.atMs ?? 0) : atMs,
-      revision,
-      producer: future?.producer.slice(future.producer.indexOf(':') + 1) ?? known?.producer ?? '',
-      state: future?.state ?? 'deleted',
-    };
+    if (oldSource !== undefined && oldSource.revision >= change.revision) return;
+    const source = sourceAfter(change, present.kind, oldSource);
     present.updates += 1;
-    present.digest = digestAfterReplacing(present.digest, previous, digest);
-    if (positions === undefined) present.keys = [source];
-    else keys[position] = source;
-    positions?.set(key, position);
-    const isPruneDue = known === undefined && position % keysBetweenPrunes === keysBetweenPrunes - 1;
+    present.digest = digestAfterReplacing(present.digest, oldSource?.digest ?? noValueDigest, source.digest);
+    if (present.kind === 'key') {
+      present.keys = [source];
+      return;
+    }
+    present.keys[position] = source;
+    present.positions?.set(change.key, position);
+    const isNewKey = oldSource === undefined;
+    if (isNewKey && present.keys.length % keysBetweenPrunes === 0) this.#pruneDeletedKeys(present);
+  }
+
+  #pruneDeletedKeys(present: PresentInput): void {
     // Until the listing has arrived, deleted keys must stay, or an older listing would bring them back.
-    if (!isPruneDue || this.awaitingListing.has(present)) return;
-    present.keys = keys.filter(({ state }) => state !== 'deleted');
+    if (this.awaitingListing.has(present)) return;
+    present.keys = present.keys.filter(({ state }) => state !== 'deleted');
     present.positions = new Map(present.keys.map(({ name }, at) => [name, at]));
   }
 }

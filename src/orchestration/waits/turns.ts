@@ -55,62 +55,75 @@ export interface TurnParticipant {
 export const hasTurn = ({ granted }: TurnParticipant): boolean => granted.state === 'resolved';
 export const isWaiting = ({ granted }: TurnParticipant): boolean => granted.state === 'pending';
 
+/** The futures that one node has for one turn. */
+interface NodeTurnFutures {
+  readonly turn: string;
+  readonly node: string;
+  readonly byKind: Partial<Record<ParsedTurnKey['kind'], ObservedFuture>>;
+}
+
+const groupByTurnAndNode = (futures: Iterable<ObservedFuture>): Iterable<NodeTurnFutures> => {
+  const groups = new Map<string, NodeTurnFutures>();
+  for (const future of futures) {
+    const parsedKey = parseTurnKey(future.key);
+    if (parsedKey === undefined) continue;
+    const { turn, node, kind } = parsedKey;
+    const id = `${turn}/${node}`;
+    const group: NodeTurnFutures = groups.get(id) ?? { turn, node, byKind: {} };
+    group.byKind[kind] = future;
+    groups.set(id, group);
+  }
+  return groups.values();
+};
+
+/** Combines the requests of a local program and a plan step. If there is neither, `readTurnRequest` defaults to a limit of 1. */
+const effectiveRequest = (
+  programFuture: ObservedFuture | undefined,
+  planRequest: TurnRequest | undefined,
+): TurnRequest => {
+  if (planRequest === undefined) return readTurnRequest(programFuture?.value);
+  if (programFuture === undefined) return planRequest;
+  const programRequest = readTurnRequest(programFuture.value);
+  return { ...planRequest, atMost: Math.min(planRequest.atMost, programRequest.atMost) };
+};
+
+/** Undefined if the node has no grant, not even a pending one. */
+const participantOf = ({ turn, node, byKind }: NodeTurnFutures): TurnParticipant | undefined => {
+  const { granted, at_work: atWork, why } = byKind;
+  if (granted === undefined) return undefined;
+  const owningStep = isPlanGrant(granted) ? readPlanTurn(granted.value) : undefined;
+  const planRequest = byKind.plan === undefined ? undefined : readTurnRequest(byKind.plan.value);
+  return {
+    turn,
+    node,
+    request: effectiveRequest(byKind.request, planRequest),
+    ...(planRequest !== undefined && { planRequest }),
+    granted,
+    ...(owningStep !== undefined && { plan: owningStep }),
+    ...(atWork !== undefined && { atWork }),
+    ...(why !== undefined && { why }),
+    futures: { node, turn, request: byKind.request, granted, atWork, plan: byKind.plan },
+  };
+};
+
 const stateRanks = { resolved: 0, pending: 1, rejected: 2, expired: 3 } as const;
+
+const byQueueOrder = (a: TurnParticipant, b: TurnParticipant): number =>
+  stateRanks[a.granted.state] - stateRanks[b.granted.state] || a.granted.revision - b.granted.revision;
 
 /** Groups futures into queues by turn name. Each has the holders, then the waiters in request order, then nodes that lost the turn. */
 export const turnQueuesIn = (
   futures: Iterable<ObservedFuture>,
 ): ReadonlyMap<string, readonly TurnParticipant[]> => {
-  const futuresByParticipant = new Map<
-    string,
-    Omit<ParsedTurnKey, 'kind'> & { [Kind in ParsedTurnKey['kind']]?: ObservedFuture }
-  >();
-  for (const future of futures) {
-    const part = parseTurnKey(future.key);
-    if (part === undefined) continue;
-    const id = `${part.turn}/${part.node}`;
-    const known = futuresByParticipant.get(id) ?? { turn: part.turn, node: part.node };
-    futuresByParticipant.set(id, known);
-    known[part.kind] = future;
-  }
   const queues = new Map<string, TurnParticipant[]>();
-  for (const {
-    turn,
-    node,
-    request,
-    granted,
-    at_work: atWork,
-    why,
-    plan: planFuture,
-  } of futuresByParticipant.values()) {
-    if (granted === undefined) continue;
-    const queue = queues.get(turn) ?? [];
-    queues.set(turn, queue);
-    const plan = isPlanGrant(granted) ? readPlanTurn(granted.value) : undefined;
-    const programRequest = readTurnRequest(request?.value);
-    const planRequest = planFuture && readTurnRequest(planFuture.value);
-    // The stricter limit applies. A missing program request reads as a limit of 1, which is ignored if a plan has asked.
-    const atMost = Math.min(
-      planRequest?.atMost ?? Infinity,
-      request || !planFuture ? programRequest.atMost : Infinity,
-    );
-    queue.push({
-      turn,
-      node,
-      request: { ...(planRequest ?? programRequest), atMost },
-      ...(planRequest !== undefined && { planRequest }),
-      granted,
-      ...(plan !== undefined && { plan }),
-      ...(atWork !== undefined && { atWork }),
-      ...(why !== undefined && { why }),
-      futures: { node, turn, request, granted, atWork, plan: planFuture },
-    });
+  for (const group of groupByTurnAndNode(futures)) {
+    const participant = participantOf(group);
+    if (participant === undefined) continue;
+    const queue = queues.get(group.turn) ?? [];
+    queue.push(participant);
+    queues.set(group.turn, queue);
   }
-  for (const queue of queues.values())
-    queue.sort(
-      ({ granted: a }, { granted: b }) =>
-        stateRanks[a.state] - stateRanks[b.state] || a.revision - b.revision,
-    );
+  for (const queue of queues.values()) queue.sort(byQueueOrder);
   return queues;
 };
 
@@ -146,19 +159,24 @@ export class TurnQueues {
 
   /** The requests of plan steps for this turn, including those whose nodes are no longer queued. */
   planRequests(turn: string): readonly PlanRequestEntry[] {
-    const present = new Set(holdersAndWaiters(this.get(turn)).map(({ node }) => node));
-    return [...(this.#futures.get(turn)?.values() ?? [])].flatMap((future) => {
-      const part = parseTurnKey(future.key);
-      return part?.kind === 'plan'
-        ? [{ future, request: readTurnRequest(future.value), isInLine: present.has(part.node) }]
-        : [];
-    });
+    const nodesInLine = new Set(holdersAndWaiters(this.get(turn)).map(({ node }) => node));
+    const entries: PlanRequestEntry[] = [];
+    for (const future of this.#futures.get(turn)?.values() ?? []) {
+      const parsedKey = parseTurnKey(future.key);
+      if (parsedKey?.kind !== 'plan') continue;
+      entries.push({
+        future,
+        request: readTurnRequest(future.value),
+        isInLine: nodesInLine.has(parsedKey.node),
+      });
+    }
+    return entries;
   }
 
   /** The turn's queue, ordered as by `turnQueuesIn`. */
   get(turn: string): readonly TurnParticipant[] {
-    const known = this.#cachedQueues.get(turn);
-    if (known !== undefined) return known;
+    const cachedQueue = this.#cachedQueues.get(turn);
+    if (cachedQueue !== undefined) return cachedQueue;
     const queue = turnQueuesIn(this.#futures.get(turn)?.values() ?? []).get(turn) ?? [];
     this.#cachedQueues.set(turn, queue);
     return queue;
@@ -184,6 +202,7 @@ export const holdersAndWaiters = (queue: readonly TurnParticipant[]): readonly T
 export const nextToGrant = (queue: readonly TurnParticipant[]): readonly TurnParticipant[] => {
   const next: TurnParticipant[] = [];
   let atMost = Infinity;
+  // A participant's index is the number of nodes before it.
   for (const [before, participant] of queue.entries()) {
     // The strictest limit so far applies to everyone behind it.
     atMost = Math.min(atMost, participant.request.atMost);
@@ -213,7 +232,7 @@ export const holderProblem = (participant: TurnParticipant): string | undefined 
 const joinNames = (names: readonly string[]): string =>
   names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;
 
-/** Explains why a node is still queued, with only the details that the reader may see. */
+/** Explains why a node is still queued, with only the details that the reader may see: `web1 has the turn; it is offline`. */
 export const turnWaitExplanation = (
   queue: readonly TurnParticipant[],
   participant: TurnParticipant,
@@ -222,19 +241,20 @@ export const turnWaitExplanation = (
   const { turn, node } = participant;
   const holders = queue.filter(hasTurn);
   if (holders.length === 0) {
-    const before = queue.findIndex((queued) => queued.node === node);
-    return before < 1
-      ? `${node} is next`
-      : `${before} ${before === 1 ? 'node is' : 'nodes are'} ahead in the queue`;
+    const nodesAhead = queue.findIndex((queued) => queued.node === node);
+    if (nodesAhead < 1) return `${node} is next`;
+    return `${nodesAhead} ${nodesAhead === 1 ? 'node is' : 'nodes are'} ahead in the queue`;
   }
-  const problems = holders.flatMap((holder) => {
-    const problem = holderProblem(holder);
-    if (problem === undefined) return [];
-    const shown = canSee(turnAtWorkKey(holder.node, turn)) ? problem : 'it is not making progress';
-    return [`; ${holders.length > 1 ? `${holder.node}: ` : ''}${shown}`];
-  });
+  const hasSeveralHolders = holders.length > 1;
   const names = joinNames(holders.map((holder) => holder.node));
-  return `${names} ${holders.length > 1 ? 'have' : 'has'} the turn${problems.join('')}`;
+  const clauses = [`${names} ${hasSeveralHolders ? 'have' : 'has'} the turn`];
+  for (const holder of holders) {
+    const problem = holderProblem(holder);
+    if (problem === undefined) continue;
+    const visibleProblem = canSee(turnAtWorkKey(holder.node, turn)) ? problem : 'it is not making progress';
+    clauses.push(hasSeveralHolders ? `${holder.node}: ${visibleProblem}` : visibleProblem);
+  }
+  return clauses.join('; ');
 };
 
 /** The first holder, if all holders are idle and so block the queue. Otherwise undefined. */

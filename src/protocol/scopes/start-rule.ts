@@ -24,9 +24,13 @@ export const planOfRunId = (id: string): string | undefined => {
 
 const readVerbs: ReadonlySet<KeyVerb> = new Set(['get', 'await', 'list', 'subscribe']);
 
+/** Captures RUN in `nodes/NODE/orders/RUN/…`. */
+const runInOrderKey = /^nodes\/[^/]+\/orders\/([^/]+)\/./;
+
 /** For a read of the orders of a published plan's run: the plan's name. Undefined for other verbs and keys. */
 export const planOfOrders = (verb: KeyVerb, keyOrPattern: string): string | undefined => {
-  const run = readVerbs.has(verb) ? /^nodes\/[^/]+\/orders\/([^/]+)\/./.exec(keyOrPattern)?.[1] : undefined;
+  if (!readVerbs.has(verb)) return undefined;
+  const run = runInOrderKey.exec(keyOrPattern)?.[1];
   return run === undefined ? undefined : planOfRunId(run);
 };
 
@@ -50,20 +54,32 @@ const patternOf = (text: string): Pattern => {
   };
 };
 
+/** The plans that the rule names. Reports invalid names, and any other setting in the rule. */
+const checkedPlanNames = (
+  place: string,
+  rule: RuleDocument,
+  kind: 'start' | 'follow',
+  report: ReportPolicyProblem,
+): readonly string[] => {
+  for (const setting of Object.keys(rule))
+    if (setting !== kind) report(`${place}.${setting}`, `must be omitted: a ${kind} rule only names plans`);
+  const nameOrNames = rule[kind];
+  const names = nameOrNames === undefined ? [] : [nameOrNames].flat();
+  if (names.length === 0) report(`${place}.${kind}`, 'must list at least one plan');
+  for (const name of names.filter((one) => !isPublishableName(one)))
+    report(`${place}.${kind}`, `'${name}' is not the name of a plan: list each plan, without wildcards`);
+  return names.filter(isPublishableName);
+};
+
+/** Compiles a `start` or `follow` rule. `place` is its path in the document, such as `policies.deployer[0]`. */
 export const compileStartRule = (
   place: string,
   rule: RuleDocument,
   report: ReportPolicyProblem,
 ): readonly RuleBody[] => {
   const kind = rule.start === undefined ? 'follow' : 'start';
-  const { [kind]: nameOrNames = [], ...otherSettings } = rule;
-  for (const setting of Object.keys(otherSettings))
-    report(`${place}.${setting}`, `must be omitted: a ${kind} rule only names plans`);
-  const names = [nameOrNames].flat();
-  if (names.length === 0) report(`${place}.${kind}`, 'must list at least one plan');
-  for (const name of names.filter((one) => !isPublishableName(one)))
-    report(`${place}.${kind}`, `'${name}' is not the name of a plan: list each plan, without wildcards`);
-  const plans = names.filter(isPublishableName);
+  const plans = checkedPlanNames(place, rule, kind, report);
+  // A principal requests a run by resolving a key under its own realm and name.
   const ownRequestPatterns = plans.map((plan) => patternOf(`plans/${plan}/requests/\${realm}/\${name}/*`));
   const planAndRunPatterns = plans.flatMap((plan) =>
     [`plans/${plan}/published`, `plans/${plan}/runs/**`].map(patternOf),

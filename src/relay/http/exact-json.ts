@@ -6,7 +6,7 @@ import { jsonText, LongNumber } from '../../orchestration/plans/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError, parseJson } from '../../protocol/index.ts';
 
-/** Text of JSON, for a value that JavaScript cannot hold exactly. */
+/** The whole field `json` as JSON text. It replaces the field's parsed value if that contains a `LongNumber`. */
 export class ExactJson {
   readonly text: string;
 
@@ -20,14 +20,16 @@ const invalid = (message: string): FuturestoreError => new FuturestoreError('INV
 /** Deeper data could exhaust the stack. */
 const depthMax = 500;
 
-/** Digits without zeros at either end, and the power of ten of the last digit: 1.50e3 is 15 and 2. */
-const decimalOf = (number: string): string => {
+/** One spelling for all numbers of equal magnitude: `1.50e3`, `1500` and `-1500.0` all become `15e2`. */
+const canonicalMagnitude = (number: string): string => {
   const [mantissa = '', exponent = '0'] = number.replace('-', '').toLowerCase().split('e', 2);
   const [whole = '', fraction = ''] = mantissa.split('.', 2);
   const digits = (whole + fraction).replace(/^0+/, '');
   const significant = digits.replace(/0+$/, '');
   if (significant === '') return '0';
-  return `${significant}e${BigInt(exponent) - BigInt(fraction.length) + BigInt(digits.length - significant.length)}`;
+  const trailingZeros = digits.length - significant.length;
+  const powerOfTen = BigInt(exponent) - BigInt(fraction.length) + BigInt(trailingZeros);
+  return `${significant}e${powerOfTen}`;
 };
 
 /** A double holds every decimal number with up to this many significant digits exactly. */
@@ -40,7 +42,7 @@ const isExact = (number: string): boolean => {
   if (number.length <= exactDigitsMax && !/e/i.test(number)) return true;
   if (number.length > doubleCharactersMax) return false;
   const value = Number(number);
-  return Number.isFinite(value) && decimalOf(String(value)) === decimalOf(number);
+  return Number.isFinite(value) && canonicalMagnitude(String(value)) === canonicalMagnitude(number);
 };
 
 /** Converts the parser's maps to plain objects. */
@@ -55,11 +57,12 @@ const hasLongNumber = (value: unknown): boolean =>
   (typeof value === 'object' && value !== null && Object.values(value).some(hasLongNumber));
 
 const parse = (text: string): unknown => {
+  const readNumber = (_value: unknown, start: number, end: number): number | LongNumber => {
+    const literal = text.slice(start, end);
+    return isExact(literal) ? Number(literal) : new LongNumber(literal);
+  };
   try {
-    return parseJson(text, { depthMax, valuesMax: Infinity }, (_value, start, end) => {
-      const digits = text.slice(start, end);
-      return isExact(digits) ? Number(digits) : new LongNumber(digits);
-    });
+    return parseJson(text, { depthMax, valuesMax: Infinity }, readNumber);
   } catch (error) {
     throw invalid(`the body is not valid JSON: ${errorMessage(error)}`);
   }

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { resolveOperation } from '../../client/index.ts';
-import type { Future, IncomingStream, StreamHandler, SubscriptionEvent } from '../../client/index.ts';
+import type { IncomingStream, StreamHandler, SubscriptionEvent } from '../../client/index.ts';
 import { outputIsGone, recordContentType, writeOutputPart } from '../../orchestration/plans/index.ts';
 import type { OrderDataKind } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
@@ -19,6 +19,7 @@ import type { Files } from '../files.ts';
 import type { Host } from '../host.ts';
 import type { Cancel } from '../timers.ts';
 import { outputName, readOutput, resultName, sensitiveName } from './kept-output.ts';
+import type { OutputPart } from './kept-output.ts';
 
 const pollMs = 200;
 const partBytesMax = 64 * 1024;
@@ -27,9 +28,23 @@ const resultPartBytesMax = 512 * 1024;
 
 const retention = { days: 3, bytesMax: 256 * 1024 * 1024, ordersMax: 1_000 } as const;
 
+/** The final value of a stream that has delivered all its data. */
+const normalEnd = '';
+
 interface PartRequest extends WantedOutput {
   readonly revision: number;
 }
+
+/** The value that answers a request for a part. `part` is undefined if this node has no data for the order. */
+const encodeAnswer = (
+  { from }: PartRequest,
+  part: OutputPart | undefined,
+  isRunning: boolean,
+): Uint8Array => {
+  if (part === undefined) return writeOutputPart({ at: from, bytes: '', isLast: true, isGone: true });
+  const bytes = Buffer.from(part.bytes).toString('base64');
+  return writeOutputPart({ at: part.at, bytes, isLast: part.isLast && !isRunning });
+};
 
 export class Outputs {
   readonly #outputsDirectory: string;
@@ -67,8 +82,8 @@ export class Outputs {
     if (event.kind !== 'future' && event.kind !== 'deleted') return false;
     const request = parseOutputPartKey(event.key);
     if (request === undefined) return false;
-    const future: Future | undefined = event.kind === 'future' ? event.future : undefined;
-    if (future?.state === 'pending') this.#requests.set(event.key, { ...request, revision: future.revision });
+    if (event.kind === 'future' && event.future.state === 'pending')
+      this.#requests.set(event.key, { ...request, revision: event.future.revision });
     else this.#requests.delete(event.key);
     this.#answerRequests();
     return true;
@@ -83,15 +98,9 @@ export class Outputs {
   end(orders: Iterable<string>, directory: string): void {
     for (const order of orders) {
       const callerKey = this.#callerKeyOf(order);
-      for (const kind of [outputName, resultName, ...(callerKey === undefined ? [] : [sensitiveName])]) {
-        const names = this.#files.list(join(directory, kind));
-        if (kind !== outputName && names.length === 0) continue;
-        const kept = this.#keptDirectory(order, kind, callerKey);
-        // The directory already exists if an earlier relay process was killed at this point.
-        this.#files.remove(kept);
-        this.#files.makeDirectory(kept);
-        for (const name of names) this.#files.link(join(directory, kind, name), join(kept, name));
-      }
+      this.#keep(order, outputName, directory);
+      this.#keep(order, resultName, directory);
+      if (callerKey !== undefined) this.#keep(order, sensitiveName, directory, callerKey);
       this.#runningDirectories.delete(order);
     }
     this.removeOld();
@@ -99,47 +108,71 @@ export class Outputs {
     this.#answerRequests();
   }
 
+  /** Hard-links one kind of data from the directory in which the order ran into the one in which it is kept. */
+  #keep(order: string, kind: OrderDataKind, runningDirectory: string, callerKey?: string): void {
+    const source = join(runningDirectory, kind);
+    const names = this.#files.list(source);
+    const isOptional = kind !== outputName;
+    if (isOptional && names.length === 0) return;
+    const target = this.#keptDirectory(order, kind, callerKey);
+    // The directory already exists if an earlier relay process was killed at this point.
+    this.#files.remove(target);
+    this.#files.makeDirectory(target);
+    for (const name of names) this.#files.link(join(source, name), join(target, name));
+  }
+
   stop(): void {
     this.#cancelPoll?.();
     this.#requests.clear();
   }
 
-  /** Streams the data until the order has finished. Returns the stream's final value: `outputIsGone`, or '' for a normal end. */
+  /** Streams the data until the order has finished. Returns the stream's final value: `normalEnd` or `outputIsGone`. */
   async #serve(kind: OrderDataKind, stream: IncomingStream): Promise<string> {
     const { order, callerKey, signal } = stream;
     stream.accept();
-    for (let from = stream.offset; ;) {
+    let from = stream.offset;
+    for (;;) {
       const runningDirectory = this.#runningDirectories.get(order);
-      const directory =
-        runningDirectory === undefined
-          ? this.#keptDirectory(order, kind, callerKey)
-          : join(runningDirectory, kind);
-      // A result is read only when it is complete.
-      const isReadable = runningDirectory === undefined || kind === outputName;
+      const hasFinished = runningDirectory === undefined;
+      const directory = this.#dataDirectory(order, kind, callerKey);
+      // Output is streamed as it grows, but a result only when it is complete.
+      const isReadable = hasFinished || kind === outputName;
       const part = isReadable ? readOutput(directory, from, partBytesMax, this.#files) : undefined;
-      if (part === undefined && runningDirectory === undefined) return outputIsGone;
-      if (part !== undefined) {
-        // The part starts later than requested if the bytes in between were discarded.
-        stream.skipTo(part.at);
-        await stream.write(part.bytes);
-        from = part.at + part.bytes.length;
-        if (part.isLast && runningDirectory === undefined) return '';
+      if (part === undefined) {
+        if (hasFinished) return outputIsGone;
+        await this.#pause(order, runningDirectory, signal);
+        continue;
       }
-      if (part === undefined || part.bytes.length === 0) await this.#pause(order, runningDirectory, signal);
+      // The part starts later than requested if the bytes in between were discarded.
+      stream.skipTo(part.at);
+      await stream.write(part.bytes);
+      from = part.at + part.bytes.length;
+      if (part.isLast && hasFinished) return normalEnd;
+      if (part.bytes.length === 0) await this.#pause(order, runningDirectory, signal);
     }
   }
 
-  /** Sleeps until it is time to look for more output, or the order has ended. */
+  /** Sleeps for `pollMs`. Wakes early if the order ends, which removes the `runningDirectory` that the caller saw. */
   async #pause(order: string, runningDirectory: string | undefined, signal: AbortSignal): Promise<void> {
-    const due = new Notifier();
-    let isDue = false;
-    const cancel = this.#host.after(pollMs, () => {
-      isDue = true;
-      due.notify();
+    const timerFired = new Notifier();
+    let isPollDue = false;
+    const cancelTimer = this.#host.after(pollMs, () => {
+      isPollDue = true;
+      timerFired.notify();
     });
-    const isOver = (): true | undefined =>
-      isDue || this.#runningDirectories.get(order) !== runningDirectory || undefined;
-    await until([due, this.#orderEnded], isOver, signal).finally(cancel);
+    // `until` calls this after each notification, and keeps waiting while it returns undefined.
+    const shouldWake = (): true | undefined => {
+      const hasEnded = this.#runningDirectories.get(order) !== runningDirectory;
+      return isPollDue || hasEnded ? true : undefined;
+    };
+    await until([timerFired, this.#orderEnded], shouldWake, signal).finally(cancelTimer);
+  }
+
+  /** Where one kind of an order's data is now, whether the order is running or has finished. */
+  #dataDirectory(order: string, kind: OrderDataKind, callerKey?: string): string {
+    const runningDirectory = this.#runningDirectories.get(order);
+    if (runningDirectory === undefined) return this.#keptDirectory(order, kind, callerKey);
+    return join(runningDirectory, kind);
   }
 
   /**
@@ -155,34 +188,30 @@ export class Outputs {
   /** Resolves each request whose part is available, and polls for the others. */
   #answerRequests(): void {
     this.#cancelPoll?.();
-    for (const [key, { order, from, revision, isResult = false }] of this.#requests) {
-      const runningDirectory = this.#runningDirectories.get(order);
-      const kind = isResult ? resultName : outputName;
-      const part = readOutput(
-        runningDirectory === undefined ? this.#keptDirectory(order, kind) : join(runningDirectory, kind),
-        from,
-        isResult ? resultPartBytesMax : partBytesMax,
-        this.#files,
-      );
-      if (runningDirectory !== undefined && (part === undefined || part.bytes.length === 0)) continue;
+    for (const [key, request] of this.#requests) {
+      const isRunning = this.#runningDirectories.has(request.order);
+      const part = this.#readRequestedPart(request);
+      const hasBytes = part !== undefined && part.bytes.length > 0;
+      if (isRunning && !hasBytes) continue;
       this.#requests.delete(key);
-      const { at, bytes, isLast } = part ?? { at: from, bytes: new Uint8Array(), isLast: true };
-      const value = writeOutputPart({
-        at,
-        bytes: Buffer.from(bytes).toString('base64'),
-        isLast: isLast && runningDirectory === undefined,
-        ...(part === undefined && { isGone: true }),
-      });
-      const options = { contentType: recordContentType, ifRevision: revision };
+      const value = encodeAnswer(request, part, isRunning);
+      const options = { contentType: recordContentType, ifRevision: request.revision };
       // If the write fails, the reader asks again.
       this.#write(resolveOperation(key, value, options)).catch(() => undefined);
     }
     if (this.#requests.size > 0) this.#cancelPoll = this.#host.after(pollMs, () => this.#answerRequests());
   }
 
+  #readRequestedPart({ order, from, isResult = false }: PartRequest): OutputPart | undefined {
+    const kind = isResult ? resultName : outputName;
+    const bytesMax = isResult ? resultPartBytesMax : partBytesMax;
+    return readOutput(this.#dataDirectory(order, kind), from, bytesMax, this.#files);
+  }
+
+  /** Keeps the newest data that fits within `retention`, and removes the rest. */
   removeOld(): void {
     const { days, bytesMax, ordersMax } = retention;
-    const kept = this.#files
+    const newestFirst = this.#files
       .list(this.#outputsDirectory)
       .map((name) => {
         const directory = join(this.#outputsDirectory, name);
@@ -195,7 +224,7 @@ export class Outputs {
       })
       .toSorted((a, b) => b.atMs - a.atMs);
     let bytes = 0;
-    for (const [index, entry] of kept.entries()) {
+    for (const [index, entry] of newestFirst.entries()) {
       bytes += entry.bytes;
       const isOld = entry.atMs < this.#host.wallMs() - days * 24 * 3_600_000;
       if (isOld || bytes > bytesMax || index >= ordersMax) this.#files.remove(entry.directory);

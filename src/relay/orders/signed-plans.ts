@@ -15,25 +15,33 @@ const permanentErrors: ReadonlySet<string> = new Set([
   'PERMISSION_DENIED',
 ]);
 
-/** Returns the signed plan's bytes, or the reason why they cannot be fetched. Throws if a retry could help. */
+type FetchedPlan =
+  { readonly ok: true; readonly bytes: Uint8Array } | { readonly ok: false; readonly problem: string };
+
+/** Returns a problem if the failure is permanent. Throws if a retry could help. */
 const fetchSignedPlan = async (
   { uplink, stopping }: OrderServices,
   { place: locationInStore }: SignedStep,
-): Promise<Uint8Array | string> => {
+): Promise<FetchedPlan> => {
   const fetchOptions = { signal: stopping, isWanted: () => true, bytesMax: signedPlanBytesMax };
   try {
-    // The fallback is never used: only a fetch that `isWanted` cancels returns undefined.
-    return (await fetchPackage(uplink.client, locationInStore, 'the signed plan', fetchOptions)) ?? '';
+    const bytes = await fetchPackage(uplink.client, locationInStore, 'the signed plan', fetchOptions);
+    // Only for the type checker: a fetch returns undefined when it is cancelled, and `isWanted` never cancels this one.
+    if (bytes === undefined) return { ok: false, problem: '' };
+    return { ok: true, bytes };
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;
     if (error.code === 'NOT_FOUND')
-      return 'the plan was withdrawn, or its signature has expired: publish it again with --key';
-    if (permanentErrors.has(error.code)) return error.message;
+      return {
+        ok: false,
+        problem: 'the plan was withdrawn, or its signature has expired: publish it again with --key',
+      };
+    if (permanentErrors.has(error.code)) return { ok: false, problem: error.message };
     throw error;
   }
 };
 
-/** Returns why the order is refused, or undefined if the signed plan permits it. */
+/** Returns why the order is refused, or undefined if the signed plan permits it. In that case, it also records the plan's version. */
 export const signedStepRefusal = async (
   relay: OrderServices,
   order: Order,
@@ -42,20 +50,18 @@ export const signedStepRefusal = async (
 ): Promise<string | undefined> => {
   const { settings, ownNames, records, host } = relay;
   const node = relay.node();
-  const bytesOrProblem = await fetchSignedPlan(relay, signedStep);
-  const check = {
+  const refusal = (problem: string): string => `${node} refused the order: ${problem}`;
+  const fetchedPlan = await fetchSignedPlan(relay, signedStep);
+  if (!fetchedPlan.ok) return refusal(fetchedPlan.problem);
+  const versionOrProblem = checkSignedStep(order, signedStep, fetchedPlan.bytes, {
     // The public keys of the operators that this relay trusts.
     keys: settings?.keys ?? {},
     node,
     ownNames,
     nowMs,
     latestOf: (plan: string) => records.latestVersionOf(plan),
-  };
-  const versionOrProblem =
-    typeof bytesOrProblem === 'string'
-      ? bytesOrProblem
-      : checkSignedStep(order, signedStep, bytesOrProblem, check);
-  if (typeof versionOrProblem === 'string') return `${node} refused the order: ${versionOrProblem}`;
+  });
+  if (typeof versionOrProblem === 'string') return refusal(versionOrProblem);
   // Remember the version, to refuse older ones. Its time is capped, or a publisher whose clock is ahead would lock out later versions.
   records.recordPlanVersion({
     ...versionOrProblem,

@@ -46,9 +46,12 @@ class TlsPeerTransport implements TlsTransport {
   readonly #times: PeerTimes;
   readonly #logger: PeerLogger;
   readonly #members: Members;
+  /** The message links that this server opens, one to each other member. */
   readonly #outgoing = new Map<MemberId, OutgoingLink>();
+  /** The links that peers have opened, of all three kinds. A link's `peer` is undefined until its hello is accepted. */
   readonly #incoming = new Set<IncomingLink>();
   readonly #snapshotSenders = new Set<SnapshotSender>();
+  /** The stream links to and from each peer. They are opened on demand, and if either direction is lost, both are closed. */
   readonly #streamsOut = new Map<MemberId, StreamLink>();
   readonly #streamsIn = new Map<MemberId, IncomingLink>();
   readonly #server: Server;
@@ -147,7 +150,7 @@ class TlsPeerTransport implements TlsTransport {
         existingLink.peer = member;
         continue;
       }
-      const hasIncomingLink = (): boolean => this.#hasIncomingLink(member.id);
+      const hasIncomingLink = (): boolean => this.#hasIncomingMessageLink(member.id);
       const link = new OutgoingLink(this.#options, this.#times, member, events, hasIncomingLink);
       this.#outgoing.set(member.id, link);
       link.start();
@@ -158,7 +161,7 @@ class TlsPeerTransport implements TlsTransport {
    * Whether the peer has a message link open to this server. Links for snapshots are ignored: they are read only as fast as this
    * server's disk allows, so their end may be noticed late.
    */
-  #hasIncomingLink(id: MemberId): boolean {
+  #hasIncomingMessageLink(id: MemberId): boolean {
     for (const link of this.#incoming)
       if (link.peer?.id === id && !link.bulk && !link.carriesStreams) return true;
     return false;
@@ -250,34 +253,38 @@ class TlsPeerTransport implements TlsTransport {
       this.#logger.info({ from: socket.remoteAddress, reason: error.message }, 'a peer connection failed');
     });
     const name = commonNameOf(socket.getPeerCertificate());
-    const from = { from: socket.remoteAddress, name: name?.slice(0, loggedNameMax) };
-    if (!socket.authorized || name === undefined || this.#events === undefined || this.#closed) {
-      // Node's types call it an Error, but it is the code of one.
-      const code = String(socket.authorizationError);
-      const reason = socket.authorized
-        ? 'the certificate does not have exactly one name'
-        : withDateAdvice(code, code);
-      this.#logRefusal({ ...from, reason });
+    const clientFields = { from: socket.remoteAddress, name: name?.slice(0, loggedNameMax) };
+    const refuse = (reason: string): void => {
+      this.#logRefusal({ ...clientFields, reason });
       socket.destroy();
-      return;
+    };
+    if (!socket.authorized) {
+      // Node's types declare an Error, but the value is a code such as CERT_HAS_EXPIRED. It also serves as the message.
+      const code = String(socket.authorizationError);
+      return refuse(withDateAdvice(code, code));
     }
+    // A transport that is not running refuses every connection, and logs the same reason.
+    if (name === undefined || this.#events === undefined || this.#closed)
+      return refuse('the certificate does not have exactly one name');
+    this.#addIncomingLink(socket, name, this.#events, clientFields);
+  }
+
+  /** Starts reading from a client with a valid certificate for `name`. `clientFields` identify it in the log. */
+  #addIncomingLink(socket: TLSSocket, name: string, events: PeerEvents, clientFields: object): void {
     // Read the hello even if no member has this name: it may be a removed server, which must be told so. Such a socket still counts towards
     // the limit on unauthenticated ones.
     const hasMemberName = this.#members.named(name).length > 0;
     if (hasMemberName) this.#unauthenticated.leave(socket);
-    const link = new IncomingLink(this.#options, this.#times, socket, this.#events, {
+    const link = new IncomingLink(this.#options, this.#times, socket, events, {
       admit: (hello) => admissionOf(this.#options, this.#members, name, hello),
-      accepted: (accepted, peer) => {
+      accepted: (acceptedLink, peer) => {
         this.#unauthenticated.leave(socket);
-        this.#onLinkAccepted(accepted, peer);
+        this.#onLinkAccepted(acceptedLink, peer);
       },
-      closed: (closed) => {
-        this.#incoming.delete(closed);
-        if (closed.peer && this.#streamsIn.get(closed.peer.id) === closed) this.#streamsLost(closed.peer.id);
-      },
+      closed: (closedLink) => this.#onLinkClosed(closedLink),
       warn: (fields, message) => {
         if (hasMemberName) this.#logger.warn({ name, ...fields }, message);
-        else this.#logRefusal({ ...from, ...fields });
+        else this.#logRefusal({ ...clientFields, ...fields });
       },
     });
     this.#incoming.add(link);
@@ -290,18 +297,26 @@ class TlsPeerTransport implements TlsTransport {
     this.#logger.warn(counted, 'refused a connection to the peer port: the client is not a peer');
   }
 
-  /** Keeps only the newest link of each kind: a peer opens a new one only if it has none. */
-  #onLinkAccepted(accepted: IncomingLink, { id }: PeerAddress): void {
-    if (accepted.carriesStreams) {
+  #onLinkClosed(link: IncomingLink): void {
+    this.#incoming.delete(link);
+    if (link.peer === undefined) return;
+    const isCurrentStreamLink = this.#streamsIn.get(link.peer.id) === link;
+    if (isCurrentStreamLink) this.#streamsLost(link.peer.id);
+  }
+
+  /** Closes the peer's older link of the same kind. That link is dead, because a peer opens a new one only if it has none. */
+  #onLinkAccepted(newLink: IncomingLink, { id }: PeerAddress): void {
+    if (newLink.carriesStreams) {
       if (this.#streamsIn.has(id)) this.#streamsLost(id);
-      this.#streamsIn.set(id, accepted);
+      this.#streamsIn.set(id, newLink);
       return;
     }
     // The peer is evidently up, so skip the backoff of the link to it.
     this.#outgoing.get(id)?.reconnectNow();
     for (const link of this.#incoming) {
-      if (link.carriesStreams) continue;
-      if (link !== accepted && link.peer?.id === id && link.bulk === accepted.bulk) link.close();
+      if (link === newLink || link.peer?.id !== id) continue;
+      const isSameKind = !link.carriesStreams && link.bulk === newLink.bulk;
+      if (isSameKind) link.close();
     }
   }
 }

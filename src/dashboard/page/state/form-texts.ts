@@ -13,42 +13,69 @@ const rangeNames: Readonly<Record<string, string>> = {
   _: 'underscores',
 };
 
-/** Describes a character class: `[a-z_]` has lowercase letters and underscores. Undefined if it uses more than ranges and literals. */
-const membersOf = (characterClass: string): readonly string[] | undefined => {
-  // Strip the brackets, and split the rest into escapes, ranges and single characters.
-  const members = (characterClass.replace(/^\[(.*)\]$/, '$1').match(/\\.|.-[^\\]|./g) ?? []).map((part) => {
-    if (Object.hasOwn(rangeNames, part)) return rangeNames[part];
-    if (/^\w-\w$/.test(part)) return part.replace('-', '–');
-    // Accept a literal or escaped punctuation, but not `^` or `&`, which can negate or intersect classes.
-    return /^(\\\W|[^^&])$/.test(part) ? (rangeNames[part.slice(-1)] ?? `“${part.slice(-1)}”`) : undefined;
-  });
-  return members.every((member) => member !== undefined) ? members : undefined;
+/** One member of a character class: an escape (`\d`), a range (`a-z`), or a single character. */
+const classMember = /\\.|.-[^\\]|./g;
+
+/** Undefined if the member has no simple description. */
+const describeMember = (member: string): string | undefined => {
+  if (Object.hasOwn(rangeNames, member)) return rangeNames[member];
+  const isRange = /^\w-\w$/.test(member);
+  if (isRange) return member.replace('-', '–');
+  // These can negate or intersect classes.
+  if (member === '^' || member === '&') return undefined;
+  const isEscapedPunctuation = /^\\\W$/.test(member);
+  const character = isEscapedPunctuation ? member.slice(1) : member;
+  if (character.length > 1) return undefined;
+  return rangeNames[character] ?? `“${character}”`;
 };
 
-const characterClass = String.raw`(\[[^\][]+\]|\\[dw])`;
-/**
- * Matches a type such as `a string matching /^[a-z][a-z0-9]*$/`. It captures an optional class for the first character, the repeated class,
- * and either its quantifier (`*` or `+`) or its count (`3` or `3,8`).
- */
+/** For `[a-z_]`: 'lowercase letters' and 'underscores'. Undefined if any member cannot be described. */
+const describeClass = (classText: string): readonly string[] | undefined => {
+  const withoutBrackets = classText.replace(/^\[(.*)\]$/, '$1');
+  const descriptions = (withoutBrackets.match(classMember) ?? []).map(describeMember);
+  return descriptions.every((description) => description !== undefined) ? descriptions : undefined;
+};
+
+/** `[…]` without nested brackets, `\d` or `\w`. */
+const characterClass = String.raw`\[[^\][]+\]|\\[dw]`;
+/** Matches a type such as `a string matching /^[a-z][a-z0-9]*$/`: an optional class for the first character, then a repeated class. */
 const simplePattern = new RegExp(
-  String.raw`^a string matching /(?:\\A|\^)${characterClass}?${characterClass}(?:([*+])|\{(\d+(?:,\d+)?)\})(?:\\z|\$)/$`,
+  [
+    '^a string matching /',
+    String.raw`(?:\\A|\^)`, // \A or ^
+    `(?<firstClass>${characterClass})?`,
+    `(?<repeatedClass>${characterClass})`,
+    String.raw`(?:(?<quantifier>[*+])|\{(?<count>\d+(?:,\d+)?)\})`, // *, +, {3} or {3,8}
+    String.raw`(?:\\z|\$)`, // \z or $
+    '/$',
+  ].join(''),
 );
 
 const andList = new Intl.ListFormat('en-GB');
 const orList = new Intl.ListFormat('en-GB', { type: 'disjunction' });
 
+/** For example: 'Use only digits (3 to 8 characters).' */
+const patternRequirementOf = (typeText: string): string | undefined => {
+  const groups = simplePattern.exec(typeText)?.groups;
+  if (groups === undefined) return undefined;
+  const { firstClass, repeatedClass = '', quantifier, count } = groups;
+  const characters = describeClass(repeatedClass);
+  if (characters === undefined) return undefined;
+  if (firstClass === undefined) {
+    const lengthNote = count === undefined ? '' : ` (${count.replace(',', ' to ')} characters)`;
+    return `Use only ${andList.format(characters)}${lengthNote}.`;
+  }
+  // The sentence below states no length, so it is accurate only for `*`.
+  if (quantifier !== '*') return undefined;
+  const firstCharacters = describeClass(firstClass);
+  if (firstCharacters === undefined) return undefined;
+  return `Start with ${orList.format(firstCharacters)}, and then use only ${andList.format(characters)}.`;
+};
+
 /** Turns a type's description, such as 'an integer', into an instruction. Undefined for a regular expression that is too complex. */
 export const requirementOf = (typeText: string): string | undefined => {
-  if (!typeText.includes(' matching /'))
-    return `Enter ${typeText.replace(/^an integer/, 'a whole number').replace(/^a string/, 'text')}.`;
-  const [, firstClass, repeatedClass, quantifier, count] = simplePattern.exec(typeText) ?? [];
-  const members = repeatedClass === undefined ? undefined : membersOf(repeatedClass);
-  if (members === undefined) return undefined;
-  const use = `only ${andList.format(members)}`;
-  if (firstClass === undefined)
-    return `Use ${use}${count === undefined ? '' : ` (${count.replace(',', ' to ')} characters)`}.`;
-  const start = quantifier === '*' ? membersOf(firstClass) : undefined;
-  return start && `Start with ${orList.format(start)}, and then use ${use}.`;
+  if (typeText.includes(' matching /')) return patternRequirementOf(typeText);
+  return `Enter ${typeText.replace(/^an integer/, 'a whole number').replace(/^a string/, 'text')}.`;
 };
 
 export const missingText = ({ input }: FormParameter): string =>
@@ -60,6 +87,12 @@ export interface FormErrors {
   readonly others: readonly string[];
 }
 
+const fieldErrorText = (parameter: FormParameter, message: string): string => {
+  if (message.startsWith('needs a value')) return missingText(parameter);
+  if (!message.startsWith('must be ')) return message;
+  return requirementOf(message.slice('must be '.length)) ?? 'This value does not have the expected format.';
+};
+
 /** Assigns each of the servers' problems, such as `deploy.yaml:3: parameter version: must be …`, to its field. */
 export const errorsOf = (parameters: readonly FormParameter[], problems: readonly string[]): FormErrors => {
   const fields = new Map<string, string>();
@@ -69,13 +102,7 @@ export const errorsOf = (parameters: readonly FormParameter[], problems: readonl
     const [, name, message = ''] = /^parameter "?(\w+)"?:? (.*)$/s.exec(problem) ?? [];
     const parameter = parameters.find((one) => one.name === name);
     if (parameter === undefined) others.push(problem);
-    else if (message.startsWith('needs a value')) fields.set(parameter.name, missingText(parameter));
-    else if (message.startsWith('must be '))
-      fields.set(
-        parameter.name,
-        requirementOf(message.slice('must be '.length)) ?? 'This value does not have the expected format.',
-      );
-    else fields.set(parameter.name, message);
+    else fields.set(parameter.name, fieldErrorText(parameter, message));
   }
   return { fields, others };
 };

@@ -42,9 +42,12 @@ export const incidentsOf = (
   for (const symptom of symptoms) {
     const cause = causes.rootOf(symptom);
     const group = groups.get(cause);
-    if (group === undefined) groups.set(cause, [symptom]);
-    // The root cause's own symptom goes first.
-    else if (symptom.subject === cause && group[0].subject !== cause) group.unshift(symptom);
+    if (group === undefined) {
+      groups.set(cause, [symptom]);
+      continue;
+    }
+    const isFirstSymptomOfRootCause = symptom.subject === cause && group[0].subject !== cause;
+    if (isFirstSymptomOfRootCause) group.unshift(symptom);
     else group.push(symptom);
   }
   return [...groups].map(([subject, group]) => incidentOf(subject, group, plans)).sort(bySeverity);
@@ -52,7 +55,7 @@ export const incidentsOf = (
 
 /** Finds the root cause of each symptom. */
 class RootCauses {
-  /** The symptom that best explains each subject. */
+  /** What explains each subject: the first symptom about it. For a node without one, the first symptom that reports it as broken. */
   readonly #bySubject = new Map<Subject, Symptom>();
 
   constructor(symptoms: readonly Symptom[]) {
@@ -63,7 +66,7 @@ class RootCauses {
         if (!symptom.because.includes(`node ${node}`)) this.#addIfAbsent(`node ${node}`, symptom);
   }
 
-  /** Follows the `because` links to their end, and returns that subject. */
+  /** Follows the `because` links to their end, and returns that subject. Each step takes the first cause that has an unvisited symptom. */
   rootOf(symptom: Symptom): Subject {
     const seen = new Set<Subject>([symptom.subject]);
     let last = symptom;
@@ -112,22 +115,23 @@ const incidentOf = (
   };
 };
 
-const earliest = (times: readonly (number | undefined)[]): number | undefined =>
-  times.reduce(
-    (minimum, time) => (minimum === undefined || (time !== undefined && time < minimum) ? time : minimum),
-    undefined,
-  );
+const earliest = (times: readonly (number | undefined)[]): number | undefined => {
+  const knownTimes = times.filter((time) => time !== undefined);
+  return knownTimes.length === 0 ? undefined : knownTimes.reduce((a, b) => Math.min(a, b));
+};
 
 /** A cluster without a leader comes first, because it blocks all writes. Warnings come last. */
-const rankOf = ({ subject, symptoms: [{ weight }] }: Incident): number => {
+const rankOf = ({ subject, symptoms: [rootCause] }: Incident): number => {
   if (subject === 'the cluster') return 0;
-  return weight === 'caution' ? 2 : 1;
+  return rootCause.weight === 'caution' ? 2 : 1;
 };
+
+const affectedCount = ({ blocked, broken }: Incident): number => blocked.size + broken.size;
 
 /** Sorts by rank, then by the number of affected nodes, then by how soon waiters fail. */
 const bySeverity = (a: Incident, b: Incident): number =>
   rankOf(a) - rankOf(b) ||
-  b.blocked.size + b.broken.size - a.blocked.size - a.broken.size ||
+  affectedCount(b) - affectedCount(a) ||
   (a.failsAtMs ?? Infinity) - (b.failsAtMs ?? Infinity) ||
   (a.sinceMs ?? Infinity) - (b.sinceMs ?? Infinity) ||
   (a.subject < b.subject ? -1 : 1);

@@ -14,27 +14,27 @@ const list = new Intl.ListFormat('en-GB');
  */
 export const summarizeIncident = ({ id, symptoms, stopped, sinceMs }: Incident): IncidentSummary => {
   const [rootCause, ...others] = symptoms;
-  const consequences = others.flatMap(({ effect, consequence = effect, blocked }) =>
-    blocked.length > 0 ? [consequence] : [],
-  );
+  const consequences = others
+    .filter((symptom) => symptom.blocked.length > 0)
+    .map((symptom) => symptom.consequence ?? symptom.effect);
+  const sentences = [rootCause.effect, ...consequences.slice(0, consequencesMax)];
   const plans = [...new Set(stopped.map(({ plan }) => plan))];
-  const sentences = [
-    rootCause.effect,
-    ...consequences.slice(0, consequencesMax),
-    plans.length === 0 ? '' : `${list.format(plans)} ${pluralize(plans.length, 'is', 'are')} stalled.`,
-  ];
+  if (plans.length > 0)
+    sentences.push(`${list.format(plans)} ${pluralize(plans.length, 'is', 'are')} stalled.`);
   return {
     id,
     what: rootCause.what,
     moment: rootCause.moment,
     ...(sinceMs !== undefined && { sinceMs }),
-    effect: sentences
-      .filter((sentence) => sentence !== '')
-      .map(asSentence)
-      .join(' '),
+    effect: joinSentences(sentences.filter((sentence) => sentence !== '')),
   };
 };
 
-/** Adds a missing full stop if another sentence follows. */
-const asSentence = (text: string, index: number, all: readonly string[]): string =>
-  index === all.length - 1 || /[.!?…:]$/.test(text) ? text : `${text}.`;
+/** Adds a missing full stop to each sentence but the last. */
+const joinSentences = (sentences: readonly string[]): string =>
+  sentences
+    .map((sentence, index) => {
+      const isLast = index === sentences.length - 1;
+      return isLast || /[.!?…:]$/.test(sentence) ? sentence : `${sentence}.`;
+    })
+    .join(' ');

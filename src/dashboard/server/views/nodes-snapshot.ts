@@ -28,48 +28,48 @@ export const nodesSnapshot = (
   previous?: NodesSnapshot,
 ): NodesSnapshot => {
   const { runs, nodeRecords, connections } = nodes;
-  /** What each Puppet run is waiting for, keyed by 'NODE RUN'. */
-  const waitingRecords = new Map<string, StoredRecord>();
-  for (const { stored } of waits.records.values()) {
-    const node = nodeOfKey(stored.key) ?? '';
-    waitingRecords.set(`${node} ${stored.record.run ?? ''}`, stored);
-  }
+  const waitingRecords = waitingRecordsByRun(waits);
   const connectionHints = inferConnections(waits);
-  const currentState = (node: string): NodeState => {
+  const byName = new Map<string, NodeState>();
+  for (const node of nodeNames(nodes, previous)) {
     const nodeRecord = nodeRecords.get(node);
     const connection = connections.get(node);
     const connectionHint = connectionHints.get(node);
-    const facts = {
+    const inputs: NodeFacts = {
       node,
       runs: runsOf(node, runs.get(node), waitingRecords),
       ...(nodeRecord !== undefined && { nodeRecord }),
       ...(connection !== undefined && { connection }),
       ...(connectionHint !== undefined && { heard: connectionHint }),
     };
-    const previousState = previous?.byName.get(node);
-    const previousInputs = previousState === undefined ? undefined : inputsOfState.get(previousState);
-    // A node without a relay (`ownSchedule`) can become offline merely because time passes, so it is never reused.
-    const isSame =
-      nodeRecord?.ownSchedule === undefined &&
-      previousInputs?.runs === facts.runs &&
-      previousInputs.nodeRecord === nodeRecord &&
-      previousInputs.connection === connection &&
-      JSON.stringify(previousInputs.heard) === JSON.stringify(connectionHint);
-    if (previousState !== undefined && isSame) return previousState;
-    const state = nodeState(facts, nowMs);
-    inputsOfState.set(state, facts);
-    return state;
-  };
-  const byName = new Map<string, NodeState>();
-  const add = (node: string): void => {
-    if (!byName.has(node)) byName.set(node, currentState(node));
-  };
-  const isKnown = (node: string): boolean => runs.has(node) || nodeRecords.has(node) || connections.has(node);
-  // Start from the previous order, because a nearly sorted list sorts quickly.
-  for (const { node } of previous?.sorted ?? []) if (isKnown(node)) add(node);
-  for (const factsByNode of [runs, nodeRecords, connections])
-    for (const node of factsByNode.keys()) add(node);
+    byName.set(node, reuseOrComputeState(previous?.byName.get(node), inputs, nowMs));
+  }
   return { byName, sorted: [...byName.values()].sort(bySeverity) };
+};
+
+/** The names of all nodes. They keep the order of the previous snapshot, because a nearly sorted list sorts quickly. */
+const nodeNames = (
+  { runs, nodeRecords, connections }: Facts['nodes'],
+  previous: NodesSnapshot | undefined,
+): ReadonlySet<string> => {
+  const names = new Set<string>();
+  for (const { node } of previous?.sorted ?? []) {
+    const stillExists = runs.has(node) || nodeRecords.has(node) || connections.has(node);
+    if (stillExists) names.add(node);
+  }
+  for (const factsByNode of [runs, nodeRecords, connections])
+    for (const node of factsByNode.keys()) names.add(node);
+  return names;
+};
+
+const waitingRecordId = (node: string, run: string): string => `${node} ${run}`;
+
+/** What each Puppet run is waiting for, by `waitingRecordId`. */
+const waitingRecordsByRun = ({ records }: Facts['waits']): ReadonlyMap<string, StoredRecord> => {
+  const byRun = new Map<string, StoredRecord>();
+  for (const { stored } of records.values())
+    byRun.set(waitingRecordId(nodeOfKey(stored.key) ?? '', stored.record.run ?? ''), stored);
+  return byRun;
 };
 
 /** Older relays do not report their connection, so it is inferred from their awaits and pending futures. */
@@ -91,13 +91,44 @@ const inferConnections = ({ awaits, states }: Facts['waits']): ReadonlyMap<strin
 /** The facts from which each state was computed, to detect unchanged nodes. */
 const inputsOfState = new WeakMap<NodeState, NodeFacts>();
 
-interface CachedRuns {
-  readonly runs: readonly NodeRun[];
-  /** The runs in progress, each with the waiting record that was used. */
-  readonly running: readonly (readonly [run: string, record: StoredRecord | undefined])[];
+const reuseOrComputeState = (
+  previous: NodeState | undefined,
+  inputs: NodeFacts,
+  nowMs: number,
+): NodeState => {
+  if (previous !== undefined && isUpToDate(previous, inputs)) return previous;
+  const state = nodeState(inputs, nowMs);
+  inputsOfState.set(state, inputs);
+  return state;
+};
+
+const isUpToDate = (state: NodeState, inputs: NodeFacts): boolean => {
+  // A node without a relay can become offline merely because time passes.
+  const hasNoRelay = inputs.nodeRecord?.ownSchedule !== undefined;
+  if (hasNoRelay) return false;
+  const oldInputs = inputsOfState.get(state);
+  return (
+    oldInputs !== undefined &&
+    oldInputs.runs === inputs.runs &&
+    oldInputs.nodeRecord === inputs.nodeRecord &&
+    oldInputs.connection === inputs.connection &&
+    // Connection hints are new objects in each snapshot, so they are compared by value.
+    JSON.stringify(oldInputs.heard) === JSON.stringify(inputs.heard)
+  );
+};
+
+/** The waiting record, if any, that a run in progress had when it was cached. */
+interface UsedRecord {
+  readonly runId: string;
+  readonly record: StoredRecord | undefined;
 }
 
-/** Caches the result of `runsOf`. A node's map is replaced whenever its runs change. */
+interface CachedRuns {
+  readonly runs: readonly NodeRun[];
+  readonly usedRecords: readonly UsedRecord[];
+}
+
+/** Caches the result of `runsOf`. The key is a node's map of runs, which is replaced whenever a run changes. */
 const runsCache = new WeakMap<ReadonlyMap<string, PuppetRunFact>, CachedRuns>();
 
 /** A node's Puppet runs: those in progress first, then the newest. */
@@ -107,21 +138,27 @@ const runsOf = (
   records: ReadonlyMap<string, StoredRecord>,
 ): readonly NodeRun[] => {
   if (facts === undefined) return [];
-  const recordOf = (run: string): StoredRecord | undefined => records.get(`${node} ${run}`);
-  const previous = runsCache.get(facts);
-  if (previous?.running.every(([run, record]) => record === recordOf(run)) === true) return previous.runs;
-  const running: [string, StoredRecord | undefined][] = [];
-  const runs = newestFirst(facts).map(({ future, run }) => {
-    if (!run.isRunning) return run;
-    const record = recordOf(run.id);
-    running.push([run.id, record]);
-    return nodeRun(future, record);
-  });
-  runsCache.set(facts, { runs, running });
+  const recordOf = (runId: string): StoredRecord | undefined => records.get(waitingRecordId(node, runId));
+  const isUnchanged = ({ runId, record }: UsedRecord): boolean => record === recordOf(runId);
+  const cacheEntry = runsCache.get(facts);
+  if (cacheEntry !== undefined && cacheEntry.usedRecords.every(isUnchanged)) return cacheEntry.runs;
+  const runs: NodeRun[] = [];
+  const usedRecords: UsedRecord[] = [];
+  for (const { future, run } of runningThenNewest(facts)) {
+    if (run.isRunning) {
+      // Rebuild the run, to include what it is waiting for.
+      const record = recordOf(run.id);
+      runs.push(nodeRun(future, record));
+      usedRecords.push({ runId: run.id, record });
+    } else {
+      runs.push(run);
+    }
+  }
+  runsCache.set(facts, { runs, usedRecords });
   return runs;
 };
 
-const newestFirst = (runs: ReadonlyMap<string, PuppetRunFact>): readonly PuppetRunFact[] =>
+const runningThenNewest = (runs: ReadonlyMap<string, PuppetRunFact>): readonly PuppetRunFact[] =>
   [...runs.values()].sort(
     (a, b) => Number(b.run.isRunning) - Number(a.run.isRunning) || b.run.changedAtMs - a.run.changedAtMs,
   );

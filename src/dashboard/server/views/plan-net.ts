@@ -55,6 +55,10 @@ const netOf = (
   };
 };
 
+/** Ignores inherited properties, such as `constructor`. */
+const lookUp = <Value>(table: Readonly<Record<string, Value>>, status: string): Value | undefined =>
+  Object.hasOwn(table, status) ? table[status] : undefined;
+
 /** The place in a lane for each status. Any other status is a failure. */
 const places: Readonly<Record<string, LanePlace>> = {
   waiting: 'toCome',
@@ -68,8 +72,7 @@ const places: Readonly<Record<string, LanePlace>> = {
   cancelled: 'leftOut',
 };
 
-const placeOf = (status: string): LanePlace =>
-  (Object.hasOwn(places, status) ? places[status] : undefined) ?? 'failed';
+const placeOf = (status: string): LanePlace => lookUp(places, status) ?? 'failed';
 
 const activityLabels: Readonly<Record<string, string>> = {
   ordered: 'starting',
@@ -91,38 +94,46 @@ class Tokens implements NameSample {
   }
 }
 
-/** `asks` is the question of an approval step, while it waits for an answer. */
-const laneOf = (step: Step, { status, reason = '', asks, targets }: StepView): Lane => {
-  const isQuestion = step.work.kind === 'approve';
-  const nodes = {
+const tokensByPlace = (
+  nodes: readonly { readonly node: string; readonly status: string }[],
+): Lane['tokens'] => {
+  const tokens = {
     toCome: new Tokens(),
     atWork: new Tokens(),
     done: new Tokens(),
     failed: new Tokens(),
     leftOut: new Tokens(),
   };
-  const activityCounts = new Map<string, number>();
-  // An approval step has no targets, so a single token stands for the approval itself.
-  for (const target of isQuestion ? [{ node: 'the approval', status }] : targets) {
-    nodes[placeOf(target.status)].add(target.node);
-    const activity = Object.hasOwn(activityLabels, target.status) ? activityLabels[target.status] : undefined;
-    if (activity !== undefined) activityCounts.set(activity, (activityCounts.get(activity) ?? 0) + 1);
+  for (const { node, status } of nodes) tokens[placeOf(status)].add(node);
+  return tokens;
+};
+
+/** Breaks the running nodes down, as in `3 working, 1 being checked`. Empty if all of them are simply working. */
+const activitySummary = (targets: readonly TargetView[]): string => {
+  const counts = new Map<string, number>();
+  for (const { status } of targets) {
+    const activity = lookUp(activityLabels, status);
+    if (activity !== undefined) counts.set(activity, (counts.get(activity) ?? 0) + 1);
   }
-  // Break the running nodes down by activity, unless all of them are simply working.
-  const hasOtherActivity =
-    !isQuestion && [...activityCounts.keys()].some((activity) => activity !== activityLabels['working']);
+  if ([...counts.keys()].every((activity) => activity === activityLabels['working'])) return '';
+  return [...counts].map(([activity, count]) => `${count} ${activity}`).join(', ');
+};
+
+const laneOf = (step: Step, { status, reason = '', asks, targets }: StepView): Lane => {
+  const isApproval = step.work.kind === 'approve';
+  const awaitsAnswer = asks !== undefined;
   return {
     id: step.name,
     work: workText(step.work),
-    tone: asks === undefined ? toneOfWorkStatus(status) : 'waiting',
-    status: asks === undefined ? status : awaitingApproval,
+    tone: awaitsAnswer ? 'waiting' : toneOfWorkStatus(status),
+    status: awaitsAnswer ? awaitingApproval : status,
     reason,
-    isQuestion,
-    tokens: nodes,
-    atWorkDetail: hasOtherActivity
-      ? [...activityCounts].map(([activity, count]) => `${count} ${activity}`).join(', ')
-      : '',
-    ...startConditionsOf(step),
+    isQuestion: isApproval,
+    // An approval step has no targets, so a single token stands for the approval itself.
+    tokens: tokensByPlace(isApproval ? [{ node: 'the approval', status }] : targets),
+    atWorkDetail: isApproval ? '' : activitySummary(targets),
+    gates: gatesOf(step),
+    begins: startText(step),
     ...(concurrencyOf(step) < step.targets.length && { atOnce: concurrencyOf(step) }),
   };
 };
@@ -156,40 +167,29 @@ const conditionText = (condition: Condition): string => {
 };
 
 /** The steps in `require` must have succeeded, those in `after` must have finished, and the conditions in `when` must hold. */
-const startConditionsOf = ({
-  require,
-  after,
-  when,
-  waitForAll = false,
-}: Step): Pick<Lane, 'begins' | 'gates'> => {
-  const gates = [
-    ...require.map((step): LaneGate => ({ step, place: 'done' })),
-    ...after.flatMap((step): readonly LaneGate[] => [
-      { step, place: 'done' },
-      { step, place: 'failed' },
-    ]),
-    ...when.flatMap((condition) =>
-      stepsNamedBy(condition).map((step): LaneGate => ({ step, place: placesOfCondition[condition.is] })),
-    ),
-  ];
-  const where = waitForAll ? ' on all nodes' : '';
-  const needs = [
-    ...(require.length === 0
-      ? []
-      : [`${list.format(require)} ${require.length === 1 ? 'is' : 'are'} ok${where}`]),
-    ...(after.length === 0
-      ? []
-      : [`${list.format(after)} ${after.length === 1 ? 'has' : 'have'} finished${where}`]),
-    ...when.map(conditionText),
-  ];
-  const unique = new Map(gates.map((gate) => [`${gate.place} ${gate.step}`, gate]));
-  return {
-    gates: [...unique.values()],
-    begins: needs.length === 0 ? 'Starts with the run' : `Starts when ${list.format(needs)}`,
-  };
+const gatesOf = ({ require, after, when }: Step): readonly LaneGate[] => {
+  const gates: LaneGate[] = [];
+  for (const step of require) gates.push({ step, place: 'done' });
+  for (const step of after) gates.push({ step, place: 'done' }, { step, place: 'failed' });
+  for (const condition of when)
+    for (const step of stepsNamedBy(condition)) gates.push({ step, place: placesOfCondition[condition.is] });
+  const uniqueGates = new Map(gates.map((gate) => [`${gate.place} ${gate.step}`, gate]));
+  return [...uniqueGates.values()];
 };
 
-/** Describes the change to each status. */
+/** For example: `Starts when db is ok and backup has finished`. */
+const startText = ({ require, after, when, waitForAll = false }: Step): string => {
+  const where = waitForAll ? ' on all nodes' : '';
+  const clauses: string[] = [];
+  if (require.length > 0)
+    clauses.push(`${list.format(require)} ${require.length === 1 ? 'is' : 'are'} ok${where}`);
+  if (after.length > 0)
+    clauses.push(`${list.format(after)} ${after.length === 1 ? 'has' : 'have'} finished${where}`);
+  clauses.push(...when.map(conditionText));
+  return clauses.length === 0 ? 'Starts with the run' : `Starts when ${list.format(clauses)}`;
+};
+
+/** The words between the node and the step in an event, by the node's new status: `web1 failed in deploy`. */
 const eventTexts: Readonly<Record<string, string>> = {
   ordered: 'was ordered to start',
   working: 'started',
@@ -205,23 +205,31 @@ const eventTexts: Readonly<Record<string, string>> = {
   skipped: 'was skipped in',
 };
 
+interface StatusChange {
+  readonly step: string;
+  readonly target: TargetView;
+  readonly atMs: number;
+}
+
+/** Inserts the change into a list that is sorted newest first, and keeps at most `latestEventsMax` entries. */
+const insertIfRecent = (latest: StatusChange[], change: StatusChange): void => {
+  const firstOlder = latest.findIndex(({ atMs }) => atMs < change.atMs);
+  if (firstOlder === -1) latest.push(change);
+  else latest.splice(firstOlder, 0, change);
+  if (latest.length > latestEventsMax) latest.pop();
+};
+
 const latestEvents = (steps: readonly StepView[]): readonly RecentEvent[] => {
-  const latest: { readonly step: string; readonly target: TargetView; readonly atMs: number }[] = [];
+  // A run can have thousands of targets, so keep a short list of the newest instead of sorting them all.
+  const latest: StatusChange[] = [];
   for (const { name: step, targets } of steps)
-    for (const target of targets) {
-      const { sinceMs: atMs } = target;
-      // A run can have thousands of targets, so keep a short list of the newest instead of sorting them all.
-      if (atMs === undefined || (latest.length === latestEventsMax && atMs <= (latest.at(-1)?.atMs ?? 0)))
-        continue;
-      const position = latest.findIndex((other) => other.atMs < atMs);
-      latest.splice(position < 0 ? latest.length : position, 0, { step, target, atMs });
-      latest.length = Math.min(latest.length, latestEventsMax);
-    }
+    for (const target of targets)
+      if (target.sinceMs !== undefined) insertIfRecent(latest, { step, target, atMs: target.sinceMs });
   return latest.map(({ step, target: { node, status, attempt }, atMs }) => ({
     id: `${step} ${node} ${status} ${attempt}`,
     atMs,
     who: node,
-    text: `${(Object.hasOwn(eventTexts, status) ? eventTexts[status] : undefined) ?? status} ${step}`,
+    text: `${lookUp(eventTexts, status) ?? status} ${step}`,
     more: { text: node, topic: { kind: 'node', node } },
   }));
 };

@@ -32,11 +32,14 @@ export const checkReachable = async (
         'unfit_nodes',
         `${name} does not accept script orders: add script to "orders: { take: […] }" in the relay's profile, and restart the relay`,
       );
-    // A relay keeps its connection future pending. If it is absent or settled, the relay counts as long offline.
-    const goneSinceMs = connection?.state === 'pending' ? connection.producerGoneSinceMs : -Infinity;
-    if (goneSinceMs === undefined) return;
-    if ((await clusterTime(context)) - goneSinceMs >= unreachableAfterMs)
-      throw new OrchestrationError('unfit_nodes', `the relay of ${name} is offline`);
+    // A running relay keeps its connection future pending. `producerGoneSinceMs` is set on it while the relay is disconnected.
+    const pendingConnection = connection?.state === 'pending' ? connection : undefined;
+    const disconnectedAtMs = pendingConnection?.producerGoneSinceMs;
+    const isConnected = pendingConnection !== undefined && disconnectedAtMs === undefined;
+    if (isConnected) return;
+    const nowMs = await clusterTime(context);
+    const mayStillReconnect = disconnectedAtMs !== undefined && nowMs - disconnectedAtMs < unreachableAfterMs;
+    if (!mayStillReconnect) throw new OrchestrationError('unfit_nodes', `the relay of ${name} is offline`);
     await pause(retryMs);
   }
 };

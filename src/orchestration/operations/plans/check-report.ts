@@ -3,18 +3,21 @@ import { uncheckedText } from '../../plans/index.ts';
 import type { AwaitedKey, PlanSoundness } from '../../plans/index.ts';
 import type { PlanFindings } from './check.ts';
 
-/**
- * The inherited fields are the steps that can never run (`neverRun`), what each step's failure leads to (`ifFails`), what the check does
- * not model (`unchecked`), how many catalogs it could examine (`catalogs`), and the steps that start even after the window has closed.
- */
-export interface CheckReport
-  extends
-    Pick<PlanSoundness, 'neverRun' | 'ifFails' | 'unchecked'>,
-    Pick<PlanFindings, 'catalogs' | 'afterWindow'> {
+export interface CheckReport {
   /** Whether the plan always finishes. Null if the check ran out of time or memory. */
   readonly sound: boolean | null;
   /** The shortest way in which the plan gets stuck. */
   readonly trouble: (NonNullable<PlanSoundness['trouble']> & { readonly isShortest: true }) | null;
+  /** The steps that can never run. */
+  readonly neverRun: readonly string[];
+  /** What each step's failure leads to. */
+  readonly ifFails: PlanSoundness['ifFails'];
+  /** The plan's keywords that the check does not model. */
+  readonly unchecked: PlanSoundness['unchecked'];
+  /** How many catalogs the plan applies, and how many of them the check could examine. */
+  readonly catalogs: PlanFindings['catalogs'];
+  /** The recovery steps, which can start even after the run's time window has closed. */
+  readonly afterWindow: readonly string[];
   readonly keys: readonly AwaitedKey[];
   readonly problems: readonly string[];
   /** What the check could not know. */
@@ -28,14 +31,15 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     keys,
     heldUp: stepsBehindKeptTurns,
     afterWindow,
+    unchecked: waitsOutsideCatalogs,
     notAsked: skippedOffline,
   } = findings;
-  const keptTurns = stepsBehindKeptTurns.map(
+  const keptTurnProblems = stepsBehindKeptTurns.map(
     (step) =>
       `step ${step} can wait for a turn that a failed node keeps, until that node is repaired or released, or the plan times out`,
   );
   // Of what the check does not model, only the parts that may contain waits make its answer uncertain.
-  const hiddenWaits = soundness.unchecked.filter(({ hidesWaits }) => hidesWaits).map(uncheckedText);
+  const keywordsHidingWaits = soundness.unchecked.filter(({ hidesWaits }) => hidesWaits).map(uncheckedText);
   return {
     sound: soundness.isSound ?? null,
     catalogs,
@@ -45,7 +49,7 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     unchecked: soundness.unchecked,
     afterWindow,
     keys: keys.awaited,
-    problems: [...keys.problems, ...keptTurns],
-    unknown: [...keys.unknown, ...findings.unchecked, ...hiddenWaits, ...skippedOffline],
+    problems: [...keys.problems, ...keptTurnProblems],
+    unknown: [...keys.unknown, ...waitsOutsideCatalogs, ...keywordsHidingWaits, ...skippedOffline],
   };
 };

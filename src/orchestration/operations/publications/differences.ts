@@ -15,42 +15,62 @@ const pairsMax = 4_000_000;
 const marked = (mark: '-' | '+', lines: readonly string[]): readonly string[] =>
   lines.map((line) => `${mark} ${line}`);
 
-/** The lines outside a longest common subsequence. */
-const changedLines = (before: readonly string[], after: readonly string[]): readonly string[] => {
-  let [prefixLength, suffixLength] = [0, 0];
+/** Removes the lines that both versions start with, and those that both end with. */
+const withoutCommonEnds = (
+  before: readonly string[],
+  after: readonly string[],
+): { readonly oldLines: readonly string[]; readonly newLines: readonly string[] } => {
   const shorterLength = Math.min(before.length, after.length);
-  while (prefixLength < shorterLength && before[prefixLength] === after[prefixLength]) prefixLength += 1;
-  while (
-    prefixLength + suffixLength < shorterLength &&
-    before.at(-1 - suffixLength) === after.at(-1 - suffixLength)
-  )
-    suffixLength += 1;
-  const [old, updated] = [
-    before.slice(prefixLength, before.length - suffixLength),
-    after.slice(prefixLength, after.length - suffixLength),
-  ];
-  if (old.length * updated.length > pairsMax) return [...marked('-', old), ...marked('+', updated)];
-  const width = updated.length + 1;
-  // Each cell is the length of the longest common subsequence of the two lists, from a pair of positions to their ends.
-  const table = new Uint32Array((old.length + 1) * width);
-  const commonLength = (one: number, other: number): number => table[one * width + other] ?? 0;
-  for (let one = old.length - 1; one >= 0; one -= 1)
-    for (let other = updated.length - 1; other >= 0; other -= 1)
-      table[one * width + other] =
-        old[one] === updated[other]
-          ? commonLength(one + 1, other + 1) + 1
-          : Math.max(commonLength(one + 1, other), commonLength(one, other + 1));
-  const lines: string[] = [];
-  for (let [one, other] = [0, 0]; one < old.length || other < updated.length;) {
-    if (old[one] === updated[other]) [one, other] = [one + 1, other + 1];
-    else if (
-      other === updated.length ||
-      (one < old.length && commonLength(one + 1, other) >= commonLength(one, other + 1))
-    )
-      lines.push(`- ${old[one++] ?? ''}`);
-    else lines.push(`+ ${updated[other++] ?? ''}`);
+  let start = 0;
+  while (start < shorterLength && before[start] === after[start]) start += 1;
+  let oldEnd = before.length;
+  let newEnd = after.length;
+  while (oldEnd > start && newEnd > start && before[oldEnd - 1] === after[newEnd - 1]) {
+    oldEnd -= 1;
+    newEnd -= 1;
   }
-  return lines;
+  return { oldLines: before.slice(start, oldEnd), newLines: after.slice(start, newEnd) };
+};
+
+/** The length of the longest common subsequence of `oldLines.slice(oldAt)` and `newLines.slice(newAt)`. */
+type CommonLength = (oldAt: number, newAt: number) => number;
+
+const tabulateCommonLengths = (oldLines: readonly string[], newLines: readonly string[]): CommonLength => {
+  const width = newLines.length + 1;
+  const table = new Uint32Array((oldLines.length + 1) * width);
+  const commonLength: CommonLength = (oldAt, newAt) => table[oldAt * width + newAt] ?? 0;
+  for (let oldAt = oldLines.length - 1; oldAt >= 0; oldAt -= 1)
+    for (let newAt = newLines.length - 1; newAt >= 0; newAt -= 1)
+      table[oldAt * width + newAt] =
+        oldLines[oldAt] === newLines[newAt]
+          ? commonLength(oldAt + 1, newAt + 1) + 1
+          : Math.max(commonLength(oldAt + 1, newAt), commonLength(oldAt, newAt + 1));
+  return commonLength;
+};
+
+/** The lines outside a longest common subsequence. From the lines a, b, c to a, c, d, these are `- b` and `+ d`. */
+const changedLines = (before: readonly string[], after: readonly string[]): readonly string[] => {
+  const { oldLines, newLines } = withoutCommonEnds(before, after);
+  if (oldLines.length * newLines.length > pairsMax)
+    return [...marked('-', oldLines), ...marked('+', newLines)];
+  const commonLength = tabulateCommonLengths(oldLines, newLines);
+  const changes: string[] = [];
+  let oldAt = 0;
+  let newAt = 0;
+  // Where the lines differ, advance on the side that leaves more lines in common.
+  while (oldAt < oldLines.length && newAt < newLines.length) {
+    if (oldLines[oldAt] === newLines[newAt]) {
+      oldAt += 1;
+      newAt += 1;
+    } else if (commonLength(oldAt + 1, newAt) >= commonLength(oldAt, newAt + 1)) {
+      changes.push(`- ${oldLines[oldAt] ?? ''}`);
+      oldAt += 1;
+    } else {
+      changes.push(`+ ${newLines[newAt] ?? ''}`);
+      newAt += 1;
+    }
+  }
+  return [...changes, ...marked('-', oldLines.slice(oldAt)), ...marked('+', newLines.slice(newAt))];
 };
 
 const byName = <Value>(values: Readonly<Record<string, Value>>): readonly (readonly [string, Value])[] =>
@@ -63,7 +83,7 @@ const taskLines = ({ files, metadata, aliases = {}, sums }: TaskDescription): re
   ...(metadata?.split('\n') ?? []),
 ];
 
-/** Everything that decides what a run does. The commit and the time do not. */
+/** Everything that affects a run, as lines by section (`Difference.what`). The publication's commit and time are omitted. */
 const contentOf = (publication: Publication | undefined): ReadonlyMap<string, readonly string[]> => {
   if (publication === undefined) return new Map();
   const { nodes = [], fixed, files, tasks } = publication;
@@ -76,9 +96,10 @@ const contentOf = (publication: Publication | undefined): ReadonlyMap<string, re
 };
 
 export const differences = (before: Publication | undefined, after: Publication): readonly Difference[] => {
-  const [old, updated] = [contentOf(before), contentOf(after)];
-  return [...new Set([...updated.keys(), ...old.keys()])].flatMap((what) => {
-    const lines = changedLines(old.get(what) ?? [], updated.get(what) ?? []);
-    return lines.length === 0 ? [] : [{ what, lines }];
-  });
+  const oldContent = contentOf(before);
+  const newContent = contentOf(after);
+  const sections = new Set([...newContent.keys(), ...oldContent.keys()]);
+  return [...sections]
+    .map((what) => ({ what, lines: changedLines(oldContent.get(what) ?? [], newContent.get(what) ?? []) }))
+    .filter(({ lines }) => lines.length > 0);
 };

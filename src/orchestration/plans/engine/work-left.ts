@@ -4,21 +4,23 @@ import type { PlanView } from '../runs/view.ts';
 import type { RunFacts } from './facts.ts';
 import { planView } from './view.ts';
 
-/** `left`: the node has unfinished steps. `done`: it has finished all of them. `nothing`: for callers, if the node is not a target. */
+/** `left`: the node has unfinished steps. `done`: it has finished all of them. `nothing`: it is not a target of the run. */
 export type WorkLeft = 'left' | 'done' | 'nothing';
 
-/** Omits nodes that are not targets. Pass the run's view if it has already been computed. */
+/** By node. Only targets are listed, so callers use `nothing` for a missing node. Pass the run's view if it has already been computed. */
 export const workLeftOf = (
   facts: RunFacts,
-  { steps }: PlanView = planView(facts),
+  view: PlanView = planView(facts),
 ): ReadonlyMap<string, WorkLeft> => {
   const work = new Map<string, WorkLeft>();
-  for (const [stepIndex, { targets }] of facts.run.plan.steps.entries()) {
-    const views = steps[stepIndex]?.targets ?? [];
-    // An excluded step's view has no targets.
-    for (const [targetIndex, node] of targets.entries()) {
-      const status = views[targetIndex]?.status;
-      if (status !== undefined && !isOutcome(status)) work.set(node, 'left');
+  // The view lists steps and targets in the same order as the plan.
+  for (const [stepIndex, step] of facts.run.plan.steps.entries()) {
+    const targetViews = view.steps[stepIndex]?.targets ?? [];
+    for (const [targetIndex, node] of step.targets.entries()) {
+      // A step that is excluded from the run has no target views, and counts as finished.
+      const status = targetViews[targetIndex]?.status;
+      const isFinished = status === undefined || isOutcome(status);
+      if (!isFinished) work.set(node, 'left');
       else if (!work.has(node)) work.set(node, 'done');
     }
   }

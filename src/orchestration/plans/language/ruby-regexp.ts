@@ -32,6 +32,7 @@ const outsideClasses: ReadonlyMap<string, string> = new Map(
     '\\A': '^',
     '\\z': '$',
     '\\Z': '(?=\\n?$)',
+    // In Ruby, `^` and `$` match at the start and end of every line.
     '^': '(?:^|(?<=\\n)(?!$))',
     $: '(?=\\n|$)',
     '\\H': `[^${hex}]`,
@@ -44,101 +45,169 @@ const outsideClasses: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** A backslash with what belongs to it: a property, a character code, a named backreference, or any one character. */
-const escape = String.raw`\\(?:[pP]\{[^}]*\}|x[\da-fA-F]{2}|u[\da-fA-F]{4}|k<\w+>|0[0-7]{0,2}|[^])`;
-/** One member of a character class. */
-const classPart = new RegExp(String.raw`\[:\^?[a-z]+:\]|${escape}|&&|[^]`, 'gu');
-/** In order: an escape, a character class, a comment, inline options, a lookaround or named group, a repeat count, any character. */
+// ---- tokens ----
+
+const anyCharacter = '[^]';
+const escape = [
+  String.raw`\\[pP]\{[^}]*\}`, // a property: \p{Alpha}
+  String.raw`\\x[\da-fA-F]{2}`, // \x1b
+  String.raw`\\u[\da-fA-F]{4}`, // \u001b
+  String.raw`\\k<\w+>`, // a named backreference: \k<year>
+  String.raw`\\0[0-7]{0,2}`, // an octal code: \033
+  String.raw`\\${anyCharacter}`,
+].join('|');
+/** `[:alpha:]` or `[:^alpha:]` */
+const posixBracket = String.raw`\[:\^?[a-z]+:\]`;
+/** `[` or `[^`. A `]` directly after it is a literal. */
+const classOpening = String.raw`\[\^?\]?`;
+const classBody = String.raw`(?:${posixBracket}|\\${anyCharacter}|[^\]\\])*`;
+
 const rubyToken = new RegExp(
   [
     escape,
-    String.raw`\[\^?\]?(?:\[:\^?[a-z]+:\]|\\[^]|[^\]\\])*\]`,
-    String.raw`\(\?#[^)]*\)`,
-    String.raw`\(\?[imx]*(?:-[imx]*)?[:)]`,
-    String.raw`\(\?(?:<?[=!]|<\w+>)`,
-    String.raw`\{(?:\d+,?\d*|,\d+)\}`,
-    '[^]',
+    String.raw`${classOpening}${classBody}\]`, // a whole character class: [a-z\d]
+    String.raw`\(\?#[^)]*\)`, // a comment: (?#text)
+    String.raw`\(\?[imx]*(?:-[imx]*)?[:)]`, // inline options: (?i) or (?i-x:
+    String.raw`\(\?(?:<?[=!]|<\w+>)`, // the start of a lookaround or a named group: (?<! or (?<year>
+    String.raw`\{(?:\d+,?\d*|,\d+)\}`, // a repeat count: {2,5} or {,5}
+    anyCharacter,
   ].join('|'),
   'gu',
 );
+/** One member of a character class. */
+const classMember = new RegExp([posixBracket, escape, '&&', anyCharacter].join('|'), 'gu');
+
+// ---- character classes ----
+
+/** Captures the name in `[:alpha:]` or `\p{Alpha}`. */
+const className = /^(?:\[:|\\p\{)(\w+)/;
+/** The escapes that JavaScript has too: one letter, as in `\d`, or a letter with an argument, as in `\x1b`. */
+const sharedEscape = /^\\(?:[dDwWStnrfvb]$|[pPxu].)/;
+/** A backslash before any ASCII character but a letter or a digit. */
+const escapedPunctuation = /^\\[\0-/:-@[-`{-\x7f]$/;
 
 const hexEscape = (code: number): string => `\\x${code.toString(16).padStart(2, '0')}`;
 
 /** One escape or POSIX bracket, as the contents of a character class. */
 const classContentOf = (text: string): string => {
-  const [, name] = /^(?:\[:|\\p\{)(\w+)/.exec(text) ?? [];
+  const [, name] = className.exec(text) ?? [];
   const named = namedClasses.get(name?.toLowerCase() ?? '');
   if (named !== undefined) return named;
   if (text === '\\h') return hex;
   if (text === '\\s') return space;
   if (text === '\\e') return hexEscape(27);
   if (text.startsWith('\\0')) return hexEscape(Number.parseInt(text.slice(1), 8));
-  // JavaScript has these escapes too.
-  if (/^\\(?:[dDwWStnrfvb]$|[pPxu].)/.test(text)) return text;
-  // Escaped ASCII punctuation becomes a character code, because the `u` flag forbids needless escapes.
-  if (/^\\[\0-/:-@[-`{-\x7f]$/.test(text)) return hexEscape(text.charCodeAt(1));
+  if (sharedEscape.test(text)) return text;
+  // A character code is used because the `u` flag forbids needless escapes.
+  if (escapedPunctuation.test(text)) return hexEscape(text.charCodeAt(1));
   throw new Unsupported(text);
 };
 
 const letters = Array.from({ length: 26 }, (_, index) => String.fromCharCode(97 + index));
 
-const characterClass = (text: string, ignoresCase: boolean): string => {
-  const start = text.startsWith('[^') ? '[^' : '[';
-  const parts = (text.slice(start.length, -1).match(classPart) ?? []).map((member) => {
-    if (member === '[' || member === '&&') throw new Unsupported(`${member} inside a character class`);
-    if (member === ']' || member === '^') return `\\${member}`;
-    return member.startsWith('\\') || member.startsWith('[:') ? classContentOf(member) : member;
-  });
-  // A dash is a range only between two single characters. Escape it at either end, and next to a set such as `\d` or `0-9a-fA-F`.
-  const isEndOrSet = (member: string | undefined): boolean =>
-    member === undefined || /^\\[dDwWSpP]|^[^\\].{2}/.test(member);
-  const body = parts
-    .map((member, at) =>
-      member === '-' && (isEndOrSet(parts[at - 1]) || isEndOrSet(parts[at + 1])) ? '\\-' : member,
-    )
-    .join('');
-  if (!ignoresCase) return `${start}${body}]`;
-  // To ignore case, add both forms of each ASCII letter that the class matches in either form.
-  const members = new RegExp(`[${body}]`, 'u');
-  const matchedLetters = letters.filter((letter) => members.test(letter + letter.toUpperCase())).join('');
-  return `${start}${body}${matchedLetters}${matchedLetters.toUpperCase()}]`;
+const translateClassMember = (member: string): string => {
+  if (member === '[' || member === '&&') throw new Unsupported(`${member} inside a character class`);
+  if (member === ']' || member === '^') return `\\${member}`;
+  return member.startsWith('\\') || member.startsWith('[:') ? classContentOf(member) : member;
 };
 
-/**
- * Translates the expression token by token. Node.js 20 has no inline options such as `(?i:…)`, so they are applied here: `i` ignores case,
- * `m` lets a dot match newlines, and `x` ignores whitespace and `#` comments.
- */
-export const javaScriptSource = (ruby: string): string => {
-  const optionsStack: string[] = [];
-  let options = '';
-  let isComment = false;
-  return ruby.replaceAll(rubyToken, (text) => {
-    if (isComment || (text === '#' && options.includes('x'))) {
-      isComment = text !== '\n';
+/** Whether a translated member stands for one character. It is undefined beyond either end of the class. */
+const isSingleCharacter = (member: string | undefined): boolean => {
+  if (member === undefined) return false;
+  const isSetEscape = /^\\[dDwWSpP]/.test(member);
+  const isExpandedSet = member === hex || member === space;
+  return !isSetEscape && !isExpandedSet;
+};
+
+/** For example, `[\h-]` becomes `[0-9a-fA-F\-]`. */
+const translateClass = (text: string, ignoresCase: boolean): string => {
+  const opening = text.startsWith('[^') ? '[^' : '[';
+  const rubyMembers = text.slice(opening.length, -1).match(classMember) ?? [];
+  const members = rubyMembers.map(translateClassMember);
+  const body = members
+    .map((member, at) => {
+      if (member !== '-') return member;
+      const isRange = isSingleCharacter(members[at - 1]) && isSingleCharacter(members[at + 1]);
+      return isRange ? '-' : '\\-';
+    })
+    .join('');
+  if (!ignoresCase) return `${opening}${body}]`;
+  // To ignore case, add both forms of each ASCII letter that the class matches in either form.
+  const anyMember = new RegExp(`[${body}]`, 'u');
+  const matchedLetters = letters.filter((letter) => anyMember.test(letter + letter.toUpperCase())).join('');
+  return `${opening}${body}${matchedLetters}${matchedLetters.toUpperCase()}]`;
+};
+
+// ---- whole expressions ----
+
+/** `(?i-x)` or `(?i-x:`. Captures the options that are turned on, and those that are turned off. */
+const inlineOptions = /^\(\?([imx]*)(?:-([imx]*))?[:)]/;
+const backreference = /^\\[1-9k]/;
+
+const inEitherCase = (character: string): string => {
+  const lower = character.toLowerCase();
+  const upper = character.toUpperCase();
+  return lower === character && upper === character ? character : `[${lower}${upper}]`;
+};
+
+/** Translates the tokens of one expression, in order. Node.js 20 has no inline options such as `(?i:…)`, so they are applied here. */
+class TokenTranslator {
+  /** The options in effect: `i` ignores case, `m` lets a dot match newlines, and `x` ignores whitespace and `#` comments. */
+  #options: readonly string[] = [];
+  /** For each open group, the options to restore at its end. */
+  readonly #outerOptions: (readonly string[])[] = [];
+  #isInLineComment = false;
+
+  translate(token: string): string {
+    const isExtended = this.#options.includes('x');
+    if (isExtended && token === '#') this.#isInLineComment = true;
+    if (this.#isInLineComment) {
+      if (token === '\n') this.#isInLineComment = false;
       return '';
     }
-    if (text.startsWith('(?#') || (options.includes('x') && /^\s$/.test(text))) return '';
-    if (text.startsWith('(')) {
-      // A group restores the options at its end. `(?i)` opens no group, and applies to the rest of the current one.
-      if (!text.endsWith(')')) optionsStack.push(options);
-      const [, on, off = ''] = /^\(\?([imx]*)(?:-([imx]*))?[:)]/.exec(text) ?? [];
-      if (on === undefined) return text;
-      options = (options + on).replaceAll(/./g, (option) => (off.includes(option) ? '' : option));
-      return text.endsWith(')') ? '' : '(?:';
+    if (isExtended && /^\s$/.test(token)) return '';
+    if (token.startsWith('(?#')) return '';
+    if (token.startsWith('(')) return this.#openGroupOrSetOptions(token);
+    if (token === ')') {
+      this.#options = this.#outerOptions.pop() ?? this.#options;
+      return token;
     }
-    if (text === ')') options = optionsStack.pop() ?? options;
-    if (text === '.') return options.includes('m') ? '[^]' : '[^\\n]';
-    const translation = outsideClasses.get(text);
+    return this.#translateTerm(token);
+  }
+
+  #openGroupOrSetOptions(token: string): string {
+    // `(?i)` opens no group, and applies to the rest of the current one.
+    const opensGroup = !token.endsWith(')');
+    if (opensGroup) this.#outerOptions.push(this.#options);
+    const match = inlineOptions.exec(token);
+    if (match === null) return token;
+    const [, turnedOn = '', turnedOff = ''] = match;
+    this.#options = ['i', 'm', 'x']
+      .filter((option) => this.#options.includes(option) || turnedOn.includes(option))
+      .filter((option) => !turnedOff.includes(option));
+    return opensGroup ? '(?:' : '';
+  }
+
+  #translateTerm(token: string): string {
+    const ignoresCase = this.#options.includes('i');
+    if (token === '.') return this.#options.includes('m') ? anyCharacter : '[^\\n]';
+    const translation = outsideClasses.get(token);
     if (translation !== undefined) return translation;
-    if (text.startsWith('{')) return text.replace('{,', '{0,');
-    if (text.startsWith('[') && text.length > 1) return characterClass(text, options.includes('i'));
-    // A backreference.
-    if (/^\\[1-9k]/.test(text)) return text;
-    if (text.startsWith('\\')) return `[${classContentOf(text)}]`;
-    const cases = text.toLowerCase() + text.toUpperCase();
-    return options.includes('i') && cases !== text + text ? `[${cases}]` : text;
-  });
+    if (token.startsWith('{')) return token.replace('{,', '{0,');
+    if (token.startsWith('[') && token.length > 1) return translateClass(token, ignoresCase);
+    if (backreference.test(token)) return token;
+    if (token.startsWith('\\')) return `[${classContentOf(token)}]`;
+    return ignoresCase ? inEitherCase(token) : token;
+  }
+}
+
+/** For example, `\A(?i)v\h+\z` becomes `^[vV][0-9a-fA-F]+$`. */
+export const javaScriptSource = (ruby: string): string => {
+  const translator = new TokenTranslator();
+  return ruby.replaceAll(rubyToken, (token) => translator.translate(token));
 };
+
+const astralCharacter = /[\u{10000}-\u{10ffff}]/u;
 
 /** Returns a function that tests a string. If the expression cannot be translated, returns the offending part of it instead. */
 export const rubyMatcher = (ruby: string): ((text: string) => boolean) | string => {
@@ -146,8 +215,10 @@ export const rubyMatcher = (ruby: string): ((text: string) => boolean) | string 
     const source = javaScriptSource(ruby);
     const unicode = new RegExp(source, 'u');
     // Avoid the `u` flag unless the pattern or the text needs it: only without it can V8 fall back to its linear-time engine.
-    const plain = /\\[pP]\{/.test(source) ? unicode : new RegExp(source);
-    return (text) => (/[\u{10000}-\u{10ffff}]/u.test(text) ? unicode : plain).test(text);
+    const usesProperties = /\\[pP]\{/.test(source);
+    if (usesProperties) return (text) => unicode.test(text);
+    const plain = new RegExp(source);
+    return (text) => (astralCharacter.test(text) ? unicode.test(text) : plain.test(text));
   } catch (error) {
     if (error instanceof Unsupported) return error.message;
     if (error instanceof SyntaxError) return `/${ruby}/`;

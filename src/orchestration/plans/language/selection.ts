@@ -6,7 +6,7 @@ export type Selection =
   | { readonly kind: 'name'; readonly name: string }
   /** `role=web`. `subject` says what of a node is compared: a variable, `facts.NAME`, `class` or `group`. */
   | { readonly kind: 'equal'; readonly subject: string; readonly value: string }
-  /** `@nodes.txt`: what the lines of a file choose. */
+  /** `@nodes.txt`: a file whose lines are selectors. */
   | { readonly kind: 'file'; readonly path: string }
   /** A question to PuppetDB, in its own language: `inventory[certname] { … }`. */
   | { readonly kind: 'query'; readonly query: string }
@@ -52,12 +52,29 @@ const quoted = /"([^"]*)"|'([^']*)'/y;
 const not = /not(?=[\s(])/iy;
 const and = /and(?=[\s(]|$)/iy;
 const or = /or(?=[\s(]|$)/iy;
+/** The start of a comparison: `role=`, `role ==` or `role!=`. Captures the subject, and `=` or `!=`. */
 const comparison = /([^\s,()=!"']+)\s*(!?=)=?\s*/y;
+const word = String.raw`[^\s,()]+`;
 /** An unquoted value, up to the next comma, parenthesis, `and` or `or`. It can have several words: role=web server. */
-const words = /[^\s,()]+(?:\s+(?!(?:and|or)(?:[\s(]|$))[^\s,()]+)*/iy;
+const words = new RegExp(String.raw`${word}(?:\s+(?!${and.source}|${or.source})${word})*`, 'iy');
 const file = /@(?=[^\s,()])/y;
 /** What PuppetDB is asked for, and which fields: `inventory[certname] {`. */
 const queryStart = /([a-z_]+)\s*(\[[^\]]*\])?\s*\{/y;
+/** A string in double or single quotes, with backslash escapes, or a brace. */
+const stringOrBrace = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[{}]/g;
+
+/** The offset after the `}` that closes the block whose body starts at `bodyStart`. Braces in strings are skipped. */
+const endOfBlock = (text: string, bodyStart: number): number | undefined => {
+  let openBraces = 1;
+  stringOrBrace.lastIndex = bodyStart;
+  while (openBraces > 0) {
+    const token = stringOrBrace.exec(text)?.[0];
+    if (token === undefined) return undefined;
+    if (token === '{') openBraces += 1;
+    if (token === '}') openBraces -= 1;
+  }
+  return stringOrBrace.lastIndex;
+};
 
 /** A recursive descent parser. From the loosest to the tightest binding: comma, `or`, `and`, `not`. */
 class SelectionReader {
@@ -73,8 +90,8 @@ class SelectionReader {
     const items: Item[] = [];
     do {
       this.#consume(spaces);
-      if (this.#offset === this.#text.length || this.#text[this.#offset] === ',') continue;
-      items.push(this.#item());
+      const isEmptyItem = this.#offset === this.#text.length || this.#text[this.#offset] === ',';
+      if (!isEmptyItem) items.push(this.#item());
     } while (this.#consumePunctuation(','));
     const rest = this.#text.slice(this.#offset);
     if (rest.startsWith(')')) throw this.#syntaxError('there is a ) without a ( before it');
@@ -112,16 +129,22 @@ class SelectionReader {
   #primary(): Selection {
     this.#consume(spaces);
     if (this.#consume(not) !== undefined) return { kind: 'not', of: this.#operand() };
-    if (this.#consumePunctuation('(')) {
-      const first = this.#item();
-      const items = [first];
-      while (this.#consumePunctuation(',')) items.push(this.#item());
-      if (!this.#consumePunctuation(')')) throw this.#syntaxError('a ) is missing');
-      return items.length === 1 ? first.selection : { kind: 'list', items };
-    }
+    if (this.#consumePunctuation('(')) return this.#restOfParentheses();
     if (this.#consume(file) !== undefined) return { kind: 'file', path: this.#value('the path of a file') };
     const query = this.#query();
     if (query !== undefined) return { kind: 'query', query };
+    return this.#comparisonOrName();
+  }
+
+  #restOfParentheses(): Selection {
+    const first = this.#item();
+    const items = [first];
+    while (this.#consumePunctuation(',')) items.push(this.#item());
+    if (!this.#consumePunctuation(')')) throw this.#syntaxError('a ) is missing');
+    return items.length === 1 ? first.selection : { kind: 'list', items };
+  }
+
+  #comparisonOrName(): Selection {
     const [, subject, sign] = this.#consume(comparison) ?? [];
     if (subject === undefined)
       return { kind: 'name', name: this.#value('a node name or a condition such as role=web') };
@@ -134,27 +157,22 @@ class SelectionReader {
   }
 
   #value(expected: string): string {
-    const found = this.#consume(quoted);
-    const value = found === undefined ? this.#consume(words)?.[0] : (found[1] ?? found[2]);
+    const [, doubleQuoted, singleQuoted] = this.#consume(quoted) ?? [];
+    const value = doubleQuoted ?? singleQuoted ?? this.#consume(words)?.[0];
     if (value === undefined) throw this.#syntaxError(`${expected} is missing`);
     return value;
   }
 
-  /** Reads a PuppetDB query up to its closing brace, skipping braces in strings. */
+  /** Reads a PuppetDB query if one starts here. `nodes { … }` is completed to `nodes[certname] { … }`. */
   #query(): string | undefined {
     const start = this.#offset;
-    const [, entity = '', fields] = this.#consume(queryStart) ?? [];
-    if (entity === '') return undefined;
-    const bodyStart = this.#offset;
-    const marks = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[{}]/g;
-    marks.lastIndex = bodyStart;
-    for (let openBraces = 1; openBraces > 0;) {
-      const [mark] = marks.exec(this.#text) ?? [];
-      if (mark === undefined) throw this.#syntaxError('a } is missing', start);
-      openBraces += mark === '{' ? 1 : mark === '}' ? -1 : 0;
-    }
-    this.#offset = marks.lastIndex;
-    return `${entity}${fields ?? '[certname]'} {${this.#text.slice(bodyStart, this.#offset)}`;
+    const [, entity, fields = '[certname]'] = this.#consume(queryStart) ?? [];
+    if (entity === undefined) return undefined;
+    const end = endOfBlock(this.#text, this.#offset);
+    if (end === undefined) throw this.#syntaxError('a } is missing', start);
+    const bodyWithClosingBrace = this.#text.slice(this.#offset, end);
+    this.#offset = end;
+    return `${entity}${fields} {${bodyWithClosingBrace}`;
   }
 
   #consume(pattern: RegExp): RegExpExecArray | undefined {

@@ -1,8 +1,9 @@
 /**
  * The start of a connection: the client's first frame has a hello, which the gateway answers with a welcome.
  *
- * Until then, a small size limit applies. Frames are held back while the hello's token is being verified, and while admission is pending:
- * the check that the principal may have one more connection.
+ * Until then, a small size limit applies. Two asynchronous checks can delay the welcome: the verification of the hello's token, and
+ * admission, which decides whether the principal may have one more connection. During either, the socket is paused and frames are held
+ * back. Each check ends with a call of `releaseHeldFrames`.
  */
 import { closeCodes, limits as protocolLimits } from '../../../protocol/index.ts';
 import type { Hello, ReceivedClientFrame } from '../../../protocol/index.ts';
@@ -45,16 +46,20 @@ export interface GreetingParts {
   readonly owner: GreetingOwner;
 }
 
-/** For the WebSocket's own framing of a hello, even in small fragments. */
+/** What became of a frame: its requests may be handled now, it is held back, or it caused the connection to be closed. */
+type FrameOutcome = 'accepted' | 'held' | 'closed';
+
+/** Allows for the WebSocket headers around a hello, even if it is sent in small fragments. */
 const framingSlackBytes = 1024;
 
 export class Greeting {
   readonly #parts: GreetingParts;
   #isDone = false;
   /** The token of the hello has been verified, or is being verified. */
-  #tokenSeen = false;
-  /** The frames that are held back. Undefined if nothing is being waited for. */
-  #heldFrames: ReceivedClientFrame[] | undefined;
+  #hasSeenToken = false;
+  /** Whether arriving frames go to `#heldFrames`, because a check is in progress. */
+  #isHolding = false;
+  readonly #heldFrames: ReceivedClientFrame[] = [];
   #awaitsAdmission = false;
   #rawBytes = 0;
   #clientName = '';
@@ -83,34 +88,34 @@ export class Greeting {
   /** Holds back frames until `markAdmitted` and `releaseHeldFrames`. */
   awaitAdmission(): void {
     this.#awaitsAdmission = true;
-    this.#heldFrames ??= [];
-    this.#parts.ws.pause();
+    this.#startHolding();
   }
 
   /** Returns whether admission was pending, in which case the caller must call `releaseHeldFrames`. */
   markAdmitted(): boolean {
-    const waited = this.#awaitsAdmission;
+    const wasPending = this.#awaitsAdmission;
     this.#awaitsAdmission = false;
-    return waited;
+    return wasPending;
   }
 
-  /** Handles the frames that have waited, unless there is something else to wait for. */
+  /** Handles the held frames and resumes the socket. Does nothing while admission is pending. */
   releaseHeldFrames(): void {
     const { owner, ws } = this.#parts;
     if (this.#awaitsAdmission || !owner.recheckAccess()) return;
-    const held = this.#heldFrames ?? [];
-    this.#heldFrames = undefined;
-    for (const frame of held) {
+    const frames = this.#heldFrames.splice(0);
+    this.#isHolding = false;
+    for (const frame of frames) {
       // The frame before it may have ended the connection.
       if (owner.ended) return;
-      if (this.#holdIfWaiting(frame)) continue;
-      if (!this.#checkHello(frame)) return;
-      owner.handle(frame);
+      // A hello that waited for admission may have a token. Then it and the later frames are held again, until that is verified.
+      const outcome = this.#receive(frame);
+      if (outcome === 'closed') return;
+      if (outcome === 'accepted') owner.handle(frame);
     }
-    if (this.#heldFrames === undefined) ws.resume();
+    if (!this.#isHolding) ws.resume();
   }
 
-  /** Closes the connection if a message of this size may not come yet. Returns whether it may. */
+  /** Returns whether a message of this size is allowed. Closes the connection if not. */
   checkSize(bytes: number): boolean {
     if (this.#isDone || bytes <= this.#bytesBeforeHelloMax) return true;
     this.#closeAsTooLarge();
@@ -119,7 +124,7 @@ export class Greeting {
 
   /** Returns whether the frame's requests may be handled now. If not, they wait, or the connection is over. */
   acceptFrame(frame: ReceivedClientFrame): boolean {
-    return !this.#holdIfWaiting(frame) && this.#checkHello(frame);
+    return this.#receive(frame) === 'accepted';
   }
 
   /** Closes the connection if its hello is late. */
@@ -133,8 +138,10 @@ export class Greeting {
     );
   }
 
+  /** Drops the held frames when the connection ends. */
   clear(): void {
-    this.#heldFrames = undefined;
+    this.#isHolding = false;
+    this.#heldFrames.length = 0;
   }
 
   /** Enforces the smaller size limit before the hello. ws cannot, because it has one limit for all messages of a connection. */
@@ -159,43 +166,47 @@ export class Greeting {
     );
   }
 
-  /** Holds the frame back if others are held, or if it has a token, whose verification starts here. Returns whether it was held. */
-  #holdIfWaiting(frame: ReceivedClientFrame): boolean {
-    if (this.#heldFrames !== undefined) {
-      this.#heldFrames.push(frame);
-      return true;
-    }
-    const token = this.#isDone || this.#tokenSeen ? undefined : frame.hello?.token;
-    if (token === undefined) return false;
-    this.#tokenSeen = true;
-    this.#heldFrames = [frame];
+  #startHolding(): void {
+    this.#isHolding = true;
     this.#parts.ws.pause();
-    this.#parts.authentication.verifyHelloToken(token, () => this.releaseHeldFrames());
-    return true;
   }
 
-  /** Requires a hello in the first frame and in no other, and answers it. Returns false if it has closed the connection. */
-  #checkHello({ hello }: ReceivedClientFrame): boolean {
-    const { owner, authentication, socket } = this.#parts;
-    if (this.#isDone) {
-      if (hello === undefined) return true;
-      owner.violated('received a second hello: only the first frame may have one');
-      return false;
+  #receive(frame: ReceivedClientFrame): FrameOutcome {
+    if (this.#isHolding) {
+      this.#heldFrames.push(frame);
+      return 'held';
     }
+    if (!this.#isDone) return this.#receiveFirstFrame(frame);
+    if (frame.hello === undefined) return 'accepted';
+    this.#parts.owner.violated('received a second hello: only the first frame may have one');
+    return 'closed';
+  }
+
+  /** Answers the hello. A frame with a token comes here twice: to start the verification, and when it is released afterwards. */
+  #receiveFirstFrame(frame: ReceivedClientFrame): FrameOutcome {
+    const { owner, authentication, socket } = this.#parts;
+    const { hello } = frame;
     if (hello === undefined) {
       owner.violated('the first frame has no hello: send it before, or with, the first requests');
-      return false;
+      return 'closed';
+    }
+    if (hello.token !== undefined && !this.#hasSeenToken) {
+      this.#hasSeenToken = true;
+      this.#heldFrames.push(frame);
+      this.#startHolding();
+      authentication.verifyHelloToken(hello.token, () => this.releaseHeldFrames());
+      return 'held';
     }
     if (authentication.identity === undefined) {
       const problem = 'the client has no certificate, and its hello has no token: connect with one of them';
       owner.closeForIdentity(closeCodes.unauthenticated, problem);
-      return false;
+      return 'closed';
     }
     this.#isDone = true;
     socket.off('data', this.#countRawBytes);
     owner.saidHello();
     this.#sendWelcome(hello);
-    return true;
+    return 'accepted';
   }
 
   #sendWelcome({ clientName, clientVersion }: Hello): void {

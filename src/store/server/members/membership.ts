@@ -32,7 +32,7 @@ export const promotionLagMax = 1000;
 /** A member is reachable if its link is up and it was heard from within this time. It sends its status every second. */
 const silenceMaxMs = 5000;
 
-/** The link to a server that the log does not know is given up after this much silence, until the server comes again. */
+/** A server that neither the log nor the configuration file names is unknown. It is forgotten after this much silence. */
 const unknownSilenceMaxMs = 60_000;
 
 /** The members that operators want, sorted by id. */
@@ -42,26 +42,30 @@ interface WantedMembers {
 }
 
 /**
- * The configuration that the records ask for. It is the present one if they ask for no change, or for no voter at all.
- * `mayVote` says whether a learner has caught up. One that has not stays a learner, and does not delay other changes.
+ * Applies the roles that the records ask for to the present configuration. If that would leave no voter, nothing is changed.
+ * `hasCaughtUp` is asked before a learner is promoted. One that is behind stays a learner, and does not delay other changes.
  */
 export const wantedMembers = (
   { voters, learners }: Configuration,
   records: readonly MemberRecord[],
-  mayVote: (learner: number) => boolean,
+  hasCaughtUp: (learner: number) => boolean,
 ): WantedMembers => {
   const wantedRoles = new Map(records.map((record) => [record.member, record.wanted]));
-  const isNotLearner = (id: number): boolean => !learners.some((each) => each === id);
-  // Only learners must catch up first. A server that replaces another one joins as a voter at once.
-  const wantedToVote = [...wantedRoles].filter(
-    ([id, role]) => role === 'voter' && (isNotLearner(id) || mayVote(id)),
-  );
-  const votersNext = new Set<number>([...voters, ...wantedToVote.map(([id]) => id)]);
+  const votersNext = new Set<number>(voters);
   const learnersNext = new Set<number>(learners);
   for (const [id, role] of wantedRoles) {
-    if (role === 'removed') votersNext.delete(id);
-    if (role === 'removed' || votersNext.has(id)) learnersNext.delete(id);
-    else if (role === 'learner') learnersNext.add(id);
+    if (role === 'removed') {
+      votersNext.delete(id);
+      learnersNext.delete(id);
+    } else if (role === 'voter') {
+      // Only learners must catch up first. A server that replaces another one joins as a voter at once.
+      const isLaggingLearner = learnersNext.has(id) && !hasCaughtUp(id);
+      if (!isLaggingLearner) votersNext.add(id);
+    } else if (role === 'learner') {
+      learnersNext.add(id);
+    }
+    // A promoted server is no longer a learner, and a voter is never demoted.
+    if (votersNext.has(id)) learnersNext.delete(id);
   }
   if (votersNext.size === 0) return { voters, learners };
   const sorted = (ids: ReadonlySet<number>): MemberId[] => [...ids].sort((a, b) => a - b).map(asMemberId);
@@ -106,13 +110,14 @@ export class Membership {
   readonly #memory: PeerMemory;
   /** The protocol version of each link, by peer. */
   readonly #linkVersions = new Map<number, number>();
+  /** When each peer was last heard from. Cleared when its link is lost. */
   readonly #heardMs = new Map<number, number>();
-  /** When each server that the log does not mention was last heard from. */
+  /** When each unknown server was last heard from. Kept when its link is lost, so that `tick` can forget the server. */
   readonly #unknownHeardMs = new Map<number, number>();
   /** The servers that this one should have links with. */
   #expectedPeers: ReadonlySet<number> = new Set();
   #configuration: Configuration;
-  /** The records and the leader at the last `refresh`. */
+  /** The records and the leader at the last `refresh`. Undefined forces the next one to update the links. */
   #lastRefresh:
     { readonly records: readonly MemberRecord[]; readonly leader: number | undefined } | undefined;
   /** Numbers the changes that are proposed to Raft. */
@@ -125,16 +130,20 @@ export class Membership {
     this.#directory = new MemberDirectory(options.members);
     this.#memory = new PeerMemory(options.rememberedPeers);
     this.#configuration = options.raft.status().configuration;
-    // A `server_started` command in the log already identifies a peer's disk, even before it is applied.
-    for (const entry of options.unapplied) {
-      if (entry.kind !== 'commands') continue;
-      for (const command of decodeLogEntry(entry.payload).commands)
-        if (command.kind === 'server_started') this.#memory.announced(command.member, command);
-    }
+    this.#rememberUnappliedStarts(options.unapplied);
     const nowMs = options.environment.monotonicMs();
     // Treat all remembered peers as unknown, so that silent ones are forgotten. `refresh` then exempts those that are known.
     for (const id of options.rememberedPeers.keys()) this.#unknownHeardMs.set(id, nowMs);
     this.refresh();
+  }
+
+  /** A `server_started` command in the log already identifies a peer's disk, even before it is applied. */
+  #rememberUnappliedStarts(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      if (entry.kind !== 'commands') continue;
+      for (const command of decodeLogEntry(entry.payload).commands)
+        if (command.kind === 'server_started') this.#memory.announced(command.member, command);
+    }
   }
 
   /** The configuration that raft uses. */
@@ -165,44 +174,47 @@ export class Membership {
     return !voters.some(isSelf) && !votersOutgoing.some(isSelf);
   }
 
-  // ---- links ----
+  /** False while this server waits to be added to a cluster: until then, raft's configuration is empty. */
+  get #hasJoined(): boolean {
+    return this.#configuration.voters.length > 0;
+  }
 
-  /**
-   * Why this peer may not take part; undefined if it may.
-   *
-   * An unknown server may have been added while this one was down, and may even be the leader. So it is linked until the log shows
-   * whether it is a member. That is safe: raft counts votes only from the members that its log names.
-   */
+  // ---- admitting peers ----
+
+  /** Returns undefined if the peer is admitted. */
   admitOrRefuse(member: number, presence: PeerPresence): PeerRefusal | undefined {
-    const { store } = this.#options;
-    const isExpectedPeer = this.#expectedPeers.has(member);
-    if (!isExpectedPeer && this.#directory.isGone(member)) return this.#refusalOfRemoved(member);
-    if (!isExpectedPeer && !this.#directory.has(member) && this.#isFounderOfOtherCluster(presence)) {
+    if (!this.#expectedPeers.has(member)) {
+      const refusal = this.#admitOrRefuseUnexpected(member, presence);
+      if (refusal !== undefined) return refusal;
+    }
+    // The peer's disk must still have everything that it has acknowledged.
+    const lastStartInLog = this.#options.store().announcedIncarnationOf(member);
+    const diskRefusal = this.#memory.refusalOf(member, lastStartInLog, presence);
+    if (diskRefusal === undefined) return undefined;
+    const { reason, outdated } = diskRefusal;
+    return { reason, removed: false, ...(outdated && { outdated }) };
+  }
+
+  #admitOrRefuseUnexpected(member: number, presence: PeerPresence): PeerRefusal | undefined {
+    if (this.#directory.isGone(member)) return this.#refusalOfRemoved(member);
+    // Once this server has joined, it knows its cluster's founders. Any other server that founds a cluster belongs to a different one.
+    const foundsOtherCluster =
+      presence.status.founds === true && this.#hasJoined && !this.#directory.has(member);
+    if (foundsOtherCluster) {
       const reason =
         `member ${member} is not a known member, and has started its own cluster: ` +
         'add it, and start it with --join on an empty data directory';
       return { reason, removed: false };
     }
-    if (!isExpectedPeer && !this.#acceptProvisionally(member, presence)) {
-      const reason = `member ${member} is not a known member: add it first`;
-      return { reason, removed: false };
-    }
-    // Finally, check that the peer's disk still has everything that it has acknowledged.
-    const refusal = this.#memory.refusalOf(member, store().announcedIncarnationOf(member), presence);
-    if (refusal === undefined) return undefined;
-    const { reason, outdated } = refusal;
-    return { reason, removed: false, ...(outdated && { outdated }) };
+    if (this.#tryAcceptProvisionally(member, presence)) return undefined;
+    return { reason: `member ${member} is not a known member: add it first`, removed: false };
   }
 
   /**
-   * An unknown server that begins a cluster belongs to another one: the founders of this cluster are known, and a server that
-   * is added begins no cluster.
+   * An unknown server may have been added while this one was down, and may even be the leader. So it is linked until the log shows
+   * whether it is a member. That is safe: raft counts votes only from the members that its log names.
    */
-  #isFounderOfOtherCluster({ status }: PeerPresence): boolean {
-    return status.founds === true && this.#configuration.voters.length > 0;
-  }
-
-  #acceptProvisionally(member: number, { introduction }: PeerPresence): boolean {
+  #tryAcceptProvisionally(member: number, { introduction }: PeerPresence): boolean {
     const { name, address } = introduction;
     if (!isMemberName(name)) return false;
     if (!this.#directory.addProvisionally(member, name, address)) return false;
@@ -216,21 +228,9 @@ export class Membership {
     return true;
   }
 
-  /** Gives up the links with unknown servers that have been silent for long. */
-  tick(nowMs: number): void {
-    let isAnySilent = false;
-    for (const [id, heardMs] of this.#unknownHeardMs) {
-      if (nowMs - heardMs <= unknownSilenceMaxMs) continue;
-      isAnySilent = true;
-      this.#unknownHeardMs.delete(id);
-      this.#directory.forget(id);
-      this.#memory.forget(id);
-    }
-    if (isAnySilent) this.#updateLinks();
-  }
-
   #refusalOfRemoved(member: number): PeerRefusal {
     const { store, raft } = this.#options;
+    // A removed member keeps its record until the removal is complete.
     const isLeaving = store().members.some((record) => record.member === member);
     // `removed` makes the peer stop for good. Withhold it until the change is settled, since an election may still need the peer.
     const removed = !isLeaving && raft.status().changeSettled;
@@ -253,6 +253,8 @@ export class Membership {
     onRemoved(reason);
   }
 
+  // ---- links ----
+
   connected(peer: number, version: number): void {
     this.#linkVersions.set(peer, version);
   }
@@ -271,6 +273,19 @@ export class Membership {
     if (status !== undefined) this.#memory.heardApplied(peer, incarnation, status.appliedIndex);
   }
 
+  /** Gives up the links with unknown servers that have been silent for long. */
+  tick(nowMs: number): void {
+    let isAnySilent = false;
+    for (const [id, heardMs] of this.#unknownHeardMs) {
+      if (nowMs - heardMs <= unknownSilenceMaxMs) continue;
+      isAnySilent = true;
+      this.#unknownHeardMs.delete(id);
+      this.#directory.forget(id);
+      this.#memory.forget(id);
+    }
+    if (isAnySilent) this.#updateLinks();
+  }
+
   /** Whether `takePeerWrites` would return anything. */
   get hasPeerWrites(): boolean {
     return this.#memory.hasWrites;
@@ -282,12 +297,13 @@ export class Membership {
   }
 
   /**
-   * Whether raft may see this message. A server that waits to be added must not vote for a candidate with an empty log: it has
-   * no entries of its own to compare, so a wiped server could win its vote. A cluster that adds servers has a log.
+   * Whether raft may see this message. Until this server has joined, its log is empty, so raft would vote for any candidate. But a cluster
+   * that adds servers has a log, so a candidate without one was wiped, and must not get that vote.
    */
   mayPassToRaft(message: Message): boolean {
     const isVoteRequest = message.kind === 'vote_request' || message.kind === 'pre_vote_request';
-    return !isVoteRequest || message.lastIndex > 0 || this.#configuration.voters.length > 0;
+    const isFromEmptyCandidate = isVoteRequest && message.lastIndex === 0;
+    return this.#hasJoined || !isFromEmptyCandidate;
   }
 
   isReachable(member: number): boolean {
@@ -360,15 +376,22 @@ export class Membership {
     this.#directory.update(this.#configuration, members, lastMember);
     const peers = this.#directory.peers(self, soft().leader);
     this.#expectedPeers = new Set(peers.map(({ id }) => id));
-    this.#memory.forgetDeparted((id) => !this.#expectedPeers.has(id) && this.#directory.isGone(id));
-    for (const byPeer of [this.#linkVersions, this.#heardMs])
-      for (const id of byPeer.keys()) if (!this.#expectedPeers.has(id)) byPeer.delete(id);
-    for (const id of this.#unknownHeardMs.keys())
-      if (!this.#directory.isUnknown(id)) this.#unknownHeardMs.delete(id);
+    this.#dropStalePeerState();
     transport.setMembers(peers);
   }
 
+  #dropStalePeerState(): void {
+    const isUnexpected = (id: number): boolean => !this.#expectedPeers.has(id);
+    this.#memory.forgetDeparted((id) => isUnexpected(id) && this.#directory.isGone(id));
+    for (const id of this.#linkVersions.keys()) if (isUnexpected(id)) this.#linkVersions.delete(id);
+    for (const id of this.#heardMs.keys()) if (isUnexpected(id)) this.#heardMs.delete(id);
+    // A server that has become known must no longer be forgotten for its silence.
+    for (const id of this.#unknownHeardMs.keys())
+      if (!this.#directory.isUnknown(id)) this.#unknownHeardMs.delete(id);
+  }
+
   #warnOfMissingAddresses(): void {
+    // The directory has an empty name and empty addresses for a member of which it knows only the id.
     const nameless = this.#directory.current.filter(
       ({ id, name }) => name === '' && id !== this.#options.self,
     );
@@ -384,13 +407,14 @@ export class Membership {
     return wantedMembers(this.#configuration, this.#options.store().members, () => true);
   }
 
-  /** Whether any change is wanted and not carried out. That includes the removal of the last voters, which has to wait. */
+  /** Whether any change is wanted and not carried out. */
   get isChanging(): boolean {
     const members = membersOf(this.#configuration);
     const isLeavingMember = ({ member, wanted }: MemberRecord): boolean =>
       wanted === 'removed' && members.some((id) => id === member);
     return (
       !hasWantedMembers(this.#configuration, this.desiredMembers) ||
+      // `desiredMembers` ignores removals that would leave no voter, but they are still wanted.
       this.#options.store().members.some(isLeavingMember) ||
       this.#options.raft.status().changePending
     );
@@ -399,16 +423,17 @@ export class Membership {
   /** Asks raft for the next change, if this server leads. What raft refuses is asked again at a later tick. */
   proposeNextChange(): void {
     const { raft, store } = this.#options;
-    const { members } = store();
-    if (members.length === 0) return;
+    const { members: records } = store();
+    if (records.length === 0) return;
     const { configuration, changePending, changeSettled, progress, lastIndex } = raft.status();
     if (changePending || !changeSettled) return;
-    const wanted = wantedMembers(configuration, members, (learner) => {
+    const hasCaughtUp = (learner: number): boolean => {
       const peer = progress.find(({ id }) => id === learner);
       return peer?.state === 'replicate' && lastIndex - peer.match <= promotionLagMax;
-    });
-    if (hasWantedMembers(configuration, wanted) || !this.#hasReachableMajority(wanted.voters, progress))
-      return;
+    };
+    const wanted = wantedMembers(configuration, records, hasCaughtUp);
+    if (hasWantedMembers(configuration, wanted)) return;
+    if (!this.#hasReachableMajority(wanted.voters, progress)) return;
     this.#lastChangeToken += 1;
     raft.step({ kind: 'change_configuration', token: this.#lastChangeToken, ...wanted });
   }
@@ -418,6 +443,7 @@ export class Membership {
    * majority the cluster could not even undo the change.
    */
   #hasReachableMajority(voters: readonly MemberId[], progress: RaftStatus['progress']): boolean {
+    // Raft has no progress for a server that is not in its configuration yet, so the link decides for that one.
     const isActive = (id: MemberId): boolean =>
       progress.find((peer) => peer.id === id)?.recentlyActive ?? this.isReachable(id);
     return voters.filter(isActive).length * 2 > voters.length;

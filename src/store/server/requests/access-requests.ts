@@ -4,8 +4,6 @@
  *
  * It also supplies what a write records about its writer: the author of values, and events such as who approved a run. All of this depends
  * on the servers' versions: each `…Since` constant is the first peer protocol version with that feature.
- *
- * `possiblyOlderMemberProblem` also objects to a server whose version is unknown; `knownOlderMemberProblem` only to one known to be older.
  */
 import { limits, type AccessState, type Failure, type Operation } from '../../../protocol/index.ts';
 import { eventNotesOf } from '../../../protocol/events/index.ts';
@@ -43,6 +41,21 @@ interface AccessRequestsOptions extends KnownVersionsOptions {
   readonly filePolicies?: PolicyDocument | undefined;
 }
 
+const hasSensitiveRule = ({ policies }: PolicyDocument): boolean =>
+  Object.values(policies).some((rules) => rules.some(({ sensitive }) => sensitive !== undefined));
+
+const hasCappedRealm = ({ realms }: PolicyDocument): boolean =>
+  Object.values(realms).some(({ capped }) => capped !== undefined);
+
+/** Whether a realm has a list variable, or one of the token settings that were introduced in the same version. */
+const hasListClaimSettings = ({ realms }: PolicyDocument): boolean =>
+  Object.values(realms).some(({ jwt, vars = {} }) => {
+    const hasTokenSetting = (jwt?.names ?? jwt?.other_names ?? jwt?.require_verified_email) !== undefined;
+    return (
+      hasTokenSetting || Object.values(vars).some((source) => parseVariableSource(source)?.kind === 'list')
+    );
+  });
+
 /**
  * The features of a policy document that older servers do not know, each with the first version of the protocol between
  * servers that does. A document with such a feature is accepted only when all servers know it: an older one would refuse
@@ -53,27 +66,10 @@ const versionedFeatures: readonly {
   readonly isUsedBy: (document: PolicyDocument) => boolean;
 }[] = [
   { since: startRuleSince, isUsedBy: hasStartRule },
-  {
-    since: sensitiveRuleSince,
-    isUsedBy: ({ policies }) =>
-      Object.values(policies)
-        .flat()
-        .some(({ sensitive }) => sensitive !== undefined),
-  },
+  { since: sensitiveRuleSince, isUsedBy: hasSensitiveRule },
   // `capped` needs the same version as the `start` rule.
-  {
-    since: startRuleSince,
-    isUsedBy: ({ realms }) => Object.values(realms).some(({ capped }) => capped !== undefined),
-  },
-  {
-    since: listClaimsSince,
-    isUsedBy: ({ realms }) =>
-      Object.values(realms).some(
-        ({ jwt, vars = {} }) =>
-          (jwt?.names ?? jwt?.other_names ?? jwt?.require_verified_email) !== undefined ||
-          Object.values(vars).some((source) => parseVariableSource(source)?.kind === 'list'),
-      ),
-  },
+  { since: startRuleSince, isUsedBy: hasCappedRealm },
+  { since: listClaimsSince, isUsedBy: hasListClaimSettings },
 ];
 
 export class AccessRequests {
@@ -83,7 +79,7 @@ export class AccessRequests {
     this.#options = options;
   }
 
-  /** The command for the log, or why the request is refused. */
+  /** The command for the log, or a refusal if any server may be too old for it. An unreachable server may have any version. */
   check(request: AccessChangeRequest): { readonly command: AccessCommand } | { readonly failure: Failure } {
     const versionProblem = possiblyOlderMemberProblem(this.#options, this.#requiredVersion(request));
     if (versionProblem !== undefined) return { failure: { code: 'ACCESS_REFUSED', message: versionProblem } };
@@ -107,26 +103,29 @@ export class AccessRequests {
   }
 
   /**
-   * The author to store with those keys of a write that keep one. Undefined while a server is known to be too old to keep authors. A
-   * server that is down does not hold this up: if it is too old, it skips the field, and as leader it treats the author's claims as
-   * unknown.
+   * The author of a write, and those of its keys that store their author. Undefined if it has no such keys, or a connected server is too old.
+   *
+   * An old server that is down does no harm: it later skips the field, and as leader it treats the author's claims as unknown.
    */
   authorship(author: string, operations: readonly Operation[]): Authorship | undefined {
     const keys = operations.map(({ key }) => key).filter(keepsAuthor);
-    return keys.length === 0 || knownOlderMemberProblem(this.#options, authorsSince) !== undefined
-      ? undefined
-      : { author, keys };
+    if (keys.length === 0 || this.#hasConnectedServerOlderThan(authorsSince)) return undefined;
+    return { author, keys };
   }
 
   /**
-   * The events that a write records, if any. Undefined while a server is known to be too old for events. A server that is down does not
-   * hold this up: if it is too old, it lacks these events, and nothing else in the state depends on them.
+   * The events that a write records. Undefined if there are none, or a connected server is too old.
+   *
+   * An old server that is down does no harm: it will lack these events, but nothing else in the state depends on them.
    */
   writeEvents(principal: string, operations: readonly Operation[]): WriteEvents | undefined {
     const notes = eventNotesOf(principal, operations);
-    return notes === undefined || knownOlderMemberProblem(this.#options, eventsSince) !== undefined
-      ? undefined
-      : { lastNumber: this.#options.store().lastEvent, notes };
+    if (notes === undefined || this.#hasConnectedServerOlderThan(eventsSince)) return undefined;
+    return { lastNumber: this.#options.store().lastEvent, notes };
+  }
+
+  #hasConnectedServerOlderThan(version: number): boolean {
+    return knownOlderMemberProblem(this.#options, version) !== undefined;
   }
 
   /** The answer to `acl_get`. Until policies are applied, it has revision 0, an empty document, and this server's policy file. */

@@ -68,15 +68,17 @@ export class Housekeeping {
 
   renewTicketKeys(present: TicketKeys | undefined, clusterMs: number): void {
     const { commands, randomBytes } = this.#options;
-    // `number` counts the rotations. Without keys, these defaults make the first ones due at once.
-    const { number = 0, madeAtMs = -Infinity } = present ?? {};
-    if (this.#ticketKeysUnderWay !== undefined || clusterMs - madeAtMs < ticketKeysMs) return;
-    const body = { kind: 'ticket_keys', number: number + 1, keys: randomBytes(ticketKeyBytes) } as const;
+    if (this.#ticketKeysUnderWay !== undefined) return;
+    const areKeysFresh = present !== undefined && clusterMs - present.madeAtMs < ticketKeysMs;
+    if (areKeysFresh) return;
+    const nextRotation = (present?.number ?? 0) + 1;
+    const body = { kind: 'ticket_keys', number: nextRotation, keys: randomBytes(ticketKeyBytes) } as const;
     this.#ticketKeysUnderWay = commands.submit(body).number;
   }
 
   expire(store: Store, clusterMs: number): void {
     while (this.#expiriesUnderWay.size < expiriesUnderWayMax) {
+      // `store.due` returns each item only once, until `resetDue`.
       const due = store.due(clusterMs, itemsPerExpiryMax);
       if (due.futures.length === 0 && due.sessions.length === 0) return;
       const { number } = this.#options.commands.submit({ kind: 'expire', ...due });
@@ -87,10 +89,10 @@ export class Housekeeping {
   reportLostServers(store: Store, nowMs: number): void {
     for (const member of this.#options.others()) {
       if (this.#lost.has(member)) continue;
-      const heardMs = this.#lastHeardAtMs.get(member);
-      // The server has become a member since the last tick.
-      if (heardMs === undefined) this.#lastHeardAtMs.set(member, nowMs);
-      if (nowMs - (heardMs ?? nowMs) < this.#options.lostAfterMs) continue;
+      // A new member's silence is measured from now.
+      const heardMs = this.#lastHeardAtMs.get(member) ?? nowMs;
+      this.#lastHeardAtMs.set(member, heardMs);
+      if (nowMs - heardMs < this.#options.lostAfterMs) continue;
       const server = store.announcedIncarnationOf(member);
       // The log has no start of this member, so there is no process (incarnation) to report as lost.
       if (server === undefined) continue;
