@@ -85,7 +85,7 @@ interface ApplyOptions extends ClientOptions {
 const apply = async (environment: CommandEnvironment, file: string, options: ApplyOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const expectedRevision =
-    options.ifRevisikey === undefined ? undefined : wholeNumber('--if-revision', options.ifRevision, 0);
+    options.ifRevision === undefined ? undefined : wholeNumber('--if-revision', options.ifRevision, 0);
   const after = readFileToApply(file);
   // Compiled only to report mistakes before connecting.
   compileFileOrThrow(file);

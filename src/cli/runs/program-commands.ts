@@ -199,10 +199,10 @@ const runCommand = (
 const argumentsAfterNodesOption = (command: Command): readonly string[] => {
   const line = command.parent?.args ?? [];
   const words = line.includes('--') ? line.slice(0, line.indexOf('--')) : line;
-  const scriptArgs = command.args.slice(1); // The first is the script itself.
+  const scriptArgs = new Set(command.args.slice(1)); // The first is the script itself.
   const scriptArgsFrom = (start: number): readonly string[] => {
     const following = words.slice(start);
-    const end = following.findIndex((word) => !scriptArgs.includes(word));
+    const end = following.findIndex((word) => !scriptArgs.has(word));
     return end < 0 ? following : following.slice(0, end);
   };
   return words.flatMap((word, index) => {

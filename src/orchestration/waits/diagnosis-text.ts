@@ -9,7 +9,7 @@ import { hiddenKey, principalDisplayName, placeText, sentenceWithinLimit } from 
 import type { CanSeeKey } from './phrases.ts';
 import type { Worker } from './activity.ts';
 import { shownText } from './shown-text.ts';
-import type { RootCause, Diagnosis } from './diagnosis.ts';
+import type { Diagnosis } from './diagnosis.ts';
 import { turnWaitExplanation } from './turns.ts';
 import type { Delay } from './wait-graph.ts';
 

@@ -46,9 +46,9 @@ export const readRecord = <T>(
 };
 
 /** The path of the invalid field, followed by the message: `steps[2].name must be …`. Without a field, it starts with `what`. */
-const problemOf = (what: string, { path = [], message }: v.BaseIssue<unknown>): string => {
+const problemOf = (what: string, { path, message }: v.BaseIssue<unknown>): string => {
   let pathText = what;
-  for (const step of path) {
+  for (const step of path ?? []) {
     // An unknown field has the origin 'key'. It is omitted, so that the path ends at its object.
     if (step.origin === 'value') pathText = appendToPath(pathText, step);
   }

@@ -202,7 +202,7 @@ export class Outputs {
     if (this.#requests.size > 0) this.#cancelPoll = this.#host.after(pollMs, () => this.#answerRequests());
   }
 
-  #readRequestedPart({ order, from, isResult = false }: PartRequest): OutputPart | undefined {
+  #readRequestedPart({ order, from, isResult }: PartRequest): OutputPart | undefined {
     const kind = isResult ? resultName : outputName;
     const bytesMax = isResult ? resultPartBytesMax : partBytesMax;
     return readOutput(this.#dataDirectory(order, kind), from, bytesMax, this.#files);

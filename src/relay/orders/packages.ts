@@ -28,7 +28,7 @@ export interface PreparationLimits {
 
 const pollMs = 100;
 
-export const cancelledBeforeStart: OrderResult = {
+const cancelledBeforeStart: OrderResult = {
   outcome: 'cancelled',
   cause: 'cancelled before it started',
   runs: [],

@@ -160,16 +160,16 @@ export class DiskWriter {
    * which the last write left over. These become due at the next tick.
    */
   stateChanged(entryBytes: number, unwrittenRecords = 0): void {
-    const isForDeferredRecords = entryBytes === 0;
+    const hasNoEntryBytes = entryBytes === 0;
     assert(
-      this.mayAddState || isForDeferredRecords,
+      this.mayAddState || hasNoEntryBytes,
       'entries were applied to a state that a snapshot is about to replace',
     );
     if (this.#stateStatus === 'written') {
       this.#stateStatus = 'changed';
       this.#ticksLeft = ticksPerState;
     }
-    if (isForDeferredRecords) this.#ticksLeft = 1;
+    if (hasNoEntryBytes) this.#ticksLeft = 1;
     this.#appliedBytes += entryBytes;
     if (this.#appliedBytes > appliedBytesMax || unwrittenRecords > changedRecordsMax)
       this.#stateStatus = 'due';
