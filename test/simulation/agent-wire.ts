@@ -6,6 +6,7 @@ import type { FrameCodec } from '../../src/protocol/index.ts';
 import type { AgentNetwork } from './agent-network.ts';
 import type { Life } from './clock.ts';
 import { SendBuffer } from './send-buffer.ts';
+import { mentions } from './product-messages.ts';
 
 export interface OpenListener {
   readonly life: Life;
@@ -304,7 +305,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     if (wire.gatewayOver) return;
     this.ended = true;
     wire.network.note(wire, `closed by the gateway with ${code} (${reason})`);
-    if (reason.includes('has lasted longer than it may')) wire.network.overstayed += 1;
+    if (mentions(reason, 'connectionTooOld')) wire.network.overstayed += 1;
     const leave = (): void =>
       wire.toClient(() => {
         wire.endClient(code, reason);

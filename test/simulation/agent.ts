@@ -25,6 +25,7 @@ import type { AgentPlan, Plan } from './plan.ts';
 import type { Random } from './random.ts';
 import type { Counts } from './statistics.ts';
 import type { Trace } from './trace.ts';
+import { mentions } from './product-messages.ts';
 
 export interface AgentWorld {
   readonly plan: Plan;
@@ -309,7 +310,7 @@ export class Agent {
     this.#world.operations.add(`${kind}: ${error.code}`);
     this.#call(`${kind} failed: ${error.code} ${error.message}`);
     // The client reports which answers it has, so the cluster must not forget an answer that the client still waits for.
-    const isForgotten = error.code === 'OUTCOME_UNKNOWN' && error.message.includes('was forgotten');
+    const isForgotten = error.code === 'OUTCOME_UNKNOWN' && mentions(error.message, 'answerForgotten');
     if ((neverCodes.has(error.code) && !this.refused(error)) || isForgotten) {
       this.#world.fail('client', `agent ${this.id}: ${kind} failed with ${error.code}: ${error.message}`);
     }

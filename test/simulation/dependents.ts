@@ -16,12 +16,22 @@ interface Part {
   readonly needs: readonly number[];
   /** One of them is enough. */
   readonly any: boolean;
+  /** How long it works before its wait. */
+  readonly worksMs?: number;
 }
+
+/** Two programs wait for each other for seconds. That is no deadlock, because the first also accepts the value of a slow third. */
+const cycleWithExit: readonly Part[] = [
+  { isLate: true, needs: [1, 2], any: true },
+  { isLate: true, needs: [0], any: false },
+  { isLate: true, needs: [], any: false, worksMs: 3000 },
+];
 
 const meanPauseMs = 300;
 
 /** The same for everybody, and for the judgement. */
 const partsOf = ({ seed, dependents = 0 }: Plan, round: number): readonly Part[] => {
+  if (round === 2 && dependents === cycleWithExit.length) return cycleWithExit;
   const random = new Random(seed, `dependents/${round}`);
   return Array.from({ length: dependents }, (_, at) => ({
     isLate: random.chance(0.7),
@@ -128,6 +138,7 @@ export class Dependents {
     const key = keyOf(number, round);
     await surely(this.#world.time, life, () => client.declare(key, { tied: false }));
     if (!part.isLate) await surely(this.#world.time, life, () => client.resolve(key, 'v'));
+    if (part.worksMs !== undefined) await pause(this.#world.time, life, part.worksMs);
     let failure: string | undefined;
     if (part.needs.length > 0) {
       const keys = part.needs.map((other) => keyOf(other, round));

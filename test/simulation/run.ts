@@ -12,6 +12,8 @@ import type { Fleet } from './fleet/fleet.ts';
 import { inOwnTurn } from './microtasks.ts';
 import { textOf, type Machine } from './machine.ts';
 import type { Plan, Restore } from './plan.ts';
+import { runProbes } from './probes.ts';
+import { hold } from './programs.ts';
 import { unrestOf } from './rest.ts';
 import type { Statistics } from './statistics.ts';
 import { World, type Failure } from './world.ts';
@@ -123,6 +125,7 @@ const phases = (world: World, healing: () => void): void => {
   if (!converge(world, 'after a restart of all')) return;
   if (!staysRevoked(world)) return;
   if (!everyWaitIsKnown(world)) return;
+  if (fleet === undefined && !passesProbes(world)) return;
   explain(world);
   if (plan.fleet?.restore !== undefined && fleet !== undefined) restore(world, fleet, plan.fleet.restore);
 };
@@ -366,6 +369,22 @@ const everyWaitIsKnown = (world: World): boolean => {
     convergeWithinMs,
     () => told === expected,
     () => ['every wait is known', `expected "${expected}", and agent ${asker.id} was told "${told}"`],
+  );
+};
+
+const passesProbes = (world: World): boolean => {
+  let hasPassed = false;
+  const fail = (check: string, problem: string): void => world.fail(check, problem);
+  hold(
+    { fail },
+    'probes',
+    runProbes(world).then(() => (hasPassed = true)),
+  );
+  return until(
+    world,
+    convergeWithinMs,
+    () => hasPassed,
+    () => ['probes', `a probe has not finished after ${convergeWithinMs} ms`],
   );
 };
 

@@ -375,9 +375,10 @@ const wrongClockElected: Theme = (plan, random) => {
     durationMs: Math.max(plan.durationMs, 14_000),
     electionTimeoutMs,
     heartbeatIntervalMs: 50,
-    // Cluster time begins at the median, so it goes by the other two clocks.
-    servers: servers.map((server, at) => ({ ...server, wallOffsetMs: at + 1 === wrong ? 600_000 : 0 })),
+    servers: servers.map((server) => ({ ...server, wallOffsetMs: 0 })),
   };
+  // Only after the cluster has formed: if the clocks disagreed from the start, the check would allow one correction of cluster time.
+  const jump: Fault = { atMs: 3000, kind: 'clock_jump', target: wrong, byMs: 600_000 };
   const faults = series(faster, random, { least: 2200, more: 300 }, (atMs) => {
     const crash = { kind: 'crash', keepSome: true } as const;
     return [
@@ -387,7 +388,7 @@ const wrongClockElected: Theme = (plan, random) => {
       { ...crash, atMs: atMs + 50, target: wrong, downMs: 1, silent: false },
     ];
   });
-  return { ...faster, faults: sorted(random.chance(0.3) ? [...plan.faults, ...faults] : faults) };
+  return { ...faster, faults: sorted([...(random.chance(0.3) ? plan.faults : []), jump, ...faults]) };
 };
 
 // ---- a deposed leader returns for an election with the longest log, which lacks the entries of the latest term ----
@@ -440,6 +441,45 @@ const lostAcknowledgements: Theme = (plan, random) => {
   return { ...base, faults };
 };
 
+/** Agents that nearly always have several writes in flight. */
+const writingHeavily = (plan: Plan): Plan['agents'] =>
+  plan.agents.map((agent) => ({ ...agent, thinkMs: 15 * plan.agents.length, writes: 20, concurrency: 10 }));
+
+// ---- an agent loses the answers to its writes, and then its session ----
+
+const lostSessions: Theme = (plan, random) => {
+  const agents = writingHeavily(plan).map((agent) => ({
+    ...agent,
+    sessionGraceMs: 1000,
+    timeoutMs: undefined,
+  }));
+  const base = { ...plan, durationMs: 16_000, agentsLatencyMs: 40, keys: 20, agents };
+  const faults = series(base, random, { least: 3000, more: 200 }, (atMs) => [
+    ...agents.map(({ id }): Fault => ({ atMs, kind: 'pause_agent', agent: id, forMs: 2000 })),
+    { atMs: atMs + 1, kind: 'reconnect_storm', share: 1 },
+  ]);
+  return { ...base, faults };
+};
+
+// ---- a paused leader with uncommitted writes wakes up to further writes and to a new leader, in one iteration ----
+
+const pausedLeader: Theme = (plan, random) => {
+  const base = {
+    ...plan,
+    durationMs: 14_000,
+    electionTimeoutMs: 300,
+    heartbeatIntervalMs: 50,
+    servers: withServers(plan, 3, 3),
+    keys: 20,
+    agents: writingHeavily(plan),
+  };
+  const faults = series(base, random, { least: 1500, more: 200 }, (atMs) => [
+    { atMs, kind: 'partition', shape: 'alone', target: 'leader', forMs: 800, salt: 0 },
+    { atMs: atMs + 150, kind: 'pause', target: 'leader', forMs: 850, timersFirst: false },
+  ]);
+  return { ...base, faults };
+};
+
 interface NamedTheme {
   readonly name: StoreTheme;
   readonly apply: Theme;
@@ -448,7 +488,9 @@ interface NamedTheme {
 const themes: readonly (readonly [theme: NamedTheme | undefined, weight: number])[] = [
   [{ name: 'lost-session-opening', apply: lostSessionOpening }, 5],
   // A new theme goes beside this line and takes its weight from it, so that all other seeds keep their themes.
-  [undefined, 16],
+  [undefined, 14],
+  [{ name: 'lost-sessions', apply: lostSessions }, 1],
+  [{ name: 'paused-leader', apply: pausedLeader }, 1],
   [{ name: 'diverging-logs', apply: divergingLogs }, 2],
   [{ name: 'lost-acknowledgements', apply: lostAcknowledgements }, 2],
   [{ name: 'wrong-clock-elected', apply: wrongClockElected }, 3],

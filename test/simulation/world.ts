@@ -43,6 +43,7 @@ import { Counts, type Statistics } from './statistics.ts';
 import { Trace } from './trace.ts';
 import { Transfers } from './transfers.ts';
 import { TurnTakers } from './turn-takers.ts';
+import { mentions } from './product-messages.ts';
 
 export interface Failure {
   readonly check: string;
@@ -293,7 +294,7 @@ export class World {
         );
       return;
     }
-    if (!reason.includes('has come back')) return;
+    if (!mentions(reason, 'memberLostData')) return;
     const machine = this.#machineById.get(member);
     if (machine?.damage !== undefined) return this.faults.foundOut(machine);
     this.fail('admission', `server ${by} refuses server ${member}, whose data are intact: ${reason}`);

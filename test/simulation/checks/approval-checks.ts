@@ -11,6 +11,7 @@ import {
 } from '../../../src/orchestration/plans/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { violated } from './violation.ts';
+import { mentions } from '../product-messages.ts';
 
 const check = 'approvals';
 
@@ -53,7 +54,7 @@ export class ApprovalChecks {
       violated(check, `${key} came with ${approvers.size} of ${rule.count} approvals`);
     else if (part?.kind === 'result') {
       const read = readPlanResult(value);
-      if (read.ok && read.value.cause?.includes('was refused') === true && refusers.size === 0)
+      if (read.ok && mentions(read.value.cause ?? '', 'approvalRefused') && refusers.size === 0)
         violated(check, `${key} says that the run was refused, but no eligible person has refused it`);
     }
   }

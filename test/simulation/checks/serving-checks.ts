@@ -82,6 +82,11 @@ export class ServingChecks {
           if (change.kind === 'future') this.#checkFresh('a push', change.future);
         }
       }
+      if (event.kind === 'progress' && event.revision > this.#state.revision)
+        violated(
+          'feed progress',
+          `${this.#name} reports revision ${event.revision}, which does not exist yet`,
+        );
       if (event.kind !== 'answer') continue;
       const open = this.#open.get(event.connection);
       const asked = open?.get(event.request);

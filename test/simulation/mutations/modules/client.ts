@@ -31,7 +31,7 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/engine.ts',
     find: 'const sent = this.#outbox.unansweredWrites;',
     replace: 'const sent = this.#outbox.unansweredWrites.slice(0, 0);',
-    needs: ['absent-subscribers'],
+    needs: ['lost-sessions'],
   },
   {
     name: 'write-before-its-session',

@@ -24,6 +24,7 @@ export const feedMutations: readonly Mutation[] = [
     file: 'store/feed/feed.ts',
     find: 'return this.behind(gateway, id) ? undefined : this.#subscriptions.revision;',
     replace: 'return this.#subscriptions.revision + 1;',
+    needs: ['connectionMaxAgeMs'],
   },
   {
     name: 'waiter-not-woken',
@@ -46,7 +47,6 @@ export const feedMutations: readonly Mutation[] = [
     file: 'store/feed/pattern-waits.ts',
     find: 'if (tally.seemsComplete) this.#enqueue(tally);\n      });',
     replace: '});',
-    needs: ['manyAwaits'],
   },
   {
     name: 'only-some-of-many-shown',

@@ -24,6 +24,7 @@ export const gatewayMutations: readonly Mutation[] = [
     file: 'store/gateway/connection/requests.ts',
     find: 'sequence, answeredBelow, operations } as const;',
     replace: 'sequence, answeredBelow: Math.max(answeredBelow, sequence), operations } as const;',
+    needs: ['answers-after-restart'],
   },
   {
     name: 'older-connection-stays',

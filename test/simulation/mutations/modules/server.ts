@@ -112,7 +112,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/requests/commands.ts',
     find: 'own.filter(({ number }) => number < next).concat(this.#unsent);',
     replace: 'own.concat(this.#unsent);',
-    needs: ['stale-leader'],
+    needs: ['paused-leader'],
   },
   {
     name: 'session-never-detached',

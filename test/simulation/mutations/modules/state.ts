@@ -24,6 +24,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/commands/run-command.ts',
     find: 'if (present.generation !== generation || dueAtMsOf(present) !== atMs || atMs > timeMs) continue;',
     replace: 'if (dueAtMsOf(present) === undefined) continue;',
+    needs: ['paused-leader'],
   },
   {
     name: 'generation-used-twice',
@@ -88,6 +89,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/records/key-record-codec.ts',
     find: 'if (tied !== undefined) writer.uint32(tiedSessionTag)',
     replace: 'if (tied !== undefined && createdRevision < 0) writer.uint32(tiedSessionTag)',
+    needs: ['kill_agent', 'crash'],
   },
   {
     name: 'stale-value-handed-out',
