@@ -70,7 +70,7 @@ const browser = await chromium.launch({ executablePath: chromiumFile ?? '', args
 const devTools = await browser.newBrowserCDPSession();
 const context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
 const first = await openWindow(context, pages[0].selector);
-const source = new ClusterSource({ connection: [], connect: (changed) => store.connect(changed) });
+const source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
 const files = resolve('dist', 'dashboard');
 const server = await startServer({ source, port: 0, advice: '', restart: () => '', files });
 let change = 0;

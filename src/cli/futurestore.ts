@@ -105,7 +105,7 @@ const exitSoon = (): void => void setTimeout(() => process.exit(), lingerMs).unr
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (commandHandlesOutputErrors) return;
   if (error.code === 'EPIPE') {
-    // A reader such as `head` has closed the pipe. Let the command finish, so that its exit code is correct. Only `watch` never finishes.
+    // A reader such as `head` has closed the pipe. Let the command finish, so that its exit code is correct. A watch would never finish, so it exits.
     if (first === 'watch') exitSoon();
     return;
   }

@@ -78,7 +78,7 @@ export class ChangeBuffer {
    * - `reset`: the whole state again, because it cannot continue from the requested position.
    * - `continued`: the changes after `position`.
    */
-  startedAt(position: Position, how: 'present_state' | 'reset' | 'continued'): void {
+  markStarted(position: Position, how: 'present_state' | 'reset' | 'continued'): void {
     this.#startPosition = position;
     switch (how) {
       case 'present_state':
@@ -117,7 +117,7 @@ export class ChangeBuffer {
   }
 
   /** Schedules the `caught_up` event for when the reader has taken the keys that are buffered now. */
-  caughtUp(): void {
+  markCaughtUp(): void {
     for (const [key, entry] of this.#entries) this.#entries.set(key, { ...entry, beforeCaughtUp: true });
     this.#entriesBeforeCaughtUp = this.#entries.size;
     this.#isCaughtUpPending = true;

@@ -129,6 +129,7 @@ export function isRefusedEverywhere(
 /**
  * The pause grows only between rounds, and is the shortest one within a round. So a working endpoint is found soon even if others are gone
  * for good. With three endpoints, successive failures use the backoff steps 0 0 0, 0 0 1, 0 0 2, and so on.
+ * No endpoint is tried more often than a single endpoint would be.
  */
 function pauseAfterFailuresMs(failedAttempts: number, inputs: RetryInputs): number {
   const isWithinRound = failedAttempts % inputs.endpointCount !== 0;

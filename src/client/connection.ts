@@ -41,7 +41,7 @@ export interface ConnectionHandlers {
   /** The socket is open. The handler sends the first frame, with as many requests as fit. */
   dialed(link: Link): void;
   adopted(link: Link, server: Welcome): void;
-  orphaned(): void;
+  linkLost(): void;
   failed(error: FuturestoreError): void;
   /** A frame from the link that carries the requests. */
   received(frame: ReceivedServerFrame): void;
@@ -209,7 +209,7 @@ export class Connection {
       }
       case 'orphan':
         this.#timers.clear(this.#silenceAlarm);
-        this.#handlers.orphaned();
+        this.#handlers.linkLost();
         return;
       case 'fail':
         this.#timers.clear(this.#silenceAlarm);

@@ -157,7 +157,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       adopted: (link, server) => {
         this.#onWelcome(link, server);
       },
-      orphaned: () => {
+      linkLost: () => {
         this.#leaveLink();
       },
       failed: (error) => {

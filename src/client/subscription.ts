@@ -140,11 +140,11 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     if (reset) {
       this.#hasReportedCaughtUp = false;
       if (this.#wasSuspendedWhileCatchingUp) this.#ignoresBufferLimits = true;
-      this.#buffer.startedAt(position, 'reset');
+      this.#buffer.markStarted(position, 'reset');
     } else {
       const startsWithPresentState =
         this.#start.kind === 'present_state' && this.#buffer.receivedPosition === undefined;
-      this.#buffer.startedAt(position, startsWithPresentState ? 'present_state' : 'continued');
+      this.#buffer.markStarted(position, startsWithPresentState ? 'present_state' : 'continued');
     }
     this.#answerNextCalls();
   }
@@ -165,7 +165,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   #becomeLive(request: number): void {
     this.#phase = { kind: 'live', request };
     // The reader gets a "caught up" event after the start and after a reset, but not after each reconnect.
-    if (!this.#hasReportedCaughtUp) this.#buffer.caughtUp();
+    if (!this.#hasReportedCaughtUp) this.#buffer.markCaughtUp();
     this.#hasReportedCaughtUp = true;
     this.#wasSuspendedWhileCatchingUp = false;
     this.#ignoresBufferLimits = false;

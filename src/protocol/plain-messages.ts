@@ -145,7 +145,7 @@ export function writeWriteResult(writer: PlainWriter, { revision, results }: Wri
 }
 
 /** Writes an agent.Answer to a write. For other answers it writes nothing, and returns false. */
-export function writeAnswer(writer: PlainWriter, { id, body }: Answer): boolean {
+export function writeAnswerToWrite(writer: PlainWriter, { id, body }: Answer): boolean {
   if (body.kind !== 'written') return false;
   writer.uint32(varintTag(answerFields.id)).uint64(requestIdToSend(id));
   writer.uint32(delimitedTag(answerFields.write)).fork();

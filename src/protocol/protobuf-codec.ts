@@ -37,7 +37,7 @@ import {
 import { limits } from './futures.ts';
 import type { Change } from './futures.ts';
 import { messages } from './messages.ts';
-import { readWriteRequest, writeAnswer, writeFutureChange } from './plain-messages.ts';
+import { readWriteRequest, writeAnswerToWrite, writeFutureChange } from './plain-messages.ts';
 import {
   readGetRequest,
   readPlainServerFrame,
@@ -156,7 +156,7 @@ function writeServerFrame(writer: PlainWriter, frame: ServerFrame): void {
   for (const answer of answers) {
     startNested(writer, serverFrameFields.answers);
     // Try the two fast paths: for the answer to a write, and for the answer to a read.
-    const tookFastPath = writeAnswer(writer, answer) || writeReadAnswer(writer, answer);
+    const tookFastPath = writeAnswerToWrite(writer, answer) || writeReadAnswer(writer, answer);
     if (!tookFastPath) agent.Answer.encode(answerToMessage(answer), writer);
     endNested(writer);
   }

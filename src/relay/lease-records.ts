@@ -97,7 +97,7 @@ export class LeaseRecords {
   }
 
   /** Removes a settled or deleted key from all inherited leases. */
-  settled(key: string): void {
+  removeFromInherited(key: string): void {
     for (const [id, { keys }] of this.#inherited) if (keys.has(key)) this.remove(id, key);
   }
 
@@ -109,7 +109,7 @@ export class LeaseRecords {
   }
 
   /** Releases an inherited lease without rejecting its keys. Returns false if the lease is not inherited. */
-  release(id: string): boolean {
+  releaseInherited(id: string): boolean {
     const lease = this.#inherited.get(id);
     if (lease !== undefined) this.end(id, lease.keys);
     return lease !== undefined;

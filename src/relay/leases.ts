@@ -148,7 +148,7 @@ export class Leases {
         if (conditions === undefined) continue;
         await catchPermanentError(this.#write([producerLostRejection(key, conditions)], signal));
         // A retry must not reject this key a second time.
-        this.#storedLeases.settled(key);
+        this.#storedLeases.removeFromInherited(key);
       }
     }, signal);
   }
@@ -181,14 +181,14 @@ export class Leases {
     for (const id of this.#open.keys()) this.#trackWrite(id, key, 'settlement', awaitOutcome);
     if (!this.#storedLeases.isInherited(key)) return;
     void awaitOutcome().then((outcome) => {
-      if (!isRefused(outcome)) this.#storedLeases.settled(key);
+      if (!isRefused(outcome)) this.#storedLeases.removeFromInherited(key);
     });
   }
 
   /** A future was settled or deleted through this relay. */
   settled(key: string): void {
     for (const [id, { keys }] of this.#open) if (keys.delete(key)) this.#storedLeases.remove(id, key);
-    this.#storedLeases.settled(key);
+    this.#storedLeases.removeFromInherited(key);
   }
 
   isOpen(id: string): boolean {
@@ -241,7 +241,7 @@ export class Leases {
 
   /** The program is exiting cleanly, so its declared futures stay pending. */
   release(id: string): void {
-    const wasInherited = this.#storedLeases.release(id);
+    const wasInherited = this.#storedLeases.releaseInherited(id);
     if (wasInherited) return;
     const { keys } = this.#get(id);
     for (const key of keys.keys()) this.#storedLeases.remove(id, key);
@@ -304,7 +304,7 @@ export class Leases {
   ): void {
     if (isRefused(outcome)) return;
     // An earlier declaration that was refused may have returned the key to an inherited lease.
-    this.#storedLeases.settled(key);
+    this.#storedLeases.removeFromInherited(key);
     const result = outcome?.state === 'committed' ? outcome.result : undefined;
     // A declaration can succeed and yet leave an already settled future as it is.
     const state = result?.state ?? 'pending';

@@ -86,7 +86,7 @@ describe('a change buffer', () => {
     'loses nothing: what the reader has, plus what follows its position, is the whole state',
     (run) => {
       const buffer = new ChangeBuffer(undefined);
-      buffer.startedAt({ clusterId: 'c', epoch: 1, revision: 0 }, 'present_state');
+      buffer.markStarted({ clusterId: 'c', epoch: 1, revision: 0 }, 'present_state');
       const history: Change[] = [];
       const view = new Map<string, number>();
       let revision = 0;
@@ -108,7 +108,7 @@ describe('a change buffer', () => {
         } else if (step.kind === 'caught_up') {
           if (revision === 0 || beforeCaughtUp !== undefined) continue;
           beforeCaughtUp = new Map(history.map(({ key, revision: at }) => [key, at]));
-          buffer.caughtUp();
+          buffer.markCaughtUp();
         } else {
           const event = buffer.shift();
           if (event?.kind === 'future' || event?.kind === 'deleted') {

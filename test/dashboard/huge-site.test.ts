@@ -12,7 +12,7 @@ let store: HugeStore;
 let source: ClusterSource;
 beforeAll(() => {
   store = new HugeStore(2000, 200);
-  source = new ClusterSource({ connection: [], connect: (changed) => store.connect(changed) });
+  source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
 });
 afterAll(() => source.close());
 
@@ -55,7 +55,7 @@ test('a page gets what it shows, and then only what has changed in that', async 
 test('the waits are known before anybody opens a page', async () => {
   const store = new HugeStore(20, 5);
   const asked = vi.spyOn(store, 'waits');
-  const source = new ClusterSource({ connection: [], connect: (changed) => store.connect(changed) });
+  const source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
   await expect.poll(() => asked.mock.calls.length).toBeGreaterThan(0);
   await source.close();
 });
@@ -63,7 +63,7 @@ test('the waits are known before anybody opens a page', async () => {
 test('that a server leads again is seen while all other questions are still unanswered', async () => {
   let servers: 'led' | 'unled' | 'silent' = 'unled';
   const store = new HugeStore(20, 5);
-  const source = new ClusterSource({ connection: [], connect: (changed) => store.connect(changed) });
+  const source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
   const status = store.status.bind(store);
   vi.spyOn(store, 'clock').mockReturnValue(new Promise(() => undefined));
   vi.spyOn(store, 'status').mockImplementation(async () => {
@@ -94,7 +94,7 @@ test('a dashboard at which nobody looks asks for its rights until it has them', 
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const store = new HugeStore(20, 5);
   const rights = vi.spyOn(store, 'rights').mockRejectedValueOnce(new Error('no leader'));
-  const source = new ClusterSource({ connection: [], connect: (changed) => store.connect(changed) });
+  const source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
   await vi.waitFor(() => expect(rights).toHaveBeenCalledTimes(1));
   await vi.advanceTimersByTimeAsync(60_000);
   expect(rights).toHaveBeenCalledTimes(2);
@@ -112,7 +112,7 @@ test('what could not be answered is asked again as soon as the line is there aga
       connected();
     });
   const waits = vi.spyOn(store, 'waits');
-  const source = new ClusterSource({ connection: [], connect });
+  const source = new ClusterSource({ commandOptions: [], connect });
   await vi.waitFor(() => expect(waits).toHaveBeenCalled());
   await vi.advanceTimersByTimeAsync(5000);
   const asked = waits.mock.calls.length;
@@ -127,7 +127,7 @@ test('what could not be answered is asked again as soon as the line is there aga
 const startedOn = async (store: HugeStore) => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'Date'] });
   const connect = vi.fn<ClusterSourceOptions['connect']>((changed) => store.connect(changed));
-  const source = new ClusterSource({ connection: [], connect });
+  const source = new ClusterSource({ commandOptions: [], connect });
   onTestFinished(async () => {
     await source.close();
     vi.useRealTimers();

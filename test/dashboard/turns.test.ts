@@ -23,7 +23,7 @@ const rows = (futures: readonly Future[], rights = allRights) => {
   if (futures.includes(queued)) {
     facts.addWait('db2', [queued.key]);
     facts.states.set(queued.key, queued);
-    facts.waits = { ...facts.waits, matching: new Map([[turnSubkeysPattern('galera'), futures]]) };
+    facts.waits = { ...facts.waits, futuresByPattern: new Map([[turnSubkeysPattern('galera'), futures]]) };
   }
   const snapshot = snapshotOf(facts, rights);
   return snapshot.incidents.map((incident) => incidentRow(snapshot, incident));

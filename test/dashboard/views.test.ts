@@ -112,7 +112,7 @@ describe('what is wrong now', () => {
 
   test('is a key that nobody has announced, and what may be meant', () => {
     facts.addWait('web1', ['nodes/db1/out/prot']);
-    facts.waits = { ...facts.waits, near: new Map([['nodes/db1/out/prot', 'nodes/db1/out/port']]) };
+    facts.waits = { ...facts.waits, similarKeys: new Map([['nodes/db1/out/prot', 'nodes/db1/out/port']]) };
     expect(told()).toEqual(['nodes/db1/out/prot has not been declared. web1 is waiting for it.']);
     expect(nowView(snapshot, window).incidents.rows[0]?.next).toContain('nodes/db1/out/port');
   });

@@ -17,7 +17,7 @@ describe.skipIf(chromiumFile === undefined)('a list of 10,000 nodes', () => {
   let page: Page;
 
   beforeAll(async () => {
-    source = new ClusterSource({ connection: [], connect: (changed) => store.connect(changed) });
+    source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
     server = await startServer({
       source,
       port: 0,

@@ -24,7 +24,7 @@ test('A refusal is tried again after longer and longer pauses, and a new session
       return Promise.resolve({ state: states[times.length - 1] ?? 'committed' });
     },
     end.signal,
-    { againAfterMs: 50 },
+    { firstRetryMs: 50 },
   );
   await expect.poll(() => times.length).toBe(3);
   const [first = 0, second = 0, third = 0] = times;

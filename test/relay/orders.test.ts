@@ -486,7 +486,7 @@ test('a node record that the policies refuse is written again later', async () =
     },
     () => ({ version: 'test', takes: [], start: 's' }),
     over.signal,
-    { againAfterMs: 1 },
+    { firstRetryMs: 1 },
   );
   await expect.poll(() => states).toEqual([]);
   over.abort();

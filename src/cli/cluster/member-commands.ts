@@ -72,13 +72,13 @@ const add = async (
     const membersBefore = await client.members({ timeoutMs });
     const request: JoinRequest = {
       name,
-      place: requestedProvisioning,
+      provisioning: requestedProvisioning,
       replaced: undefined,
-      list: membersBefore,
+      membersBefore,
       timeoutMs,
     };
     const provisioning = await preferPuppetProvisioning(environment, client, options, request);
-    const newServer = await joinServer(environment, client, { ...request, place: provisioning });
+    const newServer = await joinServer(environment, client, { ...request, provisioning });
     if (options.json === true) {
       await writeJson(environment, addedServerAsJson(newServer));
       return;
@@ -295,13 +295,13 @@ const replace = async (
       throw await failure('MEMBERSHIP_REFUSED', notStartedMessage(target));
     const request: JoinRequest = {
       name: newName ?? target.name,
-      place: requestedProvisioning,
+      provisioning: requestedProvisioning,
       replaced: target,
-      list: membersBefore,
+      membersBefore,
       ...deadline.remainingTimeout,
     };
     const provisioning = await preferPuppetProvisioning(environment, client, options, request);
-    const newServer = await joinServer(environment, client, { ...request, place: provisioning });
+    const newServer = await joinServer(environment, client, { ...request, provisioning });
     if (options.json !== true) writeReplaced(environment, target, newServer, provisioning);
     if (options.wait) {
       await waitForMembers(

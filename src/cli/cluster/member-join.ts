@@ -39,10 +39,10 @@ export type Provisioning =
 
 export interface JoinRequest {
   readonly name: string;
-  readonly place: Provisioning;
+  readonly provisioning: Provisioning;
   readonly replaced: Member | undefined;
   /** The cluster's members before this change. */
-  readonly list: MemberList;
+  readonly membersBefore: MemberList;
   readonly timeoutMs: number;
 }
 
@@ -95,10 +95,12 @@ export const joinServer = async (
   request: JoinRequest,
 ): Promise<AddedServer> => {
   checkName(request.name);
-  refuseIfFull(remainingMembers(request.list, request.replaced).filter(({ name }) => name !== request.name));
-  return request.place.kind === 'directory'
-    ? joinAndCreateFiles(environment, client, request, request.place)
-    : joinWithoutCreatingFiles(client, request, request.place);
+  refuseIfFull(
+    remainingMembers(request.membersBefore, request.replaced).filter(({ name }) => name !== request.name),
+  );
+  return request.provisioning.kind === 'directory'
+    ? joinAndCreateFiles(environment, client, request, request.provisioning)
+    : joinWithoutCreatingFiles(client, request, request.provisioning);
 };
 
 const addMember = (
@@ -123,7 +125,9 @@ const joinWithoutCreatingFiles = async (
     throw new UsageError(`--agents ${JSON.stringify(agentsUrl)} is not an address: use wss://host:port`);
   const { name } = request;
   const memberId = await addMember(client, request, place);
-  const others = remainingMembers(request.list, request.replaced).filter(({ id }) => id !== memberId);
+  const others = remainingMembers(request.membersBefore, request.replaced).filter(
+    ({ id }) => id !== memberId,
+  );
   const self = { id: memberId, name, peers: peersAddress, agentsUrl };
   const members = [...others.map(toPlannedMember), self];
   const instructions =
@@ -166,7 +170,7 @@ const joinAndCreateFiles = async (
 ): Promise<AddedServer> => {
   const { name, replaced, timeoutMs } = request;
   const clusterDirectory = place.directory;
-  const members = remainingMembers(request.list, replaced);
+  const members = remainingMembers(request.membersBefore, replaced);
 
   // Prepare as much as possible before adding the member, so that a failure does not leave a member without files.
   const addresses = chooseAddresses(request, place);
@@ -212,12 +216,12 @@ const joinAndCreateFiles = async (
 
 /** By default, the server takes over the addresses that an interrupted command gave it, or else those of the server that it replaces. */
 const chooseAddresses = (
-  { name, list, replaced }: JoinRequest,
+  { name, membersBefore, replaced }: JoinRequest,
   { host, port }: DirectoryProvisioning,
 ): ServerAddresses => {
-  const alreadyAdded = remainingMembers(list, replaced).find((member) => member.name === name);
+  const alreadyAdded = remainingMembers(membersBefore, replaced).find((member) => member.name === name);
   const takenOver = alreadyAdded ?? replaced;
-  return addressesFor(list.members, {
+  return addressesFor(membersBefore.members, {
     ...(host !== undefined && { host }),
     ...(port !== undefined && { port }),
     ...(takenOver !== undefined && { takenOver }),
@@ -260,7 +264,7 @@ const writeFiles = async (server: NewServer): Promise<string> => {
     members,
     self,
     join: true,
-    taken: copiedSettings,
+    copiedSettings,
   });
 
   const serverUrls = members.map(({ agentsUrl }) => agentsUrl);

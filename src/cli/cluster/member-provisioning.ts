@@ -84,7 +84,7 @@ export const preferPuppetProvisioning = async (
   environment: CommandEnvironment,
   client: CommandClient,
   options: ProvisioningOptions,
-  { name, place: provisioning, list, timeoutMs }: Omit<JoinRequest, 'replaced'>,
+  { name, provisioning, membersBefore, timeoutMs }: Omit<JoinRequest, 'replaced'>,
 ): Promise<Provisioning> => {
   const fitsPuppetModule =
     provisioning.kind === 'directory'
@@ -92,6 +92,10 @@ export const preferPuppetProvisioning = async (
       : hasModuleAddresses({ ...provisioning, name });
   if (!fitsPuppetModule) return provisioning;
   const profile = locateProfile(options.profile, environment);
-  const isManagedByPuppet = await isPuppetSite(client, { members: list.members, profile, timeoutMs });
+  const isManagedByPuppet = await isPuppetSite(client, {
+    members: membersBefore.members,
+    profile,
+    timeoutMs,
+  });
   return isManagedByPuppet ? { kind: 'puppet', ...moduleAddresses(name) } : provisioning;
 };

@@ -49,12 +49,12 @@ export interface ServerDirectory {
   /** The server gets its data from a running cluster. */
   readonly join: boolean;
   /** The existing server whose settings are copied. `samePlace`: the new server has the same addresses as that one. */
-  readonly taken?: { readonly from: SettingsSource; readonly samePlace: boolean } | undefined;
+  readonly copiedSettings?: { readonly from: SettingsSource; readonly samePlace: boolean } | undefined;
 }
 
 /** Returns the path of the server.yaml. */
 export const writeServerDirectory = async (server: ServerDirectory): Promise<string> => {
-  const { path, clusterId, certificates, members, self, taken: settingsToCopy } = server;
+  const { path, clusterId, certificates, members, self, copiedSettings: settingsToCopy } = server;
   await makeDirectory(path);
   await writeCredentials(path, 'server', certificates.forAgents);
   await writeCredentials(path, 'peer', certificates.forPeers);

@@ -35,7 +35,7 @@ const orchestrator = startOrchestrator({
   },
   // Each logged error sends an empty message to the server's main thread, which counts it in a metric.
   logger: countingErrors(createLogger(log).child({ thread: 'orchestrator' }), () =>
-    server.send([toServer.own]),
+    server.send([toServer.custom]),
   ),
 });
 // The first callback gets the store's answers and changes. The second gets any other message, and none is expected.

@@ -21,9 +21,9 @@ server.listen(
 if (job.kind === 'backup') {
   const { saveBackup } = await import('./upkeep/save-backup.ts');
   await saveBackup(client, job);
-  server.send([toServer.own]);
+  server.send([toServer.custom]);
 } else {
   const { survey } = await import('./upkeep/survey.ts');
   const { clusterTimeMs } = await client.ask({ kind: 'clock' }, 'clock');
-  server.send([toServer.own, await survey(client, clusterTimeMs)]);
+  server.send([toServer.custom, await survey(client, clusterTimeMs)]);
 }

@@ -29,7 +29,7 @@ const coverageText = ({ known: available, all: total }: PlanFindings['catalogs']
 
 /** What the check guarantees for a sound plan, with the exceptions that it could not rule out. */
 const guaranteeText = (findings: PlanFindings): string => {
-  const { soundness, catalogs, unchecked: runtimeKeys, heldUp: stepsBlockedByKeptTurns } = findings;
+  const { soundness, catalogs, runtimeKeys, stepsBlockedByKeptTurns } = findings;
   const mayHaveUnseenWaits =
     catalogs.known < catalogs.all ||
     runtimeKeys.length > 0 ||
@@ -69,7 +69,7 @@ const failureEffectLines = ({ ifFails, untried }: PlanFindings['soundness']): re
   return lines;
 };
 
-const uncheckedLines = ({ soundness, catalogs, unchecked: runtimeKeys }: PlanFindings): readonly string[] => {
+const uncheckedLines = ({ soundness, catalogs, runtimeKeys }: PlanFindings): readonly string[] => {
   const planParts = soundness.unchecked.map(uncheckedText);
   // If catalogs are missing, the verdict already warns of unseen waits, so single keys are not listed.
   const hasAllCatalogs = catalogs.known === catalogs.all;
@@ -100,7 +100,7 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
   const hasKeyFindings = keys.awaited.length > 0 || keys.problems.length > 0;
   if (hasKeyFindings) writeList(output, 'Unknown:', keys.unknown);
   writeList(output, 'Not checked:', uncheckedLines(findings));
-  writeList(output, 'Unknown without a cluster:', findings.notAsked);
+  writeList(output, 'Unknown without a cluster:', findings.skippedOffline);
 };
 
 /** Ends the command with the exit codes of `net check` if the plan is not sound. */

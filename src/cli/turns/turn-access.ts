@@ -45,9 +45,9 @@ export interface TurnAccess {
 export interface RetryContext {
   readonly environment: CommandEnvironment;
   /** `signal` aborts on an interruption or the command's timeout. Once the turn is held, it is replaced by one without a timeout. */
-  readonly ends: { readonly signal: AbortSignal };
+  readonly abortSource: { readonly signal: AbortSignal };
   /** A request has failed and will be repeated, unless this throws. */
-  readonly onTrouble: (error: Error) => void;
+  readonly onTransientError: (error: Error) => void;
 }
 
 export interface TurnContext extends RetryContext {
@@ -58,7 +58,7 @@ export interface TurnContext extends RetryContext {
   /** The processes that use the turn. They are recorded, so that others on the node can tell whether the work is still running. */
   readonly pids: readonly number[];
   /** Called with the reason why the node is still waiting. */
-  readonly onWhy: (why: string) => void;
+  readonly onWaitReason: (why: string) => void;
 }
 
 const requestTimeoutMs = 30_000;
@@ -70,11 +70,11 @@ const cancelled = (): FuturestoreError => new FuturestoreError('CANCELLED', 'the
 
 /** Sleeps for `ms`, or until `waitFinished` is aborted. Throws CANCELLED if the context's signal is aborted. */
 export const pause = async (
-  { environment, ends }: RetryContext,
+  { environment, abortSource }: RetryContext,
   ms: number,
   waitFinished?: AbortSignal,
 ): Promise<void> => {
-  const signals = waitFinished === undefined ? [ends.signal] : [ends.signal, waitFinished];
+  const signals = waitFinished === undefined ? [abortSource.signal] : [abortSource.signal, waitFinished];
   if (!signals.some(({ aborted }) => aborted))
     await new Promise<void>((resolve) => {
       const wake = (): void => {
@@ -84,7 +84,7 @@ export const pause = async (
       for (const signal of signals) signal.addEventListener('abort', wake);
       void environment.pause(ms).then(wake);
     });
-  if (ends.signal.aborted) throw cancelled();
+  if (abortSource.signal.aborted) throw cancelled();
 };
 
 /** Retries a request for as long as it fails with a transient error. */
@@ -97,7 +97,7 @@ export const retryTransient = async <Answer>(
       return await ask();
     } catch (error) {
       if (!isTransient(error)) throw error;
-      context.onTrouble(error);
+      context.onTransientError(error);
       await pause(context, turnRetryMs);
     }
   }
@@ -108,7 +108,7 @@ export const turnAccess = async (context: TurnContext): Promise<TurnAccess> => {
   if (client.turn === undefined) return throughStore(context);
   // Probe the route, which older relays answer with NOT_FOUND.
   const hasRoute = await client
-    .turn({ action: 'status', turn }, { timeoutMs: requestTimeoutMs, signal: context.ends.signal })
+    .turn({ action: 'status', turn }, { timeoutMs: requestTimeoutMs, signal: context.abortSource.signal })
     .then(
       () => true,
       (error: unknown) => !(error instanceof FuturestoreError && error.code === 'NOT_FOUND'),
@@ -126,7 +126,7 @@ interface RelayAnswer {
 }
 
 const throughRelay = (context: TurnContext): TurnAccess => {
-  const { client, turn, request, pids, ends } = context;
+  const { client, turn, request, pids, abortSource } = context;
   // Identifies this command in all its requests to the relay.
   const holder = randomUUID();
   const post = (body: object, signal?: AbortSignal): Promise<RelayAnswer> =>
@@ -166,17 +166,17 @@ const throughRelay = (context: TurnContext): TurnAccess => {
     pid_namespace: ownPidNamespace(),
   };
   return {
-    status: async () => (await post({ action: 'status' }, ends.signal)).state,
+    status: async () => (await post({ action: 'status' }, abortSource.signal)).state,
     acquire: async () => {
       // Long-poll until the turn is held. The first request returns at once.
       let isFirstPoll = true;
       for (;;) {
         const body = { ...acquireBody, timeout_ms: isFirstPoll ? 0 : explainIntervalMs };
-        const answer = await post(body, ends.signal).catch(withdrawAndRethrow);
+        const answer = await post(body, abortSource.signal).catch(withdrawAndRethrow);
         if (answer.state === 'held') return heldTurn(answer);
         // Report at once that other work on this node is using the turn. Report other reasons only after a full poll.
         const isNodeBusy = parseTurnKey(answer.awaited ?? '')?.kind === 'at_work';
-        if (isNodeBusy || !isFirstPoll) context.onWhy(answer.why ?? '');
+        if (isNodeBusy || !isFirstPoll) context.onWaitReason(answer.why ?? '');
         isFirstPoll = false;
       }
     },
@@ -185,7 +185,7 @@ const throughRelay = (context: TurnContext): TurnAccess => {
 
 /** Writes the turn's futures from this process. Used without a relay, or with one that lacks the route. */
 const throughStore = (context: TurnContext): TurnAccess => {
-  const { node, turn, request, pids, onWhy, onTrouble } = context;
+  const { node, turn, request, pids, onWaitReason, onTransientError } = context;
   const localProcesses = new LocalProcesses();
   const port = portOf(context);
   const acquire = async (): Promise<HeldTurn> => {
@@ -193,7 +193,7 @@ const throughStore = (context: TurnContext): TurnAccess => {
     let isReporting = false;
     const onWait = (kind: 'busy' | 'waiting', order?: string): void => {
       // 'busy': other work on this node is using the turn. 'waiting': the node is queued behind other nodes.
-      if (kind === 'busy') onWhy(whyBusy(node, order));
+      if (kind === 'busy') onWaitReason(whyBusy(node, order));
       else if (!isReporting) {
         isReporting = true;
         reportWaitReasons(context, port, waitFinished.signal).catch(() => undefined);
@@ -205,17 +205,22 @@ const throughStore = (context: TurnContext): TurnAccess => {
       node,
       turn,
       processes: localProcesses.recordOfPids(pids),
-      isRunning: localProcesses.isRunning,
+      isRunning: localProcesses.isHolderRunning,
       // Orders that are still running although the store shows them as finished. The command may have to wait for them.
       leftoverOrders: () => leftoverOrders(ordersOnNode(), pids, port, systemProcesses),
     };
-    const held = await takeTurn({ ...options, onWait, onTrouble }, port).finally(() => waitFinished.abort());
+    const held = await takeTurn({ ...options, onWait, onTrouble: onTransientError }, port).finally(() =>
+      waitFinished.abort(),
+    );
     // No relay will release the turn after the reboot, so `untilReboot` always returns false.
     return { ...held, untilReboot: (reason) => held.keep(reason, { untilReboot: true }).then(() => false) };
   };
   return {
     status: async () =>
-      turnStatus(await retryTransient(context, () => readNodeTurn(port, context)), localProcesses.isRunning),
+      turnStatus(
+        await retryTransient(context, () => readNodeTurn(port, context)),
+        localProcesses.isHolderRunning,
+      ),
     acquire,
   };
 };
@@ -231,16 +236,16 @@ const reportWaitReasons = async (
     if (waitFinished.aborted) return;
     const why = await whyQueued(port, context).catch(() => undefined);
     if (waitFinished.aborted) return;
-    if (why !== undefined) context.onWhy(why);
+    if (why !== undefined) context.onWaitReason(why);
   }
 };
 
 /** Adapts the client to the store operations that `takeTurn` needs. */
 const portOf = (context: TurnContext): TurnPort => {
-  const { client, ends } = context;
+  const { client, abortSource } = context;
   // Only a relay's client has `identify`, and a relay accepts only one operation per write.
   const supportsBatches = client.identify === undefined;
-  const timeoutMs = (usualMs: number): number => (ends.signal.aborted ? finalRequestMs : usualMs);
+  const timeoutMs = (usualMs: number): number => (abortSource.signal.aborted ? finalRequestMs : usualMs);
   // A write that has timed out may still be applied, so writes get a very long timeout: the longest grace period of a session.
   const batch = (operations: Parameters<FuturesClient['batch']>[0]): ReturnType<FuturesClient['batch']> =>
     client.batch(operations, { timeoutMs: timeoutMs(limits.sessionGraceMsMax) });

@@ -112,8 +112,8 @@ export const workInTurn = async (
   const wait = new TurnWait(work, interrupted, print);
   const retryContext: RetryContext = {
     environment,
-    ends: wait,
-    onTrouble: transientErrorReporter(environment, work, print),
+    abortSource: wait,
+    onTransientError: transientErrorReporter(environment, work, print),
   };
   let command: PreforkedCommand | undefined;
   try {
@@ -131,7 +131,7 @@ export const workInTurn = async (
       // `what` describes the work to people who look at the turn.
       request: { atMost, what: environment.variables['FUTURESTORE_WHAT'] ?? basename(work.command[0] ?? '') },
       pids: command.pids,
-      onWhy: (reason) => wait.reportReason(node, reason),
+      onWaitReason: (reason) => wait.reportReason(node, reason),
     };
     const held = await acquire(context, work).catch((error: unknown) => wait.fail(error));
     wait.liftTimeout();

@@ -14,7 +14,7 @@ import { HttpError } from '../http/problems.ts';
 import type { Person } from '../people/person.ts';
 import { jsonEndpoint, streamEndpoint, type Endpoint } from './endpoint.ts';
 import { described, instant, name, optionalText, text, texts, time } from './fields.ts';
-import { defaultLimit, pageOf, pageQuery } from './paging.ts';
+import { defaultLimit, pageSchema, pageQuery } from './paging.ts';
 
 const filters = {
   node: v.exactOptional(name),
@@ -125,7 +125,7 @@ export const historyEndpoints = (history: History | undefined): readonly Endpoin
           group: v.exactOptional(described(v.picklist(['bolt']), 'List one entry for each Bolt process.')),
         },
         returns: v.object({
-          ...pageOf(v.object({ ...entry, group: v.optional(group) })).entries,
+          ...pageSchema(v.object({ ...entry, group: v.optional(group) })).entries,
           gaps: described(
             v.array(v.object({ reason: text, fromMs: v.optional(time), untilMs: time, text })),
             'Periods for which this console lacks runs or details.',

@@ -10,7 +10,7 @@ export const pageQuery = {
 export const defaultLimit = 100;
 
 /** The schema of a response with one page of items. */
-export const pageOf = <Item extends v.GenericSchema>(item: Item) =>
+export const pageSchema = <Item extends v.GenericSchema>(item: Item) =>
   v.object({ items: v.array(item), next: v.optional(described(v.string(), 'Absent on the last page.')) });
 
 interface PageRequest {

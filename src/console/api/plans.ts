@@ -22,7 +22,7 @@ import {
   values,
   windowMs,
 } from './fields.ts';
-import { page, pageOf, pageQuery } from './paging.ts';
+import { page, pageSchema, pageQuery } from './paging.ts';
 import { withRunLocation } from './runs.ts';
 
 const publishedPlan = v.object({
@@ -78,7 +78,7 @@ export const planEndpoints: readonly Endpoint[] = [
       path: '/plans',
       summary: 'List the published plans',
       query: pageQuery,
-      returns: pageOf(publishedPlan),
+      returns: pageSchema(publishedPlan),
     },
     async ({ person, query }) => {
       const { items, next } = page(await listPublications(person.context), query, ({ plan }) => plan);

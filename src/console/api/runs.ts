@@ -28,7 +28,7 @@ import {
   wholeNumber,
   windowMs,
 } from './fields.ts';
-import { page, pageOf, pageQuery } from './paging.ts';
+import { page, pageSchema, pageQuery } from './paging.ts';
 
 const status = described(text, 'running, ok, failed, timed_out or cancelled.');
 
@@ -104,7 +104,7 @@ export const runEndpoints: readonly Endpoint[] = [
       path: '/runs',
       summary: 'List the runs that the servers still have, newest first',
       query: { plan: v.optional(name), ...pageQuery },
-      returns: pageOf(
+      returns: pageSchema(
         v.object({
           plan: text,
           run: text,

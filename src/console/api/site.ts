@@ -24,7 +24,7 @@ import {
   time,
   values,
 } from './fields.ts';
-import { page, pageOf, pageQuery } from './paging.ts';
+import { page, pageSchema, pageQuery } from './paging.ts';
 import { withRunLocation } from './runs.ts';
 
 const scheduleParams = { schedule: name };
@@ -71,7 +71,7 @@ export const siteEndpoints: readonly Endpoint[] = [
       path: '/nodes',
       summary: 'List the nodes by name',
       query: pageQuery,
-      returns: pageOf(
+      returns: pageSchema(
         v.object({
           node: text,
           connection: text,
@@ -103,7 +103,7 @@ export const siteEndpoints: readonly Endpoint[] = [
       path: '/schedules',
       summary: 'List the schedules by name',
       query: pageQuery,
-      returns: pageOf(
+      returns: pageSchema(
         v.object({
           name: text,
           plan: text,
@@ -162,7 +162,7 @@ export const siteEndpoints: readonly Endpoint[] = [
       path: '/turns',
       summary: 'List the nodes that hold a turn or wait for one, by turn and node',
       query: pageQuery,
-      returns: pageOf(
+      returns: pageSchema(
         v.object({
           turn: text,
           node: text,

@@ -72,7 +72,7 @@ class PersonConnection {
     };
     // The commands that a console's pages show need no options such as --profile.
     const commandOptions: readonly string[] = [];
-    return new ClusterSource({ connect: reuseClient, connection: commandOptions, shared: this.#shared });
+    return new ClusterSource({ connect: reuseClient, commandOptions, shared: this.#shared });
   }
 }
 

@@ -81,7 +81,7 @@ export const persistentPerson = (
   // The source calls `connect` at once, and again whenever it needs a new client.
   let client: Client;
   const source = new ClusterSource({
-    connection: commandOptions,
+    commandOptions,
     connect: (onStateChange) => {
       client = connect(onStateChange);
       return client;

@@ -43,7 +43,7 @@ export interface ClusterSourceOptions {
   /** Creates a client. Called again after a refusal, so that the profile is reread. */
   readonly connect: (onStateChange: (state: ClientState) => void) => ClusterClient;
   /** Options such as --profile, which are appended to the commands that the page shows. */
-  readonly connection: readonly string[];
+  readonly commandOptions: readonly string[];
   /** A source that may read everything. While this viewer may too, the views use its data instead of a second copy. */
   readonly shared?: ClusterSource | undefined;
 }
@@ -90,10 +90,10 @@ export class ClusterSource implements Source {
   #connectionStatus: ConnectionStatus = { kind: 'live' };
   principal = '';
 
-  constructor({ connect, connection, shared }: ClusterSourceOptions) {
+  constructor({ connect, commandOptions, shared }: ClusterSourceOptions) {
     this.#shared = shared;
-    this.#commandOptions = connection;
-    this.#offers = offersFor(noRights, connection);
+    this.#commandOptions = commandOptions;
+    this.#offers = offersFor(noRights, commandOptions);
     this.#connect = connect;
     this.#client = connect((state) => this.#onClientState(state));
   }
@@ -351,7 +351,7 @@ export class ClusterSource implements Source {
 
   /** The incidents to record. Undefined for a restricted viewer, who would mistake hidden incidents for resolved ones. */
   #observeIncidents({ facts, snapshot }: ClusterData): ObservedIncidents | undefined {
-    if (facts.isLimited || !facts.history.isKnown || !this.#offers.mayRecordIncidents) return undefined;
+    if (facts.isLimited || !facts.history.isLoaded || !this.#offers.mayRecordIncidents) return undefined;
     // While subscriptions are down, their data may be stale. Only server incidents stay current, because the status is polled.
     const isCurrent = this.#connectionStatus.kind === 'live' && facts.isCaughtUp;
     const incidents = isCurrent ? snapshot.incidents : snapshot.incidents.filter(isAboutServers);

@@ -45,7 +45,7 @@ export const notificationInputsOf = (
 ): NotificationInputs => ({
   clusterId: facts.clusterId,
   nowMs: facts.nowMs,
-  isWhole: isWhole && facts.history.isKnown,
+  isWhole: isWhole && facts.history.isLoaded,
   incidents: facts.history.records,
   keptTurns: keptTurnsIn(incidents),
   schedules: facts.schedules.known,

@@ -109,7 +109,7 @@ const cancelIfRunning = (futures: RestoredFutures, run: Future): CancelledRun | 
   const result = cancelledResult(facts, cause);
   futures.write(resolve(resultKey, writePlanResult(result)));
   // Cancel the run's open orders too, because a node could start one before the restored servers cancel it.
-  const { end: ordersToCancel } = decide({ ...facts, result }, futures.timeMs);
+  const { ordersToEnd: ordersToCancel } = decide({ ...facts, result }, futures.timeMs);
   for (const order of ordersToCancel)
     futures.write(resolve(orderResultKey(order.key), writeOrderResult(order.result)));
   return { plan: facts.plan, run: facts.id };

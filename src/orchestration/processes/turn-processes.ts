@@ -26,13 +26,13 @@ export class LocalProcesses {
   }
 
   /** Whether the processes were recorded in the current boot and PID namespace. */
-  areOfThisBoot({ scope }: TurnProcesses): boolean {
+  areOfThisScope({ scope }: TurnProcesses): boolean {
     return scope === this.#scope;
   }
 
   /** Whether any of the processes is alive. Undefined (unknown) if they belong to another scope, or if none was recorded. */
   areRunning(processes: TurnProcesses | undefined): boolean | undefined {
-    if (processes === undefined || !this.areOfThisBoot(processes)) return undefined;
+    if (processes === undefined || !this.areOfThisScope(processes)) return undefined;
     // The holder has asked to keep the turn until the next boot, even after its processes exit.
     if (processes.untilReboot === true) return true;
     if (processes.ids.length === 0) return undefined;
@@ -41,7 +41,7 @@ export class LocalProcesses {
 
   /** Parses the recorded processes. Empty if they belong to another scope. */
   idsOf(processes: TurnProcesses): readonly ProcessId[] {
-    if (!this.areOfThisBoot(processes)) return [];
+    if (!this.areOfThisScope(processes)) return [];
     return processes.ids.map((id) => {
       const [pid, startedAt = ''] = id.split('@');
       return { pid: Number(pid), startedAt };
@@ -49,7 +49,7 @@ export class LocalProcesses {
   }
 
   /** Whether the holder of a turn is still running. Undefined if that is unknown. */
-  readonly isRunning: IsRunning = ({ processes }) => {
+  readonly isHolderRunning: IsRunning = ({ processes }) => {
     const areRunning = this.areRunning(processes);
     const isWatchedByRelay = processes?.isRelayed === true;
     // The recorded processes have exited, but their descendants may still be running, and only the relay knows those.

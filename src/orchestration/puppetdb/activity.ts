@@ -8,7 +8,7 @@ import { exportsQuery, objectsIn, type SendQuery } from './question-queries.ts';
 
 export interface Activity {
   /** A node has new facts, a new catalog or a new report, or is gone, or its exports were read for the first time. */
-  readonly isAny: boolean;
+  readonly hasActivity: boolean;
   /** The types whose exports have changed, or `all` if that is unknown. */
   readonly types: ReadonlySet<string> | 'all';
   /** Nodes that are gone, or whose earlier exports are unknown. They may have withdrawn exports of types that `types` lacks. */
@@ -79,7 +79,7 @@ export class ActivityPoll {
       ([name, row]) => timestampsOf(row) !== this.#nodes.get(name)?.timestamps,
     );
     const activity: Activity = {
-      isAny: goneNodes.length > 0 || nodesToFetch.length > 0 || hasNewTimestamps,
+      hasActivity: goneNodes.length > 0 || nodesToFetch.length > 0 || hasNewTimestamps,
       types: hasTooManyCatalogs ? 'all' : this.#changedTypes(exportsByNode),
       nodes: new Set([...goneNodes, ...nodesWithoutBaseline]),
     };

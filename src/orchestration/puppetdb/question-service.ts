@@ -264,7 +264,7 @@ export class QuestionService {
     const nowMs = this.#options.monotonicMs();
     for (const question of this.#questions.values()) {
       if (question.recheckAtMs <= nowMs) periodic.add(question);
-      if (!activity.isAny || question.query === undefined) continue;
+      if (!activity.hasActivity || question.query === undefined) continue;
       const type = collectedTypeOf(question);
       // Any activity can change the answer to a free query.
       if (type === undefined) affectedQueries.add(question);

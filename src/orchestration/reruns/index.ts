@@ -12,7 +12,7 @@
 export { decideReruns } from './decide.ts';
 export { sumOfDigests } from './digests.ts';
 export { nextAnswer, type AnswerRow } from './next-answer.ts';
-export { withoutHolds } from './next-state.ts';
+export { withoutLoopsAndFailures } from './next-state.ts';
 export { readNodeState, recordWrite, readAnswer, readQuestion } from './records.ts';
 export type { Answer, Input } from './records.ts';
 export { nodeReports, type NodeReport } from './report.ts';

@@ -111,7 +111,7 @@ const withoutFingerprint = (rerun: Rerun | undefined): Rerun | undefined =>
   rerun && { ...rerun, fingerprint: noFingerprint };
 
 /** Forgets rerun loops (`streaks` of repeated changes) and failed reruns, so that the node is tried again. */
-export const withoutHolds = (state: NodeState): NodeState => ({
+export const withoutLoopsAndFailures = (state: NodeState): NodeState => ({
   ...state,
   streaks: [],
   broken: undefined,

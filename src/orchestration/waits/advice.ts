@@ -1,4 +1,4 @@
-/** What to do about a missing value. The command, the dashboard and docs/guides/waits.md use this wording. */
+/** What to do about a missing value. The command, the dashboard and docs/guides/waits.md use this wording. The kinds of cause are public names. */
 import { principalDisplayName } from './phrases.ts';
 import type { CanSeeKey } from './phrases.ts';
 import type { RootCause } from './diagnosis.ts';

@@ -131,7 +131,7 @@ interface PlanRequestEntry {
   readonly future: ObservedFuture;
   readonly request: TurnRequest;
   /** The node still holds the turn or waits for it. */
-  readonly isInLine: boolean;
+  readonly isNodeInQueue: boolean;
 }
 
 /** The futures of all turns, kept up to date. */
@@ -167,7 +167,7 @@ export class TurnQueues {
       entries.push({
         future,
         request: readTurnRequest(future.value),
-        isInLine: nodesInLine.has(parsedKey.node),
+        isNodeInQueue: nodesInLine.has(parsedKey.node),
       });
     }
     return entries;

@@ -16,7 +16,7 @@ export const targetOf = (request: IncomingMessage): Target => {
   return { path, query: new URLSearchParams(query.join('?')) };
 };
 
-export const decoded = (text: string): string => {
+export const decodePath = (text: string): string => {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -5,12 +5,12 @@ import { answerJson } from './answers.ts';
 import { availableRequest, awaitRequest, prefetchRequest } from './bodies.ts';
 import { callOptions, defaultTimeoutMs, timeoutOf } from './call.ts';
 import type { Call, RelayServices } from './call.ts';
-import { booleanParameter, decoded, numberParameter, startParameter } from './incoming.ts';
+import { booleanParameter, decodePath, numberParameter, startParameter } from './incoming.ts';
 import { lookUp, lookupRequest } from './lookup-route.ts';
 import { writeWatch } from './watch.ts';
 
 export const get = async (relay: RelayServices, call: Call): Promise<void> => {
-  const key = decoded(call.rest);
+  const key = decodePath(call.rest);
   const stale = booleanParameter(call.query, 'stale');
   const { future, fromCache } = await relay.reads.get(key, stale, callOptions(call, timeoutOf(call.query)));
   if (future === undefined) {

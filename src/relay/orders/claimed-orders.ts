@@ -106,7 +106,7 @@ export class ClaimedOrders {
     allowed: AllowedWork,
     windowEndMs: number | undefined,
   ): Promise<void> {
-    const { settings, bootId, logger, catalogs, uplink, stopping } = this.#relay;
+    const { settings, bootId, logger, packages, uplink, stopping } = this.#relay;
     const { work, update, contents, signatures } = allowed;
     const preparation = this.#newPreparation(group, order, allowed);
 
@@ -122,7 +122,7 @@ export class ClaimedOrders {
     const restartsRelay = work === undefined;
     earlyResult = restartsRelay
       ? await this.#relay.updates.prepare(update, order.noop, preparation.limits)
-      : await catalogs.read(contents, preparation.fetchedContents, preparation.limits);
+      : await packages.read(contents, preparation.fetchedContents, preparation.limits);
     if (earlyResult === undefined && hasFiles(work)) earlyResult = await this.#fetchFiles(preparation, work);
     if (earlyResult !== undefined) {
       this.#markUsed(signatures);
@@ -148,7 +148,7 @@ export class ClaimedOrders {
     }
     let runner: RunnerRecord = { directory, bootId };
     // `keepsSent` tells the servers that the node has a copy of the files that were sent, so the store need not keep them.
-    if (work.kind !== 'apply' && catalogs.hasCopiesOf(contents)) runner = { ...runner, keepsSent: true };
+    if (work.kind !== 'apply' && packages.hasCopiesOf(contents)) runner = { ...runner, keepsSent: true };
     if (work.kind === 'reboot' && !order.noop)
       runner = { ...runner, rebootsSinceMs: await uplink.client.clock({ signal: stopping }) };
     await this.#startAndMonitorRunner(conditions, runner);
@@ -215,7 +215,7 @@ export class ClaimedOrders {
         settings,
         directory,
         socket,
-        site: puppetSettings,
+        agentSettings: puppetSettings,
         contentOf: (part) => fetchedContents.get(part) ?? '',
         files,
         keys: [...group.keys()],

@@ -37,7 +37,7 @@ type Write = (operation: Operation) => Promise<{ readonly state: string }>;
 interface RefreshOptions {
   readonly timers?: Timers;
   /** The first delay after a failed write. */
-  readonly againAfterMs?: number;
+  readonly firstRetryMs?: number;
   readonly renewAfterMs?: number;
   /** Each notifies when there may be something else to write. */
   readonly changeNotifiers?: readonly Notifier[];
@@ -76,7 +76,7 @@ const keepWritten = async (
   build: (identity: Identity) => Operation | undefined,
   signal: AbortSignal,
   {
-    againAfterMs = retryMs,
+    firstRetryMs = retryMs,
     renewAfterMs = dayMs,
     changeNotifiers = [],
     timers = systemTimers,
@@ -86,7 +86,7 @@ const keepWritten = async (
   const forceRewrite = (): void => {
     lastWrittenJson = undefined;
   };
-  let pauseMs = againAfterMs;
+  let pauseMs = firstRetryMs;
   const timerFired = new Notifier();
   const stopRenewing = timers.every(renewAfterMs, () => {
     forceRewrite();
@@ -117,7 +117,7 @@ const keepWritten = async (
       pauseMs = Math.min(2 * pauseMs, pauseMaxMs);
     } else {
       lastWrittenJson = JSON.stringify(operation);
-      pauseMs = againAfterMs;
+      pauseMs = firstRetryMs;
     }
   }
 };
@@ -130,9 +130,9 @@ export const maintainConnectionStatus = async (
   uplink: Pick<Uplink, 'connected' | 'session' | 'changed'>,
   write: Write,
   signal: AbortSignal,
-  { againAfterMs = retryMs, timers = systemTimers }: Pick<RefreshOptions, 'againAfterMs' | 'timers'> = {},
+  { firstRetryMs = retryMs, timers = systemTimers }: Pick<RefreshOptions, 'firstRetryMs' | 'timers'> = {},
 ): Promise<never> => {
-  let pauseMs = againAfterMs;
+  let pauseMs = firstRetryMs;
   let declaredInSession: string | undefined;
   const newSession = (): { readonly session: string; readonly principal: string } | undefined => {
     const { session, connected } = uplink;
@@ -147,7 +147,7 @@ export const maintainConnectionStatus = async (
       pauseMs = Math.min(2 * pauseMs, pauseMaxMs);
     } else {
       declaredInSession = session;
-      pauseMs = againAfterMs;
+      pauseMs = firstRetryMs;
     }
   }
 };

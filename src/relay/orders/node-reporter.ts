@@ -45,7 +45,7 @@ export class NodeReporter {
   }
 
   async maintainNodeRecord(): Promise<void> {
-    const { uplink, stopping, host, settings, catalogs: packages } = this.#relay;
+    const { uplink, stopping, host, settings, packages } = this.#relay;
     await connectedServer(uplink, stopping);
     const acceptedKinds = settings?.take ?? [];
     const receivesPackages = acceptedKinds.some((kind) => kindsWithPackages.has(kind));

@@ -82,7 +82,7 @@ export interface OrderServices extends Omit<OrdersOptions, 'stateDirectoryProble
   /** Installs other versions of the relay. */
   readonly updates: Updates;
   /** Fetches and decrypts the catalogs, scripts and parameters of orders. */
-  readonly catalogs: NodePackages;
+  readonly packages: NodePackages;
   readonly puppet: Pick<PuppetConfiguration, 'settings'>;
   /** This node's name. Empty until a server has reported it. */
   readonly node: () => string;

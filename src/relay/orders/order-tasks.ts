@@ -33,7 +33,7 @@ export interface CommandContext {
   /** The relay's own socket, for Puppet's module. */
   readonly socket: string;
   /** Puppet's settings on this node. Undefined if they cannot be read. */
-  readonly site: PuppetSettings | undefined;
+  readonly agentSettings: PuppetSettings | undefined;
   /** The catalog of a section, whose signature was checked. */
   readonly contentOf: (section: CatalogSection) => string;
   readonly files: OrderFiles;
@@ -65,7 +65,7 @@ export const runnerInputFor = (
   const endMs = context.startBeforeMs;
   if (endMs === undefined) return { task, files };
   // The runner waits for the agent's lock first, because the agent itself would wait beyond the end of the window.
-  const agentLock = work.kind === 'agent' ? context.site?.agent_catalog_run_lockfile : undefined;
+  const agentLock = work.kind === 'agent' ? context.agentSettings?.agent_catalog_run_lockfile : undefined;
   const window = agentLock === undefined ? { endMs } : { endMs, agentLock };
   return { task: { ...task, window }, files };
 };
@@ -81,7 +81,7 @@ const inputWithoutWindow = (
   }
   if (work.kind === 'reboot') return rebootInput(work, order, context);
   if (isProgramWork(work))
-    return programFor(work, order, { ...context, hasPuppet: context.site !== undefined });
+    return programFor(work, order, { ...context, hasPuppet: context.agentSettings !== undefined });
   if (work.kind === 'agent') return agentInput(work, order, context);
   return applyInput(work, order, context);
 };
@@ -89,14 +89,14 @@ const inputWithoutWindow = (
 const rebootInput = (work: WorkOf<'reboot'>, order: Order, context: CommandContext): PreparedRunnerInput => {
   const command = rebootCommand(work, order, context.settings.systemctl);
   const task = { commands: [command], timeoutMs: order.timeoutMs };
-  if (order.noop || context.site === undefined) return { task, files: {} };
+  if (order.noop || context.agentSettings === undefined) return { task, files: {} };
   // Waiting for the lock keeps the reboot from interrupting a Puppet run.
-  return { task: { ...task, lock: context.site.agent_catalog_run_lockfile }, files: {} };
+  return { task: { ...task, lock: context.agentSettings.agent_catalog_run_lockfile }, files: {} };
 };
 
 /** Every Puppet order gets a routes file that keeps reports on this node. `reportSetup` decides whether a run uses it. */
 const commonPuppetFiles = (context: CommandContext): Record<string, string> => ({
-  [routesFileName]: localReportRoutes(context.site?.route_file),
+  [routesFileName]: localReportRoutes(context.agentSettings?.route_file),
 });
 
 const agentInput = (work: WorkOf<'agent'>, order: Order, context: CommandContext): PreparedRunnerInput => {
@@ -130,9 +130,9 @@ const applyInput = (work: WorkOf<'apply'>, order: Order, context: CommandContext
     }
   }
   // The runner checks both of the agent's locks, because `puppet apply` does not.
-  const locks = context.site && {
-    lock: context.site.agent_catalog_run_lockfile,
-    disabledLock: context.site.agent_disabled_lockfile,
+  const locks = context.agentSettings && {
+    lock: context.agentSettings.agent_catalog_run_lockfile,
+    disabledLock: context.agentSettings.agent_disabled_lockfile,
   };
   return { task: { commands, timeoutMs: order.timeoutMs, ...locks }, files };
 };
@@ -237,7 +237,7 @@ const separateStateFlags = (dataDirectory: string, context: CommandContext): rea
     `--transactionstorefile=${dataDirectory}.transactionstorefile`,
   ];
   // If Puppet's settings are known, the runner of an `apply` order already holds the real lock.
-  if (context.site !== undefined)
+  if (context.agentSettings !== undefined)
     flags.push(
       `--agent_catalog_run_lockfile=${dataDirectory}.lock`,
       `--agent_disabled_lockfile=${dataDirectory}.disabled`,
@@ -333,11 +333,11 @@ const puppetCommand = (context: CommandContext, options: PuppetCommandOptions): 
   const report = reportSetup(context, options);
   const commonFlags = ['--detailed-exitcodes', '--color=false', '--no-splay', '--verbose'];
   // Puppet's messages are read from the console. They still go to the site's own log destination too.
-  const logDestination = context.site?.logdest ?? '';
+  const logDestination = context.agentSettings?.logdest ?? '';
   if (logDestination !== '') commonFlags.push(`--logdest=${logDestination},console`);
   commonFlags.push(...report.flags);
   // Pass on the agent's `noop` setting, which `puppet apply` does not read.
-  if (run.noop || context.site?.noop === 'true') commonFlags.push('--noop');
+  if (run.noop || context.agentSettings?.noop === 'true') commonFlags.push('--noop');
   return {
     title,
     program: settings.puppet,
@@ -349,7 +349,7 @@ const puppetCommand = (context: CommandContext, options: PuppetCommandOptions): 
 
 /** Decides whether Puppet sends its report, and to which file it writes it. There is always a report, because it has the run's outcome. */
 const reportSetup = (
-  { settings, directory, site: agentSettings }: CommandContext,
+  { settings, directory, agentSettings }: CommandContext,
   { position, isOrdinary, isPartial }: PuppetCommandOptions,
 ): { readonly file: string; readonly flags: readonly string[] } => {
   const flags = ['--report'];

@@ -130,7 +130,7 @@ export class Orders {
   /** Removes old outputs and packages periodically, because a node may get no further order that would do so. */
   async #tidyUp(): Promise<void> {
     this.#services.outputs.removeOld();
-    this.#services.catalogs.removeOld();
+    this.#services.packages.removeOld();
     await this.#services.host.sleep(tidyUpMs, this.#stopping.signal);
   }
 }
@@ -175,7 +175,7 @@ const createParts = (
     }),
     outputs: new Outputs(state.directory, writeReply, host, savedCallerKey),
     updates: new Updates(options),
-    catalogs: new NodePackages(options),
+    packages: new NodePackages(options),
     puppet: options.puppet ?? new PuppetConfiguration(options.settings?.puppet ?? ''),
     node: () => nodeOf(uplink.identity?.principal ?? ''),
     // Waits for a connection. After an update of the relay, it also waits until the new version has proved to work.

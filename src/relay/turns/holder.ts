@@ -305,7 +305,7 @@ export class Holder {
     const { ending, grant, processes } = this.record;
     if (ending !== undefined) {
       const mustRebootFirst =
-        processes.untilReboot === true && this.#dependencies.processes.areOfThisBoot(processes);
+        processes.untilReboot === true && this.#dependencies.processes.areOfThisScope(processes);
       return mustRebootFirst ? { kind: 'hold' } : ending;
     }
     const mayHaveStartedWork = grant !== undefined;

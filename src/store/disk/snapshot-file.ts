@@ -32,7 +32,7 @@ import {
   sectionKinds,
 } from './snapshot-file-headers.ts';
 import { checkedInfo } from './snapshot-info.ts';
-import type { GivenSnapshotInfo, SnapshotFileInfo, SnapshotFileSummary } from './snapshot-info.ts';
+import type { UncheckedSnapshotInfo, SnapshotFileInfo, SnapshotFileSummary } from './snapshot-info.ts';
 import { PartChecker } from './snapshot-parts.ts';
 import { syncDirectory } from './sync-directory.ts';
 import type { SnapshotPart } from './types.ts';
@@ -115,7 +115,7 @@ export class SnapshotFileWriter {
    */
   static async create(
     path: string,
-    info: GivenSnapshotInfo,
+    info: UncheckedSnapshotInfo,
     publicKeys: readonly string[] = [],
   ): Promise<SnapshotFileWriter> {
     const checked = checkedInfo(info);

@@ -15,7 +15,7 @@ export interface SnapshotFileInfo {
 }
 
 /** The same as plain numbers, which the writer checks. */
-export type GivenSnapshotInfo = Omit<SnapshotFileInfo, 'index' | 'term'> & {
+export type UncheckedSnapshotInfo = Omit<SnapshotFileInfo, 'index' | 'term'> & {
   readonly index: number;
   readonly term: number;
 };

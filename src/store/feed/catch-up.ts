@@ -31,7 +31,7 @@ export class CatchUp {
    * subscription is live, has more to read, or waits for room on its connection.
    */
   advance(subscription: Subscription, work: Work, source: FeedSource): void {
-    const { reading: progress, connection } = subscription;
+    const { catchUpProgress: progress, connection } = subscription;
     // The subscription must be lagging, and the changes that were queued while it was live must have been sent.
     assert(
       progress !== undefined && subscription.pending === undefined,
@@ -45,8 +45,8 @@ export class CatchUp {
       this.#collectWhatFits(subscription, progress, page, toSend, work, source);
     }
     // The client is notified once that it has the initial state: everything up to `target`, the revision at which it subscribed.
-    const completesInitialState = !progress.caughtUp && subscription.cursor >= progress.target;
-    if (completesInitialState) progress.caughtUp = true;
+    const completesInitialState = !progress.hasReportedCaughtUp && subscription.cursor >= progress.target;
+    if (completesInitialState) progress.hasReportedCaughtUp = true;
     const isUpToDate = subscription.cursor >= source.revision;
     if (isUpToDate) this.#live.add(progress.patterns ?? patternsOf(subscription.texts), subscription);
 

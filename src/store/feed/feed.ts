@@ -55,7 +55,7 @@ const subscribedPatternsOf = (
 };
 
 /** An admission queues one change for one subscription, and takes 0.1–0.3 µs. This limit keeps an iteration to a few milliseconds. */
-const defaultAdmissionsPerIteration = 16_384;
+const defaultDeliveriesPerTakeMax = 16_384;
 
 /**
  * Passes changes to the awaits and subscriptions that wait for them. The server's loop drives it: it passes in the
@@ -80,20 +80,20 @@ export class Feed {
     bytesPerTakeMax = 4 * 1024 * 1024,
     encodingsBytesMax = 8 * 1024 * 1024,
     encode = encodeChange,
-    admissionsPerIteration = defaultAdmissionsPerIteration,
+    deliveriesPerTakeMax = defaultDeliveriesPerTakeMax,
   }: FeedOptions) {
     assert(windowBytes >= 1, `a window of ${windowBytes} bytes is none`);
     this.#source = source;
     this.#waitingKeysMax = waitingKeysPerConnectionMax;
     this.#bytesPerTakeMax = bytesPerTakeMax;
-    this.#patternWaits = new PatternWaits(this.#connections, admissionsPerIteration);
+    this.#patternWaits = new PatternWaits(this.#connections, deliveriesPerTakeMax);
     this.#subscriptions = new Subscriptions({
       connections: this.#connections,
       encodings: new Encodings(encode, encodingsBytesMax),
       notices: this.#notices,
       windowBytes,
       revision: source.revision,
-      admissionsPerIteration,
+      deliveriesPerTakeMax,
     });
   }
 

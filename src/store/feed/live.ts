@@ -28,7 +28,7 @@ const closeGroup = (pending: PendingChanges): void => {
   pending.groupBytes = 0;
 };
 
-const isLive = (subscription: Subscription): boolean => subscription.reading === undefined;
+const isLive = (subscription: Subscription): boolean => subscription.catchUpProgress === undefined;
 
 const failOutOfOrder = (revision: number, before: number): never =>
   assert.fail(`revision ${revision} came after ${before}: changes must be passed in once and in order`);
@@ -88,7 +88,7 @@ export class LiveSubscriptions {
 
   /** Makes the subscription live. */
   add(patterns: readonly Pattern[], subscription: Subscription): void {
-    subscription.reading = undefined;
+    subscription.catchUpProgress = undefined;
     for (const pattern of patterns) this.#trie.add(pattern, subscription);
   }
 

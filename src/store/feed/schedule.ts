@@ -43,8 +43,8 @@ export class SendScheduler {
   scheduleFlush(subscription: Subscription): void {
     const { connection, pending } = subscription;
     assert(pending !== undefined, 'nothing was admitted that could be flushed');
-    if (pending.flushing) return;
-    pending.flushing = true;
+    if (pending.isFlushScheduled) return;
+    pending.isFlushScheduled = true;
     this.flowOf(connection).flushing.push(subscription);
     this.requeue(connection);
   }

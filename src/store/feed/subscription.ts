@@ -86,7 +86,7 @@ export interface CatchUpProgress {
   /** The client has the whole initial state once the cursor reaches this revision. */
   readonly target: number;
   /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
-  caughtUp: boolean;
+  hasReportedCaughtUp: boolean;
   /** The subscription's `texts` and `within`, parsed when they are first needed. */
   patterns: readonly Pattern[] | undefined;
   within: readonly (Pattern | undefined)[] | undefined;
@@ -98,7 +98,7 @@ export interface CatchUpProgress {
 const initialCatchUp = (base: number, target: number): CatchUpProgress => ({
   base,
   target,
-  caughtUp: false,
+  hasReportedCaughtUp: false,
   patterns: undefined,
   within: undefined,
   manyKeys: false,
@@ -108,7 +108,7 @@ const initialCatchUp = (base: number, target: number): CatchUpProgress => ({
 const repeatedCatchUp = (): CatchUpProgress => ({
   base: 0,
   target: 0,
-  caughtUp: true,
+  hasReportedCaughtUp: true,
   patterns: undefined,
   within: undefined,
   manyKeys: false,
@@ -128,7 +128,7 @@ export interface PendingChanges {
   /** The serial number of the last admitted change, so that a change that matches two patterns is sent once. */
   lastChangeNumber: number;
   /** Whether the subscription is listed in its connection's `Flow.flushing`. */
-  flushing: boolean;
+  isFlushScheduled: boolean;
 }
 
 export const nothingPending = (): PendingChanges => ({
@@ -136,7 +136,7 @@ export const nothingPending = (): PendingChanges => ({
   groupStart: -1,
   groupBytes: 0,
   lastChangeNumber: 0,
-  flushing: false,
+  isFlushScheduled: false,
 });
 
 /** A request that the feed tracks: an await, a subscription, or an answer that was not taken yet. */
@@ -168,7 +168,7 @@ export class Subscription implements FeedRequest {
   cursor: number;
   over = false;
   /** The progress of catching up. `undefined` if the subscription is live. */
-  reading: CatchUpProgress | undefined;
+  catchUpProgress: CatchUpProgress | undefined;
   pending: PendingChanges | undefined;
 
   constructor(
@@ -183,7 +183,7 @@ export class Subscription implements FeedRequest {
     const { texts, within } = subscribed;
     this.#patterns = typeof texts === 'string' && within === undefined ? texts : subscribed;
     this.cursor = origin.cursor;
-    this.reading = initialCatchUp(origin.base, target);
+    this.catchUpProgress = initialCatchUp(origin.base, target);
     this.pending = undefined;
   }
 
@@ -203,12 +203,12 @@ export class Subscription implements FeedRequest {
 
   /** The subscription is no longer live, and reads the changes after its cursor from the store. */
   fallBehind(): void {
-    this.reading ??= repeatedCatchUp();
+    this.catchUpProgress ??= repeatedCatchUp();
   }
 
   /** Whether the store has forgotten deletions that the subscription still needs. Then it cannot continue without a gap. */
   needsCompactedDeletions(source: FeedSource): boolean {
-    const needsDeletionsAfter = Math.max(this.cursor, this.reading?.base ?? 0);
+    const needsDeletionsAfter = Math.max(this.cursor, this.catchUpProgress?.base ?? 0);
     return source.forgottenUpTo > needsDeletionsAfter;
   }
 }

@@ -35,11 +35,11 @@ interface SubscriptionsOptions {
   readonly windowBytes: number;
   readonly revision: number;
   /** How many changes may be admitted in one iteration. Beyond that, subscriptions start to lag. */
-  readonly admissionsPerIteration: number;
+  readonly deliveriesPerTakeMax: number;
 }
 
-/** Only a lagging subscription has `reading`, the progress of its scan. */
-const isLive = (subscription: Subscription): boolean => subscription.reading === undefined;
+/** Only a lagging subscription has `catchUpProgress`, the progress of its scan. */
+const isLive = (subscription: Subscription): boolean => subscription.catchUpProgress === undefined;
 
 /**
  * The revision up to which all of the subscription's changes have been admitted. Live subscriptions advance together, with `liveRevision`,
@@ -49,8 +49,8 @@ const admittedUpTo = (subscription: Subscription, liveRevision: number): number 
   isLive(subscription) ? Math.max(subscription.cursor, liveRevision) : subscription.cursor;
 
 /** Whether the subscription's cursor, or the revision that it is catching up to, is newer than the source. */
-const isAheadOf = ({ cursor, reading }: Subscription, source: FeedSource): boolean =>
-  Math.max(cursor, reading?.target ?? 0) > source.revision;
+const isAheadOf = ({ cursor, catchUpProgress }: Subscription, source: FeedSource): boolean =>
+  Math.max(cursor, catchUpProgress?.target ?? 0) > source.revision;
 
 const compactedFailure = (cursor: number, source: FeedSource): Failure => ({
   code: 'UNAVAILABLE',
@@ -82,13 +82,13 @@ export class Subscriptions {
     notices,
     windowBytes,
     revision,
-    admissionsPerIteration,
+    deliveriesPerTakeMax,
   }: SubscriptionsOptions) {
     this.#connections = connections;
     this.#encodings = encodings;
     this.#notices = notices;
     this.#scheduler = new SendScheduler(windowBytes);
-    this.#live = new LiveSubscriptions(encodings, this.#scheduler, revision, admissionsPerIteration);
+    this.#live = new LiveSubscriptions(encodings, this.#scheduler, revision, deliveriesPerTakeMax);
     this.#catchUp = new CatchUp(encodings, this.#scheduler, this.#live);
   }
 

@@ -27,7 +27,7 @@ export interface FeedOptions {
    * The most deliveries to live subscriptions between two `take`s, and likewise to pattern awaits. The rest catch up from the state.
    * Default 16,384.
    */
-  readonly admissionsPerIteration?: number;
+  readonly deliveriesPerTakeMax?: number;
   /** The size of the cache of encoded changes, which subscriptions share. Default 8 MiB. */
   readonly encodingsBytesMax?: number;
   /** Encodes a change as an agent.Change message. Only tests replace it. */

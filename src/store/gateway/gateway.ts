@@ -425,7 +425,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     const { leaderlessMs: reportedMs, cutOff } = this.#status;
     const hasLeader = reportedMs === 0;
     const leaderlessMs = hasLeader ? 0 : reportedMs + this.#setup.clock.nowMs() - this.#statusReportedAtMs;
-    if (!this.#leaderlessRedirect.isDue(leaderlessMs, cutOff)) return;
+    if (!this.#leaderlessRedirect.startRoundIfDue(leaderlessMs, cutOff)) return;
     const staying = [...this.#connections.values()].filter(({ greeted, sentAway }) => greeted && !sentAway);
     if (staying.length === 0) return;
     // Allow time for the agents of all gateway threads, which redirect at the same moment.

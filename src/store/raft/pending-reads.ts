@@ -38,7 +38,7 @@ interface ForwardedRequest {
 /** The reads for which a follower asks the leader. */
 export class ForwardedReads {
   waiting: Token[] = [];
-  asked: ForwardedRequest[] = [];
+  sentRequests: ForwardedRequest[] = [];
   count = 0;
   #context: number;
 

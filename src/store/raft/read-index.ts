@@ -48,9 +48,9 @@ export const handleReadRequest = (core: Core, peer: MemberId, context: number): 
 /** `context` is the id of this follower's request. `index` is undefined if the leader has refused it. */
 export const handleReadResponse = (core: Core, context: number, index: LogIndex | undefined): void => {
   const reads = core.forwardedReads;
-  const request = reads.asked.find((candidate) => candidate.context === context);
+  const request = reads.sentRequests.find((candidate) => candidate.context === context);
   if (request === undefined) return;
-  reads.asked.splice(reads.asked.indexOf(request), 1);
+  reads.sentRequests.splice(reads.sentRequests.indexOf(request), 1);
   reads.count -= request.tokens.length;
   for (const token of request.tokens) {
     if (index === undefined) core.outbox.drop('read', token, 'lost_leadership');
@@ -96,7 +96,7 @@ const askLeader = (core: Core): void => {
   const reads = core.forwardedReads;
   if (reads.waiting.length === 0 || core.leader === undefined) return;
   const context = reads.nextContext();
-  reads.asked.push({ context, tokens: reads.waiting, elapsedTicks: 0 });
+  reads.sentRequests.push({ context, tokens: reads.waiting, elapsedTicks: 0 });
   reads.waiting = [];
   core.send(core.leader, { kind: 'read_request', context });
 };
@@ -111,7 +111,7 @@ export const flushReads = (core: Core): void => {
 export const tickForwardedReads = (core: Core): void => {
   const reads = core.forwardedReads;
   let overdue = 0;
-  for (const request of reads.asked) {
+  for (const request of reads.sentRequests) {
     request.elapsedTicks += 1;
     if (request.elapsedTicks < core.settings.electionTicks) continue;
     overdue += 1;
@@ -119,16 +119,16 @@ export const tickForwardedReads = (core: Core): void => {
     for (const token of request.tokens) core.outbox.drop('read', token, 'no_leader');
   }
   // Requests are kept in the order in which they were sent, so the overdue ones come first.
-  if (overdue > 0) reads.asked.splice(0, overdue);
+  if (overdue > 0) reads.sentRequests.splice(0, overdue);
 };
 
 export const dropForwardedReads = (core: Core, reason: DropReason): void => {
   const reads = core.forwardedReads;
   if (reads.count === 0) return;
-  for (const request of reads.asked)
+  for (const request of reads.sentRequests)
     for (const token of request.tokens) core.outbox.drop('read', token, reason);
   for (const token of reads.waiting) core.outbox.drop('read', token, reason);
-  reads.asked = [];
+  reads.sentRequests = [];
   reads.waiting = [];
   reads.count = 0;
 };

@@ -44,7 +44,7 @@ const leaderlessTimeouts = 3;
 /** What the components need from the server's loop. */
 export interface Loop {
   /** Raft's current role, term and leader. */
-  readonly soft: () => SoftState;
+  readonly raftState: () => SoftState;
   /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
   readonly leaderlessSinceMs: () => number | undefined;
   readonly isRunning: () => boolean;
@@ -52,7 +52,7 @@ export interface Loop {
   /** A received snapshot is on disk beside the current state, and raft has to decide whether to install it. */
   readonly snapshotStaged: (message: Extract<Message, { kind: 'install_snapshot' }>) => void;
   /** A disk write has finished. */
-  readonly written: (written: Written) => void;
+  readonly onWritten: (written: Written) => void;
   /** Asks for another iteration. */
   readonly schedule: () => void;
   /** Runs work that does not come from an iteration. An exception in it ends the server. */
@@ -97,12 +97,12 @@ export class Components {
   /** Serves snapshots to clients, for backups. */
   readonly snapshotViews: SnapshotViews;
   /** Stops the server if its disk turns out to be an old copy. */
-  readonly outdated: OutdatedDisk;
+  readonly outdatedDisk: OutdatedDisk;
   /** Builds this server's status reports. */
   readonly description: SelfDescription;
   readonly gateways: Gateways;
   /** Finds client connections that newer ones have superseded. */
-  readonly rivals: RivalSessions;
+  readonly supersededConnections: RivalSessions;
   /** Exchanges snapshots with other servers. */
   readonly snapshots: Snapshots;
   readonly streams: StreamRouter;
@@ -112,7 +112,7 @@ export class Components {
     this.#parts = parts;
     this.#loop = loop;
     // The state gets `this` to notify the other components. It uses them only after this constructor has returned.
-    this.state = new AppliedState(options, parts, loop.soft, this);
+    this.state = new AppliedState(options, parts, loop.raftState, this);
     this.feed = new Feed({ source: parts.store });
     this.clock = new ClusterClock(options.environment);
     this.writer = this.#createDiskWriter();
@@ -129,11 +129,11 @@ export class Components {
     this.waitsRequests = this.#createWaitsRequests();
     this.policyChecks = this.#createPolicyChecks();
     this.snapshotViews = this.#createSnapshotViews();
-    this.outdated = this.#createOutdatedDisk();
+    this.outdatedDisk = this.#createOutdatedDisk();
     this.streams = this.#createStreamRouter();
     this.description = this.#createSelfDescription();
     this.gateways = this.#createGateways();
-    this.rivals = this.#createRivalSessions();
+    this.supersededConnections = this.#createRivalSessions();
     this.snapshots = this.#createSnapshots();
   }
 
@@ -145,13 +145,13 @@ export class Components {
   #createDiskWriter(): DiskWriter {
     const { environment, metrics } = this.#options;
     const { storage, store } = this.#parts;
-    const { guard, written, fatal } = this.#loop;
+    const { guard, onWritten, fatal } = this.#loop;
     const writer = new DiskWriter({
       storage,
       environment,
       metrics,
       takeState: () => this.state.takeChanges(),
-      onWritten: (result) => guard(() => written(result)),
+      onWritten: (result) => guard(() => onWritten(result)),
       onFailed: fatal,
     });
     writer.recordStateOnDisk(storage.recovered.applied.index, store.revision);
@@ -161,7 +161,7 @@ export class Components {
   #createOutgoing(): Outgoing {
     return new Outgoing({
       transport: this.#parts.transport,
-      soft: this.#loop.soft,
+      raftState: this.#loop.raftState,
       time: () => this.clock.timeForPeers(this.state.store.timeMs),
       onUnreachable: (peer) => this.#loop.stepRaft({ kind: 'unreachable', peer }),
     });
@@ -186,14 +186,14 @@ export class Components {
       members,
       raft: this.#parts.raft,
       store: () => this.state.store,
-      soft: this.#loop.soft,
+      raftState: this.#loop.raftState,
       transport: this.#parts.transport,
       environment,
       logger,
       rememberedPeers: decodePeerRecords(recovered.peerRecords),
       unapplied: recovered.entries.filter(({ index }) => index > recovered.applied.index),
       onRemoved: (reason) => onRemoved?.(reason),
-      onOutdated: (reason) => this.outdated.markAndStop(reason),
+      onOutdated: (reason) => this.outdatedDisk.markAndStop(reason),
     });
   }
 
@@ -222,7 +222,7 @@ export class Components {
       ...this.#options,
       self: this.#options.self.id,
       raft: this.#parts.raft,
-      soft: this.#loop.soft,
+      raftState: this.#loop.raftState,
       membership: this.membership,
       statuses: this.peerStatuses,
       outgoing: this.outgoing,
@@ -242,11 +242,11 @@ export class Components {
     return new Drain({
       ...this.#options,
       raft: this.#parts.raft,
-      soft: this.#loop.soft,
+      raftState: this.#loop.raftState,
       leadership: this.leadership,
       membership: this.membership,
       statuses: this.peerStatuses,
-      agents: () => this.gateways.connections,
+      agentCount: () => this.gateways.connections,
       announce: () =>
         this.outgoing.sendStatus(this.membership.otherMemberIds, this.description.statusForPeers()),
       guard: (work) => this.#loop.guard(work),
@@ -261,7 +261,7 @@ export class Components {
       membership: this.membership,
       statuses: this.peerStatuses,
       outgoing: this.outgoing,
-      agents: () => this.gateways.connections,
+      agentCount: () => this.gateways.connections,
       answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
     });
   }
@@ -405,7 +405,7 @@ export class Components {
         store,
         statuses: this.peerStatuses,
         isDraining: this.#isDraining,
-        leader: () => this.#loop.soft().leader,
+        leader: () => this.#loop.raftState().leader,
         raft: this.#parts.raft,
       }),
       access: new AccessRequests({
@@ -417,14 +417,14 @@ export class Components {
       onClientAhead: this.#options.onClientAhead,
       policyChecks: this.policyChecks,
       leadership,
-      agents: this.agentsRequests,
+      agentsRequests: this.agentsRequests,
       ownAwaits: this.ownAwaits,
       waits: this.waitsRequests,
       views: this.snapshotViews,
       streams: this.streams,
       leaderlessSinceMs: this.#loop.leaderlessSinceMs,
       leading: () => {
-        if (this.#loop.soft().role !== 'leader') return undefined;
+        if (this.#loop.raftState().role !== 'leader') return undefined;
         // A leader's status also says whether a member's version is too old to have an orchestrator.
         return { olderMember: knownOlderMemberProblem({ self: self.id, membership }, orchestratorSince) };
       },

@@ -16,7 +16,7 @@ import type { TimeMessage } from './state/cluster-clock.ts';
 export interface OutgoingOptions {
   readonly transport: PeerTransport;
   /** Raft's current role, term and leader. */
-  readonly soft: () => SoftState;
+  readonly raftState: () => SoftState;
   /** The time that is sent with every frame, so that a restarted server soon learns cluster time. */
   readonly time: () => TimeMessage;
   /** Raft's messages to this peer could not be sent. */
@@ -55,13 +55,13 @@ export class Outgoing {
 
   /** Sends commands to the leader. Returns false if no leader is known, or if there is no link to it. */
   forward(forward: readonly Uint8Array[]): boolean {
-    const { leader, term } = this.#options.soft();
+    const { leader, term } = this.#options.raftState();
     return leader !== undefined && this.#send(leader, { forward, forwardTerm: term });
   }
 
   /** Asks the leader to hand leadership over. Returns false if no leader is known, or if there is no link to it. */
   transferTo(target: number): boolean {
-    const { leader } = this.#options.soft();
+    const { leader } = this.#options.raftState();
     return leader !== undefined && this.#send(leader, { transferTo: asMemberId(target) });
   }
 

@@ -103,7 +103,7 @@ export class Server {
 
   #loopCallbacks(): Loop {
     return {
-      soft: () => this.#raftState,
+      raftState: () => this.#raftState,
       leaderlessSinceMs: () => (this.#raftState.leader === undefined ? this.#leaderKnownAtMs : undefined),
       isRunning: () => this.#lifecycle === 'running',
       stepRaft: (input) => this.#stepRaft(input),
@@ -111,7 +111,7 @@ export class Server {
         this.#hasUndecidedSnapshot = true;
         this.#stepRaft({ kind: 'message', message });
       },
-      written: (written) => this.#onDiskWritten(written),
+      onWritten: (written) => this.#onDiskWritten(written),
       schedule: () => this.#wakeAndScheduleIteration(),
       guard: (work) => this.#guard(work),
       halt: () => this.#halt(),
@@ -121,12 +121,12 @@ export class Server {
 
   /** Starts the transport and the loop. */
   async start(): Promise<void> {
-    const { outdated, state, commands, membership } = this.#parts;
+    const { outdatedDisk, state, commands, membership } = this.#parts;
     const { diskId } = this.#storage.recovered;
     const incarnation = this.#incarnation;
     const member = this.#options.self.id;
     // Halts the server if its disk is an old copy.
-    outdated.check(state.store.announcedIncarnationOf(member));
+    outdatedDisk.check(state.store.announcedIncarnationOf(member));
     if (this.#lifecycle !== 'running') return;
     commands.submit({ kind: 'server_started', member, incarnation, diskId });
     await this.#transport.start(this.#peerEvents());
@@ -318,7 +318,7 @@ export class Server {
     const areCommandsOverdue = parts.state.takeResendDue(nowMs);
     if (areCommandsOverdue) parts.commands.sendAgain();
     parts.gateways.tick();
-    parts.rivals.tick(nowMs);
+    parts.supersededConnections.tick(nowMs);
     if (nowMs - this.#statusSentMs >= statusIntervalMs) this.#reportStatus(nowMs);
   }
 
@@ -411,7 +411,7 @@ export class Server {
       peerStatuses.recordReport(from, batch.status, nowMs, this.#raft.status().commit, wallMs);
     }
     // Update the clock before raft gets the messages: a vote may make this server the leader.
-    clock.heard(from, batch, from === this.#raftState.leader);
+    clock.onPeerTime(from, batch, from === this.#raftState.leader);
     for (const message of batch.raft)
       if (membership.mayPassToRaft(message)) this.#raft.step({ kind: 'message', message });
     // Commands that were forwarded in another term are ignored. Their server sends them again to the current leader.
@@ -546,10 +546,10 @@ export class Server {
       if (!isRoleChangePending) outgoing.flush();
       state.apply(ready.apply.entries, clusterMs);
     }
-    for (const { token, index } of ready.reads) reads.confirmed(token, index);
+    for (const { token, index } of ready.reads) reads.onIndexConfirmed(token, index);
     for (const dropped of ready.dropped) {
       if (dropped.kind === 'proposal') commands.dropped(dropped);
-      else if (dropped.kind === 'read') reads.dropped(dropped.token);
+      else if (dropped.kind === 'read') reads.onIndexDropped(dropped.token);
       else membership.dropped(dropped);
     }
     for (const { to, term } of ready.snapshots) snapshots.send(to, term);
@@ -568,7 +568,7 @@ export class Server {
   }
 
   /** Sends the messages that waited for this write, and reports it to raft. */
-  #onDiskWritten({ sequence, afterDurable, activated: installedSnapshot, compactedTo }: Written): void {
+  #onDiskWritten({ sequence, afterDurable, installedSnapshot, compactedTo }: Written): void {
     for (const message of afterDurable) this.#parts.outgoing.post(message);
     this.#parts.outgoing.flush();
     if (installedSnapshot) this.#parts.state.snapshotInstalled(installedSnapshot);

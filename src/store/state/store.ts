@@ -111,7 +111,7 @@ export class Store {
 
   /** How many deletions are remembered. */
   get tombstones(): number {
-    return this.#tables.futures.tombstones;
+    return this.#tables.futures.tombstoneCount;
   }
 
   /** Members that were added or changed by a command, by id. The same array until something changes. */
@@ -175,12 +175,12 @@ export class Store {
     const counters = this.#tables.counters;
     const futures = this.#tables.futures;
     const { tombstonesMax, tombstoneAgeMs } = this.#tables.limits;
-    const isBacklogged = futures.tombstones > 2 * tombstonesMax;
+    const isBacklogged = futures.tombstoneCount > 2 * tombstonesMax;
     let budget = isBacklogged ? forgetMaxWhenBacklogged : forgetMax;
     while (budget > 0) {
       const forgotten = futures.forgetOldest(
         (deletedAtMs) =>
-          futures.tombstones > tombstonesMax || deletedAtMs + tombstoneAgeMs <= counters.timeMs,
+          futures.tombstoneCount > tombstonesMax || deletedAtMs + tombstoneAgeMs <= counters.timeMs,
       );
       if (forgotten === undefined) return;
       counters.forgottenUpTo = forgotten.revision;

@@ -14,7 +14,7 @@ export const toServer = {
   /** The thread's measurements, in answer to a `tick`. */
   report: 6,
   /** A custom message from a thread that is not a gateway, such as the orchestrator. */
-  own: 7,
+  custom: 7,
 } as const;
 
 export const toGateway = {

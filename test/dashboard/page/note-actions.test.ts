@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { initialText, withInput } from '../../../src/dashboard/page/state/action-input.ts';
-import { repliesTo } from '../../../src/dashboard/page/state/note-actions.ts';
+import { noteActionsFor } from '../../../src/dashboard/page/state/note-actions.ts';
 
 const note = { id: 'ann', who: 'ann', atMs: 0, isOnIt: false, text: 'new disk', snoozedUntilMs: 5000 };
 
 /** The requests of the claim and the snooze, if their dialogs are confirmed unchanged. */
 const confirmed = (viewer: string, nowMs: number) =>
-  repliesTo({ id: 'a1', notes: [note] }, viewer)
+  noteActionsFor({ id: 'a1', notes: [note] }, viewer)
     .slice(0, 2)
     .map((action) =>
       withInput(action, { text: initialText(action), forMs: action.spans?.[0]?.ms ?? 0 }, nowMs),

@@ -72,15 +72,15 @@ export class FakeFacts implements Facts {
   readonly troubleSince = new Map<string, number>();
   readonly clusterId = 'c1c1c1c1c1c1';
   clusterName = '';
-  history: Facts['history'] = { records: new Map(), notes: new Map(), isKnown: true };
+  history: Facts['history'] = { records: new Map(), notes: new Map(), isLoaded: true };
   status: Facts['status'];
   waits: Facts['waits'] = {
     awaits: [],
     silent: [],
     records: this.records,
     states: this.states,
-    near: new Map(),
-    matching: new Map(),
+    similarKeys: new Map(),
+    futuresByPattern: new Map(),
   };
   nodes: Facts['nodes'] = { runs: this.runs, nodeRecords: new Map(), connections: new Map() };
   plans: Facts['plans'] = { runs: this.planRuns, turns: { lines: new TurnQueues(), changes: 0 } };

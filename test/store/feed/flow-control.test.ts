@@ -82,8 +82,8 @@ describe('flow control', () => {
   });
 
   test('pitfall 46: a change for many readers goes to a limited number at once, and the others read it from the state later', () => {
-    const [many, revisions, admissionsPerIteration] = [100, 10, 250];
-    const { source, feed, write, subscribe } = setUp({ admissionsPerIteration });
+    const [many, revisions, deliveriesPerTakeMax] = [100, 10, 250];
+    const { source, feed, write, subscribe } = setUp({ deliveriesPerTakeMax });
     for (let connection = 1; connection <= many; connection += 1) subscribe(connection, ['a/*', '*/1']);
     pushes(feed);
     for (let round = 0; round < 2; round += 1) {
@@ -110,7 +110,7 @@ describe('flow control', () => {
       }
       // Some readers get every change. The others get only the latest state of both keys. To send every change to every reader
       // would be 2,000.
-      expect(changes).toBeLessThanOrEqual(admissionsPerIteration + 2 * many);
+      expect(changes).toBeLessThanOrEqual(deliveriesPerTakeMax + 2 * many);
       expect(changes).toBeGreaterThan(2 * many);
     }
   });

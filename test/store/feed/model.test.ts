@@ -181,7 +181,7 @@ class ServerModel {
       windowBytes,
       encodingsBytesMax: 2000,
       // A large window is combined with a low limit on changes a turn, so that each of the two limits is tested.
-      admissionsPerIteration: windowBytes > 1000 ? 3 : 1000,
+      deliveriesPerTakeMax: windowBytes > 1000 ? 3 : 1000,
     });
   }
 

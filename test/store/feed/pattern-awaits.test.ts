@@ -139,7 +139,7 @@ describe('an await of a pattern', () => {
   });
 
   test('continues after deletions were forgotten that it had not read yet', () => {
-    const { source, feed, write, awaits, settled } = setUp({ admissionsPerIteration: 1 });
+    const { source, feed, write, awaits, settled } = setUp({ deliveriesPerTakeMax: 1 });
     write(resolved('a/1'), resolved('a/2'));
     awaits('a/*', 3);
     settled();

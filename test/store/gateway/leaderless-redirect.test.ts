@@ -9,7 +9,7 @@ describe('agents are asked to leave', () => {
     const redirect = new LeaderlessRedirect(5000);
     const rounds: number[] = [];
     for (let second = 1; second <= seconds; second += 1)
-      if (redirect.isDue(second * 1000, cutOff)) rounds.push(second);
+      if (redirect.startRoundIfDue(second * 1000, cutOff)) rounds.push(second);
     return rounds;
   };
 
@@ -21,21 +21,25 @@ describe('agents are asked to leave', () => {
   test('at once where the server is cut off, and then as rarely', () => {
     expect(roundsWithin(300, true)).toEqual([1, 10, 20, 40, 80, 140, 200, 260]);
     const redirect = new LeaderlessRedirect(5000);
-    expect([500, 600].map((ms) => redirect.isDue(ms, true))).toEqual([true, false]);
-    expect([0, 500].map((ms) => redirect.isDue(ms, ms > 0))).toEqual([false, true]);
+    expect([500, 600].map((ms) => redirect.startRoundIfDue(ms, true))).toEqual([true, false]);
+    expect([0, 500].map((ms) => redirect.startRoundIfDue(ms, ms > 0))).toEqual([false, true]);
     expect(redirect.graceMs(1, true)).toBeLessThan(1000);
   });
 
   test('as early as before if there was a leader in between', () => {
     const redirect = new LeaderlessRedirect(5000);
-    expect([5000, 6000, 10_000].map((ms) => redirect.isDue(ms, false))).toEqual([true, false, true]);
-    expect([0, 4000, 5000].map((ms) => redirect.isDue(ms, false))).toEqual([false, false, true]);
-    expect([1000, 5000].map((ms) => redirect.isDue(ms, false))).toEqual([false, true]);
+    expect([5000, 6000, 10_000].map((ms) => redirect.startRoundIfDue(ms, false))).toEqual([
+      true,
+      false,
+      true,
+    ]);
+    expect([0, 4000, 5000].map((ms) => redirect.startRoundIfDue(ms, false))).toEqual([false, false, true]);
+    expect([1000, 5000].map((ms) => redirect.startRoundIfDue(ms, false))).toEqual([false, true]);
   });
 
   test('only once after the process stood still for several rounds', () => {
     const redirect = new LeaderlessRedirect(5000);
-    expect([100_000, 101_000, 139_000, 140_000].map((ms) => redirect.isDue(ms, false))).toEqual([
+    expect([100_000, 101_000, 139_000, 140_000].map((ms) => redirect.startRoundIfDue(ms, false))).toEqual([
       true,
       false,
       false,

@@ -180,12 +180,12 @@ describe('the outbox', () => {
     outbox.add({ kind: 'answer', request: 1, body: got(128 * 1024) });
     outbox.flush();
     outbox.watchFrom(0);
-    expect(outbox.stalled(11_900)).toBe(false);
-    expect(outbox.stalled(12_100)).toBe(true);
+    expect(outbox.checkStalled(11_900)).toBe(false);
+    expect(outbox.checkStalled(12_100)).toBe(true);
     socket.take(1);
-    expect(outbox.stalled(12_200)).toBe(false);
-    expect(outbox.stalled(24_000)).toBe(false);
-    expect(outbox.stalled(24_300)).toBe(true);
+    expect(outbox.checkStalled(12_200)).toBe(false);
+    expect(outbox.checkStalled(24_000)).toBe(false);
+    expect(outbox.checkStalled(24_300)).toBe(true);
   });
 
   test('never underestimates the size of an answer', () => {

@@ -15,14 +15,19 @@ const setup = () => {
   return {
     memory,
     come: (starts: number, status = noEntries) =>
-      memory.refusalOf(peer, undefined, {
+      memory.admitOrRefuse(peer, undefined, {
         incarnation: incarnationOf(starts),
         diskId,
         lineage: incarnationsBefore(starts),
         status,
       })?.reason,
     say: (starts: number, term: number, body: MessageBody) =>
-      memory.heard(peer, incarnationOf(starts), { from: peer, to: self, term: asTerm(term), ...body }),
+      memory.recordMessage(peer, incarnationOf(starts), {
+        from: peer,
+        to: self,
+        term: asTerm(term),
+        ...body,
+      }),
   };
 };
 
@@ -61,7 +66,7 @@ describe('what a peer has said before a restart', () => {
   test('about applied entries must still be true in any term', () => {
     const { memory, come } = setup();
     come(1, { term: 4, lastIndex: 30 });
-    memory.heardApplied(peer, incarnationOf(1), 25);
+    memory.recordApplied(peer, incarnationOf(1), 25);
     expect(come(2, { term: 9, lastIndex: 24 })).toMatch(/acknowledged 25/);
     expect(come(2, { term: 9, lastIndex: 25 })).toBeUndefined();
   });
@@ -112,17 +117,17 @@ describe('the stored memory of a peer', () => {
   const presence = { incarnation, diskId, lineage: [incarnationOf(1)], status: { term: 3, lastIndex: 10 } };
   const next = { ...presence, incarnation: incarnationOf(3), lineage: [incarnationOf(1), incarnation] };
   const acknowledge = (memory: PeerMemory, by: number, index: number): void =>
-    memory.heard(peer, by, { from: peer, to: self, term: asTerm(4), ...accepted(index) });
+    memory.recordMessage(peer, by, { from: peer, to: self, term: asTerm(4), ...accepted(index) });
 
   test("keeps out older copies of the peer's disk after a restart", () => {
     const server = new Rememberer();
-    expect(server.memory.refusalOf(peer, undefined, presence)).toBeUndefined();
+    expect(server.memory.admitOrRefuse(peer, undefined, presence)).toBeUndefined();
     acknowledge(server.memory, incarnation, 20);
-    server.memory.heardApplied(peer, incarnation, 15);
+    server.memory.recordApplied(peer, incarnation, 15);
     expect(server.save()).toEqual(['2/disk', '2/told']);
     server.restart();
     const refused = (lastIndex: number, term = 4) =>
-      server.memory.refusalOf(peer, undefined, { ...next, status: { term, lastIndex } });
+      server.memory.admitOrRefuse(peer, undefined, { ...next, status: { term, lastIndex } });
     expect(refused(19)).toMatchObject({ outdated: true });
     expect(refused(14, 9)).toMatchObject({ outdated: true });
     expect(refused(20, 3)).toMatchObject({ outdated: true });
@@ -135,13 +140,13 @@ describe('the stored memory of a peer', () => {
       lineage: [incarnationOf(1), incarnation, incarnationOf(3)],
     };
     expect(
-      server.memory.refusalOf(peer, undefined, { ...last, status: { term: 4, lastIndex: 19 } }),
+      server.memory.admitOrRefuse(peer, undefined, { ...last, status: { term: 4, lastIndex: 19 } }),
     ).toMatchObject({ outdated: true });
   });
 
   test('is written only if it has changed, and the list of runs only after a start of the peer', () => {
     const server = new Rememberer();
-    server.memory.refusalOf(peer, undefined, presence);
+    server.memory.admitOrRefuse(peer, undefined, presence);
     expect(server.save()).toEqual(['2/disk', '2/told']);
     expect(server.save()).toEqual([]);
     acknowledge(server.memory, incarnation, 20);
@@ -149,7 +154,7 @@ describe('the stored memory of a peer', () => {
     acknowledge(server.memory, incarnation, 20);
     acknowledge(server.memory, incarnation, 12);
     expect(server.save()).toEqual([]);
-    server.memory.refusalOf(peer, undefined, { ...next, status: { term: 4, lastIndex: 20 } });
+    server.memory.admitOrRefuse(peer, undefined, { ...next, status: { term: 4, lastIndex: 20 } });
     // A late message from the run before.
     acknowledge(server.memory, incarnation, 21);
     expect(server.save()).toEqual(['2/disk', '2/told']);
@@ -159,41 +164,41 @@ describe('the stored memory of a peer', () => {
 
   test('is removed when the member leaves, or when the log shows another disk for it', () => {
     const server = new Rememberer();
-    server.memory.refusalOf(peer, undefined, presence);
+    server.memory.admitOrRefuse(peer, undefined, presence);
     server.save();
     server.memory.forgetDeparted((member) => member !== peer);
     expect([server.save(), server.records.size]).toEqual([[], 2]);
     server.memory.forgetDeparted((member) => member === peer);
     expect([server.save().length, server.records.size]).toEqual([2, 0]);
-    server.memory.refusalOf(peer, undefined, presence);
+    server.memory.admitOrRefuse(peer, undefined, presence);
     server.save();
     server.restart();
     const other = { ...presence, incarnation: incarnationOf(5), diskId: Buffer.alloc(16, 9) };
-    expect(server.memory.refusalOf(peer, other, other)).toBeUndefined();
+    expect(server.memory.admitOrRefuse(peer, other, other)).toBeUndefined();
     server.save();
     server.restart();
-    expect(server.memory.refusalOf(peer, other, presence)).toMatchObject({ outdated: true });
-    expect(server.memory.refusalOf(peer, undefined, other)).toBeUndefined();
+    expect(server.memory.admitOrRefuse(peer, other, presence)).toMatchObject({ outdated: true });
+    expect(server.memory.admitOrRefuse(peer, undefined, other)).toBeUndefined();
   });
 
   test('still counts if the log already has a later start of the peer', () => {
     const server = new Rememberer();
-    server.memory.refusalOf(peer, undefined, presence);
+    server.memory.admitOrRefuse(peer, undefined, presence);
     acknowledge(server.memory, incarnation, 20);
     server.save();
     server.restart();
     server.memory.announced(peer, { incarnation: incarnationOf(3), diskId });
-    expect(server.memory.refusalOf(peer, undefined, presence)?.reason).toMatch(/start 3/);
+    expect(server.memory.admitOrRefuse(peer, undefined, presence)?.reason).toMatch(/start 3/);
     const behind = { ...next, status: { term: 4, lastIndex: 19 } };
-    expect(server.memory.refusalOf(peer, undefined, behind)).toMatchObject({ outdated: true });
+    expect(server.memory.admitOrRefuse(peer, undefined, behind)).toMatchObject({ outdated: true });
     expect(
-      server.memory.refusalOf(peer, undefined, { ...next, status: { term: 4, lastIndex: 20 } }),
+      server.memory.admitOrRefuse(peer, undefined, { ...next, status: { term: 4, lastIndex: 20 } }),
     ).toBeUndefined();
   });
 
   test('does not keep out a disk whose list of runs is too short, if the log confirms a later run', () => {
     const server = new Rememberer();
-    server.memory.refusalOf(peer, undefined, presence);
+    server.memory.admitOrRefuse(peer, undefined, presence);
     server.save();
     server.restart();
     const much = {
@@ -201,13 +206,15 @@ describe('the stored memory of a peer', () => {
       incarnation: incarnationOf(9),
       lineage: [incarnationOf(7), incarnationOf(8)],
     };
-    expect(server.memory.refusalOf(peer, undefined, much)).toMatchObject({ outdated: false });
-    expect(server.memory.refusalOf(peer, { incarnation: incarnationOf(8), diskId }, much)).toBeUndefined();
+    expect(server.memory.admitOrRefuse(peer, undefined, much)).toMatchObject({ outdated: false });
+    expect(
+      server.memory.admitOrRefuse(peer, { incarnation: incarnationOf(8), diskId }, much),
+    ).toBeUndefined();
   });
 
   test('is stored with the field names that earlier releases read', () => {
     const server = new Rememberer();
-    server.memory.refusalOf(peer, undefined, presence);
+    server.memory.admitOrRefuse(peer, undefined, presence);
     server.save();
     const stored: unknown = JSON.parse(Buffer.from(server.records.get('2/disk') ?? []).toString());
     expect(stored).toMatchObject({ run: incarnation, lineage: { since: 1, runs: presence.lineage } });
@@ -215,7 +222,7 @@ describe('the stored memory of a peer', () => {
 
   test('is refused if it is damaged, but records of later versions are ignored', () => {
     const server = new Rememberer();
-    server.memory.refusalOf(peer, undefined, presence);
+    server.memory.admitOrRefuse(peer, undefined, presence);
     server.save();
     server.records.set('2/later', Buffer.from('?'));
     server.restart();
@@ -238,7 +245,7 @@ describe('the earlier runs of a disk', () => {
   });
   const known = (last: number) => ({ incarnation: last, diskId });
   const refused = (last: number | undefined, now: ReturnType<typeof disk>) =>
-    new PeerMemory().refusalOf(peer, last === undefined ? undefined : known(last), now);
+    new PeerMemory().admitOrRefuse(peer, last === undefined ? undefined : known(last), now);
 
   test('must include the run that the log knows', () => {
     expect(
@@ -265,13 +272,13 @@ describe('the earlier runs of a disk', () => {
 
   test('prove that a disk lacks entries that one of these runs has confirmed', () => {
     const memory = new PeerMemory();
-    memory.refusalOf(peer, known(incarnation(1)), {
+    memory.admitOrRefuse(peer, known(incarnation(1)), {
       ...disk(incarnation(1), []),
       status: { term: 1, lastIndex: 1 },
     });
-    memory.heardApplied(peer, incarnation(1), 25);
+    memory.recordApplied(peer, incarnation(1), 25);
     const later = { ...disk(incarnation(2), [incarnation(1)]), status: { term: 1, lastIndex: 24 } };
-    expect(memory.refusalOf(peer, known(incarnation(1)), later)).toMatchObject({ outdated: true });
+    expect(memory.admitOrRefuse(peer, known(incarnation(1)), later)).toMatchObject({ outdated: true });
   });
 
   test('distinguish two copies of a disk, and the first one is accepted until the log decides', () => {
@@ -279,11 +286,11 @@ describe('the earlier runs of a disk', () => {
     const one = disk(incarnation(3, 1), [incarnation(1), incarnation(2)]);
     const other = disk(incarnation(3, 2), [incarnation(1), incarnation(2)]);
     const otherLater = disk(incarnation(4, 2), [incarnation(1), incarnation(2), incarnation(3, 2)]);
-    expect(memory.refusalOf(peer, known(incarnation(2)), one)).toBeUndefined();
-    expect(memory.refusalOf(peer, known(incarnation(2)), other)).toMatchObject({ outdated: false });
-    expect(memory.refusalOf(peer, known(incarnation(2)), otherLater)).toMatchObject({ outdated: false });
-    expect(memory.refusalOf(peer, known(incarnation(3, 2)), otherLater)).toBeUndefined();
-    expect(memory.refusalOf(peer, known(incarnation(3, 2)), one)).toMatchObject({
+    expect(memory.admitOrRefuse(peer, known(incarnation(2)), one)).toBeUndefined();
+    expect(memory.admitOrRefuse(peer, known(incarnation(2)), other)).toMatchObject({ outdated: false });
+    expect(memory.admitOrRefuse(peer, known(incarnation(2)), otherLater)).toMatchObject({ outdated: false });
+    expect(memory.admitOrRefuse(peer, known(incarnation(3, 2)), otherLater)).toBeUndefined();
+    expect(memory.admitOrRefuse(peer, known(incarnation(3, 2)), one)).toMatchObject({
       outdated: true,
       reason: expect.stringContaining(
         '(start 3, but the cluster has seen a start 3 from another copy)',
@@ -293,10 +300,10 @@ describe('the earlier runs of a disk', () => {
 
   test('are compared with the log first, so a wrong copy that was accepted earlier does not matter', () => {
     const memory = new PeerMemory();
-    expect(memory.refusalOf(peer, undefined, disk(incarnation(4, 9), [incarnation(3)]))).toBeUndefined();
+    expect(memory.admitOrRefuse(peer, undefined, disk(incarnation(4, 9), [incarnation(3)]))).toBeUndefined();
     const genuine = disk(incarnation(6), [incarnation(3), incarnation(4), incarnation(5)]);
-    expect(memory.refusalOf(peer, undefined, genuine)).toMatchObject({ outdated: false });
-    expect(memory.refusalOf(peer, known(incarnation(5)), genuine)).toBeUndefined();
+    expect(memory.admitOrRefuse(peer, undefined, genuine)).toMatchObject({ outdated: false });
+    expect(memory.admitOrRefuse(peer, known(incarnation(5)), genuine)).toBeUndefined();
   });
 
   test('must also include a run that is in the log but not applied yet', () => {
@@ -308,9 +315,9 @@ describe('the earlier runs of a disk', () => {
     next.announced(peer, { incarnation: incarnationOf(3), diskId });
     const presence = { incarnation: incarnationOf(5), diskId, status: { term: 0, lastIndex: 0 } };
     const lineage = [incarnationOf(1), incarnationOf(2), 4 * 2 ** 20 + 1];
-    expect(next.refusalOf(peer, undefined, { ...presence, lineage })).toMatchObject({ outdated: false });
+    expect(next.admitOrRefuse(peer, undefined, { ...presence, lineage })).toMatchObject({ outdated: false });
     expect(
-      next.refusalOf(peer, undefined, { ...presence, lineage: [incarnationOf(3), incarnationOf(4)] }),
+      next.admitOrRefuse(peer, undefined, { ...presence, lineage: [incarnationOf(3), incarnationOf(4)] }),
     ).toBeUndefined();
   });
 

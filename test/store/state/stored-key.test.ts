@@ -112,7 +112,7 @@ test('a record with numbers that are never written so is left to the general rea
   expect(isUsual(withNumber(2, 1, ...Buffer.alloc(150, 128), 1))).toBe(false);
   const other = withNumber(7, 1, 2);
   expect(isUsual(other)).toBe(false);
-  expect(decodeKeyRecord('f/a', other)).toMatchObject({ future: { sensitive: true }, isPlain: false });
+  expect(decodeKeyRecord('f/a', other)).toMatchObject({ future: { sensitive: true }, isCanonical: false });
 });
 
 test('stored keys are in the order of their texts', () => {

@@ -8,7 +8,7 @@ const snoozeDurations = [
   { text: '3 days', ms: 72 * hourMs },
 ] as const;
 
-export const repliesTo = (
+export const noteActionsFor = (
   { id: incident, notes }: Pick<IncidentRow, 'id' | 'notes'>,
   viewer: string,
 ): readonly Action[] => {

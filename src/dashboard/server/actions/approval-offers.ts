@@ -15,7 +15,7 @@ export interface ApproverStatus {
   readonly mayApprove: boolean;
   readonly mayRefuse: boolean;
   /** For a step with a rule: the id of its question record, which an approval must name. */
-  readonly question?: number;
+  readonly questionId?: number;
   /** Why the viewer's approval would not count, despite the permission to answer. */
   readonly ineligible?: string;
 }
@@ -43,7 +43,7 @@ export const approverStatus = (
     return { ...mayNotAnswer, ineligible: 'You requested this run, so another person must answer.' };
   if (questionRecord.approvedBy.some(isViewer))
     return { mayApprove: false, mayRefuse: true, ineligible: 'You have approved this.' };
-  return { mayApprove: true, mayRefuse: true, question: questionRecord.id };
+  return { mayApprove: true, mayRefuse: true, questionId: questionRecord.id };
 };
 
 /** The Approve and Refuse buttons. Each has a confirmation prompt, and shows the equivalent command line. */
@@ -54,7 +54,7 @@ export const approvalOffers = (
   formatCommand: (...words: readonly string[]) => string,
 ): readonly Action[] => {
   const { plan, run, step, question: prompt } = approval;
-  const { mayApprove, mayRefuse, question: questionId } = approverStatus(state, step, rights);
+  const { mayApprove, mayRefuse, questionId } = approverStatus(state, step, rights);
   const actions: Action[] = [];
   if (mayApprove) {
     // Sentences about the run as a whole (`terms`) and about its steps, for the approver to review.

@@ -113,7 +113,7 @@ export class ClusterFacts implements Facts {
   #plans: PlanFacts = { runs: this.#planRuns, turns: { lines: new TurnQueues(), changes: 0 } };
   readonly #incidentRecords = new Map<string, IncidentRecord>();
   readonly #notes = new Map<string, ReadonlyMap<string, Note>>();
-  #history: HistoryFacts = { records: this.#incidentRecords, notes: this.#notes, isKnown: false };
+  #history: HistoryFacts = { records: this.#incidentRecords, notes: this.#notes, isLoaded: false };
   readonly #followedIncidents: SubscriptionStatus;
   /** Groups and classes, for selectors. */
   readonly selectorFacts: SelectorData;
@@ -242,7 +242,7 @@ export class ClusterFacts implements Facts {
     const { isComplete, pattern } = this.#followedIncidents;
     const isPermitted = pattern !== undefined;
     const isKnown = isComplete && isPermitted;
-    if (isKnown !== this.#history.isKnown) this.#history = { ...this.#history, isKnown };
+    if (isKnown !== this.#history.isLoaded) this.#history = { ...this.#history, isLoaded: isKnown };
     return this.#history;
   }
 

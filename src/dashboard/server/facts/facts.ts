@@ -38,9 +38,9 @@ export interface WaitFacts {
   /** Awaited keys. Undefined: there is no such key. A key that the viewer may not see is not in the map. */
   readonly states: ReadonlyMap<string, Future | undefined>;
   /** For each undeclared key, an existing key with a similar name, or '' if none was found. */
-  readonly near: ReadonlyMap<string, string>;
+  readonly similarKeys: ReadonlyMap<string, string>;
   /** The futures that match an awaited pattern, or belong to an awaited turn. */
-  readonly matching: ReadonlyMap<string, readonly Future[]>;
+  readonly futuresByPattern: ReadonlyMap<string, readonly Future[]>;
 }
 
 export interface NodeRecordFact extends NodeRecord {

@@ -47,8 +47,8 @@ export class PolledWaits {
     silent: [],
     records: this.#records,
     states: new Map(),
-    near: new Map(),
-    matching: new Map(),
+    similarKeys: new Map(),
+    futuresByPattern: new Map(),
   };
 
   constructor(reader: StoreReader, timeoutMs: number) {
@@ -82,7 +82,7 @@ export class PolledWaits {
     const matching = new Map<string, readonly Future[]>();
     for (const pattern of patternsToList(awaits, neededKeys))
       matching.set(pattern, await listAll(this.#reader, pattern, { timeoutMs }));
-    this.facts = { ...this.facts, awaits, silent, states, near, matching };
+    this.facts = { ...this.facts, awaits, silent, states, similarKeys: near, futuresByPattern: matching };
   }
 
   *#keysOfWaits(awaits: readonly OpenAwait[]): Iterable<string> {
@@ -110,7 +110,7 @@ export class PolledWaits {
   /** Maps each absent key to an existing one with a similar name. Earlier results are kept until the key is declared. */
   async #findSimilarKeys(states: FutureByKey): Promise<ReadonlyMap<string, string>> {
     const isAbsent = (key: string): boolean => states.get(key) === undefined;
-    const similarKeys = new Map([...this.facts.near].filter(([key]) => isAbsent(key)));
+    const similarKeys = new Map([...this.facts.similarKeys].filter(([key]) => isAbsent(key)));
     const keysToLookUp = [...states.keys()].filter((key) => isAbsent(key) && !similarKeys.has(key));
     for (const key of keysToLookUp.slice(0, typoLookupsPerPoll))
       similarKeys.set(key, (await findSimilarKey(this.#reader, key, this.#timeoutMs)) ?? noSimilarKey);

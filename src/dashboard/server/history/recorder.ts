@@ -19,7 +19,7 @@ export interface HistoryFacts {
   /** By incident id, and then by author. */
   readonly notes: ReadonlyMap<string, ReadonlyMap<string, Note>>;
   /** Whether the history has been loaded. False if the viewer may not read it. */
-  readonly isKnown: boolean;
+  readonly isLoaded: boolean;
 }
 
 /** `present` lists the active incidents to record. `isWhole` is false if some data could not be read. */

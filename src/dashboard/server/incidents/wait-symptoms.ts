@@ -72,7 +72,7 @@ const groupSymptom = (group: CauseGroup, inputs: Inputs): Symptom => {
 /** Blames the node that keeps a turn (a cluster-wide semaphore) without using it. Empty if there is no such node. */
 const turnWaitSymptoms = (cause: WaitCause, inputs: Inputs): readonly Symptom[] => {
   const turn = parseTurnKey(cause.missing.key)?.turn ?? '';
-  const turnFutures = inputs.facts.waits.matching.get(turnSubkeysPattern(turn)) ?? [];
+  const turnFutures = inputs.facts.waits.futuresByPattern.get(turnSubkeysPattern(turn)) ?? [];
   const queue = queueFor(turn, turnFutures);
   const holder = blockingHolder(queue);
   if (holder === undefined) return [];
@@ -127,7 +127,7 @@ const describeUndeclaredKey = (group: CauseGroup, inputs: Inputs): Description =
   const [first] = group;
   const { key, node } = first.missing;
   // Blame the node that should publish the key, unless a key with a similar name exists, which suggests a typo.
-  const similarKey = inputs.facts.waits.near.get(key);
+  const similarKey = inputs.facts.waits.similarKeys.get(key);
   const owner = similarKey ? undefined : node;
   return {
     subject: `key ${key}`,

@@ -98,7 +98,7 @@ export const incidentsView = (
 ): ViewOf<'incidents'> => ({
   kind: 'incidents',
   past: rowsInRange(pastIncidents(inputs), window, (row) => row),
-  isKnown: inputs.facts.history.isKnown,
+  isKnown: inputs.facts.history.isLoaded,
   isWritten: inputs.offers.mayRecordIncidents,
 });
 

@@ -73,7 +73,7 @@ export const waitsSnapshot = (
   { byName }: NodesSnapshot,
   { runs }: PlansSnapshot,
 ): WaitsSnapshot => {
-  const { states: awaitedFutures, near: similarKeyByKey, matching: futuresByPattern } = waits;
+  const { states: awaitedFutures, similarKeys: similarKeyByKey, futuresByPattern } = waits;
   const { waiters, graph } = waitersAndGraph(waits);
   const context: WaitContext = {
     graph,

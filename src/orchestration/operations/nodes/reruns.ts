@@ -21,7 +21,7 @@ import {
   recordWrite,
   RerunSite,
   rerunSitePatterns,
-  withoutHolds,
+  withoutLoopsAndFailures,
 } from '../../reruns/index.ts';
 import type { NodeReport, RerunSettings } from '../../reruns/index.ts';
 import { clusterTime, warn, type OperationContext } from '../context.ts';
@@ -109,7 +109,9 @@ const clearHolds = async (context: OperationContext, key: string): Promise<void>
   const state = readNodeState(future?.value);
   if (!state.ok) return;
   try {
-    await client.batch([recordWrite(key, withoutHolds(state.value), future?.revision)], { timeoutMs });
+    await client.batch([recordWrite(key, withoutLoopsAndFailures(state.value), future?.revision)], {
+      timeoutMs,
+    });
   } catch (error) {
     if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
     await clearHolds(context, key);

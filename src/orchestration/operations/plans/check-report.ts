@@ -29,10 +29,10 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     soundness,
     catalogs,
     keys,
-    heldUp: stepsBehindKeptTurns,
+    stepsBlockedByKeptTurns: stepsBehindKeptTurns,
     afterWindow,
-    unchecked: waitsOutsideCatalogs,
-    notAsked: skippedOffline,
+    runtimeKeys: waitsOutsideCatalogs,
+    skippedOffline,
   } = findings;
   const keptTurnProblems = stepsBehindKeptTurns.map(
     (step) =>

@@ -25,15 +25,15 @@ export interface PlanFindings {
   /** How many catalogs the plan applies (one per node and step), and how many were available to be checked for waits. */
   readonly catalogs: { readonly known: number; readonly all: number };
   /** Waits that no catalog reveals. */
-  readonly unchecked: readonly string[];
+  readonly runtimeKeys: readonly string[];
   /** Who awaits and who publishes each key. */
   readonly keys: KeyReport;
   /** The steps that can be blocked because a failed node keeps its turn, a permit that only a few nodes can hold at once. */
-  readonly heldUp: readonly string[];
+  readonly stepsBlockedByKeptTurns: readonly string[];
   /** The recovery steps, such as rollbacks, which can start even after the run's time window has passed. */
   readonly afterWindow: readonly string[];
   /** The checks that were skipped because there is no connection to a cluster. */
-  readonly notAsked: readonly string[];
+  readonly skippedOffline: readonly string[];
 }
 
 /** What each catalog awaits and publishes, by step and then by node. */
@@ -67,11 +67,7 @@ const addServerCatalogs = async (
   const count = `${catalogRequests.length} ${catalogRequests.length === 1 ? 'catalog' : 'catalogs'}`;
   notify({ kind: 'progress', text: `Compiling ${count} on the Puppet server.` });
   const clock = await clusterClock(context);
-  const {
-    known: compiled,
-    problems,
-    unanswered,
-  } = await compileOnPuppetServer(client, catalogRequests, {
+  const { compiled, problems, unanswered } = await compileOnPuppetServer(client, catalogRequests, {
     clock,
     timeoutMs,
   });
@@ -116,7 +112,10 @@ const findingsOf = async (
     (await earlierRuns?.usedBy(nodesWithoutCatalog(plan, knownCatalogs))) ??
     new Map<string, readonly string[]>();
   const keyReportWith = (existingPublishers: ReadonlyMap<string, string>): KeyReport =>
-    keysOfPlan(plan, knownCatalogs, { used: lastReadKeysByNode, there: existingPublishers });
+    keysOfPlan(plan, knownCatalogs, {
+      keysReadByNode: lastReadKeysByNode,
+      publisherByKey: existingPublishers,
+    });
 
   // A preliminary report lists the awaited keys. The final one also says who has published those that already have a value.
   const awaitedKeys = keyReportWith(new Map()).awaited.map(({ key }) => key);
@@ -130,10 +129,10 @@ const findingsOf = async (
   return {
     keys,
     catalogs: countCatalogs(plan, knownCatalogs),
-    unchecked: describeRuntimeKeys(plan, knownCatalogs),
-    heldUp: stepsBlockableByKeptTurns(plan),
+    runtimeKeys: describeRuntimeKeys(plan, knownCatalogs),
+    stepsBlockedByKeptTurns: stepsBlockableByKeptTurns(plan),
     afterWindow: plan.steps.filter((step) => !isBlockedByWindow(step, 'closing')).map(({ name }) => name),
-    notAsked: earlierRuns === undefined ? checksSkippedOffline(plan) : [],
+    skippedOffline: earlierRuns === undefined ? checksSkippedOffline(plan) : [],
     soundness: soundnessOfPlan(plan, catalogsWithUnmetWaits, { memoryBytes: memoryBytesMax, timeUsed }),
   };
 };

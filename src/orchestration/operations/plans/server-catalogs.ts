@@ -50,7 +50,7 @@ interface CompiledCatalog {
 }
 
 export interface ServerCatalogs {
-  readonly known: readonly CompiledCatalog[];
+  readonly compiled: readonly CompiledCatalog[];
   /** One message for each compilation error, with its step and nodes. */
   readonly problems: readonly string[];
   /** The nodes that have not answered or may not be asked, each with the reason. */
@@ -108,7 +108,7 @@ class CompileResults {
 
   summary(): ServerCatalogs {
     const problems = [...this.#nodesByProblem].map(([problem, nodes]) => `${problem} (${nodes.join(', ')})`);
-    return { known: this.#catalogs, problems, unanswered: this.#unanswered };
+    return { compiled: this.#catalogs, problems, unanswered: this.#unanswered };
   }
 }
 

@@ -42,7 +42,7 @@ const reasonLengthMax = 500;
 
 interface Submission<Request = PlanRequest> {
   /** The parsed key of the request, `plans/PLAN/requests/REALM/NAME/ID`. */
-  readonly part: ParsedRequestKey;
+  readonly parsedKey: ParsedRequestKey;
   /** The encoded identity of the request's writer. `actorOf` returns this for any future. */
   readonly actor: Actor;
   readonly request: Request;
@@ -63,9 +63,9 @@ export interface RequestDecision extends Omit<RequestAnswer, 'digest'> {
 }
 
 /** Derived from the request alone, so that every leader chooses the same id. */
-export const requestedRunId = ({ part, atMs }: Pick<Submission, 'part' | 'atMs'>): string => {
-  const hash = createHash('sha256').update(`${requestKey(part)} ${atMs}`);
-  return `${runIdAt(atMs, hash.digest())}@${part.plan}`;
+export const requestedRunId = ({ parsedKey, atMs }: Pick<Submission, 'parsedKey' | 'atMs'>): string => {
+  const hash = createHash('sha256').update(`${requestKey(parsedKey)} ${atMs}`);
+  return `${runIdAt(atMs, hash.digest())}@${parsedKey.plan}`;
 };
 
 export const publisherNotPermitted = (plan: string): Refused =>
@@ -83,22 +83,22 @@ export const truncate = (text: string, lengthMax: number): string =>
 
 /** The requester needs either a policy rule `start: PLAN`, or permission to write the run (or, to cancel it, its result) directly. */
 const mayRequest = ({ scope }: Rights, submission: Submission): boolean => {
-  const { part, request } = submission;
-  const { plan } = part;
+  const { parsedKey, request } = submission;
+  const { plan } = parsedKey;
   const affectedKey =
     request.kind === 'cancel'
       ? planResultKey(plan, request.run)
       : planRunKey(plan, requestedRunId(submission));
   const mayAct = scope.mayStart(plan) || scope.allows('resolve', affectedKey);
-  return mayAct && scope.allows('resolve', requestKey(part));
+  return mayAct && scope.allows('resolve', requestKey(parsedKey));
 };
 
 /** Authorizes a request, and returns its answer and writes. */
 export function* decideRequest(context: JobContext, submission: Submission): Coroutine<RequestDecision> {
-  const { part, actor, request } = submission;
-  const { plan } = part;
+  const { parsedKey, actor, request } = submission;
+  const { plan } = parsedKey;
   const requester = rightsOf(context.policies(), actor);
-  if (requester?.name !== `${part.realm}:${part.name}`)
+  if (requester?.name !== `${parsedKey.realm}:${parsedKey.name}`)
     return refused('not_permitted', "a request must be written under its requester's own name");
   if (!mayRequest(requester, submission)) return requesterNotPermitted(requester, plan);
   if ('run' in request && planOfRunId(request.run) !== plan)
@@ -116,7 +116,7 @@ export function* decideRequest(context: JobContext, submission: Submission): Cor
 
 function* decideCancel(
   { store }: JobContext,
-  { part: { plan }, request, requester }: Authenticated<Extract<PlanRequest, { kind: 'cancel' }>>,
+  { parsedKey: { plan }, request, requester }: Authenticated<Extract<PlanRequest, { kind: 'cancel' }>>,
 ): Coroutine<RequestDecision> {
   const { run: runId, reason } = request;
   const key = planRunKey(plan, runId);
@@ -141,8 +141,8 @@ function* decideCancel(
 
 /** Decides a request to start, preview or resume a run. */
 function* decideRun(context: JobContext, submission: Authenticated<RunRequest>): Coroutine<RequestDecision> {
-  const { part, actor, request, atMs } = submission;
-  const { plan } = part;
+  const { parsedKey, actor, request, atMs } = submission;
+  const { plan } = parsedKey;
   // A CI job can demand that the person who triggered it counts as a requester, so that approval rules can exclude them. Older servers
   // do not record that person with the request.
   const needsCiPerson = request.kind !== 'preview' && request.countsActor === true;
@@ -195,7 +195,7 @@ const unchangedGuard = (publication: Future): Operation => ({
 /** What the run is built from: the published plan with the request's values, or the run to resume. */
 function* readSource(
   { store }: JobContext,
-  { part: { plan }, request, requester, atMs }: Authenticated<RunRequest>,
+  { parsedKey: { plan }, request, requester, atMs }: Authenticated<RunRequest>,
   publication: Future,
 ): Coroutine<RunSource | Refused> {
   const read = readPublication(publication.value ?? noBytes);
@@ -252,7 +252,7 @@ function* checkRunLimit({ store, limits }: JobContext, plan: string): Coroutine<
 /** The publisher must be permitted to issue all the run's orders. So must the requester, unless a `start` rule covers the plan. */
 const checkOrderRights = (
   { policies, logger }: JobContext,
-  { part: { plan }, actor, requester }: Authenticated<RunRequest>,
+  { parsedKey: { plan }, actor, requester }: Authenticated<RunRequest>,
   publication: Future,
   run: { readonly run: PlanRun; readonly id: string },
 ): Refused | undefined => {

@@ -132,7 +132,7 @@ export class RequestsJob implements Job {
         'too_many_requests',
         `the servers hold ${inbox.size} of your requests for ${part.plan}, and the limit is ${requestsMax}: try again later`,
       );
-    return yield* decideRequest(this.#context, { part, actor: actorOf(future), request, atMs });
+    return yield* decideRequest(this.#context, { parsedKey: part, actor: actorOf(future), request, atMs });
   }
 
   #isAnyInboxOverLimit(): boolean {

@@ -35,9 +35,9 @@ export const orphanedTurnCleanup = (turns: TurnQueues, index: RunIndex): readonl
       if (isDeleted(run)) operations.push(abandonPlanGrant(entry.futures));
     }
     // A step's request is a separate future. It outlives the queue entry if a local program releases the turn before the run finishes.
-    for (const { request, future, isInLine } of turns.planRequests(turn)) {
+    for (const { request, future, isNodeInQueue } of turns.planRequests(turn)) {
       if (request.run === undefined) continue;
-      const hasOutlivedEntry = !isInLine && isFinished(request.run);
+      const hasOutlivedEntry = !isNodeInQueue && isFinished(request.run);
       if (isDeleted(request.run) || hasOutlivedEntry) operations.push(deleteIfUnchanged(future));
     }
   }

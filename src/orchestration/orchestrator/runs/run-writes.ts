@@ -50,7 +50,7 @@ const batched = (kind: RunWrite['kind'], all: readonly Operation[]): readonly Ru
 
 export const decisionWrites = (run: Future, facts: RunFacts, decision: Decision): readonly RunWrite[] => {
   // The orchestrator cancels an order, or times it out, by writing its result.
-  const orderResults = decision.end.map(({ key, result, unlessBegun }) => {
+  const orderResults = decision.ordersToEnd.map(({ key, result, unlessBegun }) => {
     assert(facts.orders.has(key), `${key} would be closed, but is not an order of this run`);
     // A node claims an order by declaring its result, so `ifAbsent` fails once the order has begun.
     const preconditions: Preconditions = unlessBegun ? { ifAbsent: true } : {};

@@ -69,7 +69,7 @@ function* tryRequest(
   } catch (error) {
     return { kind: 'skip', reason: errorMessage(error) };
   }
-  const { refusal } = yield* decideRequest(context, { part: keyFields, actor, request, atMs });
+  const { refusal } = yield* decideRequest(context, { parsedKey: keyFields, actor, request, atMs });
   if (refusal !== undefined) return { kind: 'skip', reason: refusal.problems.join('; ') };
   const operation = resolveTo(requestKey(keyFields), value, {
     contentType: recordContentType,
@@ -77,7 +77,7 @@ function* tryRequest(
   });
   return {
     kind: 'start',
-    run: { plan: schedule.plan, id: requestedRunId({ part: keyFields, atMs }) },
+    run: { plan: schedule.plan, id: requestedRunId({ parsedKey: keyFields, atMs }) },
     operations: [operation],
   };
 }

@@ -15,7 +15,7 @@ import type { KnownValues } from './values.ts';
 export interface FoldedPlan {
   readonly plan: Plan;
   /** By step and node: the catalog's `waits`, and the keys that it publishes (`owes`). Empty if no catalogs are available. */
-  readonly known: KnownValues;
+  readonly catalogValues: KnownValues;
   /** For the first target of each reduced group: how many other targets the group originally had. */
   readonly others: ReadonlyMap<string, number>;
 }
@@ -25,11 +25,11 @@ export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   // Two targets let one succeed and one fail. With limits or waits, a third is needed that starts after both.
   const keptPerGroup = plan.steps.some(isLimited) || catalogs.size > 0 ? 3 : 2;
   const reducedGroups = groups.filter((nodes) => nodes.length > keptPerGroup);
-  if (reducedGroups.length === 0) return { plan, known: catalogs, others: new Map() };
+  if (reducedGroups.length === 0) return { plan, catalogValues: catalogs, others: new Map() };
   const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, keptPerGroup)));
   return {
     plan: { ...plan, steps: plan.steps.map((step) => foldedStep(step, keptNodes)) },
-    known: foldedCatalogs(catalogs, keptNodes),
+    catalogValues: foldedCatalogs(catalogs, keptNodes),
     others: new Map(reducedGroups.map(([first = '', ...others]) => [first, others.length])),
   };
 };

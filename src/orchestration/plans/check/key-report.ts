@@ -52,12 +52,12 @@ const addNode = (nodesByKey: Map<string, Set<string>>, key: string, node: string
 /** What is known from earlier runs. */
 export interface EarlierValues {
   /** Keys that have a value already, and who published it. */
-  readonly there: ReadonlyMap<string, string>;
+  readonly publisherByKey: ReadonlyMap<string, string>;
   /** By node: the keys that its last Puppet run read. */
-  readonly used: ReadonlyMap<string, readonly string[]>;
+  readonly keysReadByNode: ReadonlyMap<string, readonly string[]>;
 }
 
-const noEarlierValues: EarlierValues = { there: new Map(), used: new Map() };
+const noEarlierValues: EarlierValues = { publisherByKey: new Map(), keysReadByNode: new Map() };
 
 /** Who publishes and who awaits each key. A target appears as a description for messages. */
 interface KeyUsage {
@@ -78,11 +78,11 @@ export const keysOfPlan = (
   catalogs: KnownValues,
   earlier: EarlierValues = noEarlierValues,
 ): KeyReport => {
-  const usage = collectKeyUsage(plan, catalogs, earlier.used);
+  const usage = collectKeyUsage(plan, catalogs, earlier.keysReadByNode);
   const keys = new Set([...usage.waitingTargets.keys(), ...usage.previousReaders.keys()]);
   const awaited = [...keys].map((key): AwaitedKey => ({
     key,
-    publishedBy: publishersOf(key, usage, earlier.there.get(key)),
+    publishedBy: publishersOf(key, usage, earlier.publisherByKey.get(key)),
     awaitedBy: waitersOf(key, usage),
   }));
   const problems = [...missingPublisherProblems(awaited, usage), ...severalPublishersProblems(usage)];

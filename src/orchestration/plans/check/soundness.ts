@@ -50,7 +50,7 @@ export const soundnessOfPlan = (
   options: Omit<SearchOptions, 'isEnough'>,
 ): PlanSoundness => {
   const folded = foldWithTurnLimits(plan, catalogValues);
-  const simulation = new Simulation(folded.plan, folded.known);
+  const simulation = new Simulation(folded.plan, folded.catalogValues);
   const isTrialTimeOver = (): boolean => options.timeUsed() > failureTrialsTimeShare;
   const { ifFails, untried, executedSteps } = tryFailures(simulation, folded.plan.steps, isTrialTimeOver);
   const unchecked = uncheckedKeywords(plan);
@@ -64,7 +64,7 @@ export const failureEffects = (
   isTimeOver: () => boolean,
 ): Pick<PlanSoundness, 'ifFails' | 'untried'> => {
   const folded = foldWithTurnLimits(plan, /* catalogValues */ new Map());
-  const simulation = new Simulation(folded.plan, folded.known);
+  const simulation = new Simulation(folded.plan, folded.catalogValues);
   const { ifFails, untried } = tryFailures(simulation, folded.plan.steps, isTimeOver);
   return { ifFails, untried };
 };
@@ -93,7 +93,7 @@ const searchForVerdict = (
   if (stepsInDoubt.length === 0) return { isSound: true, neverRun: [] };
 
   const slice = sliceOf(folded.plan, simulation.values, stepsInDoubt);
-  const sliceSimulation = new Simulation(slice, folded.known);
+  const sliceSimulation = new Simulation(slice, folded.catalogValues);
   // Without awaited values, a step waits only for earlier steps. The search can then stop as soon as it has seen every step run.
   const alwaysFinishes = waitingSteps.length === 0;
   const result = search(sliceSimulation, {

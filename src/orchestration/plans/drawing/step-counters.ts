@@ -32,7 +32,7 @@ export class StepCounters {
    * `not failed` starts with one token per target, and loses one with each failure. Other steps have no such place.
    */
   #notFailedTokens(count: number): readonly Tokens[] {
-    return this.#scheduling.canStopEarly ? [[this.#parts.place('not failed'), count]] : [];
+    return this.#scheduling.canStopEarly ? [[this.#parts.declarePlace('not failed'), count]] : [];
   }
 
   /** The tokens with which the counters start. */
@@ -47,7 +47,7 @@ export class StepCounters {
 
   /** The tokens that are present once too many targets have failed. */
   overFailureLimit(): readonly Tokens[] {
-    return [[this.#parts.place('failed'), this.#scheduling.failuresMaxToContinue + 1]];
+    return [[this.#parts.declarePlace('failed'), this.#scheduling.failuresMaxToContinue + 1]];
   }
 
   /** The arcs that count one target's outcome, and report it to later steps. */
@@ -55,15 +55,15 @@ export class StepCounters {
     const parts = this.#parts;
     const outputs = [...parts.targetOutcomeOutputs(node, outcome)];
     if (outcome === 'left out') {
-      outputs.push([parts.place('targets left out'), 1]);
+      outputs.push([parts.declarePlace('targets left out'), 1]);
       return { inputs: [], outputs };
     }
     for (const { question, yesOutcome } of anyTargetQuestions) {
       const answer = outcome === yesOutcome ? 'yes' : 'no';
-      if (parts.isAsked(question)) outputs.push([parts.place(`${question}: ${answer}`), 1]);
+      if (parts.isAsked(question)) outputs.push([parts.declarePlace(`${question}: ${answer}`), 1]);
     }
     const inputs = isSuccess(outcome) ? [] : this.#notFailedTokens(1);
-    outputs.push([parts.place(this.#counterOf(outcome)), 1]);
+    outputs.push([parts.declarePlace(this.#counterOf(outcome)), 1]);
     return { inputs, outputs };
   }
 
@@ -85,13 +85,13 @@ export class StepCounters {
         const successes = targetCount - failures;
         this.#addEndTransition(failures, [
           ...leftoverTokens,
-          [parts.place('failed'), failures],
-          [parts.place('ok'), successes],
+          [parts.declarePlace('failed'), failures],
+          [parts.declarePlace('ok'), successes],
           ...this.#notFailedTokens(successes),
         ]);
       }
     } else {
-      this.#addEndTransition(0, [...leftoverTokens, [parts.place('ended'), targetCount]]);
+      this.#addEndTransition(0, [...leftoverTokens, [parts.declarePlace('ended'), targetCount]]);
     }
     for (const { question } of anyTargetQuestions)
       if (parts.isAsked(question)) this.#addAnswerTransitions(question);
@@ -122,8 +122,8 @@ export class StepCounters {
         name: `${parts.step.name} ${question} on ${yesCount}`,
         event: silentEvent,
         inputs: [
-          [parts.place(`${question}: yes`), yesCount],
-          [parts.place(`${question}: no`), targetCount - yesCount],
+          [parts.declarePlace(`${question}: yes`), yesCount],
+          [parts.declarePlace(`${question}: no`), targetCount - yesCount],
         ],
         outputs: parts.answerOutputs(question, yesCount > 0 ? 'yes' : 'no'),
       });
@@ -136,7 +136,7 @@ export class StepCounters {
       id: parts.id('left out'),
       name: `${parts.step.name} left out`,
       event: silentEvent,
-      inputs: [[parts.place('targets left out'), parts.targets.length], ...leftoverTokens],
+      inputs: [[parts.declarePlace('targets left out'), parts.targets.length], ...leftoverTokens],
       outputs: parts.stepOutcomeOutputs('left out'),
     });
   }

@@ -77,11 +77,11 @@ export class StepNet {
 
   /** A slot lets one target run. Empty if the step uses no slots. */
   #slotTokens(count: number): readonly Tokens[] {
-    return this.#scheduling.kind === 'slots' ? [[this.#parts.place('free turns'), count]] : [];
+    return this.#scheduling.kind === 'slots' ? [[this.#parts.declarePlace('free turns'), count]] : [];
   }
 
   #headOfQueueToken(index: number): Tokens {
-    return [this.#parts.place(`next is ${this.#targetAt(index)}`), 1];
+    return [this.#parts.declarePlace(`next is ${this.#targetAt(index)}`), 1];
   }
 
   // ---- gates ----

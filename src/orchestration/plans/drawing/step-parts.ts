@@ -56,7 +56,7 @@ export class StepParts {
   }
 
   /** Adds a place of this step to the net, and returns its id. */
-  place(id: string, name = id): string {
+  declarePlace(id: string, name = id): string {
     return this.builder.place(this.id(id), `${this.step.name}: ${name}`);
   }
 
@@ -126,7 +126,7 @@ export class StepParts {
     if (this.#isAnyQuestionAsked()) return [];
     // Waiting for the only target amounts to waiting for the whole step.
     if (this.targets.length === 1 && this.#isAnyQuestionAsked(this.targets[0])) return [];
-    return [oneTokenIn(this.place('over'))];
+    return [oneTokenIn(this.declarePlace('over'))];
   }
 
   #isAnyQuestionAsked(node?: string): boolean {

@@ -28,7 +28,7 @@ export interface Decision {
   readonly orders: readonly NewOrder[];
   readonly turns: readonly TurnMove[];
   /** Orders that the orchestrator ends without waiting for their nodes. The key is the order's, not its result's. */
-  readonly end: readonly EndedOrder[];
+  readonly ordersToEnd: readonly EndedOrder[];
   /** The approval steps that wait for answers. Absent if there are none. */
   readonly asking?: readonly Step[];
   /** Set if the run is finished. */
@@ -90,7 +90,7 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
   return advanceRun(facts, state, { nowMs, leaderSinceMs });
 };
 
-const finishWith = (result: PlanResult): Decision => ({ orders: [], end: [], turns: [], result });
+const finishWith = (result: PlanResult): Decision => ({ orders: [], ordersToEnd: [], turns: [], result });
 
 const hasTargetsBlockedByWindow = ({ targets }: StepState): boolean =>
   targets.list.some(({ attempt, reason }) => attempt === 0 && reason === words.windowClosed);
@@ -124,7 +124,7 @@ const cleanUpFinishedRun = (facts: RunFacts, result: PlanResult): Decision => {
   const usesTurns = facts.run.plan.steps.some(({ turn }) => turn);
   return {
     orders: [],
-    end: cancelOpenOrders(facts, result),
+    ordersToEnd: cancelOpenOrders(facts, result),
     turns: usesTurns ? turnMoves(facts, runStateOf(facts).steps) : [],
   };
 };
@@ -154,7 +154,13 @@ const advanceRun = (facts: RunFacts, { steps }: RunState, times: DecisionTimes):
   const { end, wakeAtMs: nextOrderDeadlineMs } = ordersToEnd(facts, steps, times);
   const wakeAtMs = Math.min(nextRunDeadlineMs(facts, times.nowMs), nextOrderMs, nextOrderDeadlineMs);
   const asking = steps.filter(({ asks }) => asks !== undefined).map(({ step }) => step);
-  return { orders, end, turns: turnMoves(facts, steps), wakeAtMs, ...(asking.length > 0 && { asking }) };
+  return {
+    orders,
+    ordersToEnd: end,
+    turns: turnMoves(facts, steps),
+    wakeAtMs,
+    ...(asking.length > 0 && { asking }),
+  };
 };
 
 /** When the plan times out or its window closes, whichever comes next. */

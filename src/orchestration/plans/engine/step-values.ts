@@ -77,7 +77,7 @@ export const failedComparison = (
  * For a resumed run, and a target that already passed the step's comparisons in the earlier run. Keeps only the comparisons that must be
  * checked again, because the step whose result they test has `repeat_on_resume`.
  */
-export const withFreshComparisons = (step: Step, earlier: EarlierTargets): Step => ({
+export const withComparisonsToRecheck = (step: Step, earlier: EarlierTargets): Step => ({
   ...step,
   only: (step.only ?? []).filter((comparison) => earlier(comparison.step)?.step.repeatOnResume === true),
 });

@@ -4,7 +4,7 @@ import type { PreparedStep } from './prepared-run.ts';
 import {
   failedComparison,
   omittedValueProblem,
-  withFreshComparisons,
+  withComparisonsToRecheck,
   withValues,
   type EarlierTargets,
 } from './step-values.ts';
@@ -62,7 +62,7 @@ export const finalStateWithoutOrder = (
   if (problem !== undefined) return failedState(problem);
 
   // If the target passed its comparisons before the run was resumed, test only those that read a step which has been repeated since.
-  const stepToTest = passedBeforeResume.has(node) ? withFreshComparisons(step, earlier) : step;
+  const stepToTest = passedBeforeResume.has(node) ? withComparisonsToRecheck(step, earlier) : step;
   const mismatch = failedComparison(stepToTest, earlier, node);
   if (mismatch !== undefined)
     return { ...unchangedState, reason: words.skippedByComparison(mismatch.comparison, mismatch.actual) };

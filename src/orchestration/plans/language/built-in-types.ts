@@ -72,7 +72,7 @@ const withBounds = (rule: Rule, bounds: readonly Syntax[], measure: Measure): Ru
   // The bounds of a count can also be written as a type, as in `String[Integer[1, 10]]`.
   const isCount = measure !== numericValue;
   if (isCount && bounds.length === 1 && first?.kind === 'type' && first.name === 'Integer')
-    return withBounds(rule, first.given, measure);
+    return withBounds(rule, first.typeArguments, measure);
   const min = boundOf(first, -Infinity);
   const max = boundOf(second, Infinity);
   if (bounds.length > 2 || min === undefined || max === undefined || min > max) return undefined;
@@ -138,7 +138,7 @@ const struct: MakeRule = ([hash, ...rest], ruleOf) => {
   if (rest.length > 0 || (hash !== undefined && hash.kind !== 'hash')) return undefined;
   const members = new Map<string, StructMember>();
   for (const [key, memberType] of hash?.entries ?? []) {
-    const name = stringIn(key.kind === 'type' ? key.given[0] : key);
+    const name = stringIn(key.kind === 'type' ? key.typeArguments[0] : key);
     if (name === undefined) return undefined;
     const rule = ruleOf(memberType);
     members.set(name, { rule, isRequired: () => isRequiredKey(key, rule) });
@@ -168,7 +168,8 @@ const enumeration = (args: readonly Syntax[]): Rule | undefined => {
 
 /** A regular expression can be written as `/a+/`, `'a+'` or `Regexp[/a+/]`. */
 const regexpSourceIn = (argument: Syntax): string | undefined => {
-  const literal = argument.kind === 'type' && argument.name === 'Regexp' ? argument.given[0] : argument;
+  const literal =
+    argument.kind === 'type' && argument.name === 'Regexp' ? argument.typeArguments[0] : argument;
   return literal?.kind === 'regexp' ? literal.text : stringIn(literal);
 };
 

@@ -10,7 +10,7 @@
 import type { Needs } from '../engine/needs.ts';
 import { minimalNeeds } from '../engine/needs.ts';
 import type { Condition, Step, ValuePath } from '../plan.ts';
-import { requiredBy } from './outline.ts';
+import { prerequisitesOf } from './outline.ts';
 import type { Item } from './outline.ts';
 import type { StepDraft } from './step.ts';
 
@@ -105,7 +105,9 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
     const blocksForRequire = new Map<string, Block>();
     const blocksForWhen = new Map<string, Block>();
     for (const item of items) {
-      const requiredBlocks = requiredBy(item, items).map((name) => blocksForRequire.get(name) ?? emptyBlock);
+      const requiredBlocks = prerequisitesOf(item, items).map(
+        (name) => blocksForRequire.get(name) ?? emptyBlock,
+      );
       const ownNeeds = mergeNeeds(requiredBlocks.map(({ needsOfDependents }) => needsOfDependents));
       const when = item.when.map(({ step, is }) => conditionOn(blocksForWhen.get(step) ?? emptyBlock, is));
       const scope = {
@@ -121,10 +123,10 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
     return joinBlocks([...blocksForRequire.values()]);
   };
 
-  const addItem = ({ name, content, only }: Item, scope: Scope): Block => {
+  const addItem = ({ name, content, comparisons }: Item, scope: Scope): Block => {
     // An invalid step has no content. 'nothing' is a step whose command is an optional parameter without a value.
     if (content === undefined || content.kind === 'nothing') return emptyBlock;
-    if (content.kind === 'step') return addStep(name, content.draft, only, scope);
+    if (content.kind === 'step') return addStep(name, content.draft, comparisons, scope);
     const { items, noop, timeoutMs = Infinity } = content.group;
     return addPlan(items, {
       ...scope,
@@ -134,7 +136,7 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
     });
   };
 
-  const addStep = (ownName: string, draft: StepDraft, only: Item['only'], scope: Scope): Block => {
+  const addStep = (ownName: string, draft: StepDraft, only: Item['comparisons'], scope: Scope): Block => {
     const name = scope.prefix + ownName;
     const withPrefix = <T extends ValuePath>(paths: readonly T[]): readonly T[] =>
       paths.map((path) => ({ ...path, step: scope.prefix + path.step }));

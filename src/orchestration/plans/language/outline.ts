@@ -23,7 +23,7 @@ export interface Item {
   /** Conditions on the outcomes of earlier steps, such as `smoke.failed`. They decide whether the whole step runs. */
   readonly when: readonly OutcomeTest[];
   /** Conditions on the results of earlier steps, such as `build.data.version == 2`. They decide for each target whether it runs. */
-  readonly only: readonly Comparison[];
+  readonly comparisons: readonly Comparison[];
   /** The steps whose results it uses, in comparisons or as parameters. */
   readonly valueSources: readonly string[];
 }
@@ -45,7 +45,7 @@ const isSkipped = ({ content }: Item): boolean => {
 };
 
 /** The steps that must finish before the item starts, apart from those in `when`. Without `require` or `when`: all steps above it. */
-export const requiredBy = (item: Item, items: readonly Item[]): readonly string[] => {
+export const prerequisitesOf = (item: Item, items: readonly Item[]): readonly string[] => {
   if (item.require !== undefined) return [...new Set([...item.require, ...item.valueSources])];
   if (item.when.length > 0) return item.valueSources;
   return items.filter(({ index }) => index < item.index).map(({ name }) => name);
@@ -127,7 +127,7 @@ export const sortedByDependencies = (items: readonly Item[]): readonly Item[] =>
       return;
     }
     path.push(item);
-    for (const name of [...requiredBy(item, items), ...item.when.map(({ step }) => step)]) {
+    for (const name of [...prerequisitesOf(item, items), ...item.when.map(({ step }) => step)]) {
       const other = byName.get(name);
       if (other !== undefined && other !== item) visit(other);
     }
@@ -146,7 +146,7 @@ const reportCycle = (cycle: readonly Item[], items: readonly Item[]): void => {
     return `${item.name} ${why} ${next}`;
   });
   const hasImplicitDependency = cycle.some(
-    (item) => item.require === undefined && requiredBy(item, items).length > 0,
+    (item) => item.require === undefined && prerequisitesOf(item, items).length > 0,
   );
   const hint = hasImplicitDependency ? '. A step without require waits for all steps above it' : '';
   first?.part.reportProblem(`these steps wait for each other: ${links.join(', ')}${hint}`);

@@ -214,7 +214,7 @@ export class PlanReader {
       ...(content !== undefined && { content }),
       ...(require !== undefined && { require }),
       when: outcomeTests,
-      only: comparisons,
+      comparisons,
       valueSources: [...stepsWithUsedResults],
     };
   }
@@ -316,7 +316,7 @@ const emptyItem = (part: YamlPart, index: number): Item | undefined => {
     content: { kind: 'nothing' },
     ...(require !== undefined && { require }),
     when: outcomeTests,
-    only: [],
+    comparisons: [],
     valueSources: [],
   };
 };

@@ -1,6 +1,6 @@
 /** Reads the `targets` of a step in a plan file, and checks that those nodes would accept the step's work. */
 import { knowsKind } from '../nodes/node-record.ts';
-import { settingsUsedBy, type Work } from '../orders/work.ts';
+import { featuresUsedBy, type Work } from '../orders/work.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { Interpolated } from './parts.ts';
 import type { YamlPart } from './parts.ts';
@@ -72,7 +72,7 @@ export const reportUnfitTargets = (
   nodes: readonly KnownNode[],
 ): void => {
   const nodeRecords = new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
-  for (const setting of new Set(works.flatMap(settingsUsedBy))) {
+  for (const setting of new Set(works.flatMap(featuresUsedBy))) {
     const outdatedNodes = targets.filter((name) => nodeRecords.get(name)?.knows?.includes(setting) === false);
     if (outdatedNodes.length > 0)
       step.reportUnfitNode(`the relay on ${namesText(outdatedNodes)} is too old for ${setting}: update it`);

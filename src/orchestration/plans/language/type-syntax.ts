@@ -8,7 +8,7 @@ export interface TypeSyntax {
   readonly kind: 'type';
   readonly name: string;
   /** The arguments in square brackets. */
-  readonly given: readonly Syntax[];
+  readonly typeArguments: readonly Syntax[];
 }
 
 export type Syntax =
@@ -123,10 +123,10 @@ class Parser {
     // What remains is a type. Its name is capitalised, and may start with `::`.
     const name = text.replace(/^::/, '');
     if (!/^[A-Z]/.test(name)) throw new TypeSyntaxError();
-    if (!this.#consume('[')) return { kind: 'type', name, given: [] };
+    if (!this.#consume('[')) return { kind: 'type', name, typeArguments: [] };
     const typeArguments = this.#list(']', () => this.#value(depth + 1));
     if (typeArguments.length === 0) throw new TypeSyntaxError();
-    return { kind: 'type', name, given: typeArguments };
+    return { kind: 'type', name, typeArguments };
   }
 
   #hashEntry(depth: number): readonly [Syntax, Syntax] {
@@ -148,7 +148,7 @@ export const typeSyntaxOf = (text: string): TypeSyntax | undefined => {
 
 const namesIn = (syntax: Syntax): readonly string[] => {
   if (syntax.kind === 'hash') return syntax.entries.flat().flatMap(namesIn);
-  return syntax.kind === 'type' ? [syntax.name, ...syntax.given.flatMap(namesIn)] : [];
+  return syntax.kind === 'type' ? [syntax.name, ...syntax.typeArguments.flatMap(namesIn)] : [];
 };
 
 /** Two or more segments, joined with `::`. */

@@ -76,7 +76,7 @@ class TypeCompiler {
   }
 
   /** `text` is the whole type expression, for messages. */
-  #compile({ name, given }: TypeSyntax, text: string): Rule {
+  #compile({ name, typeArguments }: TypeSyntax, text: string): Rule {
     return this.#orUnchecked(name, () => {
       const make = ruleMakersByName.get(name.toLowerCase());
       if (make === undefined) return this.#nonBuiltInRule(name);
@@ -84,7 +84,7 @@ class TypeCompiler {
         if (argument.kind !== 'type') throw new TypeProblem(invalidTypeMessage(text));
         return this.#compile(argument, text);
       };
-      const rule = make(given, compileArgument);
+      const rule = make(typeArguments, compileArgument);
       if (rule === undefined) throw new TypeProblem(invalidTypeMessage(text));
       return rule;
     });

@@ -15,7 +15,7 @@ import {
   signingAdvice,
   worksOf,
 } from '../published/signed-plan.ts';
-import { settingsUsedBy, type WorkKind } from '../orders/work.ts';
+import { featuresUsedBy, type WorkKind } from '../orders/work.ts';
 
 export const nodeRecordsByName = (nodes: readonly KnownNode[]): NodeRecords =>
   new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
@@ -75,7 +75,7 @@ const kindsProblem = (steps: readonly Step[], records: NodeRecords): string | un
 const settingsProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
   for (const { work, check, targets } of steps) {
     const works = check === undefined ? [work] : [work, check.work];
-    for (const setting of works.flatMap(settingsUsedBy)) {
+    for (const setting of works.flatMap(featuresUsedBy)) {
       // A node without a record, or too old to list its features, is left to `kindsProblem`.
       const outdated = nodesWhere(targets, records, (record) => record?.knows?.includes(setting) === false);
       if (outdated.size > 0)

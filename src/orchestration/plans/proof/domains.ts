@@ -152,7 +152,7 @@ const floatDomain = (args: readonly Syntax[]): Domain => ({
 
 /** The text of a literal, also inside a type such as `Optional['name']`. */
 const textIn = (syntax: Syntax | undefined): string | undefined => {
-  if (syntax?.kind === 'type') return textIn(syntax.given[0]);
+  if (syntax?.kind === 'type') return textIn(syntax.typeArguments[0]);
   return syntax !== undefined && 'text' in syntax ? syntax.text : undefined;
 };
 
@@ -180,7 +180,7 @@ const domainsOfTypesIn = (args: readonly Syntax[]): readonly Domain[] =>
   args.filter(({ kind }) => kind === 'type').map(domainOfArgument);
 
 const domainOfSyntax = (type: TypeSyntax): Domain => {
-  const args = type.given;
+  const args = type.typeArguments;
   const [first] = args;
   switch (type.name.toLowerCase()) {
     case 'boolean':

@@ -36,7 +36,7 @@ export class LeaderlessRedirect {
   }
 
   /** Call it every second, and on each status change. Returns true once for each round, and schedules the next one. */
-  isDue(leaderlessMs: number, cutOff: boolean): boolean {
+  startRoundIfDue(leaderlessMs: number, cutOff: boolean): boolean {
     // The duration has dropped, so there was a leader in between: start over.
     if (leaderlessMs < this.#lastLeaderlessMs) {
       this.#nextRoundMs = this.#leaderlessMsMin;

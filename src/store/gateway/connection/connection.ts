@@ -190,7 +190,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
 
   /** Whether the socket's buffer has data that is not sent yet. */
   get unsent(): boolean {
-    return this.#outbox.unsent;
+    return this.#outbox.hasUnsentBytes;
   }
 
   // Receiving from the agent.
@@ -356,9 +356,9 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     if (identityBefore === undefined) return;
     this.#requests.accessChanged(identityBefore, identity, scope);
     // If the agent has lost read permissions, the socket's buffer may hold data that it must not get. 1006 means abnormal closure.
-    if (this.#outbox.unsent && scopeBefore !== undefined && readsLess(scopeBefore, scope))
+    if (this.#outbox.hasUnsentBytes && scopeBefore !== undefined && readsLess(scopeBefore, scope))
       this.#destroy(1006);
-    if (!this.ended) this.#streams?.permit(scope);
+    if (!this.ended) this.#streams?.updateScope(scope);
   }
 
   /** Holds back the agent's frames until `admit`, while the gateway finds out whether the principal may have one more connection. */
@@ -423,7 +423,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   /** Called once a second while the connection is congested. */
   checkStalled(nowMs: number): void {
     this.flush();
-    if (this.ended || !this.#outbox.stalled(nowMs)) return;
+    if (this.ended || !this.#outbox.checkStalled(nowMs)) return;
     const seconds = Math.round((nowMs - this.#outbox.progressAtMs) / 1000);
     const advice =
       this.#requests.subscriptions.size === 0
@@ -536,7 +536,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   revoke(code: number = closeCodes.revoked, problem = revokedProblem): void {
     if (this.ended) return;
     this.#identityRefusal.report(code, problem);
-    if (this.#outbox.unsent) this.#destroy(code);
+    if (this.#outbox.hasUnsentBytes) this.#destroy(code);
     else this.close(code, problem);
   }
 

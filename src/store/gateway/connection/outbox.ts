@@ -145,7 +145,7 @@ export class Outbox {
   }
 
   /** Whether the socket's buffer still holds data. */
-  get unsent(): boolean {
+  get hasUnsentBytes(): boolean {
     return this.#ws.bufferedAmount > 0;
   }
 
@@ -213,7 +213,7 @@ export class Outbox {
   }
 
   /** Records the socket's progress, and returns whether it has been congested without any for too long. Call it about once a second. */
-  stalled(nowMs: number): boolean {
+  checkStalled(nowMs: number): boolean {
     const bufferedBytes = this.#ws.bufferedAmount;
     const taken = this.#bytesSent - bufferedBytes;
     if (taken > this.#bytesTaken || !this.congested) {

@@ -168,7 +168,7 @@ export class ConnectionStreams {
   }
 
   /** The client's rights have changed. Ends the streams that they no longer allow. */
-  permit(scope: Scope): void {
+  updateScope(scope: Scope): void {
     this.#scope = scope;
     this.#updateListening();
     for (const [number, stream] of this.#streams) {

@@ -31,7 +31,7 @@ export interface AgentsRequestsOptions {
   readonly statuses: PeerStatuses;
   readonly outgoing: Outgoing;
   /** How many agents are connected here. */
-  readonly agents: () => number;
+  readonly agentCount: () => number;
   readonly environment: Environment;
   readonly electionTimeoutMs: number;
   /** Only the first answer to a request is sent. */
@@ -130,8 +130,8 @@ export class AgentsRequests {
 
   /** Undefined if the server is draining, is unreachable, or has not reported recently. */
   #agentCountIfAvailable(member: number, nowMs: number): number | undefined {
-    const { self, membership, statuses, agents, drain } = this.#options;
-    if (member === self) return drain.isDraining ? undefined : agents();
+    const { self, membership, statuses, agentCount, drain } = this.#options;
+    if (member === self) return drain.isDraining ? undefined : agentCount();
     const count = statuses.agentsOf(member, nowMs);
     if (count === undefined || statuses.isDraining(member) || !membership.isReachable(member))
       return undefined;

@@ -68,12 +68,12 @@ export interface DrainOptions {
   readonly agentAdmission?: AgentAdmission;
   readonly raft: Raft;
   /** Raft's current role, term and leader. */
-  readonly soft: () => SoftState;
+  readonly raftState: () => SoftState;
   readonly leadership: Leadership;
   readonly membership: Membership;
   readonly statuses: PeerStatuses;
   /** How many agents are connected here. */
-  readonly agents: () => number;
+  readonly agentCount: () => number;
   readonly environment: Environment;
   readonly logger: Logger;
   readonly electionTimeoutMs: number;
@@ -155,7 +155,7 @@ export class Drain {
   /** If the server is already drained, the order sets a new grace. `#answerPending` calls `done` later. */
   #acceptDrainOrder(graceMs: number | undefined, done: Done): void {
     const { environment, electionTimeoutMs, logger } = this.#options;
-    const agents = this.#options.agents();
+    const agents = this.#options.agentCount();
     const nowMs = environment.monotonicMs();
     if (!this.isDraining) {
       this.#concurrentUntilMs = nowMs + concurrentDrainFraction * electionTimeoutMs;
@@ -185,7 +185,7 @@ export class Drain {
     this.#transferDeadlineMs = -Infinity;
     this.#tryTransferLeadership(environment.monotonicMs());
     announce();
-    logger.info({ agents: this.#options.agents(), graceMs }, 'this server no longer accepts agents');
+    logger.info({ agents: this.#options.agentCount(), graceMs }, 'this server no longer accepts agents');
     this.#progressLog = new ProgressLog(this.#options, 'agents are still leaving');
     return new Promise((resolve, reject) => {
       this.#enqueue(() => {
@@ -198,7 +198,7 @@ export class Drain {
 
   tick(nowMs: number): void {
     if (!this.isDraining) return;
-    const agents = this.#options.agents();
+    const agents = this.#options.agentCount();
     if (agents > 0) this.#progressLog?.report(() => ({ agents }));
     this.#endDrainIfNoServerAccepts(nowMs);
     this.#tryTransferLeadership(nowMs);
@@ -220,8 +220,8 @@ export class Drain {
 
   /** If no server accepts agents, one of the drained servers must end its drain. Ends this one when it is this server's turn. */
   #endDrainIfNoServerAccepts(nowMs: number): void {
-    const { soft, logger } = this.#options;
-    const couldServeAgents = !this.#isStopping && soft().leader !== undefined;
+    const { raftState, logger } = this.#options;
+    const couldServeAgents = !this.#isStopping && raftState().leader !== undefined;
     if (!couldServeAgents || this.#hasOtherAcceptingServer()) {
       this.#noAcceptingServerSinceMs = undefined;
       return;
@@ -271,7 +271,7 @@ export class Drain {
   /** Answers each drain order once it is clear who leads, but not before its earliest time, and in any case at its latest. */
   #answerPending(nowMs: number): void {
     if (this.#unansweredOrders.length === 0) return;
-    const { role, leader } = this.#options.soft();
+    const { role, leader } = this.#options.raftState();
     const isHandingOver = role === 'leader' && nowMs < this.#transferDeadlineMs;
     const isLeaderSettled = role === 'leader' ? !isHandingOver : leader !== undefined;
     const stillUnanswered: PendingDrain[] = [];
@@ -335,8 +335,13 @@ export class Drain {
   }
 
   #success(): AgentsOutcome {
-    const { agents, soft } = this.#options;
-    return { refusal: undefined, agents: agents(), graceMs: this.#graceMs ?? 0, leader: soft().leader };
+    const { agentCount, raftState } = this.#options;
+    return {
+      refusal: undefined,
+      agents: agentCount(),
+      graceMs: this.#graceMs ?? 0,
+      leader: raftState().leader,
+    };
   }
 
   #refusal(refusal: string): AgentsOutcome {

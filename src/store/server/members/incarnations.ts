@@ -198,7 +198,7 @@ export class PeerMemory {
    * Of these, only the applied entry can prove that the disk is `outdated`. Otherwise the refused disk may be the good one: if two
    * copies of a disk are started, the first one to connect keeps the other one out.
    */
-  refusalOf(
+  admitOrRefuse(
     member: number,
     appliedStart: KnownIncarnation | undefined,
     presence: DiskPresence,
@@ -278,7 +278,7 @@ export class PeerMemory {
    * Remembers the message's term and what it acknowledges: both were on the sender's disk before the message left. This also holds for a
    * late message from an earlier incarnation.
    */
-  heard(member: number, incarnation: number, message: Message): void {
+  recordMessage(member: number, incarnation: number, message: Message): void {
     const remembered = this.#peers.get(member);
     if (remembered === undefined) return;
     const acknowledged = acknowledgedBy(incarnation, remembered);
@@ -292,7 +292,7 @@ export class PeerMemory {
     this.#markUnwritten(member, incarnation, remembered);
   }
 
-  heardApplied(member: number, incarnation: number, index: number): void {
+  recordApplied(member: number, incarnation: number, index: number): void {
     const remembered = this.#peers.get(member);
     if (remembered === undefined) return;
     const acknowledged = acknowledgedBy(incarnation, remembered);

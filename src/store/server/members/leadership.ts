@@ -43,7 +43,7 @@ export interface LeadershipOptions {
   readonly self: number;
   readonly raft: Raft;
   /** Raft's "soft state": the current role, term and leader. */
-  readonly soft: () => SoftState;
+  readonly raftState: () => SoftState;
   readonly membership: Membership;
   readonly statuses: PeerStatuses;
   readonly outgoing: Outgoing;
@@ -72,7 +72,7 @@ export class Leadership {
 
   /** An operator asks for a transfer. If `member` is undefined, the most up-to-date member leads next. */
   request(inFlight: InFlight, member: number | undefined): void {
-    const { membership, environment, electionTimeoutMs, soft } = this.#options;
+    const { membership, environment, electionTimeoutMs, raftState } = this.#options;
     if (member !== undefined && !allVoters(membership.configuration).includes(member)) {
       const message = `member ${member} is not a voter, so it cannot lead: see futurestore member list`;
       this.#options.answer(inFlight, { kind: 'failed', failure: { code: 'MEMBERSHIP_REFUSED', message } });
@@ -87,7 +87,7 @@ export class Leadership {
     this.#requests.push({
       inFlight,
       target: member,
-      oldLeader: soft().leader,
+      oldLeader: raftState().leader,
       untilMs: nowMs + electionTimeoutsMax * electionTimeoutMs,
       retryAtMs: nowMs,
     });
@@ -96,14 +96,14 @@ export class Leadership {
 
   /** An operator has asked another server, which passes the request on to this leader. */
   requestedByPeer(target: MemberId): void {
-    const { soft, raft } = this.#options;
-    if (soft().role === 'leader') raft.step({ kind: 'transfer_leader', target });
+    const { raftState, raft } = this.#options;
+    if (raftState().role === 'leader') raft.step({ kind: 'transfer_leader', target });
   }
 
   /** Answers and removes the requests that have succeeded or timed out, and retries the others. */
   #advanceRequests(nowMs: number): void {
-    const { soft, answer } = this.#options;
-    const { leader } = soft();
+    const { raftState, answer } = this.#options;
+    const { leader } = raftState();
     const stillOpen: TransferRequest[] = [];
     for (const transfer of this.#requests) {
       if (transfer.inFlight.isFinished) continue;
@@ -121,8 +121,8 @@ export class Leadership {
 
   /** A leader starts the transfer, and a follower asks the leader. If that is not possible now, the next tick tries again. */
   #startTransfer(transfer: TransferRequest, nowMs: number): void {
-    const { soft, raft, outgoing, schedule, electionTimeoutMs } = this.#options;
-    const { role, leader } = soft();
+    const { raftState, raft, outgoing, schedule, electionTimeoutMs } = this.#options;
+    const { role, leader } = raftState();
     const target =
       transfer.target ??
       (role === 'leader' ? this.#mostUpToDateVoter()?.id : this.#bestCandidateKnownToFollower());
@@ -148,8 +148,8 @@ export class Leadership {
    * after an election timeout.
    */
   transferForDrain(): boolean {
-    const { soft, raft, schedule, isDraining } = this.#options;
-    if (soft().role !== 'leader') return false;
+    const { raftState, raft, schedule, isDraining } = this.#options;
+    if (raftState().role !== 'leader') return false;
     const target = this.#mostUpToDateVoter();
     if (target === undefined || isDraining(target.id)) return false;
     if (raft.status().lastIndex - target.match > lagMax) return false;
@@ -166,10 +166,10 @@ export class Leadership {
     nowMs: number,
     { lateMs, diskBusyMs }: { readonly lateMs: number; readonly diskBusyMs: number },
   ): void {
-    const { electionTimeoutMs, soft, raft, logger } = this.#options;
+    const { electionTimeoutMs, raftState, raft, logger } = this.#options;
     this.#advanceRequests(nowMs);
     const isTooSlow = Math.max(lateMs, diskBusyMs) > electionTimeoutMs / 2;
-    if (soft().role !== 'leader' || !isTooSlow) return;
+    if (raftState().role !== 'leader' || !isTooSlow) return;
     // The others would not replace a slow leader while its heartbeats arrive, so it hands over, once per cooldown.
     if (nowMs - this.#slowTransferAtMs < cooldownElections * electionTimeoutMs) return;
     const target = this.#mostUpToDateVoter()?.id;
@@ -193,8 +193,8 @@ export class Leadership {
 
   /** Hands over before a stop. Resolves when another server leads, or after an election timeout. */
   async transferBeforeStop(): Promise<void> {
-    const { soft, raft, environment, electionTimeoutMs, heartbeatIntervalMs, schedule } = this.#options;
-    if (soft().role !== 'leader') return;
+    const { raftState, raft, environment, electionTimeoutMs, heartbeatIntervalMs, schedule } = this.#options;
+    if (raftState().role !== 'leader') return;
     const target = this.#mostUpToDateVoter()?.id;
     if (target === undefined) return;
     await new Promise<void>((resolve) => {
@@ -234,11 +234,11 @@ export class Leadership {
 
   /** A follower does not know the others' logs, so it compares the applied indexes that they have reported. */
   #bestCandidateKnownToFollower(): number | undefined {
-    const { soft, statuses, self } = this.#options;
+    const { raftState, statuses, self } = this.#options;
     const applied = (id: number): number =>
       id === self ? this.#options.raft.status().applied : statuses.appliedIndexOf(id);
     const [best] = this.#candidates()
-      .filter((id) => id !== soft().leader)
+      .filter((id) => id !== raftState().leader)
       .sort((a, b) => this.#drainPenalty(a) - this.#drainPenalty(b) || applied(b) - applied(a));
     return best;
   }

@@ -88,7 +88,7 @@ export interface MembershipOptions {
   readonly raft: Raft;
   readonly store: () => Store;
   /** Raft's current role, term and leader. */
-  readonly soft: () => SoftState;
+  readonly raftState: () => SoftState;
   readonly transport: PeerTransport;
   readonly environment: Environment;
   readonly logger: Logger;
@@ -189,7 +189,7 @@ export class Membership {
     }
     // The peer's disk must still have everything that it has acknowledged.
     const lastStartInLog = this.#options.store().announcedIncarnationOf(member);
-    const diskRefusal = this.#memory.refusalOf(member, lastStartInLog, presence);
+    const diskRefusal = this.#memory.admitOrRefuse(member, lastStartInLog, presence);
     if (diskRefusal === undefined) return undefined;
     const { reason, outdated } = diskRefusal;
     return { reason, removed: false, ...(outdated && { outdated }) };
@@ -269,8 +269,8 @@ export class Membership {
     const nowMs = this.#options.environment.monotonicMs();
     this.#heardMs.set(peer, nowMs);
     if (this.#unknownHeardMs.has(peer)) this.#unknownHeardMs.set(peer, nowMs);
-    for (const message of raft) this.#memory.heard(peer, incarnation, message);
-    if (status !== undefined) this.#memory.heardApplied(peer, incarnation, status.appliedIndex);
+    for (const message of raft) this.#memory.recordMessage(peer, incarnation, message);
+    if (status !== undefined) this.#memory.recordApplied(peer, incarnation, status.appliedIndex);
   }
 
   /** Gives up the links with unknown servers that have been silent for long. */
@@ -353,7 +353,7 @@ export class Membership {
   /** Adapts the links to the records, the configuration and the leader. Returns false if none of them has changed. */
   refresh(): boolean {
     const { members: records } = this.#options.store();
-    const { leader } = this.#options.soft();
+    const { leader } = this.#options.raftState();
     if (this.#lastRefresh?.records === records && this.#lastRefresh.leader === leader) return false;
     this.#lastRefresh = { records, leader };
     this.#updateLinks();
@@ -371,10 +371,10 @@ export class Membership {
 
   /** Tells the transport which servers to link. */
   #updateLinks(): void {
-    const { store, soft, self, transport } = this.#options;
+    const { store, raftState, self, transport } = this.#options;
     const { members, lastMember } = store();
     this.#directory.update(this.#configuration, members, lastMember);
-    const peers = this.#directory.peers(self, soft().leader);
+    const peers = this.#directory.peers(self, raftState().leader);
     this.#expectedPeers = new Set(peers.map(({ id }) => id));
     this.#dropStalePeerState();
     transport.setMembers(peers);

@@ -81,7 +81,7 @@ export interface GatewaysOptions {
   readonly policyChecks: PolicyChecks;
   readonly leadership: Leadership;
   /** Handles drains and rebalancing. */
-  readonly agents: AgentsRequests;
+  readonly agentsRequests: AgentsRequests;
   /** Lists the open awaits on this server. `waits` collects those lists from all servers. */
   readonly ownAwaits: OwnAwaits;
   readonly waits: WaitsRequests;
@@ -229,7 +229,7 @@ export class Gateways {
         return;
       case 'drain_server':
       case 'rebalance':
-        this.#options.agents.request(inFlight, request);
+        this.#options.agentsRequests.request(inFlight, request);
         return;
       case 'snapshot_read': {
         // `views` serves the parts of an open snapshot itself. A new one must include all acknowledged writes, so it waits like a read.

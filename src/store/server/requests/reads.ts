@@ -30,7 +30,7 @@ export class Reads {
     raft.step({ kind: 'read_index', token: this.#lastToken });
   }
 
-  confirmed(token: Token, index: LogIndex): void {
+  onIndexConfirmed(token: Token, index: LogIndex): void {
     const requests = this.#awaitingIndex.get(token);
     if (requests === undefined)
       throw new Error(`raft confirmed read ${token}, which was never asked or has ended`);
@@ -38,7 +38,7 @@ export class Reads {
     this.#confirmed.push({ index, requests });
   }
 
-  dropped(token: Token): void {
+  onIndexDropped(token: Token): void {
     const requests = this.#awaitingIndex.get(token);
     if (requests === undefined)
       throw new Error(`raft dropped read ${token}, which was never asked or has ended`);

@@ -36,10 +36,10 @@ export interface StateListeners {
   readonly housekeeping: Housekeeping;
   readonly compaction: CompactionPolicy;
   /** Detects that this server's disk is an old copy, by comparing it with the server's last start in the log. */
-  readonly outdated: OutdatedDisk;
+  readonly outdatedDisk: OutdatedDisk;
   readonly gateways: Gateways;
   /** Finds sessions whose principal has a newer one on another server. */
-  readonly rivals: RivalSessions;
+  readonly supersededConnections: RivalSessions;
   readonly snapshots: Snapshots;
 }
 
@@ -107,7 +107,7 @@ export class AppliedState {
   }
 
   /** A snapshot has replaced the state. */
-  snapshotInstalled(point: NonNullable<Written['activated']>): void {
+  snapshotInstalled(point: NonNullable<Written['installedSnapshot']>): void {
     const before = this.#store;
     this.#store = this.#listeners.snapshots.takeInstalledStore(point);
     // A snapshot does not say when sessions were connected, so that is taken from the old store.
@@ -248,7 +248,7 @@ export class AppliedState {
 
   #checkOwnDisk(): void {
     const lastStartInLog = this.#store.announcedIncarnationOf(this.#options.self.id);
-    this.#listeners.outdated.check(lastStartInLog);
+    this.#listeners.outdatedDisk.check(lastStartInLog);
   }
 
   /**
@@ -260,7 +260,7 @@ export class AppliedState {
     this.#access = this.#store.access;
     if (this.#access === undefined) return;
     this.#listeners.gateways.accessChanged();
-    this.#listeners.rivals.reportAllAgain();
+    this.#listeners.supersededConnections.reportAllAgain();
     // Sessions carry credentials only once there are policies or revocations, so reattach the existing ones to record theirs.
     if (!hadAccess) this.#mustReattachSessions = true;
   }

@@ -82,7 +82,7 @@ export class ClusterClock {
   }
 
   /** Handles the time in a peer's message. */
-  heard(peer: number, { clusterTimeMs, wallTimeMs }: TimeMessage, isPeerLeader: boolean): void {
+  onPeerTime(peer: number, { clusterTimeMs, wallTimeMs }: TimeMessage, isPeerLeader: boolean): void {
     if (this.#leading) return;
     if (wallTimeMs !== undefined)
       this.#wallClockOffsetsMs.set(peer, wallTimeMs - this.#environment.monotonicMs());

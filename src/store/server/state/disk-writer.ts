@@ -37,7 +37,7 @@ export interface Written {
   /** Raft messages that had to wait for this write. */
   readonly afterDurable: readonly Message[];
   /** The received snapshot that this write has installed. */
-  readonly activated: SnapshotPoint | undefined;
+  readonly installedSnapshot: SnapshotPoint | undefined;
   readonly compactedTo: SnapshotPoint | undefined;
 }
 
@@ -268,7 +268,7 @@ export class DiskWriter {
     this.#options.onWritten({
       sequence: batch.sequence,
       afterDurable: batch.afterDurable,
-      activated: batch.activate,
+      installedSnapshot: batch.activate,
       compactedTo: batch.compactTo,
     });
     this.#wakeWaiters();

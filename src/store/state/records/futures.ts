@@ -76,7 +76,7 @@ export class FutureTable implements StateTable {
   readonly #expiries: ExpiryGroups;
   /** Each principal's use of its quotas. */
   readonly usage = new Usage();
-  /** The keys that have changed since the last `encodeChanged`. Each has `hasChanged` set. */
+  /** The keys that have changed since the last `encodeChanged`. Each has `isQueuedForEncoding` set. */
   readonly #keysToEncode: KeyRecord[] = [];
   /** The keys whose disk records the next `writeChanged` must write or delete. */
   #dirtyKeys: DirtyKey[] = [];
@@ -92,7 +92,7 @@ export class FutureTable implements StateTable {
   }
 
   /** How many deletions are remembered. */
-  get tombstones(): number {
+  get tombstoneCount(): number {
     return this.#tombstones.size;
   }
 
@@ -204,8 +204,8 @@ export class FutureTable implements StateTable {
   }
 
   #queueForEncoding(record: KeyRecord): void {
-    if (record.hasChanged) return;
-    record.hasChanged = true;
+    if (record.isQueuedForEncoding) return;
+    record.isQueuedForEncoding = true;
     this.#keysToEncode.push(record);
   }
 
@@ -215,7 +215,7 @@ export class FutureTable implements StateTable {
    */
   encodeChanged(): void {
     for (const record of this.#keysToEncode) {
-      record.hasChanged = false;
+      record.isQueuedForEncoding = false;
       if (record.canStoreEncoded && !record.staysDecoded)
         this.#rows.storeEncoded(record.row, encodeKeyRecord(record));
     }
@@ -340,7 +340,7 @@ export class FutureTable implements StateTable {
     // Tombstones and tied futures stay decoded. The others are stored as bytes, which must be in the canonical encoding.
     if (future === undefined) loading.deletions.push(record);
     else if (tiedSession !== undefined) loading.ties.push({ record, session: tiedSession });
-    else this.#rows.storeEncoded(record.row, loaded.isPlain ? value : encodeKeyRecord(record));
+    else this.#rows.storeEncoded(record.row, loaded.isCanonical ? value : encodeKeyRecord(record));
   }
 
   /**

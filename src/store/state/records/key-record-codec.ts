@@ -48,7 +48,7 @@ export interface LoadedKey {
   readonly tiedSession: SessionId | undefined;
   readonly payer: string | undefined;
   /** The fast path read the record, so its bytes are exactly those that `encodeKeyRecord` would write. */
-  readonly isPlain: boolean;
+  readonly isCanonical: boolean;
 }
 
 export const encodeKeyRecord = (record: KeyRecord): Uint8Array => {
@@ -102,7 +102,7 @@ const readPlainRecord = (recordKey: string, value: Uint8Array): LoadedKey | unde
     changedAtMs,
     tiedSession: undefined,
     payer: undefined,
-    isPlain: true,
+    isCanonical: true,
   };
 };
 
@@ -172,7 +172,7 @@ const decodeAnyRecord = (recordKey: string, value: Uint8Array): LoadedKey =>
       changedAtMs,
       tiedSession,
       payer,
-      isPlain: false,
+      isCanonical: false,
     };
   });
 

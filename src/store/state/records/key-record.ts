@@ -52,7 +52,7 @@ export class KeyRecord implements KeyState {
   lastGeneration = 0;
   createdRevision = 0;
   /** Whether the key is queued to be encoded again, because it has changed. */
-  hasChanged = false;
+  isQueuedForEncoding = false;
   /** Set if the key changes twice between two writes to disk. This object is then kept until the next write, to save decoding it again. */
   staysDecoded = false;
   /** The revision of the key's last change. */

@@ -36,7 +36,7 @@ const play = (more: Partial<Step>, happens: (site: Site, taken: readonly string[
     const decision = decide({ ...facts, offline: site.offline }, nowMs);
     result = decision.result;
     for (const { key, order } of decision.orders) orders.set(key, { order, orderedAtMs: nowMs });
-    for (const ended of decision.end)
+    for (const ended of decision.ordersToEnd)
       orders.set(ended.key, {
         orderedAtMs: 0,
         ...orders.get(ended.key),
@@ -45,7 +45,7 @@ const play = (more: Partial<Step>, happens: (site: Site, taken: readonly string[
         neverBegun: true,
       });
     for (const { reason = '' } of planView(facts).steps[0]?.targets ?? []) reasons.add(reason);
-    let isQuiet = decision.orders.length + decision.end.length === 0;
+    let isQuiet = decision.orders.length + decision.ordersToEnd.length === 0;
     for (const [key, open] of orders) {
       const [, node = '', , , name = ''] = key.split('/');
       if (open.result !== undefined || site.offline.has(node) || site.hung.has(node)) continue;

@@ -351,7 +351,7 @@ const planMoves = (world: World): readonly Move[] => {
       }),
     );
   }
-  for (const { key } of decision.end) {
+  for (const { key } of decision.ordersToEnd) {
     const [, node = ''] = key.split('/');
     const next =
       world.orders[node] === 'working'

@@ -63,7 +63,7 @@ export const accessMutations: readonly Mutation[] = [
     name: 'withdrawn-read-on',
     rule: 'Data that wait in a socket are not sent if they are no longer allowed.',
     file: 'store/gateway/connection/connection.ts',
-    find: 'if (this.#outbox.unsent && scopeBefore !== undefined && readsLess(scopeBefore, scope))\n      this.#destroy(1006);',
+    find: 'if (this.#outbox.hasUnsentBytes && scopeBefore !== undefined && readsLess(scopeBefore, scope))\n      this.#destroy(1006);',
     replace: 'void scopeBefore;',
     needs: ['answerBufferedBytesMax'],
   },

@@ -22,7 +22,7 @@ export const streamMutations: readonly Mutation[] = [
     name: 'stream-outlives-its-policy',
     rule: 'A reduced policy ends open streams.',
     file: 'store/gateway/connection/connection.ts',
-    find: 'if (!this.ended) this.#streams?.permit(scope);',
+    find: 'if (!this.ended) this.#streams?.updateScope(scope);',
     replace: '',
     quick: true,
     needs: ['hasTransfers'],

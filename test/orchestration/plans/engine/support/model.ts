@@ -33,13 +33,14 @@ export class ModelRun implements RunFacts {
     const begun: string[] = [];
     for (;;) {
       const decision = decide(this, this.nowMs, this.heardSinceMs);
-      if (decision.orders.length + decision.end.length === 0 && decision.result === undefined) return begun;
+      if (decision.orders.length + decision.ordersToEnd.length === 0 && decision.result === undefined)
+        return begun;
       begun.push(...this.carryOut(decision));
     }
   }
 
   /** As the store does it: what is there stays. */
-  carryOut({ orders, end, result }: Decision): readonly string[] {
+  carryOut({ orders, ordersToEnd: end, result }: Decision): readonly string[] {
     if (result !== undefined) this.result ??= result;
     for (const { key, result: ended } of end) this.#end(key, ended);
     const created = orders.filter(({ key }) => !this.orders.has(key));
