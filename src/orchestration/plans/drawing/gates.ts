@@ -6,7 +6,7 @@
  * and a function `from` that maps their values (answers) to a result, or to undefined if that combination is impossible. For example, a
  * step that requires `db` has this gate:
  *
- *   facts: [db/ok]     from('yes') = 'open'     from('no') = 'closed'
+ *   facts: [db/ok]     from: yes → open, no → closed
  */
 import {
   advancesPerTarget,
