@@ -9,6 +9,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'return writeRefusal(operations, judgement.scope, principal)?.failure;',
     replace: 'return undefined;',
     needs: ['apply_policies'],
+    likelySeed: 22,
   },
   {
     name: 'unusable-policies-applied',
@@ -25,6 +26,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'if (known?.version === this.version) return known;',
     replace: 'if (known !== undefined) return known;',
     needs: ['apply_policies'],
+    likelySeed: 23,
   },
   {
     name: 'access-event-after-the-changes',
@@ -34,6 +36,7 @@ export const accessMutations: readonly Mutation[] = [
     replace:
       'for (const attached of this.#attached) queueMicrotask(() => { attached.events.push(event); this.#options.schedule(); });',
     needs: ['apply_policies'],
+    likelySeed: 25,
   },
   {
     name: 'revoked-not-closed',
@@ -50,6 +53,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'return this.#ws.bufferedAmount > 0;',
     replace: 'return false;',
     needs: ['revoked-while-closing'],
+    likelySeed: 94,
   },
   {
     name: 'closed-read-on',
@@ -58,6 +62,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'if (unsent) this.#owner.closedWithUnsent(this);',
     replace: 'void unsent;',
     needs: ['revoked-while-closing'],
+    likelySeed: 94,
   },
   {
     name: 'withdrawn-read-on',
@@ -66,6 +71,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'if (this.#outbox.hasUnsentBytes && scopeBefore !== undefined && readsLess(scopeBefore, scope))\n      this.#destroy(1006);',
     replace: 'void scopeBefore;',
     needs: ['answerBufferedBytesMax'],
+    likelySeed: 59,
   },
   {
     name: 'followed-on-when-not-allowed',
@@ -74,6 +80,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'withdrawReads(from);\n  withdrawSubscriptions(from);\n  from.outbox.changeAnswers((body) => withVisibleValues(body, from.scope));',
     replace: 'void [withdrawReads, withVisibleValues, withdrawSubscriptions, from];',
     needs: ['apply_policies'],
+    likelySeed: 22,
   },
   {
     name: 'access-not-told-after-a-snapshot',
@@ -82,6 +89,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'this.#accessChanged();\n    this.#listeners.feed.replaceSource(this.#store);',
     replace: 'this.#access = this.#store.access;\n    this.#listeners.feed.replaceSource(this.#store);',
     needs: ['snapshot-races', 'apply_policies'],
+    likelySeed: 130,
   },
   {
     name: 'revocations-not-in-the-snapshot',

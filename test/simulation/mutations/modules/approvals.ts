@@ -36,7 +36,7 @@ export const approvalMutations: readonly Mutation[] = [
     find: 'answer?.question !== question.id',
     replace: 'answer === undefined',
     relays: true,
-    likelySeed: 5,
+    likelySeed: 6,
   },
   {
     name: 'confirmation-passes-control',

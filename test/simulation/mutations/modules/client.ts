@@ -9,6 +9,7 @@ export const clientMutations: readonly Mutation[] = [
     find: 'if (pending.sequence === 0) {',
     replace: 'if (pending.sequence >= 0) {',
     quick: true,
+    likelySeed: 8,
   },
   {
     name: 'resume-from-the-start',
@@ -24,6 +25,7 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/change-buffer.ts',
     find: 'const revision = first === undefined ? received.revision : first.change.revision - 1;',
     replace: 'const { revision } = received;',
+    likelySeed: 9,
   },
   {
     name: 'sent-again-in-a-new-session',
@@ -40,6 +42,7 @@ export const clientMutations: readonly Mutation[] = [
     find: "return this.#state.kind === 'attached';",
     replace: "return this.#state.kind === 'attached' || this.#state.kind === 'opening';",
     needs: ['lost-session-opening'],
+    likelySeed: 86,
   },
   {
     name: 'no-way-back',

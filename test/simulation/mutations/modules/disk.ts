@@ -43,6 +43,7 @@ export const diskMutations: readonly Mutation[] = [
     find: 'return record.readUInt32BE(0) === crc32(content, crc32(name)) ? content : undefined;',
     replace: 'return content;',
     needs: ['flip_bit'],
+    likelySeed: 98,
   },
   {
     name: 'lost-writes-not-noticed',
@@ -51,6 +52,7 @@ export const diskMutations: readonly Mutation[] = [
     find: 'writes.number < syncedMark',
     replace: 'writes.number < 0',
     needs: ['lying_disk'],
+    likelySeed: 64,
   },
   {
     name: 'old-generation-kept',
@@ -67,5 +69,6 @@ export const diskMutations: readonly Mutation[] = [
     find: 'votersOutgoing: [...configuration.votersOutgoing],',
     replace: 'votersOutgoing: [],',
     needs: ['member-changes'],
+    likelySeed: 9,
   },
 ];

@@ -17,6 +17,7 @@ export const feedMutations: readonly Mutation[] = [
     find: 'subscription.cursor = revision - 1;',
     replace: 'subscription.cursor = revision;',
     needs: ['answerBufferedBytesMax'],
+    likelySeed: 37,
   },
   {
     name: 'served-too-early',
@@ -33,6 +34,7 @@ export const feedMutations: readonly Mutation[] = [
     find: 'if (wait.evaluate(source, nowMs) === undefined) this.#route(wait);',
     replace: 'if (wait.evaluate(source, nowMs) === undefined) return;',
     quick: true,
+    likelySeed: 3,
   },
   {
     name: 'await-given-a-passed-value',
@@ -63,5 +65,6 @@ export const feedMutations: readonly Mutation[] = [
     find: 'if (first !== undefined && complete.length >= atLeast) {',
     replace: 'if (first !== undefined) {',
     needs: ['manyAwaits'],
+    likelySeed: 21,
   },
 ];

@@ -17,6 +17,7 @@ export const gatewayMutations: readonly Mutation[] = [
     find: "{ kind: 'closed', connection: this.id, session: this.#requests.sessionToDetach }",
     replace: "{ kind: 'closed', connection: this.id, session: undefined }",
     needs: ['kill_agent'],
+    likelySeed: 20,
   },
   {
     name: 'answers-forgotten-too-early',
@@ -33,6 +34,7 @@ export const gatewayMutations: readonly Mutation[] = [
     find: 'return status.session !== session && (newerThan === undefined || status.session === newerThan);',
     replace: 'return false;',
     needs: ['copy_agent'],
+    likelySeed: 35,
   },
   {
     name: 'nobody-asked-to-go',

@@ -28,6 +28,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'else if (this.#current === undefined) this.#waitForWork();',
     replace: 'else if (this.#open.next === 1) this.#waitForWork();',
     needs: ['dependents'],
+    likelySeed: 8,
   },
   {
     name: 'orders-without-guard',

@@ -9,6 +9,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: 'reachedByMajority(configuration.voters, valueOf),',
     replace: 'reachedByMajority([...configuration.voters, ...configuration.learners], valueOf),',
     needs: ['member-changes'],
+    likelySeed: 9,
   },
   {
     name: 'joint-commit-by-one-half',
@@ -17,6 +18,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: 'reachedByMajority(configuration.votersOutgoing, valueOf),',
     replace: 'Infinity,',
     needs: ['member-changes'],
+    likelySeed: 9,
   },
   {
     name: 'joint-election-by-one-half',
@@ -35,6 +37,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     replace: 'if (changed + left <= 2) return',
     quick: true,
     needs: ['member-changes'],
+    likelySeed: 9,
   },
   {
     name: 'change-upon-change',
@@ -43,6 +46,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: 'isJoint(core.configuration) || hasUnapplied(core);',
     replace: 'isJoint(core.configuration);',
     needs: ['member-changes'],
+    likelySeed: 9,
   },
   {
     name: 'joint-never-left',
@@ -76,6 +80,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: 'return settledTo >= log.baseIndex && log.configurationsBetween(settledTo, log.applied).length === 0;',
     replace: 'return log.configurationsBetween(settledTo, settledTo).length === 0;',
     needs: ['member-changes'],
+    likelySeed: 9,
   },
   {
     name: 'campaign-by-an-old-configuration',
@@ -84,5 +89,6 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: ' &&\n  !core.log.hasUnappliedConfiguration();',
     replace: ';',
     needs: ['slow-apply'],
+    likelySeed: 146,
   },
 ];

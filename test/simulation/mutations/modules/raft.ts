@@ -64,6 +64,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/replication.ts',
     find: 'if (index > core.log.commit && core.log.termAt(index) === core.term)',
     replace: 'if (index > core.log.commit)',
+    likelySeed: 3,
   },
   {
     name: 'commit-before-own-disk',
@@ -72,6 +73,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'id === core.id ? core.log.durable : ',
     replace: 'id === core.id ? core.log.last : ',
     quick: true,
+    likelySeed: 3,
   },
   {
     name: 'apply-before-durable',
@@ -156,6 +158,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'if (log.matches(entry.index, entry.term)) continue;',
     replace: 'if (log.matches(entry.index, entry.term) && entry.index <= log.commit) continue;',
     needs: ['snapshot-races'],
+    likelySeed: 25,
   },
   {
     name: 'append-without-match',
@@ -180,6 +183,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'Math.min(peer.match, core.log.commit)',
     replace: 'core.log.commit',
     needs: ['stale-leader'],
+    likelySeed: 27,
   },
   {
     name: 'completion-of-what-was-cut-off',
@@ -188,6 +192,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'for (const write of this.#outstanding) if (write.lastIndex > kept) write.lastIndex = kept;',
     replace: '',
     needs: ['deposed-while-writing'],
+    likelySeed: 64,
   },
   {
     name: 'leaking-window',
@@ -212,5 +217,6 @@ export const raftMutations: readonly Mutation[] = [
     find: 'may be acknowledged.\n  if (core.pendingSnapshot !== undefined) return;',
     replace: 'may be acknowledged.',
     needs: ['snapshot-races'],
+    likelySeed: 25,
   },
 ];

@@ -12,6 +12,7 @@ export const relayMutations: readonly Mutation[] = [
     relays: true,
     quick: true,
     needs: ['isWatched'],
+    likelySeed: 4,
   },
   {
     name: 'window-checked-only-before-the-claim',

@@ -9,8 +9,8 @@ export const requestMutations: readonly Mutation[] = [
     find: 'preconditions: { ifRevision: future.revision },',
     replace: 'preconditions: {},',
     relays: true,
-    likelySeed: 11,
     needs: ['hasRequests'],
+    likelySeed: 14,
   },
   {
     name: 'publication-unguarded',
@@ -19,8 +19,8 @@ export const requestMutations: readonly Mutation[] = [
     find: 'preconditions: { ifRevision: publication.revision },',
     replace: 'preconditions: {},',
     relays: true,
-    likelySeed: 11,
     needs: ['hasRequests'],
+    likelySeed: 5,
   },
   {
     name: 'idempotency-key-forgotten',

@@ -17,6 +17,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'Math.floor(this.#timeMs ?? floorMs)',
     replace: 'Math.floor(this.#environment.wallMs())',
     quick: true,
+    likelySeed: 3,
   },
   {
     name: 'each-leader-by-its-wall-clock',
@@ -41,6 +42,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/state/housekeeping.ts',
     find: 'this.#expiriesUnderWay.delete(number);',
     replace: '',
+    likelySeed: 8,
   },
   {
     name: 'read-from-the-own-state',
@@ -65,6 +67,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'if (isOwn) this.#answer(command, result, position);',
     replace: 'if (command.origin.member === this.#options.self.id) this.#answer(command, result, position);',
     needs: ['answers-after-restart'],
+    likelySeed: 107,
   },
   {
     name: 'older-disk-welcome',
@@ -121,6 +124,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'if (notice.session !== undefined) {',
     replace: "if (notice.session === '') {",
     needs: ['kill_agent'],
+    likelySeed: 20,
   },
   {
     name: 'answer-to-another-request',
@@ -147,6 +151,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'const missing = missingFrom(presence.status, before);',
     replace: 'const missing = undefined;',
     needs: ['old-disk-copies'],
+    likelySeed: 34,
   },
   {
     name: 'peer-memory-not-kept',
@@ -155,6 +160,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'this.#peers = new Map(acknowledged);',
     replace: 'this.#peers = new Map();',
     needs: ['old-disk-copies'],
+    likelySeed: 34,
   },
   {
     name: 'removed-never-told',
@@ -172,5 +178,6 @@ export const serverMutations: readonly Mutation[] = [
     find: 'const removed = !isLeaving && raft.status().changeSettled;',
     replace: 'const removed = true;',
     needs: ['member-changes'],
+    likelySeed: 9,
   },
 ];

@@ -58,6 +58,7 @@ export const stateMutations: readonly Mutation[] = [
     find: 'if (ifRevision !== undefined && future?.revision !== ifRevision)',
     replace: 'if (ifRevision !== undefined && future === undefined)',
     quick: true,
+    likelySeed: 8,
   },
   {
     name: 'write-executed-twice',
@@ -66,6 +67,7 @@ export const stateMutations: readonly Mutation[] = [
     find: '    return remembered.answer;\n',
     replace: '',
     quick: true,
+    likelySeed: 3,
   },
   {
     name: 'answer-of-another-write',
@@ -105,6 +107,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/commands/writes.ts',
     find: "if (outcome.kind === 'failed') return refused(outcome.failure, number);",
     replace: "if (outcome.kind === 'failed') break;",
+    likelySeed: 8,
   },
   {
     name: 'deletions-make-no-room',
@@ -123,6 +126,7 @@ export const stateMutations: readonly Mutation[] = [
     find: 'this.#keys += keys;',
     replace: '',
     needs: ['apply_policies'],
+    likelySeed: 23,
   },
   {
     name: 'id-given-twice',

@@ -11,6 +11,7 @@ export const turnMutations: readonly Mutation[] = [
     find: 'if (before >= atMost) break;',
     replace: 'if (before > atMost) break;',
     needs: ['turnNodes'],
+    likelySeed: 40,
   },
   {
     name: 'turn-reclaimed-after-its-start',
@@ -28,6 +29,7 @@ export const turnMutations: readonly Mutation[] = [
     find: 'holder?.id === program.id && atWork !== undefined',
     replace: 'holder !== undefined && atWork !== undefined',
     relays: true,
+    likelySeed: 3,
   },
   {
     name: 'program-releases-grant-of-plan',
@@ -36,6 +38,7 @@ export const turnMutations: readonly Mutation[] = [
     find: 'withdraw(own, !isPlanGrant(granted), hasWorked)',
     replace: 'withdraw(own, true, hasWorked)',
     relays: true,
+    likelySeed: 2,
   },
   {
     name: 'waiter-forgotten',
