@@ -11,6 +11,7 @@ import {
   writeOrder,
 } from '../../src/orchestration/plans/index.ts';
 import { makeOperatorKey, signWork, checksumOf, TaskLibrary } from '../../src/orchestration/work/index.ts';
+import { filesOf } from '../../src/relay/orders/order-files.ts';
 import { programFor } from '../../src/relay/orders/programs.ts';
 import { Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
@@ -347,3 +348,17 @@ test.skipIf(process.getuid?.() !== 0)(
     expect(existsSync(dirname(output?.stderr?.trim() ?? '/'))).toBe(false);
   },
 );
+
+test('a file that the Puppet server has supplied is not reported as missing', async () => {
+  const content = Buffer.from('true');
+  const sums = { 'a/tasks/init.sh': checksumOf(content), 'a/files/lost': checksumOf(content) };
+  const work: TaskWork = { kind: 'task', name: 'a', parameters: {}, programs: [], sums };
+  const tasks = {
+    answer: () => Promise.reject(new Error('not needed')),
+    files: () => Promise.resolve(new Map([['a/tasks/init.sh', { content, mode: 0o755 }]])),
+  };
+  const sources = { text: undefined, takesFiles: true, modulepath: [], tasks };
+  await expect(filesOf(work, sources, new AbortController().signal)).rejects.toThrow(
+    /^a\/files\/lost [^;]*$/,
+  );
+});

@@ -157,7 +157,7 @@ export const filesOf = async (
   // Look among the sent files and the node's modules.
   const collector = new FileCollector(checksums);
   const sentModes = modesIn(sentFiles);
-  const problems: string[] = [];
+  const problems = new Map<string, string>();
   for (const name of Object.keys(checksums)) {
     let candidates: readonly ModuleFile[];
     if (Object.hasOwn(sentFiles, name)) {
@@ -168,8 +168,9 @@ export const filesOf = async (
       candidates = (await Promise.all(paths.map(readIfPossible))).flat();
     }
     collector.addFirstMatching(name, candidates);
-    if (candidates.length === 0) problems.push(`${name} is not in this node's modules`);
-    else if (!collector.files.has(name)) problems.push(`${name} does not match the checksum in the order`);
+    if (candidates.length === 0) problems.set(name, `${name} is not in this node's modules`);
+    else if (!collector.files.has(name))
+      problems.set(name, `${name} does not match the checksum in the order`);
   }
 
   // Ask the Puppet server for the rest.
@@ -178,7 +179,9 @@ export const filesOf = async (
     const serverFiles = await tasks.files(work.name, missingLocally, signal);
     for (const [name, file] of serverFiles) collector.addFirstMatching(name, [file]);
   }
-  if (collector.missingNames().size > 0) throw new FuturestoreError('NOT_FOUND', problems.join('; '));
+  const missing = [...collector.missingNames()];
+  if (missing.length > 0)
+    throw new FuturestoreError('NOT_FOUND', missing.map((name) => problems.get(name)).join('; '));
   return { files: collector.files, modes: collector.modes, secrets };
 };
 
