@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { FuturestoreError } from '../../src/client/index.ts';
 import { offersFor } from '../../src/dashboard/server/actions/offers.ts';
 import { noRights } from '../../src/dashboard/server/actions/rights.ts';
@@ -13,6 +13,7 @@ import {
   parseOutputPartKey,
   planOfWork,
   planRunKey,
+  withdrawnResult,
   writeOrder,
   writeOrderResult,
   writeOutputPart,
@@ -26,7 +27,11 @@ const run = '20261220-0731-k3f9x2';
 const uptime: Work = { kind: 'command', command: 'uptime' };
 
 /** A run of one step, with the results of some of its nodes. The others are at work. */
-const siteOf = (work: Work, results: Readonly<Record<string, OrderResult | undefined>>) => {
+const siteOf = (
+  work: Work,
+  results: Readonly<Record<string, OrderResult | undefined>>,
+  { withdrawnOrders = 0 } = {},
+) => {
   const facts = new FakeFacts();
   const plan = planOfWork('command', work, Object.keys(results), {});
   const put = (key: string, value: Uint8Array): void =>
@@ -34,7 +39,12 @@ const siteOf = (work: Work, results: Readonly<Record<string, OrderResult | undef
   put(planRunKey('command', run), writePlanRun({ plan, noop: false, skip: [] }));
   const order = { work, noop: false, beginByMs: nowMs + 1, timeoutMs: 1000, purpose: 'command' };
   for (const [node, result] of Object.entries(results)) {
-    const key = `nodes/${node}/orders/${run}/command.1`;
+    const keyOf = (number: number): string => `nodes/${node}/orders/${run}/command.${number}`;
+    for (let number = 1; number <= withdrawnOrders; number += 1) {
+      put(keyOf(number), writeOrder(order));
+      put(`${keyOf(number)}/result`, writeOrderResult(withdrawnResult));
+    }
+    const key = keyOf(withdrawnOrders + 1);
     put(key, writeOrder(order));
     if (result === undefined) facts.addPlanPart(future(`${key}/result`, node));
     else put(`${key}/result`, writeOrderResult(result));
@@ -217,4 +227,11 @@ test('The pages of a run and of a node show at once what a command prints, and o
     expect(order).toMatchObject({ run, step: 'command', status: 'working' });
     expect(order?.output).toBe(output);
   }
+});
+
+test('Output is streamed from the order that follows a withdrawn one', () => {
+  const snapshot = siteOf(uptime, { web1: undefined }, { withdrawnOrders: 1 });
+  const request = vi.fn(() => ({ lines: [], isTruncated: false, isFinished: false }));
+  outputView(snapshot, topic, { cached: () => undefined, request });
+  expect(request.mock.calls).toEqual([[`nodes/web1/orders/${run}/command.2`, 0]]);
 });

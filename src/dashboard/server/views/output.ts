@@ -7,7 +7,9 @@
 import {
   isOutcome,
   isProgramWork,
+  isWithdrawn,
   orderKey,
+  type RunFacts,
   type Step,
   type TargetView,
 } from '../../../orchestration/plans/index.ts';
@@ -74,7 +76,7 @@ export const outputView = (
     .filter((target) => (node === undefined || target.node === node) && hasStarted(target))
     .toSorted((a, b) => sortRank[toneOfWorkStatus(a.status)] - sortRank[toneOfWorkStatus(b.status)]);
   const shownStep: ShownStep = { run, step, isSingleNode: node !== undefined };
-  const outputs = collectOutputs(targets, streams, shownStep);
+  const outputs = collectOutputs(targets, state?.facts.orders ?? new Map(), streams, shownStep);
   const groups = groupOutputs(outputs);
   const shownNodeCount = groups.reduce((count, { nodes }) => count + nodes.length, 0);
   return {
@@ -84,17 +86,33 @@ export const outputView = (
   };
 };
 
+/** The key of the order for the target's latest attempt. A withdrawn order uses up a number, but is no attempt. */
+const latestAttemptKey = (
+  { node, attempt }: TargetView,
+  orders: RunFacts['orders'],
+  { run, step }: ShownStep,
+): string => {
+  let attemptsSeen = 0;
+  for (let number = 1; ; number += 1) {
+    const key = orderKey(node, run, `${step}.${number}`);
+    const result = orders.get(key)?.result;
+    if (result === undefined || !isWithdrawn(result)) attemptsSeen += 1;
+    if (attemptsSeen >= attempt) return key;
+  }
+};
+
 /** Finds each target's output, and requests it from the node where necessary. Omits the targets beyond `streamedNodesMax` requests. */
 const collectOutputs = (
   targets: readonly TargetView[],
+  orders: RunFacts['orders'],
   streams: OutputStreams,
-  { run, step, isSingleNode }: ShownStep,
+  shownStep: ShownStep,
 ): readonly TargetOutput[] => {
   const outputs: TargetOutput[] = [];
   let streamedNodes = 0;
   for (const target of targets) {
-    const order = orderKey(target.node, run, `${step}.${Math.max(1, target.attempt)}`);
-    const output = availableOutput(target, streams.cached(order), isSingleNode);
+    const order = latestAttemptKey(target, orders, shownStep);
+    const output = availableOutput(target, streams.cached(order), shownStep.isSingleNode);
     if (output !== undefined) {
       outputs.push({ target, output });
     } else if (streamedNodes < streamedNodesMax) {
