@@ -95,6 +95,12 @@ const writeFinishedRun = (
 ): void => {
   const { address, commandLineReference } = shownRun;
   const { run } = facts;
+  const headline = headlineOf(shownRun, facts, result);
+  if (run.plan.steps.length === 0) {
+    // A scheduled run that could not start has nothing to list or to resume.
+    output.write(`${headline}\n`);
+    return;
+  }
   const isAdHoc = isAdHocProgram(run);
   const nodeOutput = outputLines(view, {
     run: address.run,
@@ -102,7 +108,6 @@ const writeFinishedRun = (
     isPlan: !isAdHoc,
     shown: ordersShown,
   });
-  const headline = headlineOf(shownRun, facts, result);
   if (isAdHoc) {
     // A user who runs a command mainly wants its output, so that comes first, and there is no table of steps.
     writeLines(output, nodeOutput);

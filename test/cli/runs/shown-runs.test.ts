@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { liveTable } from '../../../src/cli/runs/live-table.ts';
 import { plainLines } from '../../../src/cli/runs/plain-lines.ts';
+import { writeRun } from '../../../src/cli/runs/run-report.ts';
+import type { ShownRun } from '../../../src/cli/runs/shown-run.ts';
 import { writeSummary } from '../../../src/cli/runs/summary.ts';
 import type { PlanView, StepView, TargetView } from '../../../src/orchestration/plans/index.ts';
 
@@ -174,4 +176,19 @@ describe('the summary of a run', () => {
       "
     `);
   });
+});
+
+test('a run that could not start is reported with only its cause', () => {
+  const run = { plan: { name: 'release', steps: [], timeoutMs: 0 }, noop: false, skip: [] };
+  const result = { outcome: 'failed', cause: 'no nodes', steps: [] } as const;
+  const facts = { run, plan: 'release', id: '7', startedAtMs: 0, orders: new Map(), approvals: new Map() };
+  const shownRun = { address: { plan: 'release', run: '7' }, commandLineReference: '7' } as ShownRun;
+  let text = '';
+  writeRun(
+    { write: (part) => (text += String(part)) },
+    shownRun,
+    { facts, view: { steps: [], result } },
+    nowMs,
+  );
+  expect(text).toMatch(/^release .*: no nodes\n$/);
 });
