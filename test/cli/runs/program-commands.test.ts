@@ -170,6 +170,21 @@ describe('task', () => {
     expect(everything.join('')).not.toContain('only-for-web');
   });
 
+  test('files that are not sent do not count towards the size limit', async () => {
+    const cluster = new FakeCluster({ web1: { ...willing, takes: ['task'] } });
+    const { workingDirectory } = inModules();
+    writeFileSync(join(workingDirectory, 'modules/package/tasks/init.sh'), '#'.repeat(4 * 1024 * 1024 + 1));
+    writeFileSync(
+      join(workingDirectory, 'large.yaml'),
+      'steps: [{ name: a, task: package, targets: web1, parameters: { action: status, password: secret } }]',
+    );
+    const { code, stderr } = await runCommand(['plan', 'run', 'large.yaml'], {
+      workingDirectory,
+      client: cluster.client,
+    });
+    expect([code, stderr]).toEqual([0, '']);
+  });
+
   test('run keeps := and the content of a file as strings, though they look like numbers', async () => {
     const { workingDirectory } = inModules();
     writeFileSync(join(workingDirectory, 'modules/package/tasks/bare.sh'), '');

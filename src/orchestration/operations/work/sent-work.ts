@@ -88,7 +88,7 @@ export const sendPayload = async <Work extends ScriptWork | TaskWork>(
   if (!sendsFiles && !hasSecrets) return work;
 
   const publicKeys = requirePublicKeys(nodes, nodeRecords);
-  checkFilesSize(work, files);
+  if (sendsFiles) checkFilesSize(work, files);
   const sent: Sent = {
     files: sendsFiles ? filesAsBase64(files, modes) : {},
     ...(hasSecrets && { parameters: secrets }),
