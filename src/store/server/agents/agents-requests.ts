@@ -215,7 +215,8 @@ export class AgentsRequests {
     }
     const [oldestId] = outcomes.keys();
     if (oldestId !== undefined) {
-      // An order that precedes all remembered ones was carried out long ago, and its outcome is forgotten.
+      // An order that precedes all remembered ones was carried out long ago, or was lost and overtaken. Carrying it out
+      // now could undo a later one, so its sender is left to time out.
       if (id < oldestId) return;
       if (outcomes.size >= rememberedOrdersMax) outcomes.delete(oldestId);
     }
