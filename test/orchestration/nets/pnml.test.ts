@@ -323,3 +323,9 @@ describe('a net that is written', () => {
     expect(writePnml(again)).toBe(writePnml(read(writePnml(again))));
   });
 });
+
+test('an element named like a property of all objects is treated as any unknown one', () => {
+  expect(() => read('<constructor/>')).toThrow('its root element is <constructor>');
+  const net = read(inNet('<constructor/><place id="p"><toString/></place><transition id="t"/>'));
+  expect(nodes(net).places).toEqual([['p', 0]]);
+});

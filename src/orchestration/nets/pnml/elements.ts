@@ -184,7 +184,7 @@ class PnmlParser {
   }
 
   #refuseOtherFormat(outermost: string): void {
-    const other = unsupportedFormats[outermost];
+    const other = unsupportedFormats.get(outermost);
     if (other !== undefined) throw this.#refuse(`this is ${other}: export it as PNML from that tool`);
   }
 
@@ -256,9 +256,11 @@ class PnmlParser {
     if (name === 'page') return this.#openPage(tag);
     if (isNodeKind(name)) return this.#openNode(net, name, tag);
     if (name === 'arc') return this.#openArc(net, tag);
-    if (unsupportedArcs[name] !== undefined)
-      throw this.#refuse(`this is ${unsupportedArcs[name]}, which place/transition nets do not support`);
-    if (unsupportedLabels[name] !== undefined) throw this.#refuse(`<${name}>: ${unsupportedLabels[name]}`);
+    const arcKind = unsupportedArcs.get(name);
+    if (arcKind !== undefined)
+      throw this.#refuse(`this is ${arcKind}, which place/transition nets do not support`);
+    const problem = unsupportedLabels.get(name);
+    if (problem !== undefined) throw this.#refuse(`<${name}>: ${problem}`);
   }
 
   #openPage(tag: SaxesTagPlain): void {
@@ -326,7 +328,8 @@ class PnmlParser {
   }
 
   #checkLabel(item: Item, label: string, tag: SaxesTagPlain): void {
-    if (unsupportedLabels[label] !== undefined) throw this.#refuse(`<${label}>: ${unsupportedLabels[label]}`);
+    const problem = unsupportedLabels.get(label);
+    if (problem !== undefined) throw this.#refuse(`<${label}>: ${problem}`);
     if (label === 'type' || label === 'arctype') {
       if (isNode(item))
         throw this.#refuse('this place has a type, which only high-level (coloured) nets support');

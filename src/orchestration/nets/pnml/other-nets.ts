@@ -10,27 +10,27 @@ export const unsupportedNetKinds: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Files of other tools, by their outermost element. */
-export const unsupportedFormats: Readonly<Record<string, string>> = {
-  workspaceElements: 'a CPN Tools net, which has colours',
-  project: 'a GreatSPN project',
-  document: 'a PNEditor net',
-  Snoopy: 'a Snoopy net',
-  specificationSet: 'a YAWL workflow',
-  definitions: 'a BPMN diagram',
-  epml: 'an event-driven process chain',
-};
+export const unsupportedFormats: ReadonlyMap<string, string> = new Map([
+  ['workspaceElements', 'a CPN Tools net, which has colours'],
+  ['project', 'a GreatSPN project'],
+  ['document', 'a PNEditor net'],
+  ['Snoopy', 'a Snoopy net'],
+  ['specificationSet', 'a YAWL workflow'],
+  ['definitions', 'a BPMN diagram'],
+  ['epml', 'an event-driven process chain'],
+]);
 
 /** Elements below a node or an arc that only other kinds of nets have. */
-export const unsupportedLabels: Readonly<Record<string, string>> = {
-  hlinitialMarking: 'only high-level nets have such markings',
-  hlinscription: 'only high-level nets have such inscriptions',
-  condition: 'only high-level nets have such conditions',
-  declaration: 'only high-level nets have declarations',
-};
+export const unsupportedLabels: ReadonlyMap<string, string> = new Map([
+  ['hlinitialMarking', 'only high-level nets have such markings'],
+  ['hlinscription', 'only high-level nets have such inscriptions'],
+  ['condition', 'only high-level nets have such conditions'],
+  ['declaration', 'only high-level nets have declarations'],
+]);
 
-export const unsupportedArcs: Readonly<Record<string, string>> = {
-  inhibitorArc: 'an inhibitor arc',
-  transportArc: 'a transport arc of a timed net',
-  inputArc: 'an arc of a timed net',
-  outputArc: 'an arc of a timed net',
-};
+export const unsupportedArcs: ReadonlyMap<string, string> = new Map([
+  ['inhibitorArc', 'an inhibitor arc'],
+  ['transportArc', 'a transport arc of a timed net'],
+  ['inputArc', 'an arc of a timed net'],
+  ['outputArc', 'an arc of a timed net'],
+]);
