@@ -65,7 +65,7 @@ const valueOf = (parameter: TaskParameter | undefined, { value, isBare }: TaskAr
   // The text of `name=text` is read as JSON if that fits the type.
   if (isBare === true) return valueOfText(parameter, value);
   // Any other string, such as a file's content, stays a string if that fits the type, because a password can look like a number.
-  return parameter?.type.ofText(value) ?? value;
+  return parameter === undefined ? value : parameter.type.ofText(value);
 };
 
 /** Validates the arguments, stores the task's files and secrets for the nodes, and returns the work. */

@@ -110,8 +110,7 @@ const valueFromCommandLine = (
     return location.reportProblem(
       `${argument} would be a string, which Puppet treats as true: declare the type as Boolean or String`,
     );
-  const parsed = isText ? type.ofText(argument) : undefined;
-  const value = type.take(parsed ?? argument);
+  const value = type.take(isText ? type.ofText(argument) : argument);
   return value === undefined ? location.reportProblem(`must be ${type.what}`) : value;
 };
 

@@ -340,3 +340,11 @@ test('a reboot may take as long as its machine may be offline', () => {
   const { steps } = planOfWork('reboot', { kind: 'reboot', backWithinMs }, ['web1'], {});
   expect(steps).toMatchObject([{ timeoutMs: backWithinMs }]);
 });
+
+test('the argument null is JSON unless the type accepts the string', () => {
+  const text = `parameters: { most: { type: "Optional[Integer]", default: 1 }, word: { type: "Optional[String]" } }
+steps: [{ name: a, apply: a, targets: [web1, web2], concurrency: $most, parameters: { word: $word } }]`;
+  const [step] = planOf({ release: text }, { most: 'null', word: 'null' }).steps;
+  expect(step?.concurrency).toBeUndefined();
+  expect(JSON.stringify(step?.work)).toContain('"word":"null"');
+});
