@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseDocument } from 'yaml';
@@ -86,4 +86,10 @@ describe('a new server has the settings of the others', () => {
       `copy the files in ${join(cluster, 'server-5')} to fs3.example.com, overwriting those of server 3, and start it the same way`,
     );
   });
+});
+
+test('a replacement keeps its own ports if its settings come from another server', async () => {
+  rmSync(join(cluster, 'server-3', 'server.yaml'));
+  const { configuration } = await given(6, 'replace', '3', '--no-wait');
+  expect(configuration).toMatchObject({ agents: { listen: { port: 7423 } }, adminListen: { port: 7443 } });
 });

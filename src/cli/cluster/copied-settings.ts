@@ -15,6 +15,7 @@ import { serverDirectoryOf } from './cluster-files.ts';
 
 /** The server.yaml from which a new server's settings are copied. */
 export interface SettingsSource {
+  readonly memberId: number;
   readonly file: string;
   readonly document: Document;
   /** The names and addresses in its certificate, among them a load balancer's. */
@@ -32,7 +33,7 @@ export const findSettings = async (
     if (!existsSync(file)) continue;
     const document = parseDocument(await readFile(file, 'utf8'));
     if (document.errors.length === 0 && isMap(document.contents))
-      return { file, document, names: await namesIn(join(serverDirectory, 'server.pem')) };
+      return { memberId: member, file, document, names: await namesIn(join(serverDirectory, 'server.pem')) };
   }
   return undefined;
 };
@@ -57,8 +58,8 @@ export const advertisedHosts = ({ document }: SettingsSource): string[] => {
 
 export interface CopyOptions {
   readonly memberId: number;
-  /** The new server has the same addresses as the source, so its listen addresses are copied too. */
-  readonly samePlace: boolean;
+  /** The id of the server whose addresses the new one takes over, if any. Only that server's listen addresses are copied whole. */
+  readonly inPlaceOf: number | undefined;
 }
 
 /** Keeps the target's port, but copies a wildcard host: the source `0.0.0.0:7001` turns `web5:7005` into `0.0.0.0:7005`. */
@@ -73,11 +74,11 @@ const listenAddressFor = (source: string, target: string): string => {
  * The new server's data directory, or undefined for the default. If the source uses `/srv/data-2`, member 5 gets `/srv/data-5`. A
  * server that replaces another in place gets `data-5`, because the default directory still holds the old data.
  */
-const dataDirectoryFor = (source: unknown, { memberId, samePlace }: CopyOptions): string | undefined => {
+const dataDirectoryFor = (source: unknown, { memberId, inPlaceOf }: CopyOptions): string | undefined => {
   const isOutsideServerDirectory =
     typeof source === 'string' && (isAbsolute(source) || source.startsWith('..'));
   if (isOutsideServerDirectory) return `${source.replace(/-\d+$/, '')}-${memberId}`;
-  return samePlace ? `data-${memberId}` : undefined;
+  return inPlaceOf === undefined ? undefined : `data-${memberId}`;
 };
 
 /** Copies the settings of `source` into `target`, except those that the schema `table` marks as per-server. */
@@ -103,11 +104,12 @@ const copySettings = (table: GenericSchema, target: YAMLMap, source: YAMLMap, sa
 /** Merges the source's settings into `text`, the new server's server.yaml. */
 export const withSettingsOf = (
   text: string,
-  { document: source }: SettingsSource,
+  { document: source, memberId: sourceId }: SettingsSource,
   options: CopyOptions,
 ): string => {
   const document = parseDocument(text);
-  copySettings(serverSettings, document.contents as YAMLMap, source.contents as YAMLMap, options.samePlace);
+  const samePlace = options.inPlaceOf === sourceId;
+  copySettings(serverSettings, document.contents as YAMLMap, source.contents as YAMLMap, samePlace);
   const data = dataDirectoryFor(source.get('data'), options);
   if (data !== undefined) document.set('data', data);
   return document.toString({ lineWidth: 0 });

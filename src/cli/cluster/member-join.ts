@@ -255,8 +255,8 @@ const writeFiles = async (server: NewServer): Promise<string> => {
   refuseIfUsed(path);
   const self = toPlannedServer(server);
   const members = [...server.otherMembers.map(toPlannedMember), self];
-  const samePlace = replaced !== undefined && hasAddresses(replaced, addresses);
-  const copiedSettings = template === undefined ? undefined : { from: template, samePlace };
+  const inPlaceOf = replaced !== undefined && hasAddresses(replaced, addresses) ? replaced.id : undefined;
+  const copiedSettings = template === undefined ? undefined : { from: template, inPlaceOf };
   await writeServerDirectory({
     path,
     clusterId,

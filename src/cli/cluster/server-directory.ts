@@ -48,8 +48,9 @@ export interface ServerDirectory {
   readonly self: PlannedServer;
   /** The server gets its data from a running cluster. */
   readonly join: boolean;
-  /** The existing server whose settings are copied. `samePlace`: the new server has the same addresses as that one. */
-  readonly copiedSettings?: { readonly from: SettingsSource; readonly samePlace: boolean } | undefined;
+  /** The existing server whose settings are copied. `inPlaceOf`: the id of the server whose addresses the new one takes over. */
+  readonly copiedSettings?:
+    { readonly from: SettingsSource; readonly inPlaceOf: number | undefined } | undefined;
 }
 
 /** Returns the path of the server.yaml. */
@@ -61,8 +62,8 @@ export const writeServerDirectory = async (server: ServerDirectory): Promise<str
   const file = join(path, 'server.yaml');
   let text = serverText(clusterId, members, self, server.join);
   if (settingsToCopy !== undefined) {
-    const { from, samePlace } = settingsToCopy;
-    text = withSettingsOf(text, from, { memberId: self.id, samePlace });
+    const { from, inPlaceOf } = settingsToCopy;
+    text = withSettingsOf(text, from, { memberId: self.id, inPlaceOf });
   }
   await writePublic(file, text);
   return file;
