@@ -65,3 +65,9 @@ test.each([
 ])('refuses %s', (_what, settings, problem) => {
   expect(() => read(`orders: { ${settings} }`)).toThrow(problem);
 });
+
+test('a value of signed that is no list is reported once', () => {
+  const readInvalid = () => read('orders: { take: [apply], signed: apply }');
+  expect(readInvalid).toThrow('orders.signed');
+  expect(readInvalid).not.toThrow(/orders\.signed.*orders\.signed/s);
+});

@@ -193,8 +193,9 @@ const readAcceptedKinds = (reader: SectionReader): readonly WorkKind[] => {
 };
 
 const readSignedKinds = (reader: SectionReader): readonly WorkKind[] => {
-  const kinds = workKinds.filter((kind) => reader.list('signed').includes(kind));
-  const hasUnknownOrRepeatedName = kinds.length < reader.list('signed').length;
+  const names = reader.list('signed');
+  const kinds = workKinds.filter((kind) => names.includes(kind));
+  const hasUnknownOrRepeatedName = kinds.length < names.length;
   if (hasUnknownOrRepeatedName)
     reader.report('signed', `must be a list of order kinds: ${workKinds.join(', ')}`);
   if (kinds.length > 0 && !reader.has('keys'))
