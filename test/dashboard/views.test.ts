@@ -4,6 +4,7 @@ import { noRights, type Rights } from '../../src/dashboard/server/actions/rights
 import { clusterView } from '../../src/dashboard/server/views/cluster.ts';
 import { futureView } from '../../src/dashboard/server/views/future.ts';
 import { nodesView, nodeView } from '../../src/dashboard/server/views/nodes.ts';
+import { nodesSnapshot } from '../../src/dashboard/server/views/nodes-snapshot.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
 import type { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapshot.ts';
 import { waitsView, waitView } from '../../src/dashboard/server/views/waits.ts';
@@ -361,4 +362,14 @@ describe('10,000 nodes, of which 1,000 are stuck', () => {
     expect(JSON.stringify(patch).length).toBeLessThan(1000);
     expect(nodesView(snapshot, { filter: '', window }).nodes.rows[0]?.node).toBe('n5000');
   });
+});
+
+test('The state of an unchanged node without runs is reused', () => {
+  facts.nodes = {
+    ...facts.nodes,
+    connections: new Map([['web1', future('nodes/web1/relay/connection', 'web1')]]),
+  };
+  const first = nodesSnapshot(facts);
+  expect(first.sorted).toHaveLength(1);
+  expect(nodesSnapshot(facts, first).sorted[0]).toBe(first.sorted[0]);
 });

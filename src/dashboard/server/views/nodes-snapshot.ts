@@ -131,13 +131,16 @@ interface CachedRuns {
 /** Caches the result of `runsOf`. The key is a node's map of runs, which is replaced whenever a run changes. */
 const runsCache = new WeakMap<ReadonlyMap<string, PuppetRunFact>, CachedRuns>();
 
+/** Shared, because `isUpToDate` compares runs by identity. */
+const noRuns: readonly NodeRun[] = [];
+
 /** A node's Puppet runs: those in progress first, then the newest. */
 const runsOf = (
   node: string,
   facts: ReadonlyMap<string, PuppetRunFact> | undefined,
   records: ReadonlyMap<string, StoredRecord>,
 ): readonly NodeRun[] => {
-  if (facts === undefined) return [];
+  if (facts === undefined) return noRuns;
   const recordOf = (runId: string): StoredRecord | undefined => records.get(waitingRecordId(node, runId));
   const isUnchanged = ({ runId, record }: UsedRecord): boolean => record === recordOf(runId);
   const cacheEntry = runsCache.get(facts);
