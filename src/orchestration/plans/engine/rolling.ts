@@ -223,9 +223,10 @@ const healthOf = (facts: StateFacts, step: Step, member: Member): Health => {
   const { outcome, attempt, reason = '', neverBegun } = member.state;
   const hasFailedOrBeenSkipped = outcome !== undefined && !isOk(outcome);
   if (hasFailedOrBeenSkipped) {
-    if (step.maxFailures !== undefined || neverBegun === true) return { kind: 'down', why: reason };
-    // A rolling step has no `maxFailures` only if it has a turn. A member whose work has failed keeps that turn, which already holds the
-    // others back, so it is not also counted as down.
+    // With a turn and no `maxFailures`, a member whose work has failed keeps that turn, which already holds the others back, so it is not
+    // also counted as down.
+    const reliesOnTurn = step.turn !== undefined && step.maxFailures === undefined;
+    if (!reliesOnTurn || neverBegun === true) return { kind: 'down', why: reason };
     if (attempt > 0) return up;
   }
   return healthFromProbes(facts, step, member);

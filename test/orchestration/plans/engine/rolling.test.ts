@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { checkedMembersMax } from '../../../../src/orchestration/plans/engine/rolling.ts';
-import { decide, patchTask, planView } from '../../../../src/orchestration/plans/index.ts';
+import { decide, patchTask, planOfWork, planView } from '../../../../src/orchestration/plans/index.ts';
 import type { OrderFacts, PlanResult, RunFacts, Step } from '../../../../src/orchestration/plans/index.ts';
 import { shortOrLong } from '../../../support/length.ts';
 import { minuteMs, planOf, runOf, stepOf, work } from './support/plans.ts';
@@ -188,4 +188,13 @@ test('in a large step, only the members that are offline are checked', () => {
     play({ work: patch, check, targets: Array.from({ length: count }, (_, at) => `n${at}`) }, () => undefined)
       .probes.length;
   expect([probesOf(checkedMembersMax), probesOf(checkedMembersMax + 1)]).toEqual([32 * 31, 0]);
+});
+
+// Promise: rolling-steps
+test('ad hoc patching with a concurrency stops at the first failure', () => {
+  const run = runOf(planOfWork('task', patch, ['web1', 'web2'], { concurrency: 1 }));
+  const failed: OrderFacts = { orderedAtMs: 0, endedAtMs: 1, result: { outcome: 'failed', runs: [] } };
+  const orders = new Map([['nodes/web1/orders/r/task.1', failed]]);
+  const facts: RunFacts = { run, plan: 'task', id: 'r', startedAtMs: 0, orders, approvals: new Map() };
+  expect(decide(facts, 2)).toMatchObject({ orders: [], result: { outcome: 'failed' } });
 });
