@@ -143,6 +143,18 @@ describe('acl apply', () => {
     expect(options).toMatchObject({ ifRevision: 12, force: false });
   });
 
+  test('is refused with a stale --if-revision', async () => {
+    const applyPolicies = () =>
+      Promise.reject(new FuturestoreError('PRECONDITION_FAILED', 'at revision 12, not 11'));
+    const outcome = await runCommand(['acl', 'apply', file, '--if-revision', '11'], {
+      client: { ...access(state), applyPolicies },
+    });
+    const sent = outcome.calls.filter(([method]) => method === 'applyPolicies');
+    expect(sent.map(([, , options]) => options)).toMatchObject([{ ifRevision: 11 }]);
+    expect(outcome.code).not.toBe(0);
+    expect(outcome.stderr).toContain('at revision 12, not 11');
+  });
+
   test('refuses a relative path of a revocation list', async () => {
     const other = join(directory.path, 'cluster', 'with-list.yaml');
     const text = readFileSync(file, 'utf8').replace(
