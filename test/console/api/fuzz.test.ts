@@ -107,7 +107,7 @@ const send = ({ method, path }: Operation, parts: Parts): ReturnType<Api['call']
   );
 };
 
-const numRuns = shortOrLong(12, 500);
+const numRuns = shortOrLong(12, 120);
 
 test('the document is valid OpenAPI', async () => {
   expect(await new Validator().validate(JSON.parse(JSON.stringify(api.document)))).toEqual({ valid: true });

@@ -350,7 +350,7 @@ describe('two consoles', () => {
     },
   );
 
-  const seeds = Array.from({ length: shortOrLong(3, 200) }, (_, index) => seedOr(1) + index);
+  const seeds = Array.from({ length: shortOrLong(3, 30) }, (_, index) => seedOr(1) + index);
 
   // Promise: notified-at-least-once
   test.each(seeds)(

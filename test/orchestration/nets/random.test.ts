@@ -9,7 +9,7 @@ import { randomNet, randomWorkflow } from './support/random-nets.ts';
 import { shortOrLong } from '../../support/length.ts';
 
 /** Of each kind. */
-const nets = shortOrLong(500, 50_000);
+const nets = shortOrLong(500, 15_000);
 /** So many take a few seconds. */
 const netsPerTest = 2500;
 

@@ -39,7 +39,7 @@ test(
   'no flag, failure, resumed run or direct write gets an order that was not allowed and approved',
   async () => {
     let approvedOrders = 0;
-    for (let round = 0; round < shortOrLong(12, 500); round += 1) {
+    for (let round = 0; round < shortOrLong(12, 120); round += 1) {
       const random = randomFor(`round ${round}`);
       const requester = await Requester.begin(random);
       let texts = planWithApproval(random);

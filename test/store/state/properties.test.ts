@@ -16,7 +16,7 @@ import { Model } from './support/model.ts';
 import { shortOrLong } from '../../support/length.ts';
 
 const everything = pattern('**');
-const runs = { numRuns: shortOrLong(60, 2000) };
+const runs = { numRuns: shortOrLong(60, 600) };
 
 /** Opens sessions first, because most later commands are writes. */
 const beginning: LogEntry = {

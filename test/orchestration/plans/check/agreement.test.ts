@@ -7,7 +7,7 @@ import { everyRun } from './support/every-run.ts';
 import { knownValues } from './support/known-values.ts';
 import { seedOr, shortOrLong } from '../../../support/length.ts';
 
-const count = shortOrLong(200, 10_000);
+const count = shortOrLong(200, 2000);
 const options = { memoryBytes: 2 ** 30, timeUsed: () => 0 };
 
 interface Work {

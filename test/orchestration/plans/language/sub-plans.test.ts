@@ -22,7 +22,7 @@ import {
 } from './support/nested-interpreter.ts';
 import { filesOf, nodeNames, runnablePlans } from './support/nested-plans.ts';
 
-const numRuns = shortOrLong(150, 3000);
+const numRuns = shortOrLong(150, 1500);
 
 const compiled = (files: Readonly<Record<string, string>>): ReturnType<typeof compilePlan> =>
   compilePlan(

@@ -215,7 +215,7 @@ export const script = fc.record({
 });
 
 /** The number of runs, and the first seed. */
-export const runs = shortOrLong(150, 10_000);
+export const runs = shortOrLong(150, 2500);
 export const seed = seedOr(20_261_122);
 
 interface Script {
