@@ -244,7 +244,7 @@ export class Orchestration {
     const started = await resumeRun(this.#context, await this.#find(run), {
       windowMs,
       idempotencyKey,
-      confirm: ({ left: remainingSteps, startedBy }) => confirm?.(previewOf(remainingSteps, startedBy)),
+      confirm: ({ remainingSteps, startedBy }) => confirm?.(previewOf(remainingSteps, startedBy)),
     });
     return addressOf(started);
   }

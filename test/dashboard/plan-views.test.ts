@@ -154,10 +154,13 @@ describe('a run of a plan', () => {
     const steps = step === undefined ? [] : [{ ...step, turn: { name: 'etcd', atMost: 1 } }];
     const value = writePlanRun({ plan: { ...plan, name: 'patch', steps }, noop: false, skip: [] });
     facts.addPlanPart(resolved(planRunKey('patch', 'r2'), value));
-    const { lines } = facts.plans.turns;
+    const { queues: lines } = facts.plans.turns;
     const turn = (part: Future): void => {
       lines.set(part.key, part);
-      facts.plans = { ...facts.plans, turns: { lines, changes: facts.plans.turns.changes + 1 } };
+      facts.plans = {
+        ...facts.plans,
+        turns: { queues: lines, changeCount: facts.plans.turns.changeCount + 1 },
+      };
     };
     turn(future('nodes/web1/turns/etcd/granted', 'ann', { revision: 2 }));
     const waiting = (): unknown =>
@@ -296,7 +299,7 @@ describe('a run of a plan', () => {
       future('nodes/web2/turns/etcd/granted', 'web2', { state: 'resolved' }),
       future('nodes/web1/turns/etcd/granted', 'ann', { revision: 2 }),
     ])
-      facts.plans.turns.lines.set(part.key, part);
+      facts.plans.turns.queues.set(part.key, part);
     const told = incidents().filter(({ effect }) => effect.includes('web1 cannot start'));
     expect(told).toMatchObject([{ what: 'web2 failed in release' }]);
   });

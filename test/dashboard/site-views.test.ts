@@ -34,7 +34,7 @@ test('only a kept turn can be released, and only by those who may', () => {
     future(turnGrantedKey('db2', 'galera'), 'db2', { revision: 2 }),
     future(turnGrantedKey('db1', 'galera'), 'db1', { state: 'resolved' }),
   ];
-  for (const one of futures) facts.plans.turns.lines.set(one.key, one);
+  for (const one of futures) facts.plans.turns.queues.set(one.key, one);
   const rows = (rights: typeof allRights) =>
     turnsView(snapshotOf(facts, rights), { window: { from: 0, count: 9 } }).turns.rows;
   expect(rows(allRights)).toMatchObject([

@@ -19,7 +19,7 @@ const queued = future(turnGrantedKey('db2', 'galera'), 'db2', { revision: 2 });
 
 const rows = (futures: readonly Future[], rights = allRights) => {
   const facts = new FakeFacts();
-  for (const one of futures) facts.plans.turns.lines.set(one.key, one);
+  for (const one of futures) facts.plans.turns.queues.set(one.key, one);
   if (futures.includes(queued)) {
     facts.addWait('db2', [queued.key]);
     facts.states.set(queued.key, queued);

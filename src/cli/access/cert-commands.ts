@@ -157,7 +157,7 @@ const renew = async (
   const hosts = (options.san ?? []).map(checkedAlternativeName);
   if (subjects.length === 0 && (hosts.length > 0 || options.newKey === true))
     throw new UsageError('--san and --new-key require the names of the servers or agents to renew');
-  const { renewed, outside: externallySigned } = await renewCredentials({
+  const { renewed, externallySigned } = await renewCredentials({
     directory: resolve(environment.workingDirectory, options.dir),
     workingDirectory: environment.workingDirectory,
     subjects,

@@ -262,7 +262,7 @@ const authoritiesFirst = (renewables: readonly Renewable[]): readonly Renewable[
 export interface RenewalResult {
   readonly renewed: readonly RenewedFile[];
   /** Certificates and lists that outside authorities have signed, and have to renew. */
-  readonly outside: readonly string[];
+  readonly externallySigned: readonly string[];
 }
 
 /**
@@ -295,5 +295,5 @@ export const renewCredentials = async (request: RenewalRequest): Promise<Renewal
 
   const renewed: RenewedFile[] = [];
   for (const renewable of renewables) renewed.push(await renewOne(renewable, request));
-  return { renewed, outside };
+  return { renewed, externallySigned: outside };
 };

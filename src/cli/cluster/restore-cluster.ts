@@ -23,9 +23,9 @@ import {
 
 export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork {
   /** How the new administrator was given access. Undefined if the snapshot's policies and revocations are dropped. */
-  readonly admitted: AdmittedAdministrator | undefined;
+  readonly adminAccess: AdmittedAdministrator | undefined;
   /** Whether agents keep working unchanged: their certificates are accepted at the addresses that they know. */
-  readonly agentsStay: boolean;
+  readonly agentsNeedNoChanges: boolean;
 }
 
 export interface RestoreSettings {
@@ -163,8 +163,8 @@ export const restoreCluster = async (
     return {
       ...restored,
       ...changes.halted,
-      agentsStay,
-      admitted: changes.admitted,
+      agentsNeedNoChanges: agentsStay,
+      adminAccess: changes.admitted,
       clusterId,
       adminProfile: adminProfileOf(directory),
       serverConfigurations: ids.map((id) => join(serverDirectoryOf(directory, id), 'server.yaml')),

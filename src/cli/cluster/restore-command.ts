@@ -37,10 +37,7 @@ const noAppliedPolicies = 0;
  * Describes the policies and certificates of a cluster with new CAs. `adminAccess` says how the snapshot's policies were changed to admit
  * the new administrator. It is undefined with --file-policies, which drops the snapshot's policies and revocations.
  */
-const newCaLines = (
-  { policiesRevision, admitted: adminAccess }: RestoredCluster,
-  directory: string,
-): string => {
+const newCaLines = ({ policiesRevision, adminAccess }: RestoredCluster, directory: string): string => {
   const certCommand = `futurestore cert NAME --dir ${directory}`;
   const defaultPolicyLines =
     `the cluster has new CAs, so agents need new certificates (${certCommand})\n` +
@@ -49,7 +46,7 @@ const newCaLines = (
   if (policiesRevision === noAppliedPolicies)
     return `${defaultPolicyLines}the snapshot's revocations remain in effect\n`;
 
-  const { changes, realm, forAgents: realmHasAgentPolicies } = adminAccess;
+  const { changes, realm, realmHasAgentPolicies } = adminAccess;
   const profiles = `agent profiles need the new cluster's endpoints, and ${join(directory, 'ca', 'servers.pem')} as their ca`;
   return (
     `the snapshot's policies remain in effect (as revision ${policiesRevision}), and policy.yaml is ignored: ` +
@@ -65,8 +62,8 @@ const newCaLines = (
 /** Like `newCaLines`, for a cluster that reuses the old cluster's CAs. */
 const reusedCaLines = ({
   policiesRevision,
-  admitted: adminAccess,
-  agentsStay: hasSameAddresses,
+  adminAccess,
+  agentsNeedNoChanges: hasSameAddresses,
 }: RestoredCluster): string => {
   const policiesLine =
     policiesRevision === noAppliedPolicies || adminAccess === undefined
@@ -141,8 +138,8 @@ const restoreToDirectory = async (
     restoreCluster(file, layout, settings),
   );
   if (options.json === true) {
-    const { admitted, agentsStay: _, ...rest } = restored;
-    await writeJson(environment, { ...rest, policyChanges: admitted?.changes ?? [] });
+    const { adminAccess, agentsNeedNoChanges: _, ...rest } = restored;
+    await writeJson(environment, { ...rest, policyChanges: adminAccess?.changes ?? [] });
     return;
   }
   const { clusterId, snapshot, serverConfigurations, adminProfile } = restored;

@@ -27,7 +27,7 @@ const waits = async (
   const timeoutMs = await timeoutOf(options);
   await withOperations(environment, options, timeoutMs, async (context) => {
     const request = { pattern, nodes: options.nodes, onlyStuck: options.stuck === true };
-    const { missing: missingKeys, silent: unresponsiveServers, nowMs } = await listWaits(context, request);
+    const { missing: missingKeys, unresponsiveServers, nowMs } = await listWaits(context, request);
     if (options.json === true) await writeJson(environment, reportAsJson(missingKeys, unresponsiveServers));
     else environment.stdout.write(reportAsText(missingKeys, nowMs));
     if (options.json !== true)

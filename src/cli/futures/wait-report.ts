@@ -14,7 +14,7 @@ export const reportAsText = (report: readonly MissingKey[], nowMs: number): stri
 };
 
 const missingKeyText = (missing: MissingKey, reportedKeys: ReadonlySet<string>, nowMs: number): string => {
-  const { key, root: rootCauseKey, story: explanation, isStalled, advice, waiters } = missing;
+  const { key, rootCauseKey, explanation, isStalled, advice, waiters } = missing;
   const lines = [explanation];
   for (const waiter of waiters.slice(0, waitersShownMax)) lines.push(`  ${waiterText(waiter, nowMs)}`);
   if (waiters.length > waitersShownMax) lines.push(`  and ${waiters.length - waitersShownMax} more`);
@@ -40,10 +40,10 @@ const waiterText = (waiter: JudgedWaiter, nowMs: number): string => {
 
 /** `silentServers` are the servers whose waits could not be listed. */
 export const reportAsJson = (report: readonly MissingKey[], silentServers: readonly SilentServer[]) => ({
-  missing: report.map(({ key, cause, story, advice, isStalled, troubleSinceMs, isStuck, waiters }) => ({
+  missing: report.map(({ key, cause, explanation, advice, isStalled, troubleSinceMs, isStuck, waiters }) => ({
     key,
     cause,
-    story,
+    story: explanation,
     advice,
     // The waiters wait in vain: nothing is working on the value.
     vain: isStalled,

@@ -140,7 +140,7 @@ const resume = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const windowOption = await optionalDuration('windowMs', '--window', options.window);
-  const confirmResume = ({ startedBy, isOwn, left: remainingSteps }: ResumePreview): Promise<void> => {
+  const confirmResume = ({ startedBy, isOwn, remainingSteps }: ResumePreview): Promise<void> => {
     const lines = [
       `${startedBy} started this run. Remaining work:`,
       ...remainingSteps.map(remainingStepLine),

@@ -68,10 +68,7 @@ export class ReportSearch {
     if (missingRun !== undefined)
       reports.push(...(await this.#puppetDb.reportsOfRun(this.#node, missingRun, signal)));
 
-    const { after: startedAfterOrder, unknown: withUnknownStart } = runTiming(
-      { ...compilation, reports },
-      orderedAtMs,
-    );
+    const { startedAfterOrder, withUnknownStart } = runTiming({ ...compilation, reports }, orderedAtMs);
     this.#reportWithUnknownStart = withUnknownStart.at(-1);
 
     for (const report of startedAfterOrder) {

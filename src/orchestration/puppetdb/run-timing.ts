@@ -21,9 +21,9 @@ export interface NodeEvidence extends Compilation {
 
 interface RunTiming {
   /** The runs that requested their catalogs after the order, earliest first. */
-  readonly after: readonly Report[];
+  readonly startedAfterOrder: readonly Report[];
   /** The runs for which the evidence does not show whether they did. */
-  readonly unknown: readonly Report[];
+  readonly withUnknownStart: readonly Report[];
 }
 
 /** How far a node's clock may drift between two runs. */
@@ -39,7 +39,10 @@ export const runTiming = (evidence: NodeEvidence, orderedAtMs: number): RunTimin
     if (atMs === undefined) unknown.push(report);
     else if (atMs > orderedAtMs) after.push({ report, atMs });
   }
-  return { after: after.toSorted((a, b) => a.atMs - b.atMs).map(({ report }) => report), unknown };
+  return {
+    startedAfterOrder: after.toSorted((a, b) => a.atMs - b.atMs).map(({ report }) => report),
+    withUnknownStart: unknown,
+  };
 };
 
 /**

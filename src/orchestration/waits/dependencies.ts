@@ -20,7 +20,7 @@ export const labels = {
   /** It can't become live, whatever happens. */
   stuck: 2,
   /** Only during `updateLabels`: the node is stuck, and its condition or an input has changed. */
-  touched: 3,
+  listedStuck: 3,
 } as const;
 
 const initialSize = 64;

@@ -96,7 +96,7 @@ function rootCauseText({ key, delays, rootCause }: Diagnosis, { canSeeKey, nowMs
     case 'rejected':
       return `${subject} was rejected with ${shownText(rootCause.code)}: ${shownText(rootCause.message)}${ongoingWorkText(rootCause)}`;
     case 'turn': {
-      const { seeker: waiter, queue } = rootCause;
+      const { waiter, queue } = rootCause;
       // The queue was listed with the reader's own permissions, so nothing in it is hidden.
       const why = turnWaitExplanation(queue, waiter, () => true);
       return followsDelay

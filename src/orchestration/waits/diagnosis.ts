@@ -73,7 +73,7 @@ export type RootCause =
   | {
       readonly kind: 'turn';
       /** The waiting node's entry in the queue. */
-      readonly seeker: TurnParticipant;
+      readonly waiter: TurnParticipant;
       readonly queue: readonly TurnParticipant[];
       readonly node?: string;
       readonly idleSinceMs?: number;
@@ -211,10 +211,10 @@ function turnCause(key: string, queueOfTurn: WaitContext['queueOfTurn']): RootCa
   const seeker = queue.find((participant) => participant.node === turnKey.node);
   if (seeker === undefined) return undefined;
   const holder = blockingHolder(queue);
-  if (holder === undefined) return { kind: 'turn', seeker, queue };
+  if (holder === undefined) return { kind: 'turn', waiter: seeker, queue };
   // The holder has been idle since its program exited, which settled its `atWork` future. Without a program, since it got the turn.
   const idleSinceMs = holder.atWork?.changedAtMs ?? holder.granted.changedAtMs;
-  return { kind: 'turn', seeker, queue, node: holder.node, idleSinceMs };
+  return { kind: 'turn', waiter: seeker, queue, node: holder.node, idleSinceMs };
 }
 
 /** The node from which the next value is expected. If a user has written the key on a node's behalf, it is the node that owns the key. */

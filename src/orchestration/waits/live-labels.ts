@@ -11,7 +11,7 @@ import { labels } from './dependencies.ts';
 import type { Dependencies } from './dependencies.ts';
 
 // `listedStuck` exists only during an update: the node is stuck, and is already in the list `changedStuck`.
-const { none: removed, live, stuck, touched: listedStuck } = labels;
+const { none: removed, live, stuck, listedStuck } = labels;
 
 /** Beyond this many edges, searching costs more than recomputing the labels. */
 const searchedEdgesMax = 1000;

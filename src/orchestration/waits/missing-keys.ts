@@ -92,11 +92,11 @@ export interface MissingKey {
   readonly key: string;
   readonly cause: Cause;
   /** The explanation in one sentence, which names the key. */
-  readonly story: string;
+  readonly explanation: string;
   /** What to do about it. */
   readonly advice: string;
   /** The `key` of the entry with the root cause, which may be this one. All keys of a deadlock have the same root. */
-  readonly root: string;
+  readonly rootCauseKey: string;
   /** 0 comes first. */
   readonly urgency: number;
   readonly isStuck: boolean;
@@ -131,7 +131,15 @@ export interface MissingKeysInput {
 /** The part of a `MissingKey` that does not depend on its waiters. */
 interface Explanation extends Pick<
   MissingKey,
-  'cause' | 'story' | 'advice' | 'root' | 'urgency' | 'isStalled' | 'producer' | 'node' | 'lostAtMs'
+  | 'cause'
+  | 'explanation'
+  | 'advice'
+  | 'rootCauseKey'
+  | 'urgency'
+  | 'isStalled'
+  | 'producer'
+  | 'node'
+  | 'lostAtMs'
 > {
   /** Since when nothing has worked on the key, which can be before the first waiter came. */
   readonly idleSinceMs: number;
@@ -250,7 +258,7 @@ const toMissingKey = (
     key,
     isStuck: waiters.some(({ isStuck }) => isStuck),
     isStalled: explanation.isStalled && waiters.some(({ isStalled }) => isStalled),
-    troubleSinceMs: deadlockTimes.get(explanation.root) ?? sinceMs,
+    troubleSinceMs: deadlockTimes.get(explanation.rootCauseKey) ?? sinceMs,
     waiters,
   };
 };
@@ -264,9 +272,9 @@ const explainDiagnosis = (diagnosis: Diagnosis, root: string, reader: DiagnosisR
   const node = responsibleNodeOf(rootCause);
   return {
     cause: isHidden ? 'hidden' : rootCause.kind,
-    story: diagnosisText(diagnosis, reader),
+    explanation: diagnosisText(diagnosis, reader),
     advice: adviceFor(isChainVisible ? rootCause : { kind: 'hidden' }, reader.canSeeKey),
-    root,
+    rootCauseKey: root,
     urgency: urgencyOf(diagnosis),
     isStalled: !isHidden && isStalledCause(rootCause),
     idleSinceMs: idleSinceOf(rootCause),
@@ -304,14 +312,14 @@ const explainPattern = (
   );
   const stalledCount = declared.length - progressing.length;
   const isStalled = resolved.length + progressing.length < atLeast;
-  let story = `${resolved.length} of at least ${atLeast} futures matching ${pattern} are resolved, and ${declared.length} more are declared`;
-  if (stalledCount > 0) story += `, ${stalledCount} of them by nodes that are not working on them`;
+  let explanation = `${resolved.length} of at least ${atLeast} futures matching ${pattern} are resolved, and ${declared.length} more are declared`;
+  if (stalledCount > 0) explanation += `, ${stalledCount} of them by nodes that are not working on them`;
   const cause = resolved.length + declared.length < atLeast ? 'unannounced' : 'pattern';
   return {
     cause,
-    story,
+    explanation,
     advice: isStalled ? 'Run the nodes that publish these values.' : 'Nothing: the values are on their way.',
-    root: groupIdOfPattern(pattern, atLeast),
+    rootCauseKey: groupIdOfPattern(pattern, atLeast),
     urgency: rankOf(isStalled ? 'stalled' : 'progressing', cause),
     isStalled,
     idleSinceMs: 0,

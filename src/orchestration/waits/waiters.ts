@@ -96,7 +96,7 @@ const waiterOfAwait = (openAwait: OpenAwait, recordKey: string): Waiter => ({
 export const waitersFor = (
   filter: Pattern,
   { awaits, records, writtenAtMs }: KnownWaits,
-): { readonly waiters: readonly Waiter[]; readonly own: readonly StoredRecord[] } => {
+): { readonly waiters: readonly Waiter[]; readonly syntheticRecords: readonly StoredRecord[] } => {
   const findRecord = recordFinder(records);
   const awaitByRecord = new Map<string, OpenAwait>();
   const syntheticRecords: StoredRecord[] = [];
@@ -129,5 +129,5 @@ export const waitersFor = (
       });
     }
   }
-  return { waiters, own: syntheticRecords };
+  return { waiters, syntheticRecords };
 };

@@ -321,9 +321,9 @@ export const withdrawRequest = (body: unknown): { readonly lifeline: string; rea
 
 export const waitingRequest = (
   body: unknown,
-): { readonly lifeline: string; readonly id: string; readonly record: WaitingRecord } => {
+): { readonly lease: string; readonly id: string; readonly record: WaitingRecord } => {
   const { lifeline, id, ...rest } = parseBody(waitingBody, body);
   const read = readWaitingRecord(Buffer.from(JSON.stringify(rest)));
   if (!read.ok) throw invalid(read.problem);
-  return { lifeline, id, record: read.record };
+  return { lease: lifeline, id, record: read.record };
 };

@@ -59,7 +59,7 @@ export const releaseLease = async (relay: RelayServices, call: Call): Promise<vo
 
 /** Publishes what a program is blocked on. `verdict` is the key that the cluster resolves if the wait can never finish. */
 export const publishWaitingRecord = async (relay: RelayServices, call: Call): Promise<void> => {
-  const { lifeline: lease, id, record } = waitingRequest(await relay.bodies.json(call.request));
+  const { lease, id, record } = waitingRequest(await relay.bodies.json(call.request));
   relay.leases.check(lease);
   const principal = relay.uplink.connected?.principal;
   if (principal === undefined)

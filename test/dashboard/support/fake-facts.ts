@@ -83,7 +83,7 @@ export class FakeFacts implements Facts {
     futuresByPattern: new Map(),
   };
   nodes: Facts['nodes'] = { runs: this.runs, nodeRecords: new Map(), connections: new Map() };
-  plans: Facts['plans'] = { runs: this.planRuns, turns: { lines: new TurnQueues(), changes: 0 } };
+  plans: Facts['plans'] = { runs: this.planRuns, turns: { queues: new TurnQueues(), changeCount: 0 } };
   schedules: Facts['schedules'] = { known: [] };
   selectorFacts: Facts['selectorFacts'] = {};
 

@@ -104,7 +104,7 @@ test('a run that requested its catalog before the order never counts', () => {
       const tooEarly = new Set(
         runs.filter(({ requestMs }) => requestMs <= site.orderedAtMs).map(({ report }) => report),
       );
-      const counted = states.flatMap((state) => runTiming(state, site.orderedAtMs).after);
+      const counted = states.flatMap((state) => runTiming(state, site.orderedAtMs).startedAfterOrder);
       expect(counted.filter((report) => tooEarly.has(report))).toEqual([]);
     }),
     { numRuns: 1_000 },
@@ -116,7 +116,7 @@ test('once everything has arrived, all runs that started after the order count, 
     fc.property(sites, (site) => {
       const { runs, states } = timelineOf(site);
       const expected = runs.filter(({ startMs }) => startMs > site.orderedAtMs).map(({ report }) => report);
-      const { after } = runTiming(states.at(-1) ?? { reports: [] }, site.orderedAtMs);
+      const { startedAfterOrder: after } = runTiming(states.at(-1) ?? { reports: [] }, site.orderedAtMs);
       expect(after.filter((report) => expected.includes(report))).toEqual(expected);
     }),
     { numRuns: 1_000 },
@@ -127,7 +127,10 @@ test("without facts and catalogs, a late report never counts if the node's clock
   fc.assert(
     fc.property(sites, (site) => {
       const { runs } = timelineOf({ ...site, nodeSkewMs: -Math.abs(site.nodeSkewMs) });
-      const { after } = runTiming({ reports: runs.map(({ report }) => report) }, site.orderedAtMs);
+      const { startedAfterOrder: after } = runTiming(
+        { reports: runs.map(({ report }) => report) },
+        site.orderedAtMs,
+      );
       expect(
         runs.filter(({ report, startMs }) => after.includes(report) && startMs <= site.orderedAtMs),
       ).toEqual([]);
@@ -139,7 +142,10 @@ test('without facts and catalogs, the reports of a node with a correct clock cou
   fc.assert(
     fc.property(sites, (site) => {
       const { runs } = timelineOf({ ...site, nodeSkewMs: 0 });
-      const { after } = runTiming({ reports: runs.map(({ report }) => report) }, site.orderedAtMs);
+      const { startedAfterOrder: after } = runTiming(
+        { reports: runs.map(({ report }) => report) },
+        site.orderedAtMs,
+      );
       expect(after).toEqual(
         runs.filter(({ startMs }) => startMs > site.orderedAtMs).map(({ report }) => report),
       );

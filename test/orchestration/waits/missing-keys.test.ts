@@ -129,9 +129,9 @@ describe('A stalled wait is reported with its start time and advice', () => {
       `${key} has not been declared, and db1 has been offline for 3 min`,
       1,
     ],
-  ])('%s', (_, site, story, minutes) => {
+  ])('%s', (_, site, explanation, minutes) => {
     const [one] = missing(site);
-    expect(one).toMatchObject({ story, isStalled: true, node: 'db1', waiters: [{ isStalled: true }] });
+    expect(one).toMatchObject({ explanation, isStalled: true, node: 'db1', waiters: [{ isStalled: true }] });
     expect((nowMs - (one?.troubleSinceMs ?? 0)) / minute).toBe(minutes);
     expect(one?.advice).toMatch(/db1/);
   });
@@ -203,10 +203,10 @@ describe('A wait for a key that is being produced is not stalled', () => {
       },
       `${key} was declared by db1 and is still pending`,
     ],
-  ])('%s', (_, site, story) => {
+  ])('%s', (_, site, explanation) => {
     const advice = 'Nothing: the value is on its way.';
     expect(missing(site)).toMatchObject([
-      { story, advice, isStalled: false, waiters: [{ isStalled: false }] },
+      { explanation, advice, isStalled: false, waiters: [{ isStalled: false }] },
     ]);
   });
 

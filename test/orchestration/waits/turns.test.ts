@@ -214,7 +214,7 @@ describe('descriptions', () => {
       {
         key: 'nodes/*/turns/t/granted',
         cause: 'turn',
-        story: 't: db1 has the turn; Exec[ok] failed',
+        explanation: 't: db1 has the turn; Exec[ok] failed',
         isStalled: true,
         node: 'db1',
         troubleSinceMs: nowMs - 5000,

@@ -110,7 +110,7 @@ export class ClusterFacts implements Facts {
   readonly #followedPlans: FollowedPlans;
   readonly #shownKeys: () => readonly string[] | undefined;
   #nodes: NodeFacts = { runs: this.#puppetRuns, nodeRecords: this.#nodeRecords, connections: new Map() };
-  #plans: PlanFacts = { runs: this.#planRuns, turns: { lines: new TurnQueues(), changes: 0 } };
+  #plans: PlanFacts = { runs: this.#planRuns, turns: { queues: new TurnQueues(), changeCount: 0 } };
   readonly #incidentRecords = new Map<string, IncidentRecord>();
   readonly #notes = new Map<string, ReadonlyMap<string, Note>>();
   #history: HistoryFacts = { records: this.#incidentRecords, notes: this.#notes, isLoaded: false };
@@ -333,9 +333,9 @@ export class ClusterFacts implements Facts {
   }
 
   #putTurn(key: string, future: Future | undefined): void {
-    const { lines: queues, changes: changeCount } = this.#plans.turns;
+    const { queues, changeCount } = this.#plans.turns;
     queues.set(key, future);
-    this.#plans = { ...this.#plans, turns: { lines: queues, changes: changeCount + 1 } };
+    this.#plans = { ...this.#plans, turns: { queues, changeCount: changeCount + 1 } };
   }
 
   #putHistory(key: string, fact: HistoryFact | undefined): void {

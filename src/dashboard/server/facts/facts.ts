@@ -64,8 +64,8 @@ export interface PlanRunFact {
 export interface PlanFacts {
   /** By the run's id. */
   readonly runs: ReadonlyMap<string, PlanRunFact>;
-  /** `lines` has each turn's queue of holders and waiters. `changes` is incremented on each change. */
-  readonly turns: { readonly lines: TurnQueues; readonly changes: number };
+  /** `queues` has each turn's queue of holders and waiters. `changeCount` is incremented on each change. */
+  readonly turns: { readonly queues: TurnQueues; readonly changeCount: number };
 }
 
 /** `waits`, `nodes` and `plans` are replaced by new objects on each change, so views can cache by identity. */

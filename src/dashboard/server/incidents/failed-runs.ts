@@ -20,7 +20,7 @@ export interface FailingNodes {
   /** Since this time, at least one node has always had this failure. */
   readonly sinceMs: number;
   /** Whether `sinceMs` is known to be the start. False if the failure may reach further back, into runs that are now deleted. */
-  readonly wasOverBefore: boolean;
+  readonly isStartKnown: boolean;
 }
 
 /** The last finished run of each online node, if it failed. */
@@ -79,7 +79,7 @@ const latestEndFirst = (a: Failure, b: Failure): number =>
  * Walks back in time from the ongoing failures, until there is a gap. With failures from 10:00 until now, from 9:00 to 10:30 and from 7:00
  * to 8:00, the start is 9:00.
  */
-const startOfFailures = (failures: readonly Failure[]): Pick<FailingNodes, 'sinceMs' | 'wasOverBefore'> => {
+const startOfFailures = (failures: readonly Failure[]): Pick<FailingNodes, 'sinceMs' | 'isStartKnown'> => {
   let sinceMs = Infinity;
   let wasOverBefore = true;
   for (const { run, untilMs, isOldest } of failures.toSorted(latestEndFirst)) {
@@ -87,7 +87,7 @@ const startOfFailures = (failures: readonly Failure[]): Pick<FailingNodes, 'sinc
     sinceMs = Math.min(sinceMs, run.changedAtMs);
     if (isOldest) wasOverBefore = false;
   }
-  return { sinceMs, wasOverBefore };
+  return { sinceMs, isStartKnown: wasOverBefore };
 };
 
 const hasFailed = ({ status }: NodeRun): boolean => toneOf(status) === 'bad';

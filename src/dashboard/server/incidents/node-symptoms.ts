@@ -151,7 +151,7 @@ const failureSymptoms = ({ nodes, plans, facts }: Inputs): readonly Symptom[] =>
     nodes.sorted,
     (node) => failed.has(node) && !reportedByPlanSymptoms.has(node),
   );
-  return failuresByCause.map(({ cause, runs, sinceMs, wasOverBefore: isStartKnown }): Symptom => {
+  return failuresByCause.map(({ cause, runs, sinceMs, isStartKnown }): Symptom => {
     const subject = `failure ${cause}` as const;
     // `runs` has the last run of each node. They failed for the same cause, so the first describes them all.
     const [{ status, detail }] = runs;

@@ -49,7 +49,7 @@ const isKept = (participant: TurnParticipant): boolean =>
   hasTurn(participant) && participant.atWork?.state !== 'pending' && holderProblem(participant) !== undefined;
 
 export const turnSymptoms = (inputs: Pick<Snapshot, 'facts'>): readonly Symptom[] => {
-  const { lines: queues } = inputs.facts.plans.turns;
+  const { queues } = inputs.facts.plans.turns;
   return [...queues.names].flatMap((turn) => {
     const queue = queues.get(turn);
     return queue.filter(isKept).map((holder) => keptTurnSymptom(holder, queue));

@@ -90,7 +90,7 @@ const firstRows: RowRange = { from: 0, count: 50 };
 /** The fields that all these symptoms have. The group's first cause supplies the advice and the link. */
 const commonFields = (group: CauseGroup) => {
   const [first] = group;
-  const { key, advice, story: explanation } = first.missing;
+  const { key, advice, explanation } = first.missing;
   return {
     weight: 'bad',
     moment: 'since',
@@ -172,7 +172,7 @@ const describeFailedProducer = (group: CauseGroup, node: string, inputs: Inputs)
       what: `${node} is offline`,
       effect: waitersText(group, valuesText),
     };
-  const { rootCause } = inputs.waits.explainKey(key).story;
+  const { rootCause } = inputs.waits.explainKey(key).diagnosis;
   const reason = rootCause.kind === 'rejected' ? ` ${node} reported: ${rootCause.message}` : '';
   const failureText = producerTexts[cause]?.(valuesText) ?? `has not published ${valuesText}`;
   const valuesWithNodeText = isOneValue
@@ -190,7 +190,7 @@ const describeFailedProducer = (group: CauseGroup, node: string, inputs: Inputs)
 };
 
 const deadlockSymptom = (cause: WaitCause, { waits }: Inputs): Symptom => {
-  const waitingProducers = waits.explainKey(cause.missing.key).story.delays;
+  const waitingProducers = waits.explainKey(cause.missing.key).diagnosis.delays;
   const deadlockedNames = new Set(waitingProducers.map(({ principal }) => principalDisplayName(principal)));
   const indirect = new NameUnion(waiterNameSets(cause), /* excluded */ deadlockedNames);
   return {

@@ -34,7 +34,7 @@ export const futureView = (
     actions: [],
   };
   // A sentence that explains why the key has no value. The page already shows the key, so a pronoun replaces it.
-  const story = withKeyAsPronoun(awaitedKey?.story ?? snapshot.waits.explainKey(key).text, key);
+  const story = withKeyAsPronoun(awaitedKey?.explanation ?? snapshot.waits.explainKey(key).text, key);
   if (future === 'hidden') return { ...common, state: 'hidden', tone: 'off', generation };
   if (future === 'absent') return { ...common, state: 'absent', tone: 'off', generation, story };
   const { state, producer, changedAtMs, expiresAtMs, deadlineAtMs, contentType } = future;

@@ -117,7 +117,7 @@ export const nodesView = (
         node,
         tone: stalled === undefined ? tone : 'bad',
         status,
-        detail: stalled?.story ?? detail,
+        detail: stalled?.explanation ?? detail,
         ...(sinceMs !== undefined && { sinceMs }),
         about: aboutParts.filter(Boolean).join(' · '),
         ...(lastOrder && { lastOrder }),
@@ -201,7 +201,7 @@ const nodeWaits = ({ waits }: Snapshot, node: string): readonly NodeWait[] => {
         ? { keys: [...new Set(wait.sets.flat())] }
         : { keys: [], pattern: wait.pattern }),
       sinceMs,
-      story: missing.story,
+      story: missing.explanation,
       advice: missing.advice,
       isStalled: waiter.isStalled && missing.isStalled,
     });

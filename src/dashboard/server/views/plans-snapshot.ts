@@ -101,8 +101,8 @@ const cachedStateOf = (
   const cached = stateCache.get(records);
   const previous = cached?.state;
   const isWindowClosed = previous !== undefined && nowMs >= windowEndMsOf(previous);
-  const turnChangeCount = previous !== undefined && waitsForTurns(previous) ? turns.changes : undefined;
-  const turnQueues = turns.lines;
+  const turnChangeCount = previous !== undefined && waitsForTurns(previous) ? turns.changeCount : undefined;
+  const turnQueues = turns.queues;
   const isUnchanged =
     cached !== undefined &&
     cached.recordChangeCount === recordChangeCount &&

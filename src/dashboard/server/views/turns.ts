@@ -21,7 +21,7 @@ const tones: Readonly<Record<TurnEntry['status'], StatusTone>> = {
 const entriesCache = new WeakMap<readonly TurnParticipant[], readonly TurnEntry[]>();
 
 export const allTurns = ({ facts }: Pick<Snapshot, 'facts'>): readonly TurnEntry[] => {
-  const { lines: queues } = facts.plans.turns;
+  const { queues } = facts.plans.turns;
   return [...queues.names].toSorted().flatMap((turn) => {
     const queue = queues.get(turn);
     const entries = entriesCache.get(queue) ?? turnEntries(queue);

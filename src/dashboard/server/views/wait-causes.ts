@@ -30,7 +30,7 @@ export const waitCauses = (
 ): readonly WaitCause[] => {
   const search = new WaiterSearch(byKey, facts);
   // `root` is the key at the end of a missing key's chain of waits.
-  const roots = new Set(missing.map((missingKey) => byKey.get(missingKey.root) ?? missingKey));
+  const roots = new Set(missing.map((missingKey) => byKey.get(missingKey.rootCauseKey) ?? missingKey));
   return [...roots].map((root) => search.causeOf(root));
 };
 

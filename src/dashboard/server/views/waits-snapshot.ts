@@ -39,8 +39,8 @@ export interface WaitsSnapshot {
   readonly byNode: ReadonlyMap<string, readonly NodeWaiting[]>;
   /** The root causes: missing values that no other missing value explains. */
   readonly causes: readonly WaitCause[];
-  /** Explains why a key has no value, as data (`story`) and as a sentence (`text`). */
-  readonly explainKey: (key: string) => { readonly story: Diagnosis; readonly text: string };
+  /** Explains why a key has no value, as data (`diagnosis`) and as a sentence (`text`). */
+  readonly explainKey: (key: string) => { readonly diagnosis: Diagnosis; readonly text: string };
 }
 
 const allKeysPattern = parsePattern('**');
@@ -56,7 +56,7 @@ const waitersAndGraph = ({
 } => {
   if (!allKeysPattern.ok) throw new Error('** is not a valid pattern');
   const waitingRecords = [...records.values()].map((fact) => fact.stored);
-  const { waiters, own: syntheticRecords } = waitersFor(allKeysPattern.pattern, {
+  const { waiters, syntheticRecords } = waitersFor(allKeysPattern.pattern, {
     awaits,
     records: waitingRecords,
     writtenAtMs: (recordKey) => records.get(recordKey)?.writtenAtMs,
@@ -102,8 +102,8 @@ export const waitsSnapshot = (
     byNode: waitingNodes(missing),
     causes: waitCauses(missing, byKey, waits),
     explainKey: (key) => {
-      const story = diagnoseKey(key, context);
-      return { story, text: diagnosisText(story, reader) };
+      const diagnosis = diagnoseKey(key, context);
+      return { diagnosis, text: diagnosisText(diagnosis, reader) };
     },
   };
 };

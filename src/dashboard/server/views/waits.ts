@@ -56,14 +56,14 @@ export const withKeyAsPronoun = (story: string, key: string): string => {
   return text.charAt(0).toUpperCase() + text.slice(1);
 };
 
-const missingRow = ({ key, story, isStalled, waiters }: MissingKey): MissingRow => {
+const missingRow = ({ key, explanation, isStalled, waiters }: MissingKey): MissingRow => {
   const [first] = waiters;
   return {
     id: key,
     what: key,
     // Only a wait for sets of keys has a key to link to. In other waits, `key` describes a pattern.
     ...(first?.wait.kind === 'sets' && { key }),
-    story: withKeyAsPronoun(story, key),
+    story: withKeyAsPronoun(explanation, key),
     isStalled,
     sinceMs: first?.sinceMs ?? 0,
     waiters: nameSampleOf(waiters.map(({ principal }) => principalDisplayName(principal))),
@@ -74,7 +74,7 @@ export const waitView = (
   { waits, facts }: Snapshot,
   { key, window }: { readonly key: string; readonly window: RowRange },
 ): ViewOf<'wait'> => {
-  const { story: diagnosis, text: diagnosisText } = waits.explainKey(key);
+  const { diagnosis, text: diagnosisText } = waits.explainKey(key);
   // Undefined if no client waits for the key.
   const missing = waits.byKey.get(key);
   // With `delays`, the root cause is about another key, at the end of the chain.
@@ -82,7 +82,7 @@ export const waitView = (
   const explanation =
     missing === undefined
       ? { story: withKeyAsPronoun(diagnosisText, key) }
-      : { story: withKeyAsPronoun(missing.story, key), advice: missing.advice };
+      : { story: withKeyAsPronoun(missing.explanation, key), advice: missing.advice };
   // `states` has only the keys that the viewer could read.
   const maySee = (chainKey: string): boolean => facts.waits.states.has(chainKey);
   return {

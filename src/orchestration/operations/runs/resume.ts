@@ -36,7 +36,7 @@ export interface ResumePreview {
   /** The caller started the earlier run. */
   readonly isOwn: boolean;
   /** The steps that are left, each with its remaining targets. */
-  readonly left: readonly Step[];
+  readonly remainingSteps: readonly Step[];
 }
 
 export interface ResumeRequest {
@@ -102,7 +102,7 @@ export const resumeRun = async (
   const preview = {
     startedBy: principalDisplayName(producer),
     isOwn: producer === client.state.server?.principal,
-    left: remainingSteps(newRun),
+    remainingSteps: remainingSteps(newRun),
   };
   const warning = await readNewerRunsWarning(context, {
     plan,

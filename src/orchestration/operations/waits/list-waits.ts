@@ -31,7 +31,11 @@ export const diagnoseWaits = async (
   const timeByRecordKey = new Map(records.map(({ key, changedAtMs }) => [key, changedAtMs]));
   const writtenAtMs = (recordKey: string): number | undefined => timeByRecordKey.get(recordKey);
   // An await that has no waiting record gets a synthetic one, so that it is part of the wait graph.
-  const { waiters, own: awaitRecords } = waitersFor(parsed.pattern, { awaits, records, writtenAtMs });
+  const { waiters, syntheticRecords: awaitRecords } = waitersFor(parsed.pattern, {
+    awaits,
+    records,
+    writtenAtMs,
+  });
   // A wait names either alternative sets of keys, which are read here, or a pattern, which is listed below.
   const keys = waiters.flatMap(({ wait }) => (wait.kind === 'sets' ? wait.sets.flat() : []));
   // `context` has the wait graph and the keys' states. `reader` says which keys this client may see.
@@ -92,7 +96,7 @@ export interface WaitsRequest {
 export interface WaitList {
   readonly missing: readonly MissingKey[];
   /** Servers that did not answer. The waits of their agents are not in the list. */
-  readonly silent: readonly SilentServer[];
+  readonly unresponsiveServers: readonly SilentServer[];
   readonly nowMs: number;
 }
 
@@ -110,5 +114,5 @@ export const listWaits = async (
   let missing = await diagnoseWaits(client, { pattern, awaits, records, nodes: producers, timeoutMs });
   if (onlyStuck) missing = missing.filter(({ isStuck }) => isStuck);
   if (selectedNodes !== undefined) missing = missingFor(selectedNodes, missing);
-  return { missing, silent, nowMs };
+  return { missing, unresponsiveServers: silent, nowMs };
 };

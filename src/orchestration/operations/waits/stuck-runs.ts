@@ -31,7 +31,7 @@ export const explainStalledRuns = async (
     const run = waitingRunsByKey.get(runKeyOfWaitingRecord(record));
     const cause = causesByRecordKey.get(record.key);
     if (run !== undefined && cause !== undefined)
-      explanations.set(run, `stuck: ${cause.story}. ${cause.advice}`);
+      explanations.set(run, `stuck: ${cause.explanation}. ${cause.advice}`);
   }
   return explanations;
 };

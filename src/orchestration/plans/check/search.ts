@@ -22,7 +22,7 @@ export interface SearchResult {
   /** The search was exhaustive or conclusive, and did not run out of time or memory. */
   readonly isDone: boolean;
   /** The shortest sequence of events that leads to a stuck state. */
-  readonly stuck?: { readonly way: readonly Event[]; readonly snapshot: Snapshot };
+  readonly stuck?: { readonly events: readonly Event[]; readonly snapshot: Snapshot };
   /** The steps in which some target finished in some run. */
   readonly executed: ReadonlySet<string>;
 }
@@ -55,7 +55,7 @@ export const search = (
       const moves = simulation.movesAt(from.snapshot);
       if (moves.isOver) continue;
       if (moves.progress.length === 0)
-        return { isDone: true, stuck: { way: pathTo(from), snapshot: from.snapshot }, executed };
+        return { isDone: true, stuck: { events: pathTo(from), snapshot: from.snapshot }, executed };
       for (const { event, next } of movesToTry(simulation, moves)) {
         if (event.kind === 'ends') executed.add(event.job.step.name);
         const key = simulation.keyOf(next);

@@ -102,7 +102,7 @@ const searchForVerdict = (
   });
 
   if (result.stuck !== undefined) {
-    const { way: events, snapshot } = result.stuck;
+    const { events, snapshot } = result.stuck;
     const explanation = explainStuck(sliceSimulation, snapshot);
     const way = events.flatMap((event) => eventTexts(event, explanation.steps));
     return { isSound: false, trouble: { way, because: explanation.sentences }, neverRun: [] };

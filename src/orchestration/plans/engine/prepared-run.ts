@@ -29,7 +29,7 @@ export interface PreparedStep {
    * The targets for which the step's `only` conditions were true in the run being resumed. The conditions are not tested again, because
    * half-finished work could have made them false.
    */
-  readonly due: ReadonlySet<string>;
+  readonly passedBeforeResume: ReadonlySet<string>;
   /** The operator asked to skip this step. */
   readonly isSkipped: boolean;
 }
@@ -141,7 +141,7 @@ const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {
     firstOrders: step.targets.map((node) => orderKey(node, id, firstOrderOf(step))),
     done: new Set(done.get(step.name)),
     hasChanged: changed.has(step.name),
-    due: new Set(due.get(step.name)),
+    passedBeforeResume: new Set(due.get(step.name)),
     isSkipped: skipped.has(step.name),
   }));
 };

@@ -54,7 +54,7 @@ export const stateWithFirstOrder = ({ work }: Step, key: string): TargetState =>
  * false, and as `failed` if a value is missing or too large. Undefined if the target has to do the work.
  */
 export const finalStateWithoutOrder = (
-  { step, due: passedBeforeResume }: PreparedStep,
+  { step, passedBeforeResume }: PreparedStep,
   earlier: EarlierTargets,
   node: string,
 ): TargetState | undefined => {

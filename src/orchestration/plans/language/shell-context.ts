@@ -41,24 +41,24 @@ export interface ShellContext {
   /** The here-document around this place, with the start of its current line. */
   readonly document?: HereDocument & { readonly line: string };
   /** How many pairs of backticks are open. The shell removes one level of backslashes for each. */
-  readonly backticks: number;
-  readonly isSure: boolean;
+  readonly backtickDepth: number;
+  readonly isParsedAlikeByAllShells: boolean;
 }
 
 /** The context at the end of the scanned text. */
-type EndContext = Omit<ShellContext, 'isSure'>;
+type EndContext = Omit<ShellContext, 'isParsedAlikeByAllShells'>;
 
 export const contextAfter = (text: string): ShellContext => {
   const ambiguity = { found: false };
   const endContext = new Scanner(text, ambiguity, 0).scanAll();
-  return { ...endContext, isSure: !ambiguity.found };
+  return { ...endContext, isParsedAlikeByAllShells: !ambiguity.found };
 };
 
 const noCommand: OpenCommand = { words: [], word: '' };
 const endsIn = (quoting: EndContext['quoting'], command: OpenCommand): EndContext => ({
   quoting,
   command,
-  backticks: 0,
+  backtickDepth: 0,
 });
 
 const depthMax = 32;
@@ -276,7 +276,7 @@ class Scanner {
     const unescaped = content.replaceAll(/\\([\\`$])/g, '$1');
     const result = this.#nested(() => this.#scannerFor(unescaped).scanAll());
     if (result === 'complete') return result;
-    return { ...result, backticks: result.backticks + 1 };
+    return { ...result, backtickDepth: result.backtickDepth + 1 };
   }
 
   #hereDocumentBody(document: HereDocument, command: OpenCommand): ScanResult {

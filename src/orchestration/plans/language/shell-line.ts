@@ -62,7 +62,7 @@ const escapeAsData = (value: string, context: ShellContext, textAfter: string): 
   const quoted = quoteForContext(value, context, textAfter);
   if (!quoted.ok) return quoted;
   let { text } = quoted;
-  const { document: hereDocument, backticks: backtickDepth } = context;
+  const { document: hereDocument, backtickDepth } = context;
   if (hereDocument !== undefined) {
     const startOfLine = hereDocument.line;
     const [restOfLine = ''] = textAfter.split('\n', 1);
@@ -79,8 +79,8 @@ const escapeAsData = (value: string, context: ShellContext, textAfter: string): 
 };
 
 /** For a value in a here-document: whether it is also between backticks or in `$(…)`, and cannot be escaped there. */
-const isUnsafeInSubstitution = (value: string, { quoting, backticks }: ShellContext): boolean => {
-  if (backticks > 0) return !harmlessText.test(value);
+const isUnsafeInSubstitution = (value: string, { quoting, backtickDepth }: ShellContext): boolean => {
+  if (backtickDepth > 0) return !harmlessText.test(value);
   const isDirectlyInHereDocument = quoting === 'document';
   if (isDirectlyInHereDocument) return false;
   // Bash joins the here-document's continued lines before it parses `$(…)`, so quotes in there cannot protect a newline.
@@ -88,7 +88,7 @@ const isUnsafeInSubstitution = (value: string, { quoting, backticks }: ShellCont
 };
 
 const quoteForContext = (value: string, context: ShellContext, textAfter: string): Escaped => {
-  const { quoting, command, document: hereDocument, isSure: isParsedAlikeByAllShells } = context;
+  const { quoting, command, document: hereDocument, isParsedAlikeByAllShells } = context;
   const isHarmless = harmlessText.test(value);
   if (quoting === 'arithmetic')
     return simpleArithmetic.test(value) ? accept(value) : refuse('in an arithmetic expression');

@@ -114,7 +114,7 @@ const uploadBookkeeping = ({ directory: orderDirectory, command }: AttachedOrder
   const relayStateDirectory = join(orderDirectory, '..', '..');
   return {
     // Records the upload's temporary directory, so that the relay can remove it if this process dies.
-    staging: (path: string): void =>
+    recordStagingPath: (path: string): void =>
       writeFileSync(join(orderDirectory, runnerFiles.staging), path, { flush: true }),
     // An upload without a program remembers the directories that it creates, so that repeating it updates them.
     uploaded: command === undefined ? new UploadedDirectories(relayStateDirectory) : undefined,

@@ -80,7 +80,7 @@ interface UploadContext extends TransferContext {
    */
   readonly uploaded: UploadedDirectories | undefined;
   /** Called with the path of the staging directory, so that it can be removed if this process dies. */
-  readonly staging: (path: string) => void;
+  readonly recordStagingPath: (path: string) => void;
 }
 
 const accompaniesShellCommand = ({ uploaded }: UploadContext): boolean => uploaded === undefined;
@@ -157,7 +157,7 @@ const ambiguityProblem = ({ name, destination }: Upload): string =>
 
 /** Receives the files into a staging directory beside the target, then moves them into place. Skips a target that is up to date. */
 export const receiveUpload = async (upload: Upload, context: UploadContext): Promise<Transferred> => {
-  const { channel, signal, directories, owner, uploaded, staging: recordStagingPath } = context;
+  const { channel, signal, directories, owner, uploaded, recordStagingPath } = context;
   const { destination, content } = upload;
   const place = placeOf(upload, context);
   const path = place === 'inside' ? join(destination, upload.name) : destination;

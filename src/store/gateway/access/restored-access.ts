@@ -42,7 +42,7 @@ export interface AdmittedAdministrator {
   /** The realm of certificates from the new authority. */
   readonly realm: string;
   /** Agents with certificates of the new authority get the same rights as before. */
-  readonly forAgents: boolean;
+  readonly realmHasAgentPolicies: boolean;
   /** One sentence for each change to the policies, for the operator. */
   readonly changes: readonly string[];
 }
@@ -133,7 +133,7 @@ function* proposalsFor(document: PolicyDocument, cluster: NewCluster): Generator
   const acceptingRealm = realmOfAuthority(document, cluster.authority);
   if (acceptingRealm !== undefined) {
     const identifiesByCn = document.realms[acceptingRealm]?.tls?.identity === 'cn';
-    if (identifiesByCn) yield { document, realm: acceptingRealm, forAgents: true, changes: [] };
+    if (identifiesByCn) yield { document, realm: acceptingRealm, realmHasAgentPolicies: true, changes: [] };
     // No second realm can have the same CA, which rules out the other choices.
     return;
   }
@@ -144,7 +144,7 @@ function* proposalsFor(document: PolicyDocument, cluster: NewCluster): Generator
     yield {
       document: withAuthority(document, oldRealm, cluster.authority),
       realm: oldRealm,
-      forAgents: true,
+      realmHasAgentPolicies: true,
       changes: [`the realm ${oldRealm} now also accepts certificates from the new CA`],
     };
   }
@@ -154,7 +154,7 @@ function* proposalsFor(document: PolicyDocument, cluster: NewCluster): Generator
   yield {
     document: withRealm(document, newRealm, cluster.authority),
     realm: newRealm,
-    forAgents: false,
+    realmHasAgentPolicies: false,
     changes: [
       `added the realm ${newRealm} for certificates from the new CA, because no existing realm could admit the new administrator`,
     ],
@@ -162,14 +162,17 @@ function* proposalsFor(document: PolicyDocument, cluster: NewCluster): Generator
 }
 
 /** Adds a policy that grants the administrator `verbsNeeded`. */
-const withGrant = ({ document, realm, forAgents, changes }: Proposal, policy: string): Proposal => ({
+const withGrant = (
+  { document, realm, realmHasAgentPolicies, changes }: Proposal,
+  policy: string,
+): Proposal => ({
   document: {
     ...document,
     policies: { ...document.policies, [policy]: [{ allow: verbsNeeded }] },
     bindings: [...document.bindings, { realm, principal: administratorName, policies: [policy] }],
   },
   realm,
-  forAgents,
+  realmHasAgentPolicies,
   changes: [
     ...changes,
     `added the policy ${policy}, which allows ${realm}:${administratorName} to view the cluster and change policies`,
@@ -189,7 +192,7 @@ export const admitAdministrator = (access: SnapshotAccess, cluster: NewCluster):
   const { document, revocations } = access;
   if (document === undefined) {
     if (isAdministratorRevoked(revocations, realmOfPolicyFile, cluster)) throw lockedOutError();
-    return { document, realm: realmOfPolicyFile, forAgents: true, changes: [] };
+    return { document, realm: realmOfPolicyFile, realmHasAgentPolicies: true, changes: [] };
   }
   for (const proposal of proposalsFor(document, cluster)) {
     if (isAdministratorRevoked(revocations, proposal.realm, cluster)) continue;

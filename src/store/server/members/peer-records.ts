@@ -109,9 +109,9 @@ export const decodePeerRecords = (
     const member = memberOfDiskKey(key);
     if (member === undefined) continue;
     const { run: incarnation, diskId, lineage, before, isOneLine } = decodeRecord(key, bytes, diskSchema);
-    const toldKey = acknowledgedKey(member);
+    const reportedKey = acknowledgedKey(member);
     // Both records are first written together. If this one is missing, the empty bytes fail to decode, which reports the damage.
-    const now = decodeRecord(toldKey, records.get(toldKey) ?? new Uint8Array(), acknowledgedSchema);
+    const now = decodeRecord(reportedKey, records.get(reportedKey) ?? new Uint8Array(), acknowledgedSchema);
     peers.set(member, {
       before,
       isOneLine,
