@@ -61,9 +61,29 @@ const reusedNumberIsRefused = async (world: World): Promise<void> => {
   world.agentNetwork.agentGone(operatorOf(world.plan.agents.length), false);
 
   const { client } = await connect(world, 'restored probe', original.session);
-  await assert.rejects(client.batch([resolveOperation('probe/second', 'value')], { name }), { code: 'STALE_REQUEST' });
+  await assert.rejects(client.batch([resolveOperation('probe/second', 'value')], { name }), {
+    code: 'STALE_REQUEST',
+  });
+  await client.close();
+};
+
+/** Replaces values while they expire one after the other, so that an expiry of an old value follows the write in the log. */
+const lateExpiryIsIgnored = async (world: World): Promise<void> => {
+  const { client, life } = await connect(world, 'expiry probe');
+  const keys = Array.from({ length: 30 }, (_, at) => `probe/expiry/${at}`);
+  const dayMs = 86_400_000;
+  await client.batch(keys.map((key, at) => resolveOperation(key, 'old', { ttlMs: 300 + 2 * at })));
+  await pause(world.time, life, 300);
+  await client.batch(keys.map((key) => resolveOperation(key, 'new', { supersede: true, ttlMs: dayMs })));
+  await pause(world.time, life, 100);
+  const { futures } = await client.list('probe/expiry/*');
+  assert.equal(
+    futures.filter(({ state }) => state === 'resolved').length,
+    keys.length,
+    'a new value has expired',
+  );
   await client.close();
 };
 
 export const runProbes = (world: World): Promise<unknown> =>
-  Promise.all([patternAwaitIsWoken(world), reusedNumberIsRefused(world)]);
+  Promise.all([patternAwaitIsWoken(world), reusedNumberIsRefused(world), lateExpiryIsIgnored(world)]);

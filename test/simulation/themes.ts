@@ -453,10 +453,19 @@ const lostSessions: Theme = (plan, random) => {
     sessionGraceMs: 1000,
     timeoutMs: undefined,
   }));
-  const base = { ...plan, durationMs: 16_000, agentsLatencyMs: 40, keys: 20, agents };
+  const base = {
+    ...plan,
+    durationMs: 16_000,
+    servers: withServers(plan, 3, 3),
+    agentsLatencyMs: 40,
+    keys: 20,
+    agents,
+  };
   const faults = series(base, random, { least: 3000, more: 200 }, (atMs) => [
     ...agents.map(({ id }): Fault => ({ atMs, kind: 'pause_agent', agent: id, forMs: 2000 })),
     { atMs: atMs + 1, kind: 'reconnect_storm', share: 1 },
+    // This server must know from its disk which futures expire with the sessions.
+    { atMs: atMs + 400, kind: 'crash', target: 'follower', downMs: 100, silent: false, keepSome: true },
   ]);
   return { ...base, faults };
 };

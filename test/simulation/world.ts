@@ -419,7 +419,8 @@ export class World {
   }
 
   /** A server takes cluster time from its leader, or from any peer while it knows no leader. */
-  #received(to: number, from: number, { clusterTimeMs }: PeerBatch): void {
+  #received(to: number, from: number, { raft, clusterTimeMs }: PeerBatch): void {
+    for (const message of raft) this.judge(() => this.consensus.received(message));
     if (clusterTimeMs === undefined) return;
     const server = this.#machineById.get(to)?.process?.server;
     if (server?.inspect().soft.leader === from) this.clusterTime.heard(to, this.time.nowMs);

@@ -269,6 +269,12 @@ export class ConsensusChecks {
     }
   }
 
+  /** A message arrives. Its encoding and decoding must not have changed its meaning. */
+  received(message: Message): void {
+    if (message.kind === 'read_response' && message.index !== undefined)
+      this.#checkRead(message.from, message.to, message.context, message.index);
+  }
+
   /** Called after every step of a server. */
   observe(view: InvariantView): void {
     const log = this.#log(view.id);

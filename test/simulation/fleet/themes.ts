@@ -148,6 +148,22 @@ const leftoverWork = (random: Random): Theme => ({
   })),
 });
 
+/** Programs wait for the turn behind a plan. Their nodes then lose power and their state directories, and no later program asks for it. */
+const forgottenHolders = (random: Random): Theme => {
+  const lossMs = startMs + random.whole(15_000, 18_000);
+  return {
+    workload: {
+      atMs: startMs,
+      steps: [{ name: 'roll', command: endlessCommand, turn: turnName, timeout: '20s', max_failures: 2 }],
+    },
+    aloneMs: lossMs - healedMs + 500,
+    nodeFaults: nodes.flatMap((node): readonly NodeFault[] => [
+      powerOff(node, lossMs, lossMs + 1000),
+      { atMs: lossMs + 1, node, kind: 'lose_directory', forMs: 1000 },
+    ]),
+  };
+};
+
 const themes = {
   'missed-turns': missedTurns,
   'queued-writes': queuedWrites,
@@ -160,6 +176,7 @@ const themes = {
   'late-retry': () => lateMember({ begin_within: '30s', tries: 2, try_sleep: '50s' }),
   'busy-turn': busyTurn,
   'leftover-work': leftoverWork,
+  'forgotten-holders': forgottenHolders,
 } satisfies Record<string, (random: Random) => Theme>;
 
 export type FleetTheme = keyof typeof themes;
@@ -171,6 +188,7 @@ const shares: readonly (readonly [share: number, themes: readonly FleetTheme[]])
   [0.06, ['parallel-orders']],
   [0.06, ['dead-first-member', 'late-member', 'late-retry', 'busy-turn']],
   [0.03, ['leftover-work']],
+  [0.02, ['forgotten-holders']],
 ];
 
 /** Undefined for most seeds. */

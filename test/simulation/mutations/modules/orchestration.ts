@@ -9,6 +9,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'graph.setNeeded(wait, ended ? 0 : (atLeast ?? 1) + rejected);',
     replace: 'graph.setNeeded(wait, ended ? 0 : inputs.length);',
     needs: ['dependents'],
+    likelySeed: 15,
   },
   {
     name: 'keys-looked-up-in-part',

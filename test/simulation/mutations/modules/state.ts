@@ -24,7 +24,6 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/commands/run-command.ts',
     find: 'if (present.generation !== generation || dueAtMsOf(present) !== atMs || atMs > timeMs) continue;',
     replace: 'if (dueAtMsOf(present) === undefined) continue;',
-    needs: ['paused-leader'],
   },
   {
     name: 'generation-used-twice',
@@ -91,7 +90,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/records/key-record-codec.ts',
     find: 'if (tied !== undefined) writer.uint32(tiedSessionTag)',
     replace: 'if (tied !== undefined && createdRevision < 0) writer.uint32(tiedSessionTag)',
-    needs: ['kill_agent', 'crash'],
+    needs: ['lost-sessions'],
   },
   {
     name: 'stale-value-handed-out',

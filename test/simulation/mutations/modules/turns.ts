@@ -47,6 +47,7 @@ export const turnMutations: readonly Mutation[] = [
     find: "if (granted.state === 'pending' && atWork.state === 'pending')",
     replace: 'if (granted.generation > 0)',
     relays: 'missed-turns',
+    likelySeed: 2,
   },
   {
     name: 'turn-ends-before-its-processes',
@@ -79,7 +80,6 @@ export const turnMutations: readonly Mutation[] = [
     file: 'relay/turns/turns.ts',
     find: 'void this.#adoptForgotten();',
     replace: '',
-    needs: ['lose_directory'],
-    relays: true,
+    relays: 'forgotten-holders',
   },
 ];
