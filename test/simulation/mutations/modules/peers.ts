@@ -9,6 +9,7 @@ export const peersMutations: readonly Mutation[] = [
     find: 'index: refused ? undefined : index,',
     replace: 'index,',
     needs: ['encodesPeers', 'lost-handover'],
+    likelySeed: 524,
   },
   {
     name: 'entries-take-the-term-before',
