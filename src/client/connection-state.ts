@@ -253,7 +253,10 @@ const welcomeTimeout = (dialing: Dialing, inputs: TransitionInputs): LinkProblem
   ),
 });
 
-const withoutSecondDialTimer = ({ secondAtMs: _, ...rest }: Dialing): Dialing => rest;
+const withoutSecondDialTimer = (dialing: Dialing): Dialing => {
+  const { secondAtMs: _, ...rest } = dialing;
+  return rest;
+};
 
 /** Dials another endpoint beside the first one. It replaces an earlier second dial, whose host has not answered either. */
 function dialSecond(state: Dialing, inputs: TransitionInputs): Transition {

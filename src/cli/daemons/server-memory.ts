@@ -96,7 +96,8 @@ class BufferGrowthWatcher {
   }
 
   #scheduleCheck(): void {
-    this.#timer ??= setTimeout(() => this.#check(), checkDelayMs).unref();
+    if (this.#timer !== undefined) return;
+    this.#timer = setTimeout(() => this.#check(), checkDelayMs).unref();
   }
 
   #check(): void {

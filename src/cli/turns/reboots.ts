@@ -4,7 +4,7 @@ import { existsSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 
 /** With these options, the programs only print, warn, log or cancel. */
-const harmlessOptions = [
+const harmlessOptions = new Set([
   '--help',
   '--dry-run',
   '--when=cancel',
@@ -13,11 +13,11 @@ const harmlessOptions = [
   '--wtmp-only',
   '-k',
   '-c',
-];
+]);
 
 /** Whether the command line is a known way to reboot, such as `systemctl reboot`. */
 export const isRebootCommand = ([program = '', ...words]: readonly string[]): boolean => {
-  if (words.some((word) => harmlessOptions.includes(word))) return false;
+  if (words.some((word) => harmlessOptions.has(word))) return false;
   const name = basename(program);
   if (name === 'systemctl') {
     const subcommand = words.find((word) => !word.startsWith('-'));

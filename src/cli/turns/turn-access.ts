@@ -150,12 +150,12 @@ const throughRelay = (context: TurnContext): TurnAccess => {
       return willRelayRelease;
     },
   });
-  const withdrawAndRethrow = async (error: unknown): Promise<never> => {
+  const withdrawAndRethrow = async (failure: unknown): Promise<never> => {
     // Withdraw explicitly, because the relay may just have acquired the turn, and would then keep it.
     await client
       .turn?.({ action: 'leave', turn, holder }, { timeoutMs: finalRequestMs })
       .catch(() => undefined);
-    throw error;
+    throw failure;
   };
   const acquireBody = {
     action: 'acquire',

@@ -164,7 +164,7 @@ export interface ChainLink {
   readonly waitsAt?: string;
 }
 
-export interface WaitView {
+interface WaitView {
   readonly kind: 'wait';
   readonly key: string;
   /** Why the key has no value. Absent: it has one. */

@@ -83,8 +83,8 @@ export class WaitGraph {
   /** Picks the newest record's first wait in the deadlock. A deadlock is a list of vertices. */
   #verdictOn(deadlock: Deadlock): Verdict {
     const newest = this.#newestRecordIn(deadlock);
-    const verticesOfNewest = deadlock.filter((vertex) => this.#recordOf(vertex) === newest);
-    const wait = newest.waitNodes.findIndex((vertex) => verticesOfNewest.includes(vertex));
+    const verticesOfNewest = new Set(deadlock.filter((vertex) => this.#recordOf(vertex) === newest));
+    const wait = newest.waitNodes.findIndex((vertex) => verticesOfNewest.has(vertex));
     return { record: newest.key, revision: newest.revision, wait };
   }
 

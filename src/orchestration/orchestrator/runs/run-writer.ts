@@ -164,19 +164,20 @@ export class RunWriter {
     const isRefused = outcome.kind === 'refused';
     // The duplicate run already has a result.
     if (write.kind === 'duplicate' && isConflict) return;
-    if (write.kind === 'order_results') {
+    if (write.kind === 'order_results' && isConflict && failedIndex !== undefined) {
       // One node has written to its order's result first.
-      if (isConflict && failedIndex !== undefined) return this.#retryWithout(write, failedIndex);
-      if (code === 'PERMISSION_DENIED') return yield* this.#stopOrdersAsNodes(write);
-    }
-    if (write.kind === 'notice' && isRefused) {
+      this.#retryWithout(write, failedIndex);
+    } else if (write.kind === 'order_results' && code === 'PERMISSION_DENIED') {
+      yield* this.#stopOrdersAsNodes(write);
+    } else if (write.kind === 'notice' && isRefused) {
       // The run works without notices, so stop trying.
       this.#mayWriteNotices = false;
-      return;
+    } else if (isRefused) {
+      this.#handleRefusal(write, message);
+    } else {
+      this.discardQueue();
+      this.#wakeAfter(retryMs);
     }
-    if (isRefused) return this.#handleRefusal(write, message);
-    this.discardQueue();
-    this.#wakeAfter(retryMs);
   }
 
   #retryWithout(write: RunWrite, operationIndex: number): void {

@@ -49,7 +49,7 @@ const notStarted = 0;
 const ordered = 1;
 const running = 2;
 const outcomes = ['changed', 'unchanged', 'failed'] as const;
-export type JobOutcome = (typeof outcomes)[number];
+type JobOutcome = (typeof outcomes)[number];
 const firstOutcome = 3;
 const statusOf = (outcome: JobOutcome): number => firstOutcome + outcomes.indexOf(outcome);
 

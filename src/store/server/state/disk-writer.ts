@@ -237,19 +237,19 @@ export class DiskWriter {
   /** Starts writing the next batch. `withState`: whether to include the state's changed records. */
   #startWrite(withState: boolean): void {
     if (this.#writing || !this.#hasWork) return;
-    const next = this.#nextBatch;
+    const batch = this.#nextBatch;
     this.#nextBatch = new NextBatch();
-    const installsSnapshot = next.activate !== undefined;
-    if (withState && this.#stateStatus !== 'written' && !installsSnapshot) this.#takeState(next);
+    const installsSnapshot = batch.activate !== undefined;
+    if (withState && this.#stateStatus !== 'written' && !installsSnapshot) this.#takeState(batch);
     this.#writing = true;
     this.#writesStarted += 1;
     const startedMs = this.#options.environment.monotonicMs();
     this.#startedMs = startedMs;
     this.#isInstallingSnapshot = installsSnapshot;
     // Remember the state's revision for `revisionAt`. A snapshot's revision is not known yet: the caller reports it after the installation.
-    if (next.applied && !installsSnapshot) this.recordStateOnDisk(next.applied.index, next.revision);
-    this.#options.storage.write(next.toWriteBatch()).then(
-      () => this.#finishWrite(next, startedMs),
+    if (batch.applied && !installsSnapshot) this.recordStateOnDisk(batch.applied.index, batch.revision);
+    this.#options.storage.write(batch.toWriteBatch()).then(
+      () => this.#finishWrite(batch, startedMs),
       (error: unknown) => {
         this.#failure = { error };
         this.#options.onFailed(error);

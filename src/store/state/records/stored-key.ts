@@ -206,6 +206,7 @@ const scanFuture = (end: number): boolean => {
   let state: FutureState | undefined;
   let producer = '';
   let previousTag = 0;
+  // oxlint-disable-next-line no-unmodified-loop-condition -- each read advances the cursor
   while (cursor < end) {
     const tag = readTag();
     // Each field appears at most once, in order.
