@@ -35,7 +35,7 @@ interface CertificateWatchDependencies {
   readonly sources: () => readonly CredentialSource[];
   /** For sources that are files. */
   readonly files?: FileReader;
-  /** Finds the certificates in a text. May throw. */
+  /** Finds the certificates in a string. May throw. */
   readonly factsIn: (text: string) => readonly CredentialFacts[];
   readonly logger: { warn(fields: object, message: string): void };
   /** Milliseconds since 1970. */

@@ -48,7 +48,7 @@ const binaryProblem: Readonly<Record<PemKind, string>> = {
   'revocation list': 'is binary (DER), but PEM is required: convert it with openssl crl -in FILE',
 };
 
-/** Like `readPem`, for a text that was decoded already. */
+/** Like `readPem`, for a string that was decoded already. */
 export const readPemText = (text: string, kind: PemKind): string => {
   const found = [...text.matchAll(blockPattern)].map(([, label = '', content = '']) => ({ label, content }));
   const wanted = found.filter(({ label }) => labelsOf[kind].test(label));

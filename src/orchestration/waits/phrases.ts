@@ -4,7 +4,7 @@ import { parsePrincipal } from '../../protocol/scopes/index.ts';
 import type { WaitLocation } from '../../protocol/waiting/index.ts';
 import { bytesOf, shownText } from './shown-text.ts';
 
-/** Whether the reader of a text may learn that the key exists. */
+/** Whether the reader of a string may learn that the key exists. */
 export type CanSeeKey = (key: string) => boolean;
 
 export const hiddenKey = 'a future that you lack permission to see';

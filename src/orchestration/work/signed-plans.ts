@@ -3,7 +3,7 @@
  * that is equal to that of the step. So it trusts nothing but the signature.
  *
  * The data is nested, from the outside in:
- * - `SignedText`: a text with its signature. It is stored encrypted.
+ * - `SignedText`: a string with its signature. It is stored encrypted.
  * - `SignedWork`: that text, parsed. It has the permitted nodes, an expiry time, and the plan as its `content`.
  * - `SignedPlan`: the plan's name (`plan`), its files, and the parameters that its publisher has `fixed`.
  *

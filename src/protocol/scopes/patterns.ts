@@ -114,7 +114,7 @@ export function parsePattern(text: string, options: { readonly variables?: boole
   return { ok: true, pattern: makePattern(segments) };
 }
 
-/** Returns the segment, or a text that says what is wrong with it. */
+/** Returns the segment, or a string that says what is wrong with it. */
 function parseSegment(text: string, allowsVariables: boolean): Segment | string {
   if (text === '*') return one;
   if (text === '**') return rest;

@@ -48,7 +48,7 @@ export interface Scope {
   allows(verb: Verb, key: string): boolean;
   /**
    * Whether the whole pattern is allowed: a single allow contains it, and no deny has a key in common with it. A pattern
-   * that only several allows together would cover is refused. So is a text that is not a valid pattern.
+   * that only several allows together would cover is refused. So is a string that is not a valid pattern.
    */
   allowsPattern(verb: Verb, pattern: Pattern | string): boolean;
   /**

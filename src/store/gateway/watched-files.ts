@@ -4,7 +4,7 @@ import { decodeTextFile, encodingProblem } from '../../lib/text/index.ts';
 
 /** The part of the file system that is needed here, so that tests can replace it. */
 export interface FileReader {
-  /** A text that changes whenever the file is written or replaced; undefined if there is no readable file. */
+  /** A string that changes whenever the file is written or replaced; undefined if there is no readable file. */
   version(path: string): string | undefined;
   /** Throws if the file cannot be read. */
   read(path: string): string;

@@ -44,7 +44,7 @@ const outputFromResult = (source: OutputSource): ArchivedOutput => {
   if (tail === undefined) return output;
   const { text, bytes } = tail;
   const omittedBytes = Math.max(0, bytes - Buffer.byteLength(text));
-  // Invalid UTF-8 was replaced by the longer U+FFFD, so a text that contains it may be truncated even if the sizes match.
+  // Invalid UTF-8 was replaced by the longer U+FFFD, so a string that contains it may be truncated even if the sizes match.
   const isWhole = omittedBytes === 0 && !text.includes('\uFFFD');
   return { ...output, text, omittedBytes, printedBytes: bytes, problem: isWhole ? undefined : 'pending' };
 };

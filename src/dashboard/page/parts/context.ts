@@ -84,7 +84,7 @@ const addTicker = (ticker: () => void): (() => void) => {
   };
 };
 
-/** A text that depends on the cluster's time. It is drawn again only when it has changed. */
+/** A string that depends on the cluster's time. It is drawn again only when it has changed. */
 export function useTimedText(textAt: (nowMs: number) => string): string {
   const { live } = usePage();
   const redraw = useRedraw();

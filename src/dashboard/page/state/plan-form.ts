@@ -58,7 +58,7 @@ const linesOf = (text: string): string | undefined => {
 
 /** What to put into a field so that it yields the value that is displayed as `text`. Undefined if the field cannot hold exactly that. */
 const fieldTextOf = ({ kind, choices = [] }: FormParameter['input'], text: string): string | undefined => {
-  // The page receives invisible characters as escapes, so such a text is not the original value.
+  // The page receives invisible characters as escapes, so such a string is not the original value.
   if (text.includes('\\u{')) return undefined;
   if (kind === 'choice') {
     const index = choices.findIndex((choice) => valueText(choice) === text);

@@ -94,7 +94,7 @@ const unknownNodeMessage = (allNames: Names, name: string): string => {
 export const nodesWithVariable = (nodes: readonly KnownNode[], variable: string, pattern: string): Names =>
   nodesWithValue(nodes, (nodeRecord) => variableValues(nodeRecord, variable), matcher(pattern));
 
-/** Reads the whole text as one `variable=value`, without keywords or wildcards. No node matches a text of another form. */
+/** Reads the whole text as one `variable=value`, without keywords or wildcards. No node matches a string of another form. */
 export const nodesWithLiteralVariable = (nodes: readonly KnownNode[], text: string): Names => {
   const { variable, value } = /^(?<variable>[^\s=]*)=(?<value>.*)/s.exec(text.trim())?.groups ?? {};
   if (variable === undefined) return new Set();

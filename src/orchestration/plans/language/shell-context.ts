@@ -1,7 +1,7 @@
 /**
  * Given the start of a shell command, finds the context in which the next character would be read: in quotes, in a here-document, and so
  * on. That determines how a value must be escaped there. This is no full parser: after anything that dash and bash may read differently,
- * `isSure` is false.
+ * `isParsedAlikeByAllShells` is false.
  *
  * Example: after `cd /tmp; echo -n "Hello ` the quoting is 'double', the command's words are `echo` and `-n`, and its unfinished word is
  * `"Hello `.

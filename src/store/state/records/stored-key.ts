@@ -91,7 +91,7 @@ const skip = (length: number): void => {
 
 const ascii = /^[\0-\x7f]*$/;
 
-/** Whether the bytes are this text. Always false for a text that is not ASCII. */
+/** Whether the bytes are this text. Always false for a string that is not ASCII. */
 const equalsAscii = (buffer: Buffer, from: number, length: number, text: string): boolean => {
   if (length !== text.length) return false;
   // From the end, because most keys begin alike.
