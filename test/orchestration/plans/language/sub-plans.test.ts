@@ -266,7 +266,7 @@ describe('a plan', () => {
         step('last', 'c', 'require: tidy'),
       ];
       const run = { ...runOf(filesWith({ main })), skip };
-      expect(trace(run, 'broken@b failed')).toEqual(['slow@c,broken@b', 'last@c']);
+      expect(trace(run, 'broken@b failed')).toEqual(['broken@b,slow@c', 'last@c']);
     },
   );
 
