@@ -42,6 +42,7 @@ export const clientMutations: readonly Mutation[] = [
     find: "return this.#state.kind === 'attached';",
     replace: "return this.#state.kind === 'attached' || this.#state.kind === 'opening';",
     needs: ['lost-session-opening'],
+    likelySeed: 86,
   },
   {
     name: 'no-way-back',
