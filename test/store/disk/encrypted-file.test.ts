@@ -116,11 +116,13 @@ describe('an encrypted snapshot file', () => {
   });
 
   // Promise: consistent-snapshots
-  test('is refused with any byte changed or cut off, with and without its key', async ({ signal }) => {
+  // Each position costs two key agreements, so the positions are divided among several tests.
+  const shares = [0, 1, 2, 3];
+  test.for(shares)('is refused with any byte changed or cut off (share %i)', async (first, { signal }) => {
     await save(small);
     const whole = readFileSync(path);
     expect(await verdict(whole)).toBe('accepted');
-    for (let at = 0; at < whole.length; at += 1) {
+    for (let at = first; at < whole.length; at += shares.length) {
       signal.throwIfAborted();
       const bytes = Buffer.from(whole);
       bytes[at] = (bytes[at] ?? 0) ^ 1;
