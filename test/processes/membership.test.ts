@@ -162,7 +162,10 @@ describe('the members of a cluster change while agents write', () => {
     expect(added).toContain('futurestore member promote 4');
     fourth = serve(cluster.path('server-4'), '--join');
     expect(await done('member', 'promote', 'server-4')).toBe('server 4 (server-4) is now a voter\n');
-    expect(await done('transfer-leader', '4')).toBe('server 4 (server-4) is now the leader\n');
+    // Once it votes, it can win an election that a busy machine causes.
+    expect(await done('transfer-leader', '4')).toMatch(
+      /^server 4 \(server-4\) is (now|already) the leader\n$/,
+    );
     await load.goesOn();
 
     // Its file and its disk know nothing of the one that leads.
