@@ -115,9 +115,9 @@ describe('an encrypted snapshot file', () => {
     }
   });
 
-  // Promise: consistent-snapshots
   // Each position costs two key agreements, so the positions are divided among several tests.
   const shares = [0, 1, 2, 3];
+  // Promise: consistent-snapshots
   test.for(shares)('is refused with any byte changed or cut off (share %i)', async (first, { signal }) => {
     await save(small);
     const whole = readFileSync(path);
