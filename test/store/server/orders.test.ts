@@ -71,6 +71,19 @@ describe('overlapping orders', () => {
     expect(cluster.admission(2).calls).toEqual(['drain 3000', 'admit']);
     expect(await draining(cluster, 1)).toEqual([]);
   });
+
+  test('a lost order is not carried out after a later one has overtaken it', async () => {
+    const cluster = await started(3);
+    await cluster.time.run(1500);
+    await order(cluster, 1, 2, false)();
+    cluster.network.lose(1, 2, ({ agentsOrder }) => agentsOrder?.order.kind === 'admit');
+    const overtakenEnd = order(cluster, 1, 2, true);
+    await cluster.time.run(100);
+    await order(cluster, 1, 2, false)();
+    cluster.network.lose(1, 2, () => false);
+    expect(await overtakenEnd()).toMatchObject({ kind: 'failed', failure: { code: 'UNAVAILABLE' } });
+    expect(await draining(cluster, 1)).toEqual([2]);
+  });
 });
 
 describe('the last servers that accept agents', () => {

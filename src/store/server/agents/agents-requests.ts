@@ -213,13 +213,11 @@ export class AgentsRequests {
       outgoing.sendOutcome(from, { id, outcome: earlierOutcome });
       return;
     }
-    const [oldestId] = outcomes.keys();
-    if (oldestId !== undefined) {
-      // An order that precedes all remembered ones was carried out long ago, or was lost and overtaken. Carrying it out
-      // now could undo a later one, so its sender is left to time out.
-      if (id < oldestId) return;
-      if (outcomes.size >= rememberedOrdersMax) outcomes.delete(oldestId);
-    }
+    // An unknown order that precedes a remembered one was carried out long ago, or was lost and overtaken. Carrying it out
+    // now could undo the later one, so its sender is left to time out.
+    const rememberedIds = [...outcomes.keys()];
+    if (rememberedIds.some((rememberedId) => rememberedId > id)) return;
+    if (outcomes.size >= rememberedOrdersMax) outcomes.delete(Math.min(...rememberedIds));
     outcomes.set(id, 'in progress');
     drain.carryOut(order, (outcome) => {
       // Newer orders may have evicted this one meanwhile.
