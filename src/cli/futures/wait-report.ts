@@ -45,7 +45,7 @@ export const reportAsJson = (report: readonly MissingKey[], silentServers: reado
     cause,
     story: explanation,
     advice,
-    // The waiters wait in vain: nothing is working on the value.
+    // The waits are stuck: nothing is working on the value.
     vain: isStalled,
     ...(isStalled && { vainSince: new Date(troubleSinceMs).toISOString() }),
     // The key is part of a deadlock, or depends on one.

@@ -1,12 +1,12 @@
 /** The output of commands and scripts, with identical outputs grouped: "37 nodes: active". */
 import { printedLines } from '../../orchestration/outputs/index.ts';
-import { isOk, isOutcome, orderKey } from '../../orchestration/plans/index.ts';
-import type { PlanView, TargetView } from '../../orchestration/plans/index.ts';
+import { attemptOrderKey, isOk, isOutcome } from '../../orchestration/plans/index.ts';
+import type { PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import { amountOfBytes, escapeForTerminal } from '../command/output.ts';
 import { statusText } from './lanes.ts';
 
 interface OutputOptions {
-  readonly run: string;
+  readonly facts: RunFacts;
   /** How suggested commands refer to the run. */
   readonly commandLineReference: string;
   /** True for a plan run, whose summary reports failures. False for an ad hoc command, script or task. */
@@ -46,13 +46,13 @@ const shouldList = (
 
 const groupByOutput = (
   { steps }: PlanView,
-  { run, isPlan, shown = new Set() }: OutputOptions,
+  { facts, isPlan, shown = new Set() }: OutputOptions,
 ): readonly OutputGroup[] => {
   const groups = new Map<string, OutputGroup>();
   for (const { name: step, targets } of steps) {
     for (const target of targets) {
-      const { node, status, attempt, output, exitCode, reason } = target;
-      const wasShown = shown.has(orderKey(node, run, `${step}.${attempt}`));
+      const { status, output, exitCode, reason } = target;
+      const wasShown = shown.has(attemptOrderKey(facts, step, target));
       if (!shouldList(target, { isPlan, wasShown })) continue;
       const succeeded = hasSucceeded(target);
       const newOutput = wasShown ? '' : outputText(target);

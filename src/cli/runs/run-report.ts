@@ -93,7 +93,7 @@ const writeFinishedRun = (
   result: PlanResult,
   ordersShown?: ReadonlySet<string>,
 ): void => {
-  const { address, commandLineReference } = shownRun;
+  const { commandLineReference } = shownRun;
   const { run } = facts;
   const headline = headlineOf(shownRun, facts, result);
   if (run.plan.steps.length === 0) {
@@ -103,7 +103,7 @@ const writeFinishedRun = (
   }
   const isAdHoc = isAdHocProgram(run);
   const nodeOutput = outputLines(view, {
-    run: address.run,
+    facts,
     commandLineReference,
     isPlan: !isAdHoc,
     shown: ordersShown,

@@ -28,6 +28,7 @@ export { resumedRun } from './engine/resume.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
 export { concurrencyOf, isBlockedByWindow } from './engine/rules.ts';
+export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';
 export { causeSentence as outcomeText } from './engine/words.ts';

@@ -1,10 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { liveTable } from '../../../src/cli/runs/live-table.ts';
 import { plainLines } from '../../../src/cli/runs/plain-lines.ts';
+import { outputLines } from '../../../src/cli/runs/program-outputs.ts';
 import { writeRun } from '../../../src/cli/runs/run-report.ts';
 import type { ShownRun } from '../../../src/cli/runs/shown-run.ts';
 import { writeSummary } from '../../../src/cli/runs/summary.ts';
+import { planView, withdrawnResult } from '../../../src/orchestration/plans/index.ts';
 import type { PlanView, StepView, TargetView } from '../../../src/orchestration/plans/index.ts';
+import { runWithOrders } from '../../support/run-with-orders.ts';
 
 const nowMs = 1_000_000;
 
@@ -191,4 +194,13 @@ test('a run that could not start is reported with only its cause', () => {
     nowMs,
   );
   expect(text).toMatch(/^release .*: no nodes\n$/);
+});
+
+test('output that was followed live is not printed again if an earlier order was withdrawn', () => {
+  const output = { text: 'up\n', bytes: 3 };
+  const facts = runWithOrders([withdrawnResult, { outcome: 'changed', runs: [], output }]);
+  const linesAfter = (shown: readonly string[]): readonly string[] =>
+    outputLines(planView(facts), { facts, commandLineReference: '7', isPlan: false, shown: new Set(shown) });
+  expect(linesAfter([])).toEqual(['web1: up']);
+  expect(linesAfter(['nodes/web1/orders/7/command.2'])).toEqual([]);
 });

@@ -1,7 +1,7 @@
 /** Finds the nodes that failed in a plan run. */
 import {
+  attemptOrderKey,
   isOk,
-  orderKey,
   outcomeText,
   type RunFacts,
   type StepView,
@@ -29,7 +29,7 @@ const failureBeforeRetry = (facts: RunFacts, step: string, target: TargetView): 
   const { node, attempt, sinceMs = facts.startedAtMs } = target;
   // If the current attempt has no result yet, look at the previous one.
   for (const attemptNumber of [attempt, attempt - 1]) {
-    const order = facts.orders.get(orderKey(node, facts.id, `${step}.${attemptNumber}`));
+    const order = facts.orders.get(attemptOrderKey(facts, step, { node, attempt: attemptNumber }));
     if (order?.result === undefined) continue;
     const { cause, outcome } = order.result;
     // If the work succeeded, only its health check is being retried, which is the normal way to wait for a service.

@@ -8,9 +8,9 @@ import type { Snapshot } from './snapshot.ts';
 
 const ordersShown = 5;
 
-/** A step's orders are named STEP.1, STEP.2 and so on, one for each attempt. If there is none, this returns the key of STEP.1. */
-const latestAttemptKey = ({ id: runId, orders }: RunFacts, node: string, step: string): string => {
-  const keyOf = (attempt: number): string => orderKey(node, runId, `${step}.${attempt}`);
+/** A step's orders are named STEP.1, STEP.2 and so on. If there is none, this returns the key of STEP.1. */
+const latestOrderKey = ({ id: runId, orders }: RunFacts, node: string, step: string): string => {
+  const keyOf = (orderNumber: number): string => orderKey(node, runId, `${step}.${orderNumber}`);
   let latest = 1;
   while (orders.has(keyOf(latest + 1))) latest += 1;
   return keyOf(latest);
@@ -22,7 +22,7 @@ export const recentOrdersOf = ({ plans }: Snapshot, node: string): readonly Node
   for (const { facts: storedRun, title } of plans.runs) {
     const { id: runId, plan: planName, orders } = storedRun;
     for (const { name: step, work } of storedRun.run.plan.steps.toReversed()) {
-      const key = latestAttemptKey(storedRun, node, step);
+      const key = latestOrderKey(storedRun, node, step);
       const order = orders.get(key);
       if (order === undefined) continue;
       const { orderedAtMs, begunAtMs, endedAtMs, result } = order;

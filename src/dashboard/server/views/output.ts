@@ -5,10 +5,9 @@
  * background: `streams.request` starts that and returns what has arrived so far, while `streams.cached` only looks.
  */
 import {
+  attemptOrderKey,
   isOutcome,
   isProgramWork,
-  isWithdrawn,
-  orderKey,
   type RunFacts,
   type Step,
   type TargetView,
@@ -86,21 +85,6 @@ export const outputView = (
   };
 };
 
-/** The key of the order for the target's latest attempt. A withdrawn order uses up a number, but is no attempt. */
-const latestAttemptKey = (
-  { node, attempt }: TargetView,
-  orders: RunFacts['orders'],
-  { run, step }: ShownStep,
-): string => {
-  let attemptsSeen = 0;
-  for (let number = 1; ; number += 1) {
-    const key = orderKey(node, run, `${step}.${number}`);
-    const result = orders.get(key)?.result;
-    if (result === undefined || !isWithdrawn(result)) attemptsSeen += 1;
-    if (attemptsSeen >= attempt) return key;
-  }
-};
-
 /** Finds each target's output, and requests it from the node where necessary. Omits the targets beyond `streamedNodesMax` requests. */
 const collectOutputs = (
   targets: readonly TargetView[],
@@ -111,7 +95,7 @@ const collectOutputs = (
   const outputs: TargetOutput[] = [];
   let streamedNodes = 0;
   for (const target of targets) {
-    const order = latestAttemptKey(target, orders, shownStep);
+    const order = attemptOrderKey({ id: shownStep.run, orders }, shownStep.step, target);
     const output = availableOutput(target, streams.cached(order), shownStep.isSingleNode);
     if (output !== undefined) {
       outputs.push({ target, output });

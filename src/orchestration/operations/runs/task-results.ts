@@ -1,7 +1,7 @@
 /** The results of tasks. A large result, and a result's secret field `_sensitive`, are not in the store but fetched from the node. */
 import { formatDuration, FuturestoreError } from '../../../protocol/index.ts';
 import { OutputReader } from '../../outputs/index.ts';
-import { orderKey, readTaskJson } from '../../plans/index.ts';
+import { attemptOrderKey, readTaskJson } from '../../plans/index.ts';
 import type { OrderDataKind, ParameterValue, TargetView } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
 import type { RunState } from './status.ts';
@@ -61,14 +61,6 @@ const resultOf = async (
   return { value: Object.assign({}, publicPart.value, { _sensitive: secret.value }) };
 };
 
-/** The number of a target's last order can exceed its `attempt`, because an order that was withdrawn before it started is no attempt. */
-const lastOrderKey = ({ id, orders }: RunState['facts'], step: string, target: TargetView): string => {
-  const keyOf = (number: number): string => orderKey(target.node, id, `${step}.${number}`);
-  let last = target.attempt;
-  while (orders.get(keyOf(last + 1))?.result !== undefined) last += 1;
-  return keyOf(last);
-};
-
 /** Returns the results that the store does not have in full. For all other targets, `target.data` is the result. */
 export const taskResults = async (
   { client, timeoutMs }: OperationContext,
@@ -84,7 +76,7 @@ export const taskResults = async (
   const queue = targetsToFetch.values();
   const worker = async (): Promise<void> => {
     for (const { step, target } of queue) {
-      const order = lastOrderKey(facts, step, target);
+      const order = attemptOrderKey(facts, step, target);
       const result = await resultOf(
         target,
         (kind) => fetchResult(reader, order, kind, timeoutMs),

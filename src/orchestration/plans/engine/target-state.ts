@@ -9,7 +9,7 @@ import { orderKey } from '../../../protocol/keys/index.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import { isOk, isWithdrawn, type OrderResult, type Outcome } from '../orders/order.ts';
 import type { Step } from '../plan.ts';
-import type { TargetStatus } from '../runs/view.ts';
+import type { TargetStatus, TargetView } from '../runs/view.ts';
 import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
@@ -199,6 +199,21 @@ const latestAttempt = (
 };
 
 const wasWithdrawn = ({ result }: OrderFacts): boolean => result !== undefined && isWithdrawn(result);
+
+/** The key of the order for one attempt at a step's work. A withdrawn order uses up a number, but is no attempt. */
+export const attemptOrderKey = (
+  { id, orders }: Pick<StateFacts, 'id' | 'orders'>,
+  step: string,
+  { node, attempt }: Pick<TargetView, 'node' | 'attempt'>,
+): string => {
+  let attemptsSeen = 0;
+  for (let orderNumber = 1; ; orderNumber += 1) {
+    const key = orderKey(node, id, `${step}.${orderNumber}`);
+    const order = orders.get(key);
+    if (order === undefined || !wasWithdrawn(order)) attemptsSeen += 1;
+    if (attemptsSeen >= attempt) return key;
+  }
+};
 
 const hasRetryableFailure = ({ result }: OrderFacts): boolean =>
   result !== undefined && !isOk(result.outcome) && result.outcome !== 'cancelled';

@@ -1,0 +1,20 @@
+import { orderKey, planOfWork } from '../../src/orchestration/plans/index.ts';
+import type { OrderResult, RunFacts } from '../../src/orchestration/plans/index.ts';
+
+/** An ad hoc command with two tries on the node web1, whose orders have ended with these results. */
+export const runWithOrders = (results: readonly OrderResult[]): RunFacts => {
+  const plan = planOfWork('command', { kind: 'command', command: 'uptime' }, ['web1'], {});
+  const steps = plan.steps.map((step) => ({ ...step, tries: 2 }));
+  const orders = results.map(
+    (result, index) =>
+      [orderKey('web1', '7', `command.${index + 1}`), { orderedAtMs: 0, endedAtMs: 0, result }] as const,
+  );
+  return {
+    run: { plan: { ...plan, steps }, noop: false, skip: [] },
+    plan: 'command',
+    id: '7',
+    startedAtMs: 0,
+    orders: new Map(orders),
+    approvals: new Map(),
+  };
+};
