@@ -53,7 +53,7 @@ const missingValueSuffix = async (
   keys: readonly string[],
   nowMs: number,
 ): Promise<string> => {
-  const { explainMissingValue } = await import('./key-stories.ts');
+  const { explainMissingValue } = await import('./key-explanations.ts');
   const why = await explainMissingValue(client, keys, nowMs);
   return why === undefined ? '' : ` (${why})`;
 };

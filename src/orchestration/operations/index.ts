@@ -99,7 +99,7 @@ export { addSchedule, runSchedule } from './schedules/new-schedule.ts';
 export type { SchedulePreview, ScheduleRequest } from './schedules/new-schedule.ts';
 export { listSchedules, scheduleStatus } from './schedules/status.ts';
 export type { ScheduleStatus } from './schedules/status.ts';
-export { explainMissingValue } from './waits/key-stories.ts';
+export { explainMissingValue } from './waits/key-explanations.ts';
 export { listWaits, diagnoseWaits } from './waits/list-waits.ts';
 export { allWaits, keysOfAwait, findSimilarKey, waitingRecords } from './waits/wait-facts.ts';
 export type { DatedRecord } from './waits/wait-facts.ts';

@@ -9,7 +9,7 @@ export const adviceFor = (rootCause: RootCause | { readonly kind: 'hidden' }, ca
   const isBeingProduced = 'worker' in rootCause && rootCause.worker !== undefined;
   if (isBeingProduced) return 'Nothing: the value is on its way.';
   switch (rootCause.kind) {
-    case 'circle': // A deadlock.
+    case 'deadlock':
       return 'Publish one of these values before the wait, in the manifest or script.';
     case 'gone': // The producer is offline.
       return `Restart ${principalDisplayName(rootCause.producer)} or its relay, which cannot be done from here. If it stays offline, all waiting clients get an error.`;

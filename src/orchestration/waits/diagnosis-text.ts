@@ -114,7 +114,7 @@ function rootCauseText({ key, delays, rootCause }: Diagnosis, { canSeeKey, nowMs
     case 'pattern':
       return '';
     // A deadlock: the key that was just named occurs earlier in the sentence.
-    case 'circle':
+    case 'deadlock':
       return ' again: these wait for each other';
     default:
       return rootCause satisfies never;

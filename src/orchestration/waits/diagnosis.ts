@@ -91,8 +91,8 @@ export type RootCause =
       })
   /** The last producer waits for keys that match a pattern. */
   | { readonly kind: 'pattern'; readonly pattern: string; readonly atLeast: number }
-  /** A deadlock: the last awaited key occurs earlier in the chain. */
-  | { readonly kind: 'circle' };
+  /** The last awaited key occurs earlier in the chain. */
+  | { readonly kind: 'deadlock' };
 
 /** Why a key is missing. Its producer may be waiting for another key, whose producer may be waiting too, and so on. */
 export interface Diagnosis {
@@ -141,7 +141,7 @@ export function diagnoseKey(key: string, context: WaitContext, leastGeneration =
   while (awaited.kind === 'key') {
     if (visitedKeys.has(awaited.key)) {
       // A cycle is a deadlock only if no alternative leads out of it.
-      firstDeadlock ??= endingIn({ kind: 'circle' });
+      firstDeadlock ??= endingIn({ kind: 'deadlock' });
       const alternative = chain.backtrack();
       if (alternative === undefined) return firstDeadlock;
       awaited = alternative.awaits;
@@ -173,7 +173,7 @@ export function deadlockWaits({
   delays,
   rootCause,
 }: Diagnosis): readonly { readonly principal: string; readonly key: string }[] {
-  if (rootCause.kind !== 'circle') return [];
+  if (rootCause.kind !== 'deadlock') return [];
   const waits = delays.flatMap(({ principal, awaits }) =>
     awaits.kind === 'key' ? [{ principal, key: awaits.key }] : [],
   );

@@ -16,7 +16,7 @@ import type { Waiter } from './waiters.ts';
 
 /** The root causes, most urgent first. */
 const causes = [
-  'circle', // A deadlock.
+  'circle',
   'gone', // The producer is offline.
   'turn', // The waiter is queued for a turn, a cluster-wide semaphore.
   'abandoned', // The key is declared, but its producer has stopped working on it.
@@ -28,14 +28,17 @@ const causes = [
   'announced', // The key is declared, and its producer is working on it.
   'pattern', // Too few keys match an awaited pattern.
   'resolved',
-] as const satisfies readonly (RootCause['kind'] | 'hidden')[];
+] as const satisfies readonly (Exclude<RootCause['kind'], 'deadlock'> | 'circle' | 'hidden')[];
 
 export type Cause = (typeof causes)[number];
+
+/** The cause as `waits --json` prints it. */
+const publicCauseOf = ({ kind }: RootCause): Cause => (kind === 'deadlock' ? 'circle' : kind);
 
 /** Whether no node is working on the value at the end of the chain, so that its waiters are stalled. */
 const isStalledCause = (rootCause: RootCause): boolean => {
   switch (rootCause.kind) {
-    case 'circle':
+    case 'deadlock':
     case 'gone':
     case 'abandoned':
       return true;
@@ -66,9 +69,10 @@ const rankOf = (tier: keyof typeof tiers, cause: Cause): number =>
 
 export const urgencyOf = ({ delays, rootCause }: Diagnosis): number => {
   // A deadlock has no end of the chain, so each of its keys counts as the root.
-  const isRoot = rootCause.kind === 'circle' || delays.length === 0;
-  if (isStalledCause(rootCause)) return rankOf(isRoot ? 'stalled' : 'behindStalled', rootCause.kind);
-  return rankOf(isRoot ? 'progressing' : 'behindProgressing', rootCause.kind);
+  const isRoot = rootCause.kind === 'deadlock' || delays.length === 0;
+  if (isStalledCause(rootCause))
+    return rankOf(isRoot ? 'stalled' : 'behindStalled', publicCauseOf(rootCause));
+  return rankOf(isRoot ? 'progressing' : 'behindProgressing', publicCauseOf(rootCause));
 };
 
 export interface JudgedWaiter extends Waiter {
@@ -224,7 +228,7 @@ class Explainer {
       rootCause.kind === 'pattern'
         ? groupIdOfPattern(rootCause.pattern, rootCause.atLeast)
         : groupIdOfKey(rootKeyOf(diagnosis));
-    if (rootCause.kind === 'circle' && !this.deadlocks.has(root))
+    if (rootCause.kind === 'deadlock' && !this.deadlocks.has(root))
       this.deadlocks.set(root, deadlockWaits(diagnosis));
     return explainDiagnosis(diagnosis, root, this.#input.reader);
   }
@@ -271,7 +275,7 @@ const explainDiagnosis = (diagnosis: Diagnosis, root: string, reader: DiagnosisR
     !isHidden && delays.every(({ awaits }) => awaits.kind !== 'key' || reader.canSeeKey(awaits.key));
   const node = responsibleNodeOf(rootCause);
   return {
-    cause: isHidden ? 'hidden' : rootCause.kind,
+    cause: isHidden ? 'hidden' : publicCauseOf(rootCause),
     explanation: diagnosisText(diagnosis, reader),
     advice: adviceFor(isChainVisible ? rootCause : { kind: 'hidden' }, reader.canSeeKey),
     rootCauseKey: root,

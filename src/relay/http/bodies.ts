@@ -316,8 +316,10 @@ export const prefetchRequest = (body: unknown): readonly string[] => {
 
 export const releaseRequest = (body: unknown): string => parseBody(releaseBody, body).lifeline;
 
-export const withdrawRequest = (body: unknown): { readonly lifeline: string; readonly id: string } =>
-  parseBody(withdrawBody, body);
+export const withdrawRequest = (body: unknown): { readonly lease: string; readonly id: string } => {
+  const { lifeline, id } = parseBody(withdrawBody, body);
+  return { lease: lifeline, id };
+};
 
 export const waitingRequest = (
   body: unknown,

@@ -69,7 +69,7 @@ export const publishWaitingRecord = async (relay: RelayServices, call: Call): Pr
 };
 
 export const withdrawWaitingRecord = async (relay: RelayServices, call: Call): Promise<void> => {
-  const { lifeline: lease, id } = withdrawRequest(await relay.bodies.json(call.request));
+  const { lease, id } = withdrawRequest(await relay.bodies.json(call.request));
   await relay.leases.withdrawWaitingRecord(lease, id, call.signal);
   answerJson(call.response, 200, {});
 };

@@ -77,7 +77,7 @@ export interface HolderDependencies {
   readonly persist: (record: HolderRecord) => void;
   /** Whether the holder that the store names is still running. */
   readonly isRunning: IsRunning;
-  readonly isOpen: (lifeline: string) => boolean;
+  readonly isOpen: (lease: string) => boolean;
   readonly timers: Timers;
   readonly logger: RelayLogger;
   readonly stopping: AbortSignal;
@@ -320,10 +320,10 @@ export class Holder {
   }
 
   #isProgramAlive(): boolean {
-    const { lifeline } = this.record;
+    const { lifeline: lease } = this.record;
     const { processes: localProcesses, isOpen } = this.#dependencies;
     if (this.waitingRequests > 0) return true;
-    if (lifeline !== undefined && isOpen(lifeline)) return true;
+    if (lease !== undefined && isOpen(lease)) return true;
     return localProcesses.areRunning(this.#processesWithOrphans()) === true;
   }
 

@@ -38,7 +38,7 @@ export interface TurnsOptions {
   /** Writes to the store. */
   readonly write: (operations: readonly Operation[]) => Promise<void>;
   /** Whether the lease with this id is open. A lease is a connection that a program keeps to the relay, to show that it is alive. */
-  readonly isOpen: (lifeline: string) => boolean;
+  readonly isOpen: (lease: string) => boolean;
   readonly runningOrders: HolderDependencies['runningOrders'];
   readonly host: Host;
   readonly bootId: string;

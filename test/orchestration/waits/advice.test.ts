@@ -16,7 +16,7 @@ const endings: readonly RootCause[] = [
   { kind: 'rejected', ...idle, code: '', message: '' },
   { kind: 'earlier', ...idle, generation: 1, leastGeneration: 2 },
   { kind: 'earlier', ...idle, generation: 1, leastGeneration: 2, sealedFor: ['web1'] },
-  { kind: 'circle' },
+  { kind: 'deadlock' },
 ];
 
 describe('The manual agrees with the program about', () => {

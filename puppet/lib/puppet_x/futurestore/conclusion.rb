@@ -10,7 +10,7 @@ module PuppetX
     class Conclusion
       # What a resource's failure means for the run, by the code of the future's failure. Any other one is 'failed'.
       OUTCOMES = { 'TIMED_OUT' => 'timed_out', 'CIRCULAR_WAIT' => 'stuck' }.freeze
-      # Room for a whole circle of nodes.
+      # Room for all the nodes of a deadlock.
       MESSAGE_MAX = 1000
       private_constant :OUTCOMES, :MESSAGE_MAX
 

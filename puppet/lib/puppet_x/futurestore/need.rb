@@ -284,12 +284,12 @@ module PuppetX
 
       # A misspelt key and a late producer look the same until somebody looks.
       def missing(relay)
-        @keys.first(MISSING_MAX).filter_map { |key| story(key, relay.future(key)) }.first || 'its producer is late'
+        @keys.first(MISSING_MAX).filter_map { |key| explanation(key, relay.future(key)) }.first || 'its producer is late'
       rescue Failure
         'it has not been declared, or its producer is late'
       end
 
-      def story(key, future)
+      def explanation(key, future)
         return "#{key} has not been declared" unless future
         return future['sealedProblem'] if future['sealedProblem']
         return "#{future['producer']} has declared #{key} but not yet published it" if future['state'] == 'pending'

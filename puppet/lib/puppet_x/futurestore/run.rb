@@ -121,7 +121,7 @@ module PuppetX
         # A node's first run brings the relay itself.
         @coming = (@transaction.catalog.resource(:service, RELAY_SERVICE) unless relay.present?)
         announce unless @coming
-        @waiting.refuse_own_circles
+        @waiting.refuse_own_deadlocks
       rescue Failure => e
         # The resources that need the settings report them. The others must be applied: one of them may repair the file.
         raise unless e.code == 'CONFIGURATION_INVALID'

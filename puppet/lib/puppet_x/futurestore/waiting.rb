@@ -25,14 +25,14 @@ module PuppetX
       end
 
       # Fails the waits for what only a later resource of the same catalog publishes. Nobody else has to be asked about these.
-      def refuse_own_circles
+      def refuse_own_deadlocks
         owed = @run.promises.owed
         return if owed.empty?
 
         @run.transaction.catalog.resources.each do |resource|
           Deferreds.needs_of(resource).grep(Need).each do |need|
             later = later_key(need, resource, owed)
-            need.give_up(own_circle(resource, later, owed[later])) if later
+            need.give_up(own_deadlock(resource, later, owed[later])) if later
           end
         end
       end
@@ -97,7 +97,7 @@ module PuppetX
         found.first if found.all?
       end
 
-      def own_circle(resource, key, publisher)
+      def own_deadlock(resource, key, publisher)
         "this resource waits for #{key}, which #{publisher.ref}#{position(publisher)} publishes only after #{resource.ref}: " \
           'publish it earlier, or do not wait for it here'
       end

@@ -39,7 +39,7 @@ export function FuturePage({ futureKey }: { readonly futureKey: string }): JSX.E
             <Heading title={view.key}>
               <Key text={view.key} />
             </Heading>
-            {view.story !== undefined && <p class="story">{view.story}</p>}
+            {view.story !== undefined && <p class="explanation">{view.story}</p>}
             {view.value !== undefined && <Value value={view.value} />}
             <Facts view={view} />
             <p class="ways">

@@ -123,7 +123,7 @@ const Past = ({ past }: { readonly past: PastIncident }): JSX.Element => (
     <Heading title={past.what}>
       <bdi>{past.what}</bdi>
     </Heading>
-    <p class="story">
+    <p class="explanation">
       <Period past={past} />
       {past.nodes > 0 && `, ${plural(past.nodes, 'node')} affected`}
     </p>

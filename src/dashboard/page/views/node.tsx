@@ -114,9 +114,9 @@ const NodeSections = ({ view }: { readonly view: NodeView }): JSX.Element => (
   </>
 );
 
-/** One wait: its location in the manifest (`place`), what it awaits, and why that has no value yet (`story`). */
+/** One wait: its location in the manifest (`place`), what it awaits, and why that has no value yet. */
 const WaitText = ({
-  wait: { place, keys, pattern, sinceMs, story, advice, isStalled },
+  wait: { place, keys, pattern, sinceMs, story: explanation, advice, isStalled },
 }: {
   readonly wait: NodeWait;
 }): JSX.Element => (
@@ -143,7 +143,7 @@ const WaitText = ({
           </li>
         ))}
       </ul>
-      <p>{story}</p>
+      <p>{explanation}</p>
       {isStalled && <p>{advice}</p>}
     </div>
   </div>

@@ -39,7 +39,7 @@ export function PlanNetPage({ plan, run }: PlanNetPageProps): JSX.Element {
               <bdi>{view.title}</bdi> as a net
             </Heading>
             {view.cause !== undefined && (
-              <div class="story">
+              <div class="explanation">
                 <LongText text={view.cause} />
               </div>
             )}

@@ -28,7 +28,7 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
             <Heading title={key}>
               <Key text={key} />
             </Heading>
-            {whyMissing !== undefined && <p class="story">{whyMissing}</p>}
+            {whyMissing !== undefined && <p class="explanation">{whyMissing}</p>}
             {advice !== undefined && <p class="advice">{advice}</p>}
             <p class="ways">
               <Actions actions={actions} />
@@ -57,7 +57,7 @@ function Chain({ chain, cycleKey }: ChainProps): JSX.Element | null {
   const isInCycle = (index: number): boolean => isDeadlock && index >= cycleStart;
   const classOf = (index: number): string => {
     if (!isInCycle(index)) return '';
-    return index === cycleStart ? 'in-circle closes' : 'in-circle';
+    return index === cycleStart ? 'in-deadlock closes' : 'in-deadlock';
   };
   return (
     <section>
@@ -74,7 +74,7 @@ function Chain({ chain, cycleKey }: ChainProps): JSX.Element | null {
         ))}
       </ol>
       {isDeadlock && (
-        <p class="circle-text">
+        <p class="deadlock-text">
           The chain leads back to an earlier key. <strong>This is a deadlock</strong>: waiting longer will not
           help.
         </p>

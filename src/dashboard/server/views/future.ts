@@ -34,9 +34,9 @@ export const futureView = (
     actions: [],
   };
   // A sentence that explains why the key has no value. The page already shows the key, so a pronoun replaces it.
-  const story = withKeyAsPronoun(awaitedKey?.explanation ?? snapshot.waits.explainKey(key).text, key);
+  const explanation = withKeyAsPronoun(awaitedKey?.explanation ?? snapshot.waits.explainKey(key).text, key);
   if (future === 'hidden') return { ...common, state: 'hidden', tone: 'off', generation };
-  if (future === 'absent') return { ...common, state: 'absent', tone: 'off', generation, story };
+  if (future === 'absent') return { ...common, state: 'absent', tone: 'off', generation, story: explanation };
   const { state, producer, changedAtMs, expiresAtMs, deadlineAtMs, contentType } = future;
   return {
     ...common,
@@ -48,7 +48,7 @@ export const futureView = (
     ...(expiresAtMs !== undefined && { expiresAtMs }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
     ...(state === 'resolved' && { contentType, value: shownValue(future) }),
-    ...(state !== 'resolved' && { story }),
+    ...(state !== 'resolved' && { story: explanation }),
   };
 };
 

@@ -1,8 +1,7 @@
 /**
  * The views of the list of missing values, and of the chain from one wait to its cause.
  *
- * A `story` is a sentence that explains why a key has no value. A key is stalled if nothing is working on it. A `place` is a location in a
- * manifest.
+ * A key is stalled if nothing is working on it. A `place` is a location in a manifest.
  */
 import {
   principalDisplayName,
@@ -51,8 +50,8 @@ const missingKeysMatching = (snapshot: Snapshot, filter: string): readonly Missi
 };
 
 /** Replaces the key with "it", because the heading above the sentence already shows the key. */
-export const withKeyAsPronoun = (story: string, key: string): string => {
-  const text = story.replace(key, () => 'it');
+export const withKeyAsPronoun = (explanation: string, key: string): string => {
+  const text = explanation.replace(key, () => 'it');
   return text.charAt(0).toUpperCase() + text.slice(1);
 };
 
@@ -151,7 +150,7 @@ const chainOf = (
     if (nextKey === undefined) return { chain };
     key = nextKey;
   }
-  if (rootCause.kind === 'circle') return { chain, closes: key };
+  if (rootCause.kind === 'deadlock') return { chain, closes: key };
   if ('producer' in rootCause) chain.push({ id: key, key, who: principalDisplayName(rootCause.producer) });
   else chain.push({ id: key, key });
   return { chain };
