@@ -1,4 +1,4 @@
-/** The short story with real processes that `npm test` tells. Everything else about them is in test/processes. */
+/** The short end-to-end scenario with real processes that `npm test` runs. Everything else about them is in test/processes. */
 import { afterAll, expect, test } from 'vitest';
 import { textOf, type Future } from '../src/client/index.ts';
 import { eventually, ProcessCluster, run } from './support/process-cluster.ts';

@@ -10,7 +10,7 @@ import { median } from '../statistics.ts';
 import { earlierOnes, producerOf, recordKeyOf, recordOf, runs, waitsPerRun, type Shape } from './runs.ts';
 
 const rounds = 5;
-/** How many runs go on and wait again. The first ones matter most. */
+/** How many runs resume and wait again. The first ones matter most. */
 const changedRuns = 40;
 /** A run that is going on. */
 const running = runs;

@@ -1,4 +1,4 @@
-/** Measures the time from a resolve on one server until a client that awaits the key on another server is told. */
+/** Measures the time from a resolve on one server until a client that awaits the key on another server is notified. */
 import { keyOf, value } from '../load/operations.ts';
 import { openLoop } from '../load/open-loop.ts';
 import { percentile } from '../statistics.ts';

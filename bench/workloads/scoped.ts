@@ -78,7 +78,7 @@ const change = async (scoped: Scoped, from: number, count: number): Promise<void
     try {
       await scoped.put((agent.index + 1) % writers, changeKey(agent, number), value);
     } catch {
-      // Go on after the timeout: lost changes are counted, so an overloaded store gets results too.
+      // Continue after the timeout: lost changes are counted, so an overloaded store gets results too.
     }
   });
   await untilTold(scoped, from + count);

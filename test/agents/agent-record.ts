@@ -1,4 +1,4 @@
-/** What one agent was told in the present round, checked as it comes: each thing once, with the right value. */
+/** What one agent received in the present round, checked as it comes: each thing once, with the right value. */
 import { textOf } from '../../src/client/index.ts';
 import type { Future } from '../../src/client/index.ts';
 import { machineMs } from '../support/light-client.ts';

@@ -1,4 +1,4 @@
-/** What agents are told of keys that are not theirs: that they may not, in the same words whether there is such a key or not. */
+/** What agents learn about keys that are not theirs: that they may not, in the same words whether there is such a key or not. */
 import type { AnswerBody, RequestBody } from '../../src/protocol/index.ts';
 import { scopeOf } from './expectation.ts';
 import type { LightAgent } from './light-agent.ts';

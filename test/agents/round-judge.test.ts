@@ -110,7 +110,7 @@ describe('a run finds', () => {
     ).toHaveLength(1);
   });
 
-  test('values that narrower policies forbid, and an agent that was not told of these policies', () => {
+  test('values that narrower policies forbid, and an agent that was not notified of these policies', () => {
     const index = 11;
     expect(judged(index, { narrowedAt: 1_000 }, () => undefined)).toEqual([]);
     expect(judged(index, { narrowedAt: 1 }, () => undefined).length).toBeGreaterThan(0);

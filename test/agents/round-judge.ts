@@ -9,7 +9,7 @@ export interface RoundReport {
   readonly published: ReadonlyMap<string, number>;
   /** By the agent's number, at which revision it was revoked and when that was answered. */
   readonly revoked: ReadonlyMap<number, { readonly revision: number; readonly atMs: number }>;
-  /** At which revision the policies became what `narrowed` told. */
+  /** At which revision the policies became what `narrowed` reported. */
   readonly narrowedAt?: number;
 }
 

@@ -334,7 +334,7 @@ class AgentsRun {
     const narrowed = policiesNarrowed(this.#policies, agents);
     await this.#expect(keys);
     await this.#all((fleet) => fleet.call('narrow', narrowed));
-    // The bulk is of the last generation at once, so that its values are told from those of rounds before.
+    // The bulk is of the last generation at once, so that its values are distinguished from those of rounds before.
     await this.#beginRound();
     await this.#all((fleet) => fleet.call('sleep'));
     const bulk = new Publication(this.#clients, bulkKeys(agents), this.#round, 0);

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { changeValue, ToldTimes } from '../../bench/load/told-times.ts';
 import { machineMs } from '../support/light-client.ts';
 
-describe('what is measured of changes that agents are told', () => {
-  test('is how long after its scheduled time each was told, by its number', () => {
+describe('what is measured of changes that agents receive', () => {
+  test('is how long after its scheduled time each was received, by its number', () => {
     const times = new ToldTimes(3);
     const value = changeValue(2, machineMs() - 40);
     expect(value).toHaveLength(256);
@@ -13,7 +13,7 @@ describe('what is measured of changes that agents are told', () => {
     expect([...times.ms.subarray(0, 2)]).toEqual([Number.NaN, Number.NaN]);
   });
 
-  test('is the first time where one is told twice, and nothing of a change that nobody made', () => {
+  test('is the first time where one is received twice, and nothing of a change that nobody made', () => {
     const times = new ToldTimes(1);
     times.take(changeValue(0, machineMs() - 1_000));
     const [first] = times.ms;

@@ -212,7 +212,7 @@ const damage: FaultKind = {
         }
         const named = /is damaged: (.*?)\. Stop this server/.exec(servers.lastWords(id))?.[1] ?? '?';
         if (servers.noReplacement !== undefined) return `${told}; refused: ${named}; stays away`;
-        // The others go on without this server for a while.
+        // The others continue without this server for a while.
         await sleep(holdMs(context));
         await servers.replace(id);
         return `${told}; refused: ${named}; replaced`;
@@ -249,7 +249,7 @@ const wipe: FaultKind = {
           }
           await sleep(100);
         }
-        // A peer that knows the old disk makes the server end at once. Otherwise the peers refuse it, and it goes on running.
+        // A peer that knows the old disk makes the server end at once. Otherwise the peers refuse it, and it continues running.
         await ending;
         await servers.kill(id);
         await servers.replace(id);

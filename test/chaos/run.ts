@@ -18,7 +18,7 @@ export interface ChaosOptions {
   readonly servers: 3 | 5;
   /** The time with faults and load. Healing and checks come after it. */
   readonly seconds: number;
-  /** The run goes on until at least this many faults have ended, because a busy machine is slower. */
+  /** The run continues until at least this many faults have ended, because a busy machine is slower. */
   readonly faultsMin?: number;
   readonly seed: number;
   /** The kinds of faults. Empty: all that are possible on this machine. */
@@ -68,7 +68,7 @@ const progressAnswers = 250;
 const progressTimeoutMs = 4_000;
 /** A second fault at the same time is rarer: there is a pause of up to this long between two of them. */
 const secondLanePauseMs = 5_000;
-/** The load goes on for this long after the healing. */
+/** The load continues for this long after the healing. */
 const calmMs = 2_000;
 
 class Faults {

@@ -102,7 +102,7 @@ describe('exit codes', () => {
     });
   });
 
-  test("a user who may not read the relay's key is told of its socket", () => {
+  test("a user who may not read the relay's key is pointed to its socket", () => {
     const unreadable = new FuturestoreError('CONFIGURATION_INVALID', 'key: web1.pem cannot be read (EACCES)');
     const { line, exit } = describeError(withSocketAdvice(unreadable, '/etc/futurestore/relay.yaml'));
     expect(line).toMatch(

@@ -157,9 +157,9 @@ db1   connected    changed 5h ago
   });
 });
 
-test('runs says of a run that waits in vain why, in the words of waits', async () => {
+test('runs explains why a run is stuck, with the same text as waits', async () => {
   const runs = await runCommand(['runs', 'web1'], { client: clusterOf(site) });
   const waits = await runCommand(['waits'], { client: clusterOf(site) });
-  const [story = '', , toDo = ''] = waits.stdout.split('\n');
-  expect(runs.stdout).toContain(`stuck: ${story}. ${toDo.replace('  To do: ', '')}`);
+  const [explanation = '', , toDo = ''] = waits.stdout.split('\n');
+  expect(runs.stdout).toContain(`stuck: ${explanation}. ${toDo.replace('  To do: ', '')}`);
 });

@@ -239,7 +239,7 @@ describe('a restore that keeps the authorities', () => {
     expect(whoIs(access, file('new', 'admin.pem'))).toBe('agents:admin');
     const server = new X509Certificate(file('new', 'server-1', 'server.pem'));
     expect(server.verify(new X509Certificate(file('old', 'agents', 'web1.ca')).publicKey)).toBe(true);
-    // The directory can go on issuing and renewing.
+    // The directory can continue issuing and renewing.
     expect(await run('cert', 'renew', 'web1', 'server-1', '--dir', 'new')).toMatchObject({ code: 0 });
     const { clusterId } = readServerConfiguration(at('new', 'server-1', 'server.yaml'));
     expect(clusterId).not.toBe(oldId);

@@ -138,7 +138,7 @@ describe('the certificates of a server', () => {
     expect(warnings.credentials.map(({ labels }) => labels.use)).toEqual(['agents', 'peers', 'peers_ca']);
   });
 
-  test('go on being watched while a file is missing', () => {
+  test('are still watched while a file is missing', () => {
     const warnings = open();
     writeFileSync(at('policy.yaml'), 'realms: [');
     copyFileSync(at('ca', 'servers.key'), at('ca', 'servers.pem'));

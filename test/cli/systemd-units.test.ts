@@ -50,7 +50,7 @@ describe('the unit of a relay that takes orders', () => {
     expect(verified).toMatchObject({ status: 0, stdout: '', stderr: '' });
   });
 
-  test('lets an order go on while the relay is restarted, and has the same places as the other one', () => {
+  test('lets an order continue while the relay is restarted, and has the same places as the other one', () => {
     expect(given(unit, 'KillMode')).toEqual(['process']);
     for (const setting of ['Type', 'NotifyAccess', 'Restart', 'RuntimeDirectory', 'StateDirectory'])
       expect(given(unit, setting), setting).toEqual(given(unitOf('relay'), setting));

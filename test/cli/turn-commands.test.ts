@@ -236,7 +236,7 @@ describe('turns', () => {
     });
   });
 
-  test('releases a node only with a reason, and one that is at work only with --force', async () => {
+  test('releases a node only with a reason, and one that is using its turn only with --force', async () => {
     const { client, operations } = listing(...turn('db1', 'resolved', { state: 'pending' }));
     const release = ['turns', 'galera', '--release', 'db1'];
     expect((await runCommand(release, { client })).stderr).toContain('--reason');

@@ -18,7 +18,7 @@ describe('waits', () => {
     openAwait('agents:app1', ['nodes/app1/waiting/77/verdict'], { clientName: 'relay' }),
   ];
 
-  test('prints each missing key with its story and who waits for it, the cause before its consequence', async () => {
+  test('prints each missing key with its explanation and who waits for it, the cause before its consequence', async () => {
     const { code, stdout, stderr } = await runCommand(['waits'], { client: clusterOf(futures, awaits) });
     expect(stdout)
       .toBe(`nodes/db1/out/prot has not been declared; the most similar declared key is nodes/db1/out/port
@@ -64,10 +64,12 @@ app1 publishes nodes/app1/out/url at Exec[url] after File[/etc/a] (site.pp:3), w
       waits: [{ sets: [['nodes/app1/out/url']] }],
       owes: [{ key: 'nodes/db1/out/prot' }],
     });
-    const circle = [...futures, pending('nodes/db1/out/prot'), other];
+    const deadlock = [...futures, pending('nodes/db1/out/prot'), other];
     const free = openAwait('agents:x', ['nodes/db1/out/port']);
     const victim = openAwait('agents:lb1', ['nodes/app1/out/url']);
-    const { stdout } = await runCommand(['waits', '--stuck'], { client: clusterOf(circle, [free, victim]) });
+    const { stdout } = await runCommand(['waits', '--stuck'], {
+      client: clusterOf(deadlock, [free, victim]),
+    });
     expect(stdout).toMatch(/^\w+ publishes nodes\/.*: these wait for each other$/m);
     expect(stdout).toContain('lb1 has waited');
     expect(stdout).not.toContain('nodes/db1/out/port');
@@ -133,7 +135,7 @@ describe('runs', () => {
     }),
   ];
 
-  test('prints what goes on, how runs ended, and who works with replaced values', async () => {
+  test('prints what is running, how runs ended, and who works with replaced values', async () => {
     const { code, stdout } = await runCommand(['runs'], { client: clusterOf(futures) });
     expect(code).toBe(0);
     expect(stdout).toBe(`NODE  RUN  STATUS    SINCE  DETAIL

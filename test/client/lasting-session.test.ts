@@ -15,7 +15,7 @@ const first = '01'.repeat(16);
 const second = '02'.repeat(16);
 const earlier = 'ab'.repeat(16);
 
-/** A session that outlives the process, and what was told of it. */
+/** A session that outlives the process, and what was reported about it. */
 const lasting = (id?: string): { options: Partial<ClientOptions>; told: string[] } => {
   const told: string[] = [];
   const session = {

@@ -230,7 +230,7 @@ describe('over real TLS', () => {
     clients.push(made);
     await made.get('a');
     const renewed = await issue(agentsCa, { cn: 'renewed', client: true });
-    // Between the two files the profile is invalid, and the client goes on with what it has.
+    // Between the two files the profile is invalid, and the client continues with what it has.
     write('cert.pem', renewed.cert);
     server.closeAll();
     await expect.poll(() => server.names).toHaveLength(2);

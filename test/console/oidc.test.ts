@@ -82,7 +82,7 @@ describe.skipIf(!hasLemonLdap)('with LemonLDAP::NG', () => {
     expect(lastFailure(rig.log)).toContain('oidc.client_secret');
   });
 
-  test('a person without a role is told their groups, and gets no session', async () => {
+  test('a person without a role is shown their groups, and gets no session', async () => {
     await rig.restart({ roles: { 'release-managers': rigRoles['release-managers'] } });
     const visitor = rig.visitor();
     const answer = await visitor.fetch(await provider.authorize(visitor, 'msmith'));

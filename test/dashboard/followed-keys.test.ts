@@ -18,7 +18,7 @@ beforeEach(() => {
 });
 afterEach(() => end.abort());
 
-/** Has these events for each pattern, and then goes on. All other patterns are denied. */
+/** Has these events for each pattern, and then continues. All other patterns are denied. */
 const clientOf = (events: Readonly<Record<string, readonly SubscriptionEvent[]>>): SubscribeClient => ({
   async *subscribe([pattern = '']) {
     const known = events[pattern];

@@ -97,7 +97,7 @@ const anySymptom = fc
   .map(({ of, ...rest }) => symptom(of, rest));
 
 property.prop([fc.array(anySymptom, { maxLength: 8 })])(
-  'each symptom is in one incident, also if causes go round in a circle',
+  'each symptom is in one incident, even if causes form a cycle',
   (symptoms) => {
     const all = incidentsOf(symptoms).flatMap((incident) => incident.symptoms);
     expect(new Set(all)).toEqual(new Set(symptoms));

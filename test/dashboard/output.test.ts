@@ -26,7 +26,7 @@ import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 const run = '20261220-0731-k3f9x2';
 const uptime: Work = { kind: 'command', command: 'uptime' };
 
-/** A run of one step, with the results of some of its nodes. The others are at work. */
+/** A run of one step, with the results of some of its nodes. The others are still running. */
 const siteOf = (
   work: Work,
   results: Readonly<Record<string, OrderResult | undefined>>,

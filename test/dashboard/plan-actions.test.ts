@@ -64,7 +64,7 @@ const newRuns = (): readonly string[] =>
 const resume = { name: 'resume', plan: 'release', run } as const;
 const rerun = { name: 'rerun', node: 'web1', run, step: 'release' } as const;
 
-test('only the first of two answers to a question counts, and the other person is told who gave it', async () => {
+test('only the first of two answers to a question counts, and the other person sees who gave it', async () => {
   const { steps, ...plan } = planOfWork('release', agent, [], {});
   started({ ...plan, steps: steps.map((step) => ({ ...step, work: { kind: 'approve', text: 'Go on?' } })) });
   const key = approvalKey('release', run, 'release');

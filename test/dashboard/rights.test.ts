@@ -34,7 +34,7 @@ test('a viewer who may not read the policies still gets its own permissions', as
   expect(await reader.read(principal)).toBe(rights);
 });
 
-test('administrators are told who is revoked, also by a server that does not know the request for rights', async () => {
+test('administrators see who is revoked, also by a server that does not know the request for rights', async () => {
   const revoked: string[] = [];
   const access = () => Promise.resolve(accessWith([{ allow: ['acl.get'] }], revoked));
   const reader = new RightsReader({ rights: refuse('VERSION_NOT_SUPPORTED'), access });

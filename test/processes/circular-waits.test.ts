@@ -1,4 +1,4 @@
-/** Shell scripts on three nodes that wait for each other: one of them is told so, and the others go on. */
+/** Shell scripts on three nodes that wait for each other: one of them gets a deadlock error, and the others continue. */
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -53,7 +53,7 @@ const start = (node: string, other: string): Promise<Ended> =>
     );
   });
 
-test('three scripts in a circle end, and one of them says who waits for whom', async () => {
+test('three scripts in a deadlock exit, and one of them reports who waits for whom', async () => {
   const ended = await Promise.all([start('a', 'b'), start('b', 'c'), start('c', 'a')]);
   const outputs = ended.map(({ output }) => output);
   const told = outputs.filter((output) => output.includes('wait for each other'));

@@ -116,7 +116,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     return stdout.trim().split(/\s+/).at(-1) ?? '';
   };
 
-  test('a plan fails, is resumed when the node is repaired, and asks whether to go on', async () => {
+  test('a plan fails, is resumed when the node is repaired, and asks whether to continue', async () => {
     const web2 = played.get('web2');
     if (web2 !== undefined) web2.fails = 'no space left';
     await startPlan();
@@ -131,7 +131,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await expect.poll(shown).toContain('Nothing needs attention');
   });
 
-  test('a run is cancelled, and goes on later', async () => {
+  test('a run is cancelled, and resumes later', async () => {
     await go(`#/plans/release/${await startPlan()}`);
     await expect.poll(shown).toContain('Send the customers to the new version?');
     await press('Cancel the run');

@@ -145,7 +145,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
   };
   const waitersIn = (missing: MissingValue | undefined): readonly string[] =>
     (missing?.waiters ?? []).map(({ principal }) => principal.replace('agents:', '')).sort();
-  /** The page and `waits` say the same of the wait in vain: since when, who waits, and what to do. */
+  /** The page and `waits` say the same about the stuck wait: since when, who waits, and what to do. */
   const incidentOfWait = async (what: string, key: string, cause: string): Promise<Shown> => {
     const shown = await incident(what);
     const missing = await missingValue(key);
@@ -238,7 +238,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     await waitIsOver(stopped, key);
   });
 
-  test('tells a misspelt key, an expired value and a circle from each other', async () => {
+  test('distinguishes a misspelt key, an expired value and a deadlock', async () => {
     const [misspelt, expired] = ['nodes/db2/out/prot', 'nodes/db2/out/token'] as const;
     const [own, other] = ['nodes/web2/out/id', 'nodes/web3/out/id'] as const;
     await clientOf('db2').resolve('nodes/db2/out/port', '5432');
@@ -250,12 +250,12 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
         .catch(() => undefined),
       waitFor('lb1', expired),
     ];
-    // These don't listen when the cluster wants to end one of the two waits, so the circle lasts.
-    const circle = [
+    // These don't listen when the cluster wants to end one of the two waits, so the deadlock lasts.
+    const deadlocked = [
       { name: 'web2', owes: own, awaits: other },
       { name: 'web3', owes: other, awaits: own },
     ] as const;
-    for (const { name, owes, awaits } of circle) {
+    for (const { name, owes, awaits } of deadlocked) {
       await clientOf(name).declare(owes);
       const record = { waits: [{ kind: 'sets', sets: [[awaits]] }], owes: [{ key: owes }] } as const;
       await clientOf(name).resolve(`nodes/${name}/waiting/deaf`, writeWaitingRecord(record), {
@@ -279,7 +279,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     await waitIsOver('db2 let its token expire', expired);
     await waitIsOver('web2 and web3 are deadlocked', own);
     await clientOf('web3').resolve(other, '3');
-    for (const { name } of circle) await clientOf(name).delete(`nodes/${name}/waiting/deaf`);
+    for (const { name } of deadlocked) await clientOf(name).delete(`nodes/${name}/waiting/deaf`);
   });
 
   test('has one line for many nodes that fail for one cause', async () => {
@@ -383,7 +383,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     await isOver(`server-${lost} is down`);
   });
 
-  test('goes on by itself when the dashboard was started again', async () => {
+  test('reconnects by itself when the dashboard was started again', async () => {
     const { port } = new URL(dashboard.link);
     expect(await dashboard.stop()).toBe(0);
     await expect.poll(() => page.locator('.line-notice').innerText()).toContain(`--port ${port}`);

@@ -109,7 +109,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await client.resolve(key, { json: { outcome: 'changed' } });
   };
 
-  test('a circle of waits appears, is explained, and disappears when it is repaired', async () => {
+  test('a deadlock appears, is explained, and disappears when it is repaired', async () => {
     await page.goto(new URL('/#/', link).href);
     const [own, other] = ['nodes/web1/out/url', 'nodes/db1/out/port'] as const;
     const nodes = [
@@ -117,7 +117,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
       { client: db1, name: 'db1', own: other, other: own },
     ];
     for (const { client, own } of nodes) await client.declare(own);
-    // The cluster ends one of the two waits, and the other one goes on.
+    // The cluster ends one of the two waits, and the other one continues.
     const runs = nodes.map(async (node) => {
       await runNode(node, 'r1');
       return node;
@@ -195,7 +195,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await expect.poll(() => filter.inputValue()).toBe('web1');
   });
 
-  test('a viewer who sees only one node is told what is hidden, and no number of servers', async () => {
+  test('a viewer who sees only one node is shown what is hidden, and no number of servers', async () => {
     expect(await run(['cert', 'app1', '--dir', cluster.path()])).toMatchObject({ code: 0 });
     const policy = cluster.path('policy.yaml');
     writeFileSync(policy, readFileSync(policy, 'utf8').replace('"nodes/**"', '"nodes/${node}/**"'));
@@ -210,7 +210,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await tab.close();
   });
 
-  test('a dashboard that the servers have shut out says so, and goes on when they let it in again', async () => {
+  test('a dashboard that the servers have shut out says so, and continues when they let it in again', async () => {
     const own = await startDashboard(cluster.path('agents', 'db1.yaml'));
     onTestFinished(async () => void (await own.stop()));
     const tab = await context.newPage();

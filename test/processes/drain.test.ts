@@ -61,7 +61,7 @@ const url = (id: number): string => `wss://127.0.0.1:${cluster.port + id - 1}`;
 const agentsAt = (id: number): number => agents.endpoints.filter((endpoint) => endpoint === url(id)).length;
 
 /**
- * As its log has them come and go. (One that goes just then is not told of by the clients in time.) The command may have been
+ * As its log has them come and go. (One that goes just then is not reported by the clients in time.) The command may have been
  * connected to this very server, and lost its connection before the answer. Then it asked again elsewhere, and the answer is
  * about the last order.
  */

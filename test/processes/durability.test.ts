@@ -82,7 +82,7 @@ describe('what was acknowledged is there afterwards, once', () => {
       const leader = await cluster.someLeader();
       await cluster.kill(leader);
       before = writers.acknowledged.size;
-      // The others go on without it.
+      // The others continue without it.
       await eventually('writes are acknowledged again', async () => writers.acknowledged.size > before + 50);
       cluster.startServer(leader);
       await cluster.ready();

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ask } from '../relay/support/site.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
-/** Programs and commands as people wrote them for the first release. They must go on working, and get the same answers. */
+/** Programs and commands as people wrote them for the first release. They must continue working, and get the same answers. */
 let cluster: ProcessCluster;
 beforeAll(async () => {
   cluster = await ProcessCluster.start();

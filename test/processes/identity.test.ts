@@ -62,7 +62,7 @@ describe('a server', () => {
     expect(other).toMatchObject({ code: 5, stderr: expect.stringContaining('ci:build-7 may not get') });
   });
 
-  test('shows its new certificate after SIGHUP, goes on with the old one where the new is broken, and lives', async () => {
+  test('shows its new certificate after SIGHUP, continues with the old one where the new is broken, and lives', async () => {
     const before = await serialShown();
     const authority = {
       certificate: readFileSync(cluster.path('ca', 'servers.pem'), 'utf8'),

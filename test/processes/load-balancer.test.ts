@@ -167,7 +167,7 @@ describe.skipIf(version === undefined)(`HAProxy ${version} before the servers`, 
     await eventually('it gets those who come', async () => (await connections())[drained - 1] === 2);
   });
 
-  test("the servers' logs have the agents' own addresses, and agents are told the balancer's", async () => {
+  test("the servers' logs have the agents' own addresses, and agents receive the balancer's", async () => {
     const remotes = cluster.ids.flatMap((id) =>
       cluster
         .log(id)

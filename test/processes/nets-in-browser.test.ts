@@ -80,7 +80,7 @@ describe.skipIf(chromiumFile === undefined)('the token game in a browser', () =>
     await board.getByRole('button', { name: 'back' }).focus();
     await page.keyboard.press('Enter');
     await expect.poll(tokens).toEqual(['a: 1']);
-    // The transition that has just fired keeps the focus, so the way goes on from there.
+    // The transition that has just fired keeps the focus, so navigation continues from there.
     expect(await page.evaluate('document.activeElement.getAttribute("aria-label")')).toBe('back');
     await page.getByRole('button', { name: 'Step back' }).click();
     await expect.poll(tokens).toEqual(['b: 1']);

@@ -97,7 +97,7 @@ test('A node whose relay has lost its directory is there again, and so is told w
   );
 });
 
-test('Whoever waits for what nobody will publish is told so at once', async () => {
+test('Whoever waits for what nobody will publish is notified at once', async () => {
   await futurestore('resolve', 'nodes/db1/out/port', '5432', '--ttl', '1s');
   await says(['list', 'nodes/db1/out/port'], /expired/);
   for (const key of ['nodes/db1/out/prot', 'nodes/db1/out/port'])

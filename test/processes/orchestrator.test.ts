@@ -1,4 +1,4 @@
-/** The orchestrator has a thread of its own. Whatever happens there, the server goes on. */
+/** The orchestrator has a thread of its own. Whatever happens there, the server continues. */
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
@@ -67,7 +67,7 @@ test('a decision that takes long delays no write', async () => {
   await ordering;
 });
 
-test('after an error in it, the server lives, the log says why, and plans go on', async () => {
+test('after an error in it, the server lives, the log says why, and plans continue', async () => {
   const process = cluster.processId(1);
   await sabotage('fail');
   await order('afterwards');

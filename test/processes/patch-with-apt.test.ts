@@ -180,7 +180,7 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
   test('waits for another program that is half way through an installation', async () => {
     install({ name: 'db', version: '1' });
     offer('stable', { name: 'db', version: '1' });
-    // It goes on when the task has seen it half way.
+    // It continues when the task has seen it half way.
     const postinst = `touch ${at('begun')}; until [ -e ${at('seen')} ]; do sleep 0.1; done`;
     const { file } = built({ name: 'other', version: '1', postinst });
     const query = readFileSync(at('bin', 'dpkg-query'), 'utf8').replace('exec ', '');

@@ -85,7 +85,7 @@ test('what a command prints is shown while it runs, and nothing of it is written
 });
 
 test.skipIf(chromiumFile === undefined)(
-  'a page shows what a command prints while it goes on, and writes nothing to the store for that',
+  'a page shows what a command prints while it runs, and writes nothing to the store for that',
   async () => {
     const dashboard = await startDashboard(cluster.path('admin.yaml'));
     onTestFinished(() => void dashboard.stop());

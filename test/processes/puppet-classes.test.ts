@@ -73,7 +73,7 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     );
   });
 
-  test('a wrong setting fails the run, and the server and the relay go on as they are', async () => {
+  test('a wrong setting fails the run, and the server and the relay continue as they are', async () => {
     await apply(2);
     const before = [await processOf('server'), await processOf('relay')];
     const output = await apply(4, {

@@ -86,7 +86,7 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
   };
 
   // Promise: puppet-waits-last
-  test('an agent does everything else, waits, and goes on when the values are published', async () => {
+  test('an agent does everything else, waits, and continues when the values are published', async () => {
     const waiting = agents.apply('b', consumer());
     await applied('b', 'one-else');
     await sleep(300);

@@ -119,7 +119,7 @@ describe.skipIf(!puppetVersion)(`orders for Puppet ${puppetVersion}`, () => {
     });
   });
 
-  test('a run goes on while its relay is killed, and is not repeated by the next one', async () => {
+  test('a run continues while its relay is killed, and is not repeated by the next one', async () => {
     const order = await give('killed', 'ordered::wait', { file: file('killed'), from: 'shared/x' });
     await expect.poll(async () => (await admin.list('nodes/web1/waiting/*')).futures.length).toBe(1);
     await agents.stopRelay('web1', 'SIGKILL');

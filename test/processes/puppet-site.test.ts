@@ -158,7 +158,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(await on('app1.site').ask('ls /var/cache')).not.toContain('futurestore');
   });
 
-  test('a list of servers that would give one another number is refused, and the server goes on', async () => {
+  test('a list of servers that would give one another number is refused, and the server continues', async () => {
     const settings = join(environment, 'data', 'fs1.site.yaml');
     writeFileSync(settings, `futurestore::servers: [${servers.slice(1).join(', ')}]\n`);
     const { output } = await runPuppet('fs1.site');
@@ -167,7 +167,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(await on('fs1.site').ask('systemctl is-active futurestore-server')).toBe('active');
   });
 
-  test('a run that waits goes on while the package is installed anew', async () => {
+  test('a run that waits continues while the package is installed anew', async () => {
     appendFileSync(
       join(environment, 'manifests', 'site.pp'),
       `if $trusted['certname'] == 'app1.site' {

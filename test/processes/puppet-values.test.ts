@@ -178,7 +178,7 @@ describe.skipIf(!puppetVersion)(`values of Puppet ${puppetVersion}`, () => {
     await apply(manifest(true), 0);
   });
 
-  test('each data type reaches the reader unchanged, or the publisher is told; a list causes no warning', async () => {
+  test('each data type reaches the reader unchanged, or the publisher gets an error; a list causes no warning', async () => {
     const exact = [
       "''",
       "'1'",

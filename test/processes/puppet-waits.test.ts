@@ -79,7 +79,7 @@ describe.skipIf(!puppetVersion)(`waits of Puppet ${puppetVersion}`, () => {
   };
 
   test.each([[['a', 'b']], [['a', 'b', 'c', 'd']]])(
-    '%j in a circle end, and say who waits for whom',
+    '%j in a deadlock exit, and report who waits for whom',
     async (names) => {
       for (const name of names) await admin.delete(`nodes/${name}/out/url`).catch(() => undefined);
       expectExplained(await runAll(names), names);
@@ -90,7 +90,7 @@ describe.skipIf(!puppetVersion)(`waits of Puppet ${puppetVersion}`, () => {
     },
   );
 
-  test('a misspelt key is told from a late one, also when the time is over', async () => {
+  test('a misspelt key is distinguished from a late one, also when the time is over', async () => {
     await admin.declare('nodes/c/out/port');
     const ended = agents.apply(
       'a',

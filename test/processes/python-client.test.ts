@@ -44,7 +44,7 @@ describe.skipIf(python === undefined)(
 
     const resolved = (key: string) => client.event(`${key} is resolved`, (event) => event.resolved === key);
 
-    test('is who its certificate says, awaits and resolves, and is told what it may not', async () => {
+    test('is who its certificate says, awaits and resolves, and gets an error for what it may not do', async () => {
       const { principal } = await client.event('it is connected', ({ connected }) => connected !== undefined);
       expect(principal).toBe('agents:web1');
       client.tell({ await: 'nodes/web1/in/token' });
@@ -60,7 +60,7 @@ describe.skipIf(python === undefined)(
       });
     });
 
-    test('an await goes on over a connection that was cut, and over the loss of its server', async () => {
+    test('an await continues over a connection that was cut, and over the loss of its server', async () => {
       const { connected } = await client.event('it is connected', (event) => event.connected !== undefined);
       client.tell({ await: 'nodes/web1/in/late' });
       await eventually('it waits', async () => (await waits()) === 1);

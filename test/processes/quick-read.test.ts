@@ -200,7 +200,7 @@ describe('the output of a command', () => {
     expect(await code).toBe(10);
   });
 
-  test('that cannot be written is a failure, told in one line', async () => {
+  test('that cannot be written is a failure, reported in one line', async () => {
     const full = openSync('/dev/full', 'w');
     const child = spawn(process.execPath, commandLine('get', 'quick/text'), {
       stdio: ['ignore', full, 'pipe'],
@@ -225,7 +225,7 @@ test('a directory as standard input is refused, not stored as an empty value', a
   ]);
 });
 
-test('a working directory that was deleted is told in one line', async () => {
+test('a working directory that was deleted is reported in one line', async () => {
   const script = 'mkdir gone && cd gone && rmdir ../gone && exec "$@"';
   const child = spawn('sh', ['-c', script, 'sh', process.execPath, command, 'list'], { cwd: cluster.path() });
   expect(await Promise.all([once(child, 'exit'), text(child.stderr)])).toEqual([

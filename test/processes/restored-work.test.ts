@@ -81,7 +81,7 @@ const restore = async (name: string, ...options: readonly string[]): Promise<str
 };
 
 // Promise: safe-restores
-test('a restore cancels the run and pauses the schedule, and a person lets both go on', async () => {
+test('a restore cancels the run and pauses the schedule, and a person lets both continue', async () => {
   const said = await restore('halted');
   expect(said).toMatch(/runs were cancelled.*\n {2}secret 1\n {2}shop \S+\n.*schedules were paused/);
   expect(said).toMatch(/schedules were paused.*\n {2}later\n {2}secret\nstart its/);

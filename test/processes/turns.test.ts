@@ -56,7 +56,7 @@ const turns = async (name: string): Promise<string> => (await futurestore('turns
 const written = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
 
 describe('futurestore turn', () => {
-  test('a killed command keeps its turn, and its node goes on with it', async () => {
+  test('a killed command keeps its turn, and its node continues with it', async () => {
     const log = cluster.path('killed.log');
     const held = take(
       'db1',
@@ -95,7 +95,7 @@ describe('futurestore turn', () => {
     expect((await client.list('nodes/*/turns/killed/*')).futures).toEqual([]);
   });
 
-  test('whoever has failed keeps the others from the same, until a person lets them go on', async () => {
+  test('whoever has failed keeps the others from the same, until a person lets them continue', async () => {
     const failing = take('db1', 'broken', '--', 'sh', '-c', 'exit 7');
     expect(await failing.ended).toBe(7);
     expect(failing.said()).toContain('sh exited with code 7. This node keeps turn broken');
@@ -201,7 +201,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect((await client.list('nodes/*/turns/galera/*')).futures).toEqual([]);
   });
 
-  test('runs that take the same turns in different orders are told so at once, and the next run succeeds', async () => {
+  test('runs that take the same turns in different orders get an error at once, and the next run succeeds', async () => {
     writeFileSync(cluster.path('restarts'), '');
     const crossing = (node: string, first: string, second: string): string => {
       const met = (turn: string): string => cluster.path(`has-${turn}`);

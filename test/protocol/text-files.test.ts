@@ -30,7 +30,7 @@ describe('a text file', () => {
     ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0]), 'is compressed: unpack it'],
     ['a binary file', Buffer.from([1, 2, 0, 0, 0xff]), 'is a binary file, but text is required'],
     ['a certificate as DER', Buffer.from([0x30, 0x82, 1, 2, 3]), 'convert it to PEM with openssl'],
-  ])('is not guessed in %s, and the cause is told', (_what, bytes, problem) => {
+  ])('is not guessed in %s, and the cause is reported', (_what, bytes, problem) => {
     expect(decodeTextFile(bytes)).toBeUndefined();
     expect(encodingProblem(bytes)).toContain(problem);
   });

@@ -80,7 +80,7 @@ describe('a relay whose state directory is an older copy', () => {
     expect(await valueOf(restored, 'a')).toBe('new');
     expect(await valueOf(restored, 'known')).toBe('second');
     expect(await valueOf(restored, 'c')).toBe('never sent');
-    // The first write was made and replaced: that cannot be told from one that never happened.
+    // The first write was made and replaced: that cannot be distinguished from one that never happened.
     expect((await restored.ask('/v1/queue/2')).body).toMatchObject({ error: { code: 'OUTCOME_UNKNOWN' } });
     expect((await restored.ask('/v1/queue/3')).body).toMatchObject({
       state: 'committed',

@@ -69,7 +69,7 @@ esac`,
   program('apt-cache', '');
 };
 
-test('apt updates all packages, and new ones are told', () => {
+test('apt updates all packages, and new ones are reported', () => {
   apt();
   const { said, asked } = patch({});
   expect(said).toEqual({

@@ -188,7 +188,7 @@ describe('a command', () => {
     process.kill(Number(readFileSync(pid, 'utf8')));
   });
 
-  test('can leave a daemon running, which goes on printing', async () => {
+  test('can leave a daemon running, which continues printing', async () => {
     await relay();
     const file = join(site.directory, 'daemon');
     const daemon = `(for i in 1 2 3 4 5 6; do echo $i; sleep 0.1; done; echo done > ${file}) & echo started`;

@@ -38,7 +38,7 @@ const yamlOf = (...report: Parameters<typeof reportOf>): string =>
   `--- !ruby/object:Puppet::Transaction::Report\n${stringify(reportOf(...report), { indentSeq: false })}`;
 
 const pending = { status: 'noop', message: "current_value 'absent', should be 'file' (noop)" } as const;
-const circle = { status: 'failure', message: 'these wait for each other: a, b' } as const;
+const deadlock = { status: 'failure', message: 'these wait for each other: a, b' } as const;
 
 test('an error has the reasons that Puppet lists below it', () => {
   const output = `Error: Evaluation Error: Error while evaluating a Resource Statement, Class[Shop]:
@@ -73,11 +73,11 @@ test('the report takes precedence over the exit code', () => {
     outcome: 'failed',
     cause: 'no catalog',
   });
-  expect(of({ status: 'failed', transaction_completed: false }, 'Error: ended', [circle])).toEqual({
+  expect(of({ status: 'failed', transaction_completed: false }, 'Error: ended', [deadlock])).toEqual({
     outcome: 'stuck',
     cause: 'the Puppet run did not complete: File[/0]/ensure: these wait for each other: a, b',
   });
-  expect(of({ status: 'failed' }, '', [circle, { status: 'failure', message: 'b' }])).toMatchObject({
+  expect(of({ status: 'failed' }, '', [deadlock, { status: 'failure', message: 'b' }])).toMatchObject({
     cause: 'File[/0]/ensure: these wait for each other: a, b (and 1 more)',
   });
 });

@@ -54,7 +54,7 @@ describe('a node that is to restart', () => {
     const order = await node.give({ ...reboot, message: 'a new kernel' });
     await expect.poll(asked).toBe('reboot --message=a new kernel\n');
     await relay.close();
-    // A relay that was only replaced goes on waiting, and asks nobody again.
+    // A relay that was only replaced continues waiting, and asks nobody again.
     const next = await site.relay(options());
     await next.connected();
     await next.close();

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LivenessProbe } from '../../src/relay/liveness-probe.ts';
 import { Site } from './support/site.ts';
 
-describe('the pulse of the servers', () => {
+describe('the liveness probe for the servers', () => {
   beforeEach(() => {
     vi.useFakeTimers();
   });
@@ -13,18 +13,18 @@ describe('the pulse of the servers', () => {
   test('is lost when a question stays open for 3 s, and back with its answer', async () => {
     const answers: (() => void)[] = [];
     const heard: boolean[] = [];
-    const pulse: LivenessProbe = new LivenessProbe(
+    const liveness: LivenessProbe = new LivenessProbe(
       () => new Promise<void>((resolve) => answers.push(resolve)),
-      () => heard.push(pulse.silent),
+      () => heard.push(liveness.silent),
     );
-    const checked = pulse.check();
-    void pulse.check();
+    const checked = liveness.check();
+    void liveness.check();
     await vi.advanceTimersByTimeAsync(2_999);
-    expect(pulse.silent).toBe(false);
+    expect(liveness.silent).toBe(false);
     await vi.advanceTimersByTimeAsync(1);
     await checked;
-    expect(pulse.silent).toBe(true);
-    await pulse.check();
+    expect(liveness.silent).toBe(true);
+    await liveness.check();
     answers[0]?.();
     await vi.advanceTimersByTimeAsync(0);
     expect(heard).toEqual([true, false]);
@@ -33,16 +33,16 @@ describe('the pulse of the servers', () => {
 
   test('is not asked for again within 2 s of an answer', async () => {
     let asked = 0;
-    const pulse = new LivenessProbe(
+    const liveness = new LivenessProbe(
       () => Promise.resolve((asked += 1)),
       () => undefined,
     );
-    await pulse.check();
+    await liveness.check();
     await vi.advanceTimersByTimeAsync(1_999);
-    await pulse.check();
+    await liveness.check();
     expect(asked).toBe(1);
     await vi.advanceTimersByTimeAsync(1);
-    await pulse.check();
+    await liveness.check();
     expect(asked).toBe(2);
   });
 });

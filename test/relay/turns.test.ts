@@ -109,7 +109,7 @@ test('a turn lasts until the last process of its program has exited, also across
   await becomes('resolved, PRODUCER_LOST');
 });
 
-test('a program that exits before it was told of its grant keeps no turn', async () => {
+test('a program that exits before it was notified of its grant keeps no turn', async () => {
   const waiter = program();
   await acquire('a', { pids: [waiter.pid] });
   await client.batch(grantTurn(await queued()));

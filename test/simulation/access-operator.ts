@@ -77,7 +77,7 @@ export class AccessOperator {
     return `${JSON.stringify(wish)} (${last})`;
   }
 
-  /** `onAnswer` is told whether the request has changed anything, as far as the answer says. */
+  /** `onAnswer` is called with whether the request has changed anything, as far as the answer says. */
   begin(wish: AccessWish, onAnswer: (changed: boolean) => void = () => undefined): void {
     this.#waiting.push({ wish, onAnswer });
     if (this.idle) this.#next();

@@ -178,7 +178,7 @@ export class AgentNetwork {
     this.time.after(0, wire.listener.life, 'input', () => wire.endGateway(abnormal));
   }
 
-  /** The server's process is gone. If `silently`, its agents are not told at once. */
+  /** The server's process is gone. If `silently`, its agents are not notified at once. */
   serverGone(server: number, silently: boolean): void {
     this.#listeners.delete(server);
     for (const wire of this.#wiresNow()) {

@@ -50,7 +50,7 @@ export class Wire {
   lastToGatewayMs = 0;
   clientOver = false;
   gatewayOver = false;
-  /** The line is dead and neither end has been told. */
+  /** The line is dead and neither end has been notified. */
   dead = false;
   /** Messages that wait until the network between the two is no longer cut. */
   waitingForWay: (() => void)[] = [];

@@ -90,7 +90,7 @@ export class Agent {
   #closing = false;
   /** Set after the healing: the agent begins no new requests. */
   quiet = false;
-  /** How often the agent was told that it is revoked. */
+  /** How often the agent was notified that it is revoked. */
   timesToldRevoked = 0;
   readonly awaits = new Set<OpenAwait>();
   readonly #operations: AgentOperations;

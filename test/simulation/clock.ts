@@ -77,7 +77,7 @@ export class VirtualTime {
     return this.at(this.#nowMs + delayMs, life, kind, callback);
   }
 
-  /** Pauses a process. Everything else goes on. */
+  /** Pauses a process. Everything else continues. */
   stop(life: Life): void {
     life.held ??= [];
   }

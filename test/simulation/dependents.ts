@@ -1,6 +1,6 @@
 /**
  * Programs that need each other's values. In each round, each of them announces a value, waits for those of some others, and
- * publishes its own afterwards or before. Some rounds have circles. Then the orchestrator must end one wait of each circle, and no
+ * publishes its own afterwards or before. Some rounds have deadlocks. Then the orchestrator must end one wait of each deadlock, and no
  * other wait, or the round never ends.
  */
 import { FuturestoreError } from '../../src/client/index.ts';
@@ -57,8 +57,8 @@ const stuckOf = (parts: readonly Part[]): ReadonlySet<number> => {
   return stuck;
 };
 
-/** Whether the program is on a circle: following what it needs leads back to it. */
-const isOnCircle = (parts: readonly Part[], number: number): boolean => {
+/** Whether the program is on a cycle: following what it needs leads back to it. */
+const isOnCycle = (parts: readonly Part[], number: number): boolean => {
   const stuck = stuckOf(parts);
   if (!stuck.has(number)) return false;
   const reached = new Set<number>();
@@ -151,7 +151,7 @@ export class Dependents {
       }
     }
     operations.add(`round: ${failure ?? 'done'}`);
-    if (failure === 'CIRCULAR_WAIT' && !isOnCircle(parts, number))
+    if (failure === 'CIRCULAR_WAIT' && !isOnCycle(parts, number))
       fail(
         'no false alarm',
         `dependent ${number} could have gone on in round ${round}: ${JSON.stringify(parts)}`,

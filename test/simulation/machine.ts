@@ -53,7 +53,7 @@ export interface AnswerJudge {
   asked(requests: readonly GatewayRequest[]): void;
   noticed(notices: readonly GatewayNotice[]): void;
   told(events: readonly GatewayEvent[]): void;
-  /** The gateway has handled the events that it was told. */
+  /** The gateway has handled the events that it received. */
   done(): void;
 }
 
@@ -107,7 +107,7 @@ export class Machine {
   syncedAsOfMs = -Infinity;
   /** When a process on this machine was last paused. */
   stoodStillMs = -Infinity;
-  /** How often the server was told that it has been removed from the cluster. */
+  /** How often the server was notified that it has been removed from the cluster. */
   removals = 0;
   /** How often the server was started. */
   starts = 0;

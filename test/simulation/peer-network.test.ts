@@ -41,7 +41,7 @@ interface Started {
   readonly reached: number[];
   /** From which runs it has heard. */
   readonly heardOf: number[];
-  /** Who has ended, as it was told. */
+  /** Who has ended, as reported. */
   readonly gone: number[];
 }
 
@@ -101,7 +101,7 @@ test('a server that was dialed while it was paused, and then ended, is dialed ag
   }
 });
 
-test('a port refuses connections if the process has ended, but not if the machine is down; peers are told once', () => {
+test('a port refuses connections if the process has ended, but not if the machine is down; peers are notified once', () => {
   for (const silently of [false, true]) {
     const time = new VirtualTime();
     const network = networkOf(time);

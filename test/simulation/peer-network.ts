@@ -161,7 +161,7 @@ export class PeerNetwork {
   /** Addresses whose machines are down, so that not even a refusal comes back. */
   readonly #dark = new Set<string>();
   /** For each confined member: the members that it may still reach. */
-  readonly #circles = new Map<number, ReadonlySet<number>>();
+  readonly #confinements = new Map<number, ReadonlySet<number>>();
   /** Whether batches are encoded and decoded as on real links. */
   readonly #encodes: boolean;
   /** Called for each Raft message that is sent. */
@@ -251,14 +251,14 @@ export class PeerNetwork {
     for (const link of this.#links.values()) this.unblock(link.from, link.to);
   }
 
-  /** From now on the member can only reach the members in `circle`. Neither `unblock` nor the healing changes that. */
-  confine(member: number, circle: ReadonlySet<number>): void {
-    this.#circles.set(member, circle);
+  /** From now on the member can only reach the members in `reachable`. Neither `unblock` nor the healing changes that. */
+  confine(member: number, reachable: ReadonlySet<number>): void {
+    this.#confinements.set(member, reachable);
     for (const { from, to } of this.#links.values()) if (this.#isApart(from, to)) this.block(from, to);
   }
 
   #isApart(from: number, to: number): boolean {
-    return this.#circles.get(from)?.has(to) === false || this.#circles.get(to)?.has(from) === false;
+    return this.#confinements.get(from)?.has(to) === false || this.#confinements.get(to)?.has(from) === false;
   }
 
   isBlocked(from: number, to: number): boolean {
@@ -278,7 +278,7 @@ export class PeerNetwork {
     return wasUp;
   }
 
-  /** The process is gone. If `silently`, its whole machine is, so the peers are not told. */
+  /** The process is gone. If `silently`, its whole machine is, so the peers are not notified. */
   gone(member: number, silently: boolean): void {
     const endpoint = this.#endpoints.get(member);
     if (endpoint === undefined) return;
@@ -557,7 +557,7 @@ export class PeerNetwork {
 
   /**
    * Delivers a message by itself, even if the link has ended or the receiver has been restarted. But the receiver must have
-   * accepted the sender's link: a server ignores senders that have not told it their run and the state of their disk.
+   * accepted the sender's link: a server ignores senders that have not sent it their run and the state of their disk.
    */
   #sendLate(
     sender: Endpoint,

@@ -71,7 +71,7 @@ type Ambush =
   | { readonly kind: 'ambush'; readonly moment: 'restarted' };
 
 export type Fault = { readonly atMs: number } &
-  /** `silent`: agents and peers are not told. Unsynced writes are lost, except a random part if `keepSome`. */
+  /** `silent`: agents and peers are not notified. Unsynced writes are lost, except a random part if `keepSome`. */
   (
     | {
         readonly kind: 'crash';
@@ -128,7 +128,7 @@ export type Fault = { readonly atMs: number } &
       }
     /** A share of the agents lose their connections at once. */
     | { readonly kind: 'reconnect_storm'; readonly share: number }
-    /** Connections die, and neither end is told. */
+    /** Connections die, and neither end is notified. */
     | { readonly kind: 'half_open'; readonly share: number }
     | {
         readonly kind: 'kill_agent';
@@ -227,7 +227,7 @@ export interface NodeFault {
     | 'stop_relay'
     | 'power_off'
     | 'kill_work'
-    /** The node reaches no server, and neither end is told. */
+    /** The node reaches no server, and neither end is notified. */
     | 'cut'
     | 'fill_disk'
     | 'lose_directory'

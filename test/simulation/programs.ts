@@ -1,4 +1,4 @@
-/** Simulated programs beside the agents: each has a client of its own, and goes on whatever happens to the cluster. */
+/** Simulated programs beside the agents: each has a client of its own, and continues whatever happens to the cluster. */
 import { Client, FuturestoreError } from '../../src/client/index.ts';
 import { protobufCodec } from '../../src/protocol/index.ts';
 import type { AgentNetwork } from './agent-network.ts';

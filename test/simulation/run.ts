@@ -319,7 +319,7 @@ const revokeOne = (world: World): boolean => {
   return isToldAgain(world, agent);
 };
 
-/** Runs until the agent is told once more that it is revoked. */
+/** Runs until the agent is notified once more that it is revoked. */
 const isToldAgain = (world: World, agent: Agent): boolean => {
   const before = agent.timesToldRevoked;
   return until(
@@ -339,7 +339,7 @@ const staysRevoked = (world: World): boolean => {
   return agent === undefined || isToldAgain(world, agent);
 };
 
-/** Each agent waits for a key of its own. Whoever asks who waits must be told of all of them, and of each one once. */
+/** Each agent waits for a key of its own. Whoever asks who waits must get all of them, and each one once. */
 const everyWaitIsKnown = (world: World): boolean => {
   const revoked = agentToRevoke(world);
   const agents = world.agents.filter((agent) => agent !== revoked);

@@ -277,7 +277,7 @@ const drawFaults = (random: Random, context: Context, durationMs: number): Fault
 };
 
 /**
- * Deposes leaders one after the other. Each is cut off while its agents go on writing, and the next one dies soon after its
+ * Deposes leaders one after the other. Each is cut off while its agents continue writing, and the next one dies soon after its
  * election. Hardly anything else produces logs that differ in several entries.
  */
 const drawRelay = (random: Random, { electionTimeoutMs }: Context, durationMs: number): Fault[] => {

@@ -109,7 +109,7 @@ export class World {
   readonly #machineWorld: MachineWorld;
   readonly #programs: ProgramWorld;
   readonly #machineOf = new Map<Life, Machine>();
-  /** For each process of a server: the last change of access that its gateway was told about. */
+  /** For each process of a server: the last change of access that its gateway was notified of. */
   readonly #told = new Map<Life, Omit<Sending, 'to'>>();
   #looks = 0;
 
@@ -427,7 +427,7 @@ export class World {
     else this.clusterTime.learned(to, from);
   }
 
-  /** The last change of access that the gateways of these machines were told about. Only those that run. */
+  /** The last change of access that the gateways of these machines were notified of. Only those that run. */
   toldTo(machines: readonly Machine[]): readonly Omit<Sending, 'to'>[] {
     return machines.flatMap(({ life }) => (life && this.#told.get(life)) ?? []);
   }
@@ -446,7 +446,7 @@ export class World {
       if (event.kind === 'access') this.#told.set(life, { server, toldRevision: event.revision });
   }
 
-  /** After a gateway was told of a change of access: it must have closed all connections that are no longer allowed. */
+  /** After a gateway was notified of a change of access: it must have closed all connections that are no longer allowed. */
   #kept(life: Life): void {
     const { access } = this.state;
     const told = this.#told.get(life);

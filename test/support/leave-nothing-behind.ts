@@ -1,6 +1,6 @@
 /**
  * Imported for its effect: whatever this process has started ends with it, however it ends. A test that is killed, or
- * crashes, cannot stop its servers any more, and they would go on for ever.
+ * crashes, cannot stop its servers any more, and they would continue for ever.
  *
  * All children inherit a variable with this process's id. A shell waits until its input ends, which the kernel sees to when
  * this process is gone, and then kills every process that has the variable.

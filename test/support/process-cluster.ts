@@ -252,7 +252,7 @@ export class ProcessCluster {
     return await ended;
   }
 
-  /** Stops the process where it is, or lets it go on. */
+  /** Stops the process where it is, or lets it continue. */
   pause(id: number, signal: 'SIGSTOP' | 'SIGCONT'): void {
     if (signal === 'SIGSTOP') this.#paused.add(id);
     else this.#paused.delete(id);

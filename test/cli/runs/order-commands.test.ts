@@ -255,7 +255,7 @@ describe('a signed catalog', () => {
     expect(Buffer.from(part?.value ?? []).toString()).toBe('sealed');
   });
 
-  test('is encrypted with the keys on the node records if a certificate is missing, and the operator is told', async () => {
+  test('is encrypted with the keys on the node records if a certificate is missing, and the operator is warned', async () => {
     write('{}');
     const cluster = new FakeCluster({ web1: withKey() });
     const sealPackage = (): Promise<never> =>
@@ -282,7 +282,7 @@ describe('a signed catalog', () => {
       'no policy allows it',
       'no policy',
     ],
-  ])('is in the orders if %s, and the operator is told', async (_what, nodeRecords, denial, reason) => {
+  ])('is in the orders if %s, and the operator is warned', async (_what, nodeRecords, denial, reason) => {
     write('{}');
     const cluster = new FakeCluster({ ...nodeRecords, db1: nodeRecordOf() });
     const { batch } = cluster.client;

@@ -289,7 +289,7 @@ Unknown without a cluster:
 `);
   });
 
-  test('plan check goes on if the cluster does not answer', async () => {
+  test('plan check continues if the cluster does not answer', async () => {
     const client = { list: () => Promise.reject(new FuturestoreError('UNAVAILABLE', 'no server answers')) };
     const variables = { FUTURESTORE_PROFILE: join(directory.path, 'profile.yaml') };
     const line = ['plan', 'check', 'release.yaml'];

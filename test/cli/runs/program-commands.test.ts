@@ -236,7 +236,7 @@ describe('task', () => {
   });
 });
 
-test('a node that wants signatures is told to those who have given none', async () => {
+test('a node that requires signatures is reported to users who have given none', async () => {
   const cluster = new FakeCluster({ web1: { ...web, signed: ['command'] } });
   const line = ['command', 'run', 'id', '--nodes', 'web1'];
   const { code, stderr } = await runCommand(line, { client: cluster.client });

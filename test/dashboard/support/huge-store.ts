@@ -1,6 +1,6 @@
 /**
  * The store of a large site at a bad moment, as the dashboard's client sees it: 10,000 nodes, 100,000 futures, and 1,000 nodes that wait
- * in vain. Answers at once, so that whatever takes long is the dashboard's own.
+ * and are stuck. Answers at once, so that whatever takes long is the dashboard's own.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import {

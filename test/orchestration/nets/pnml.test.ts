@@ -190,7 +190,7 @@ describe('what is no place/transition net is refused, with its line', () => {
     ['a node without an id', inNet('<place/>'), /line 3: this place has no id/],
     ['an id that stands twice', inNet(`${place}\n${place}`), /line 4: the id p is already used on line 3/],
     [
-      'references in a circle',
+      'circular references',
       inNet('<referencePlace id="a" ref="b"/><referencePlace id="b" ref="a"/>'),
       /form a cycle/,
     ],

@@ -93,7 +93,7 @@ describe.each(nets)('%s', (_, net, { states, deadlock, sound }) => {
   });
 });
 
-describe('in a net of PIPE, a job is done or given up, and only the first lets it go on', () => {
+describe('in a net of PIPE, a job is done or given up, and only the first lets it continue', () => {
   const checked = (done: string, givenUp: string) => {
     const net = readPnml(
       Buffer.from(`<pnml><net id="n" type="P/T net"><place id="job"><initialMarking><value>1</value></initialMarking></place>

@@ -22,8 +22,8 @@ const liveOf = (nodes: ReadonlyMap<number, Node>): ReadonlySet<number> => {
   return live;
 };
 
-/** The definition: each node depends on all others of its circle, and on no other stuck node. */
-const circlesOf = (nodes: ReadonlyMap<number, Node>, live: ReadonlySet<number>): readonly string[] => {
+/** The definition: each node depends on all others of its deadlock, and on no other stuck node. */
+const deadlocksOf = (nodes: ReadonlyMap<number, Node>, live: ReadonlySet<number>): readonly string[] => {
   const reachable = (from: number): ReadonlySet<number> => {
     const found = new Set<number>();
     const next = [from];
@@ -37,13 +37,13 @@ const circlesOf = (nodes: ReadonlyMap<number, Node>, live: ReadonlySet<number>):
     return found.add(from);
   };
   const stuck = [...nodes.keys()].filter((node) => !live.has(node));
-  const circles = stuck
+  const deadlocks = stuck
     .map((node) => reachable(node))
-    .filter((circle) => [...circle].every((member) => reachable(member).size === circle.size));
-  return [...new Set(circles.map(written))].sort();
+    .filter((deadlock) => [...deadlock].every((member) => reachable(member).size === deadlock.size));
+  return [...new Set(deadlocks.map(written))].sort();
 };
 
-const written = (circle: Iterable<number>): string => [...circle].sort((a, b) => a - b).join(' ');
+const written = (deadlock: Iterable<number>): string => [...deadlock].sort((a, b) => a - b).join(' ');
 
 const change = fc.record({
   kind: fc.constantFrom('add', 'inputs', 'inputs', 'needed', 'remove'),
@@ -60,7 +60,7 @@ test('labels and deadlocks that are updated incrementally equal those computed f
       fc.constantFrom(0, 4, 1000),
       (batches, edgesMax) => {
         const graph = new Dependencies();
-        const circles = new Deadlocks();
+        const deadlocks = new Deadlocks();
         const nodes = new Map<number, Node>();
         const nodeAt = (index: number): number => [...nodes.keys()][index % nodes.size] ?? 0;
         for (const batch of batches) {
@@ -83,14 +83,14 @@ test('labels and deadlocks that are updated incrementally equal those computed f
               nodes.delete(node);
             }
           }
-          const found = circles.update(graph, updateLabels(graph, edgesMax));
+          const found = deadlocks.update(graph, updateLabels(graph, edgesMax));
           const live = liveOf(nodes);
           expect([...nodes.keys()].filter((node) => graph.label[node] === labels.live)).toEqual(
             [...nodes.keys()].filter((node) => live.has(node)),
           );
           for (const [node, { inputs }] of nodes) expect(graph.inputsOf(node)).toEqual(inputs);
-          expect(found.map(written).sort()).toEqual(circlesOf(nodes, live));
-          if (found.some((circle) => circle.length > 2)) circular += 1;
+          expect(found.map(written).sort()).toEqual(deadlocksOf(nodes, live));
+          if (found.some((deadlock) => deadlock.length > 2)) circular += 1;
         }
       },
     ),

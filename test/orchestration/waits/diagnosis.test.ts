@@ -105,7 +105,7 @@ describe('a producer that waits itself', () => {
     );
   });
 
-  test('is followed to the one on whose way it can go on, and not to others', () => {
+  test('is followed to the one on whose way it can continue, and not to others', () => {
     const either: Wait = { kind: 'sets', sets: [['db/x'], ['mon/z']] };
     const knowledge = knowledgeOf({ ...futures, 'mon/z': future('mon1') }, [
       waiting('web1', 1, [either], owed('web/y', 'Exec[y]')),
@@ -158,7 +158,7 @@ test('each missing key of a wait is diagnosed', () => {
     'db/x': future('db1', { state: 'resolved' }),
     'db/y': future('db1'),
   });
-  const stories = diagnoseKeys(
+  const diagnoses = diagnoseKeys(
     {
       sets: [
         ['db/x', 'db/y'],
@@ -167,7 +167,7 @@ test('each missing key of a wait is diagnosed', () => {
     },
     knowledge,
   );
-  expect(stories.map(({ key, rootCause }) => [key, rootCause.kind])).toEqual([
+  expect(diagnoses.map(({ key, rootCause }) => [key, rootCause.kind])).toEqual([
     ['db/y', 'announced'],
     ['db/z', 'unannounced'],
   ]);

@@ -82,7 +82,7 @@ class Explorer {
   #check(state: State, next: readonly State[], { met, ended }: Possible): void {
     const system = this.#system;
     const graph = graphOf(system, state);
-    // While a run can go on, nobody knows for what it will wait, or whether it will fail.
+    // While a run can continue, nobody knows for what it will wait, or whether it will fail.
     const allWait = next.every(({ runs }) => runs === state.runs);
     // A real client may still publish a key after a failure, so a deadlock that depends on its rejection is found only afterwards.
     const isDecidable = allWait && !hasPendingFailure(system, state);
@@ -114,7 +114,7 @@ class Explorer {
   }
 }
 
-/** A graph that is told nothing else. */
+/** A graph that receives no other updates. */
 const knowingOnly = ({ records, keys }: Evidence, system: System, state: State): WaitGraph => {
   const graph = new WaitGraph();
   for (const index of system.runs.keys()) {

@@ -95,7 +95,7 @@ describe('A stalled wait is reported with its start time and advice', () => {
       1,
     ],
     [
-      'it is misspelt, also while a run goes on',
+      'it is misspelt, also while a run is active',
       { db1: { runs: [applying] }, nearest: 'nodes/db1/out/uri' },
       `${key} has not been declared; the most similar declared key is nodes/db1/out/uri`,
       0,
@@ -171,7 +171,7 @@ describe('A wait for a key that is being produced is not stalled', () => {
   const plan = { planFor: () => 'release' };
   test.each<[string, Site, string]>([
     [
-      'a run goes on',
+      'a run is active',
       { futures: { [key]: {} }, db1: { runs: [applying] } },
       `${key} was declared by db1, whose Puppet run is in progress`,
     ],

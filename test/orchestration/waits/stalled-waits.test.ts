@@ -4,7 +4,7 @@ import { WaitGraph, type WillNeverBeDeclared } from '../../../src/orchestration/
 import { type Wait } from '../../../src/protocol/waiting/index.ts';
 import { allOf, pendingOf, recordKey, waiting } from './support/facts.ts';
 
-/** What is in vain if node b has nothing left to do. */
+/** What is stuck if node b has nothing left to do. */
 const stalledOf = (
   waits: readonly Wait[],
   isLost: WillNeverBeDeclared = (key) => key.startsWith('nodes/b/'),

@@ -10,7 +10,7 @@ const graphOf = (records: readonly StoredRecord[], futures: Readonly<Record<stri
   return graph;
 };
 
-const circle = [
+const deadlock = [
   waiting(
     'web1',
     5,
@@ -23,7 +23,7 @@ const producers = { 'db/x': 'db1', 'web/y': 'web1' };
 
 describe('two that wait for each other', () => {
   test('are found, and the later one fails', () => {
-    const graph = graphOf(circle, producers);
+    const graph = graphOf(deadlock, producers);
     expect(graph.verdicts()).toEqual([{ record: recordKey('db1'), revision: 7, wait: 0 }]);
     expect(deadlockText(graph.cycleOf({ record: recordKey('web1'), wait: 0 }), () => true)).toBe(
       'these wait for each other: web1 waits at File[/etc/a] (site.pp:12) for db/x, which db1 publishes at Exec[x] after File[/etc/b], which waits for web/y, which web1 publishes at Exec[y] after File[/etc/a] (site.pp:12)',
@@ -35,7 +35,7 @@ describe('the description of a deadlock', () => {
   const verdict = { record: recordKey('web1'), wait: 0 };
 
   test('leaves out a key that the reader may not know, and what could name it', () => {
-    const text = deadlockText(graphOf(circle, producers).cycleOf(verdict), (key) => key !== 'web/y');
+    const text = deadlockText(graphOf(deadlock, producers).cycleOf(verdict), (key) => key !== 'web/y');
     expect(text).toBe(
       'these wait for each other: web1 waits at File[/etc/a] (site.pp:12) for db/x, which db1 publishes at Exec[x] after a wait for a future that you lack permission to see, which is published after File[/etc/a] (site.pp:12)',
     );
@@ -62,7 +62,7 @@ describe('the description of a deadlock', () => {
 });
 
 test('only its producer can owe a future', () => {
-  const [web, db] = circle;
+  const [web, db] = deadlock;
   const graph = graphOf(
     [web, db].flatMap((one) => one ?? []),
     { ...producers, 'db/x': 'mallory' },

@@ -77,7 +77,7 @@ test.each<[readonly RuleDocument[]]>([
     ],
   ],
   [[{ start: 'a' }, { follow: 'b' }]],
-])('the rights that a principal is told, and their explanation, are those that it has (%#)', (rules) => {
+])('the rights that a principal receives, and their explanation, are those that it has (%#)', (rules) => {
   const scope = scopeWith(rules);
   const told = ownScope(ownPolicies(ann, scope), ann);
   expect(allowedBy(told)).toEqual(allowedBy(scope));

@@ -51,7 +51,7 @@ printf -- '--- !ruby/object:Puppet::Transaction::Report\\nstatus: %s\\ntransacti
 
 type Runners = NodeOptions['runners'];
 
-/** Carries out orders in this process. They go on while the relay is replaced, as real ones do. */
+/** Carries out orders in this process. They continue while the relay is replaced, as real ones do. */
 export const runnersHere = (): Runners & { readonly isIdle: () => boolean; readonly endAll: () => void } => {
   const running = new Map<string, AbortController>();
   return {

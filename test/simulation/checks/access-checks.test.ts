@@ -88,15 +88,15 @@ const revoked = (): AccessChecks => {
 };
 
 describe('the checks find data that a server sends', () => {
-  test('against the latest policies that its gateway was told about', () => {
+  test('against the latest policies that its gateway was notified of', () => {
     const checks = restricted();
     expect(violationOf(() => checks.sent(told(10), push('k/2', 9)))).toBe('shown to whom it may be');
     expect(violationOf(() => checks.sent(told(10), push('k/1', 11)))).toBeUndefined();
-    // This gateway has not been told of the policies, and the change is older than they are.
+    // This gateway has not been notified of the policies, and the change is older than they are.
     expect(violationOf(() => checks.sent(told(0), push('k/2', 9)))).toBeUndefined();
   });
 
-  test('although policies from before that data forbid it, whatever the gateway was told', () => {
+  test('although policies from before that data forbid it, whatever the gateway was notified', () => {
     const checks = restricted();
     expect(violationOf(() => checks.sent(told(0), push('k/2', 11)))).toBe('shown to whom it may be');
   });

@@ -1,6 +1,6 @@
 /**
  * Checks that policies and revocations are obeyed. Keeps every version of them, by revision. A write is judged by the version
- * at its place in the log. Data that a gateway sends are judged by the last version that the gateway was told about, or by
+ * at its place in the log. Data that a gateway sends are judged by the last version that the gateway was notified of, or by
  * the version at the revision of the data, if that is newer.
  */
 import type { ReceivedServerFrame } from '../../../src/protocol/index.ts';
@@ -73,7 +73,7 @@ class AccessVersion {
 export interface Sending {
   /** For example 'server 3' for member 3. */
   readonly server: string;
-  /** The revision of the last change of access that the server's gateway was told about; 0 if none. */
+  /** The revision of the last change of access that the server's gateway was notified of; 0 if none. */
   readonly toldRevision: number;
   readonly to: Principal;
 }
@@ -188,7 +188,7 @@ export class AccessChecks {
     );
   }
 
-  /** A gateway has kept this connection open after it was told of a change of access. */
+  /** A gateway has kept this connection open after it was notified of a change of access. */
   kept({ server, toldRevision, to }: Sending): void {
     if (!this.#asOf(toldRevision).revoked.has(fullName(to))) return;
     violated('the revoked are closed', `${server} keeps a connection of ${fullName(to)} open`);

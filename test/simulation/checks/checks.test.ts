@@ -132,7 +132,7 @@ describe('the checks of consensus', () => {
     expect(checkOf(() => checks.observe(view(1, 2, 1, 1, 'leader')))).toBe('commit rule');
   });
 
-  test('find a restarted server that has forgotten what it told others', () => {
+  test('find a restarted server that has forgotten what it reported to others', () => {
     const checks = new ConsensusChecks();
     checks.started(1, recovered([], 0));
     write(checks, 1, batch([entry(1, 3), entry(2, 3)]));

@@ -41,7 +41,7 @@ const comparedSince = (words: readonly number[]): number | undefined => {
 };
 
 export class ClusterTimeChecks {
-  /** For each member that knows cluster time: when it was told, as far back as it matters. */
+  /** For each member that knows cluster time: when it received that time, as far back as it matters. */
   readonly #knowing = new Map<number, number[]>();
   #latestTerm = 0;
   /** For each member: when it was last seen leading the latest term, and so determined cluster time. */
@@ -67,7 +67,7 @@ export class ClusterTimeChecks {
     this.#ledUntil.delete(member);
   }
 
-  /** The member's leader has told it cluster time. */
+  /** The member's leader has sent it cluster time. */
   heard(member: number, atMs: number): void {
     const words = this.#wordsOf(member);
     const last = words.at(-1);
@@ -81,7 +81,7 @@ export class ClusterTimeChecks {
       );
   }
 
-  /** A peer that is not the leader has told it cluster time. A member that knew none now knows as much as that peer. */
+  /** A peer that is not the leader has sent it cluster time. A member that knew none now knows as much as that peer. */
   learned(member: number, from: number): void {
     if (this.#knowing.has(member)) return;
     this.#knowing.set(member, [...(this.#knowing.get(from) ?? [])]);

@@ -33,7 +33,7 @@ interface Durable {
   readonly last: number;
 }
 
-/** What one member has written to its disk, and what it has told others about that. */
+/** What one member has written to its disk, and what it has reported to others about that. */
 class MemberLog {
   baseIndex = 0;
   baseTerm = 0;
@@ -42,7 +42,7 @@ class MemberLog {
   checksums: number[] = [];
   /** Up to this index the log was compared with the committed entries. */
   comparedTo = 0;
-  /** The term and entries that others were told about. They must still be there after a restart. */
+  /** The term and entries that others were notified of. They must still be there after a restart. */
   toldTerm = 0;
   acknowledged = 0;
   acknowledgedInTerm = 0;

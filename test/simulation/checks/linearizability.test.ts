@@ -211,7 +211,7 @@ describe('a history', () => {
       if (checkLinearizable(wrong, exact).kind !== 'violated') missed.push(`${seed} at ${at}`);
     }
     expect(corrupted).toBeGreaterThan(80);
-    // If only one client was told the last generation of a key, it can be any: a deletion before it may have been forgotten.
+    // If only one client received the last generation of a key, it can be any: a deletion before it may have been forgotten.
     expect(missed.length).toBeLessThan(corrupted / 5);
   });
 

@@ -160,7 +160,7 @@ class Search {
   }
 
   /**
-   * Goes on where most answers are explained. There it tries the fewest unanswered operations first, so that `Explored` can
+   * Continues where most answers are explained. There it tries the fewest unanswered operations first, so that `Explored` can
    * rule out all larger sets of them.
    */
   run(): Found {

@@ -24,7 +24,7 @@ const writesOf = (operation: HistoryOperation): readonly HistoryWrite[] => {
 const keyOf = (operation: HistoryOperation, at: number): string =>
   operation.kind === 'batch' ? (operation.input[at]?.key ?? '?') : operation.key;
 
-/** The writes that changed something. A write that changed nothing was told the revision of an earlier one. */
+/** The writes that changed something. A write that changed nothing returned the revision of an earlier one. */
 const changesOf = (operation: HistoryOperation): Change[] =>
   writtenOf(operation)
     .map((written, at) => ({ written, key: keyOf(operation, at) }))

@@ -96,7 +96,7 @@ export class SessionChecks {
     this.#putOff.add(`${session}/${sequence}`);
   }
 
-  /** A gateway of this member has told its server that the connection of a session has ended. */
+  /** A gateway of this member has notified its server that the connection of a session has ended. */
   left(member: number, session: string): void {
     if (this.#attached.get(session)?.member === member && !this.#leaving.has(member)) this.#left.add(session);
   }

@@ -1,6 +1,6 @@
 /**
  * An operator whose schedule begins runs of a plan. Each schedule has one time and is then replaced by the next one, now and then while its run
- * still goes on. `PlanChecks` judges that these runs never overlap, and that no node begins after the window of its run has closed.
+ * still continues. `PlanChecks` judges that these runs never overlap, and that no node begins after the window of its run has closed.
  */
 import { resolveOperation } from '../../../src/client/index.ts';
 import {

@@ -79,7 +79,7 @@ const damaged = (what: RegExp) =>
 
 /**
  * Writes these bytes to the file and verifies it. Returns 'accepted' or the error. A test that asks many times passes its
- * signal, so that it ends when its time is over, and does not go on to write into the next test's file.
+ * signal, so that it ends when its time is over, and does not continue to write into the next test's file.
  */
 const verdict = async (bytes: Uint8Array, signal?: AbortSignal): Promise<unknown> => {
   signal?.throwIfAborted();

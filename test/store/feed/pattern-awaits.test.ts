@@ -143,7 +143,7 @@ describe('an await of a pattern', () => {
     write(resolved('a/1'), resolved('a/2'));
     awaits('a/*', 3);
     settled();
-    // The second change is more than it is told in one turn. Then it reads on from the state.
+    // The second change is more than it is sent in one tick. Then it reads on from the state.
     feed.changed(source.commit(resolved('a/3'), { key: 'a/1', kind: 'delete' }), 0);
     feed.changed(source.commit({ key: 'a/2', kind: 'delete' }), 0);
     source.forget(source.revision);

@@ -72,7 +72,7 @@ describe('a subscription', () => {
     expect(told(drain(feed))).toEqual([['+a/3@5:resolved:v5', '-a/1@7', '7']]);
   });
 
-  test('is told once that it has caught up, with an empty push if no key matches', () => {
+  test('is notified once that it has caught up, with an empty push if no key matches', () => {
     const { feed, resolve, subscribe } = setUp();
     resolve('b');
     subscribe(1, ['a/**']);
@@ -176,7 +176,7 @@ describe('a subscription', () => {
     expect(drain(feed)).toEqual([]);
   });
 
-  test('does not get a change twice if it reads the change from the state before the feed is told of it', () => {
+  test('does not get a change twice if it reads the change from the state before the feed is notified of it', () => {
     const { source, feed, subscribe } = setUp();
     const changes = source.commit({ key: 'a', kind: 'resolved' });
     subscribe(1, ['*']);

@@ -310,7 +310,7 @@ describe('the policies of the cluster', () => {
     });
   });
 
-  test('the server is told everything about a session that policies depend on', async () => {
+  test('the server receives everything about a session that policies depend on', async () => {
     rig = await startGateway();
     const agent = await rig.greeted();
     agent.request(openSession);
@@ -326,7 +326,7 @@ describe('the policies of the cluster', () => {
   });
 });
 
-test('every agent is told what it may do itself, and nothing of others', async () => {
+test('every agent receives its own permissions, and none of other agents', async () => {
   rig = await startGateway();
   const agent = await rig.greeted();
   rig.gateway.deliver([
@@ -376,7 +376,7 @@ describe('an agent that changes access', () => {
   });
 
   // Promise: cluster-wide-policies
-  test('is told every problem of a document, and the document does not reach the cluster', async () => {
+  test('receives every problem of a document, and the document does not reach the cluster', async () => {
     const agent = await admin();
     const good = documentOf([{ allow: ['acl.change'] }]);
     const bad: readonly (readonly [unknown, RegExp])[] = [

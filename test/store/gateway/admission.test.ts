@@ -71,7 +71,7 @@ describe('an agent that is not admitted yet', () => {
     await expect.poll(() => principals.left).toEqual(['puppet:web1']);
   });
 
-  test('is told the reason when it is refused, and does not count as leaving', async () => {
+  test('receives the reason when it is refused, and does not count as leaving', async () => {
     await start();
     const agent = await rig.agent();
     agent.send({ hello, requests: [] });

@@ -55,7 +55,7 @@ describe('a token in hello', () => {
     },
   );
 
-  test('gives its bearer variables, which clients of level 6 are told', async () => {
+  test('gives its bearer variables, which clients of level 6 receive', async () => {
     const rig = await start({ ci: { ...tokenRealm([key.jwk]), vars: { role: 'claim:role' } } });
     const told = [];
     for (const level of [5, 6]) {

@@ -86,7 +86,7 @@ describe('a drained gateway', () => {
 });
 
 describe('agents that are moved to other servers', () => {
-  test('are told their new server, and are not closed', async () => {
+  test('receive their new server, and are not closed', async () => {
     const agents = await Promise.all(Array.from({ length: 6 }, () => rig.greeted(newer)));
     const moves = [
       { endpoint: 'wss://one:7421', agents: 2 },
@@ -168,7 +168,7 @@ describe('levels', () => {
   });
 
   test.each([protobufCodec, jsonCodec])(
-    'only clients of level 5 are told the level of the server, over $subprotocol',
+    'only clients of level 5 receive the level of the server, over $subprotocol',
     async (codec) => {
       const levels = [];
       for (const offers of [[], ['futurestore.v1.level.4'], ['futurestore.v1.level.5']]) {
@@ -179,7 +179,7 @@ describe('levels', () => {
     },
   );
 
-  test('clients below level 5 are not told that a producer is gone, because they would disconnect', () => {
+  test('clients below level 5 are not notified that a producer is gone, because they would disconnect', () => {
     const future = {
       key: 'k',
       generation: 1,
@@ -257,7 +257,7 @@ describe('levels', () => {
     expect(answer.kind === 'access' && 'fileDocument' in answer.access).toBe(level === 11);
   });
 
-  test('clients below level 2 are not told which members are draining, because they would disconnect', async () => {
+  test('clients below level 2 are not notified which members are draining, because they would disconnect', async () => {
     const member = { id: 1, name: 'server-1', agentsUrl: 'wss://one:7421', lag: 0 };
     const status: ClusterStatus = {
       clusterId: 'c0ffee',

@@ -33,7 +33,7 @@ interface Read {
   readonly looked: number;
 }
 
-/** Reads all pages as the server does. It goes on by itself if it has found nothing yet. */
+/** Reads all pages as the server does. It continues by itself if it has found nothing yet. */
 const listed = (cluster: ClusterOfOne, scope: Scope, text: string, limit = 1000): readonly Read[] => {
   const { within } = searchWithin('list', text, scope);
   const pages: Read[] = [];

@@ -65,7 +65,7 @@ describe('the answer to who waits', () => {
   });
 });
 
-test('an agent that may list no key of the pattern is told so', async () => {
+test('an agent that may list no key of the pattern gets an error', async () => {
   const answer = await agent.answer(agent.request(question('nodes/db1/**')));
   expect(answer).toMatchObject({
     kind: 'failed',

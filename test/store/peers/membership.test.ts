@@ -133,7 +133,7 @@ describe('changes of members', () => {
     expect(second.parts.length).toBe(taken);
   });
 
-  test('pitfall 31: a member that turns out to have another disk is disconnected, and told why', async () => {
+  test('pitfall 31: a member that turns out to have another disk is disconnected, and receives the reason', async () => {
     const ports = new Ports();
     const refusals: PeerRefusal[] = [];
     const first = await startPeer(1, ports, { acceptPeer: () => refusals[0] });
@@ -256,7 +256,7 @@ describe('servers that are not in the list of members', () => {
   const removedBelow4: AcceptPeer = (member) =>
     member < 4 ? { reason: `member ${member} was removed`, removed: true } : undefined;
 
-  test('a removed server is told so each time it connects', async () => {
+  test('a removed server is notified each time it connects', async () => {
     const ports = new Ports();
     const first = await startPeer(1, ports, { members: [], acceptPeer: removedBelow4 });
     const second = await startPeer(2, ports);
@@ -273,7 +273,7 @@ describe('servers that are not in the list of members', () => {
     expect(first.heard).toEqual([]);
   });
 
-  test('a removed server is told so even if another member has its certificate now', async () => {
+  test('a removed server is notified even if another member has its certificate now', async () => {
     const ports = new Ports();
     const members = [memberAt(ports, 1), memberAt(ports, 3, nameOf(2))];
     const first = await startPeer(1, ports, { members, acceptPeer: removedBelow4 });
@@ -291,7 +291,7 @@ describe('servers that are not in the list of members', () => {
       message: 'refused a connection to the peer port: the client is not a peer',
       reason: 'no member has this name',
     });
-    // With the certificate of a member it is refused too, but is told why.
+    // With the certificate of a member it is refused too, but receives the reason.
     const reason = 'the certificate belongs to "server2.test", which is member 2, not 9';
     expect(await answersTo(port, nameOf(2), hello({ from: nine }))).toEqual([
       { kind: 'hello_refused', reason, removed: false },
@@ -299,7 +299,7 @@ describe('servers that are not in the list of members', () => {
     expect(first.heard).toEqual([]);
   });
 
-  test('a server that acceptPeer refuses is told why', async () => {
+  test('a server that acceptPeer refuses receives the reason', async () => {
     const refusal = { reason: 'it has to be added', removed: false };
     const first = await startPeer(1, new Ports(), { acceptPeer: () => refusal });
     const nine = asMemberId(9);

@@ -88,7 +88,7 @@ describe('snapshots', () => {
     expect(takingMax).toBe(1);
   });
 
-  test('pitfall 33: if the receiver refuses a part, the sender is told why, and the next snapshot succeeds', async () => {
+  test('pitfall 33: if the receiver refuses a part, the sender receives the reason, and the next snapshot succeeds', async () => {
     const [first, second] = await startPair();
     await first.signal.until(() => first.up.has(two));
     second.takePart = ({ part }) =>

@@ -240,7 +240,7 @@ describe('access to the peer port', () => {
     expect(rest).toEqual([]);
   });
 
-  test('pitfall 31: a peer that acceptPeer refuses is told why, and is accepted when the problem is solved', async () => {
+  test('pitfall 31: a peer that acceptPeer refuses receives the reason, and is accepted when the problem is solved', async () => {
     let problem: PeerRefusal | undefined = { reason: 'its disk was wiped', removed: false };
     const asked: unknown[] = [];
     const ports = new Ports();

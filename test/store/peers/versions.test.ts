@@ -103,7 +103,7 @@ describe('a server without a common protocol version', () => {
     expect(heard).toEqual([]);
   });
 
-  test.each([6, 12])('is refused, and told the supported versions: %d', async (version) => {
+  test.each([6, 12])('is refused, and receives the supported versions: %d', async (version) => {
     const peer = await startPeer(1, new Ports());
     expect(await answersTo(peer.transport.port, nameOf(2), hello({ version }))).toEqual([
       {

@@ -63,7 +63,7 @@ const killAllBut = (cluster: Cluster, kept: ReadonlySet<number>, chance: number)
   cluster.settle();
 };
 
-/** Why they cannot go on now; undefined: they have just committed something, and no change is left half done. */
+/** Why they cannot continue now; undefined: they have just committed something, and no change is left half done. */
 const obstacle = (cluster: Cluster, kept: ReadonlySet<number>): string | undefined => {
   const leader = cluster.leader();
   if (leader === undefined) return 'nobody leads';
@@ -81,7 +81,7 @@ const obstacle = (cluster: Cluster, kept: ReadonlySet<number>): string | undefin
 const patienceTicks = 600;
 
 test(
-  'a quorum of every configuration that may be in force is enough to go on, whatever has failed before',
+  'a quorum of every configuration that may be in force is enough to continue, whatever has failed before',
   {
     timeout: 2000 * runs,
   },
@@ -101,8 +101,8 @@ test(
           cluster.run(1);
           why = obstacle(cluster, kept);
         }
-        const story = `kept ${[...kept].join(', ')} of ${cluster.ids.join(', ')}; may count: ${configurations.map(describeConfiguration).join(' | ')}`;
-        expect(why, story).toBeUndefined();
+        const trace = `kept ${[...kept].join(', ')} of ${cluster.ids.join(', ')}; may count: ${configurations.map(describeConfiguration).join(' | ')}`;
+        expect(why, trace).toBeUndefined();
       }),
       { numRuns: runs, seed, endOnFailure: true },
     );

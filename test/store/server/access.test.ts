@@ -228,7 +228,7 @@ describe('applied policies', () => {
   });
 
   // Promise: cluster-wide-policies
-  test('survive restarts, elections and snapshots, and are the first thing that a gateway is told', async () => {
+  test('survive restarts, elections and snapshots, and are the first thing that a gateway receives', async () => {
     const cluster = await ServerCluster.start({ servers: 3, logRetainBytes: 16 * 1024 });
     const away = cluster.ids.find((id) => id !== cluster.leader) ?? 1;
     cluster.crash(away);

@@ -170,7 +170,7 @@ describe('a reader', () => {
     await expect(read({ after: '7' })).rejects.toThrow('is not the id of an event');
   });
 
-  test('is told how many it has missed when the ring has started over', async () => {
+  test('is notified how many it has missed when the ring has started over', async () => {
     startMany(4);
     const [first] = (await read()).events;
     startMany(5, eventsKept - 2);
@@ -193,7 +193,7 @@ describe('a reader', () => {
     expect(numbersOf(await read({ limit: 5 }))).toEqual([-1, 0, 1, 2, 3].map((more) => eventsKept + more));
   });
 
-  test('is told of a restore, and gets the events that reuse its numbers', async () => {
+  test('is notified of a restore, and gets the events that reuse its numbers', async () => {
     startMany(1);
     const records = cluster.store
       .takeStateWrites()

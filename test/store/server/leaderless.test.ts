@@ -5,7 +5,7 @@ test('a server tells its gateways for how long it has known no leader', async ()
   const cluster = await ServerCluster.start({ servers: 3 });
   const [cutOff, other] = cluster.followers as [number, number];
   const leaderless = (id: number): number => cluster.localStatus(id).leaderlessMs;
-  // Gateways are told at the next tick.
+  // Gateways are notified at the next tick.
   await cluster.time.run(50);
   expect(cluster.ids.map(leaderless)).toEqual([0, 0, 0]);
   cluster.network.isolate(cutOff, cluster.ids);

@@ -149,7 +149,7 @@ describe('an added server', () => {
 });
 
 describe('a removed server', () => {
-  test('is told that it was removed, and the others continue', async () => {
+  test('is notified that it was removed, and the others continue', async () => {
     const cluster = await started(3);
     const leader = cluster.leader as number;
     const [gone, other] = cluster.followers as [number, number];
@@ -188,7 +188,7 @@ describe('a removed server', () => {
     }
   });
 
-  test('pitfall 15: is told only when the others no longer need its vote, even if the leader dies', async () => {
+  test('pitfall 15: is notified only when the others no longer need its vote, even if the leader dies', async () => {
     const cluster = await started(3);
     const leader = cluster.leader as number;
     const leaving = cluster.followers as [number, number];
@@ -217,7 +217,7 @@ describe('a removed server', () => {
   });
 
   // Promise: removal-is-permanent
-  test('that was down is told when it comes back, and does not disturb the others', async () => {
+  test('that was down is notified when it comes back, and does not disturb the others', async () => {
     const cluster = await started(3);
     const leader = cluster.leader as number;
     const [gone] = cluster.followers as [number];

@@ -1,4 +1,4 @@
-/** Gateways are told about sessions that were opened at other servers, so that they can close older connections. */
+/** Gateways are notified of sessions that were opened at other servers, so that they can close older connections. */
 import { describe, expect, test } from 'vitest';
 import type { PeerBatch } from '../../../src/store/peers/index.ts';
 import { put, write } from './support/members.ts';

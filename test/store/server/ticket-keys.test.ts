@@ -12,7 +12,7 @@ afterEach(async () => {
 
 const hourMs = 3_600_000;
 
-/** The keys that the server has told its gateway, in order. */
+/** The keys that the server has sent to its gateway, in order. */
 const told = (id: number): string[] =>
   (cluster?.ticketKeys(id) ?? []).map((keys) => Buffer.from(keys).toString('hex'));
 

@@ -7,7 +7,7 @@ import { placeBounds } from '../../../../src/orchestration/nets/analysis/place-b
 import { workflowOf } from '../../../../src/orchestration/nets/analysis/workflow.ts';
 import type { Incidence } from '../../../../src/orchestration/nets/incidence.ts';
 import { enabledTransitions, replay } from '../../../../src/orchestration/nets/token-game.ts';
-import { allReach, hasCircle, plainSpace } from './plain-explorer.ts';
+import { allReach, hasCycle, plainSpace } from './plain-explorer.ts';
 
 const options = { memoryBytes: 2 ** 22, timeUsed: () => 0 };
 
@@ -76,7 +76,7 @@ export const disagreement = (net: Incidence): string | undefined => {
 
   if (provablyTerminates(net)) {
     // A run that ends never comes back to a marking.
-    if (hasCircle(space)) return 'its runs need not end';
+    if (hasCycle(space)) return 'its runs need not end';
     const fired = firedInRuns(net, () => false);
     if (fired.some((isFired, transition) => isFired === 1 && !space.fired.has(transition)))
       return 'some transition never fires';

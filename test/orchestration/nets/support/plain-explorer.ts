@@ -52,7 +52,7 @@ export const allReach = ({ next }: PlainSpace, target: number): boolean => {
 };
 
 /** Whether some run comes back to a marking. */
-export const hasCircle = ({ next }: PlainSpace): boolean => {
+export const hasCycle = ({ next }: PlainSpace): boolean => {
   const before = next.map(() => 0);
   for (const after of next) for (const one of after) before[one] = (before[one] ?? 0) + 1;
   const free = [...before.keys()].filter((state) => before[state] === 0);

@@ -10,7 +10,7 @@ const release = plan(
   step('undo', ['web1', 'web2'], { when: [{ steps: ['web'], is: 'failed' }] }),
 );
 
-/** Places with tokens after so many decisions. Each node ends what it was told in the decision before; web2 fails. */
+/** Places with tokens after so many decisions. Each node finishes the order it received in the decision before; web2 fails. */
 const markingsOf = (decisions: number): readonly (readonly string[])[] => {
   let orders: ReadonlyMap<string, OrderFacts> = new Map();
   return Array.from({ length: decisions }, () => {

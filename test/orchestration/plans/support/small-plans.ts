@@ -1,4 +1,4 @@
-/** Small plans by chance, with everything that decides how a run goes on. */
+/** Small plans by chance, with everything that decides how a run proceeds. */
 import * as fc from 'fast-check';
 import type { Condition, Plan, Step } from '../../../../src/orchestration/plans/index.ts';
 

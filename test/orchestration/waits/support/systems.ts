@@ -68,7 +68,7 @@ const stateOfKey = (system: System, state: State, key: string): FutureState['sta
   return 'absent';
 };
 
-/** How the wait ends in this state, by the rules of an await. Undefined: it goes on. */
+/** How the wait ends in this state, by the rules of an await. Undefined: it continues. */
 export const endOf = (system: System, state: State, wait: Wait): 'met' | 'failed' | undefined => {
   const sets = wait.kind === 'pattern' ? [[matching]] : wait.sets;
   const states = sets.map((set) => set.map((key) => stateOfKey(system, state, key)));
@@ -124,7 +124,7 @@ export const nextStates = (system: System, state: State): readonly State[] => {
     const outcomes = run.resources.map((_, number) => outcome(system, state, index, number));
     const canGoOn = outcomes.some((one) => one !== undefined);
     if (run.waits) {
-      // First the record is deleted. Only then the run goes on.
+      // First the record is deleted. Only then does the run continue.
       if (canGoOn) next.push(withRun(state, index, { waits: false }));
     } else if (!canGoOn) {
       if (run.resources.includes('todo')) next.push(withRun(state, index, { waits: true }));
@@ -219,7 +219,7 @@ export const systems: fc.Arbitrary<System> = fc
     const own = sizes.flatMap((size, index) =>
       Array.from({ length: size }, (_, number) => keyOf(index, number)),
     );
-    // Mostly each other's keys, so that there are circles.
+    // Mostly each other's keys, so that there are cycles.
     const keys = [...own, ...own, announced, unannounced];
     const resource = (index: number, number: number): fc.Arbitrary<Resource> =>
       fc.record({

@@ -123,7 +123,7 @@ class TestGateway implements Gateway {
   readonly agents = new Map<number, Agent>();
   readonly port: GatewayPort;
   readonly ticketKeys: Uint8Array[] = [];
-  /** The last standing, and when it was told. */
+  /** The last status, and when it was reported. */
   status: LocalStatus;
   statusAtMs: number;
   readonly #nowMs: () => number;
@@ -204,7 +204,7 @@ export class ServerCluster {
   readonly ids: readonly number[];
   readonly disks = new Map<number, MemoryDisk>();
   readonly clocks = new Map<number, ProcessClock>();
-  /** The servers that were told that they have been removed. */
+  /** The servers that were notified that they have been removed. */
   readonly removed = new Set<number>();
   readonly fatal: { readonly id: number; readonly error: unknown }[] = [];
   readonly #running = new Map<number, Running>();
@@ -292,7 +292,7 @@ export class ServerCluster {
     };
   }
 
-  /** The ticket keys that the server has told its gateway, in order. */
+  /** The ticket keys that the server has sent to its gateway, in order. */
   ticketKeys(id: number): readonly Uint8Array[] {
     return this.#get(id).gateway.ticketKeys;
   }
@@ -335,12 +335,12 @@ export class ServerCluster {
     return this.#get(id).admission;
   }
 
-  /** The policies and revocations that the gateway was told, in order. */
+  /** The policies and revocations that the gateway received, in order. */
   access(id: number): readonly AccessEvent[] {
     return this.#get(id).gateway.access;
   }
 
-  /** The sessions of other servers that the gateway was told, in order. */
+  /** The sessions of other servers that the gateway received, in order. */
   sessionsOpened(id: number): readonly OpenedSession[] {
     return this.#get(id).gateway.sessionsOpened;
   }

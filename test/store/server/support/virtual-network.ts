@@ -47,7 +47,7 @@ export class VirtualNetwork {
   /** The versions of older servers, by member. The others have the present one. */
   readonly versions = new Map<number, number>();
   delayMs = 1;
-  /** How long after a link is open its sender is told. It can send at once. */
+  /** How long after a link is open its sender is notified. It can send at once. */
   tellAfterMs = 0;
   snapshotsSent = 0;
 

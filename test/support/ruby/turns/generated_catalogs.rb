@@ -91,12 +91,12 @@ end
 
 def play(seed, counts)
   plan = GeneratedCatalog.new(Random.new(seed))
-  story = [plan.manifest]
-  catalog = SimulatedNode.compile(story.first)
+  trace = [plan.manifest]
+  catalog = SimulatedNode.compile(trace.first)
   node = SimulatedNode.new(guards: plan.guards, checks: plan.checks, readers: plan.readers)
   apply = lambda do |faults|
-    story << "--- changes #{node.changes}, stopped #{node.stopped}, #{faults.select { |_, value| value }}"
-    story.concat(node.apply(catalog, faults))
+    trace << "--- changes #{node.changes}, stopped #{node.stopped}, #{faults.select { |_, value| value }}"
+    trace.concat(node.apply(catalog, faults))
   end
   4.times do
     node.changes.concat(plan.readers.keys.select { plan.chance(0.3) }).uniq!
@@ -110,12 +110,12 @@ def play(seed, counts)
   apply.call({})
   node.violations << 'a run without changes took a turn or restarted something' if node.counts != before
   counts.merge!(node.counts) { |_, all, more| all + more }
-  "seed #{seed}: #{node.violations.uniq.join('; ')}\n#{story.join("\n")}" if node.violations.any?
+  "seed #{seed}: #{node.violations.uniq.join('; ')}\n#{trace.join("\n")}" if node.violations.any?
 end
 
 SimulatedNode.boot do
   first, count = ARGV.map { |text| Integer(text) }
   counts = {}
   failures = (first...first + count).filter_map { |seed| play(seed, counts) }
-  puts JSON.generate(failed: failures.map { |story| story.lines.first }, shortest: failures.min_by(&:size), counts: counts)
+  puts JSON.generate(failed: failures.map { |trace| trace.lines.first }, shortest: failures.min_by(&:size), counts: counts)
 end

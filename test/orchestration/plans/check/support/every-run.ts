@@ -101,7 +101,7 @@ class Model {
       this.carriedOut.add(name);
       failures.push(becomes(ended(order, 'failed')));
       const { waits = [], owes = [] } = this.#known.get(name)?.get(node) ?? {};
-      /** Only keys that the plan publishes can be waited for in vain here. */
+      /** Only keys that the plan publishes can cause a stuck wait here. */
       const awaited = waits.map((wait) =>
         wait.kind === 'sets' ? wait.sets.flat().filter((one) => this.#publishers.has(one)) : [],
       );
