@@ -10,19 +10,12 @@
  */
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Failure, Position, Push, RequestBody, SubscriptionStart } from '../protocol/index.ts';
+import { Backpressure } from './backpressure.ts';
 import { ChangeBuffer } from './change-buffer.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import { CancelledError } from './errors.ts';
 import { listenForAbort, stopListening } from './signals.ts';
 import type { Timed } from './timers.ts';
-
-/**
- * If the buffer exceeds one of these limits, the subscription is suspended: the client cancels it at the server, and subscribes again when
- * the reader has taken most of the buffer.
- */
-const bufferedChangesMax = 16_384;
-const bufferedBytesMax = 16 * 1024 * 1024;
-const resumeBelowShare = 0.25;
 
 const noRequest = 0;
 
@@ -60,17 +53,12 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   readonly #owner: SubscriptionOwner;
   readonly #signal: AbortSignal | undefined;
   readonly #buffer: ChangeBuffer;
+  readonly #backpressure = new Backpressure();
   readonly #nextCalls: NextCall[] = [];
   #phase: Phase = { kind: 'detached' };
   #hasReportedCaughtUp = false;
   /** The reader has ended the subscription, so it does not want what is still in the buffer. */
   #hasReaderLeft = false;
-  #wasSuspendedWhileCatchingUp = false;
-  /**
-   * A slow reader could loop for ever: the buffer fills while catching up, the position becomes too old during the suspension, and the
-   * reset fills the buffer again. So after one such reset, the buffer has no limits until the subscription has caught up.
-   */
-  #ignoresBufferLimits = false;
   /** How often the server has refused it since the last push. */
   retries = 0;
   /** The subscription is its own retry timer (`Timed`). The client's timer heap maintains these two fields, and calls `due`. */
@@ -107,6 +95,8 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     return this.#phase.kind === 'live' && this.#buffer.isEmpty;
   }
 
+  // ---- called by the owner
+
   /** The id of its request on the present connection. 0: it is not subscribed there. */
   get request(): number {
     const phase = this.#phase;
@@ -120,9 +110,9 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     return this.#phase.kind === 'detached';
   }
 
-  /** Returns the body of the subscribe request with this id, and enters the phase `requested`. */
-  body(request: number): RequestBody {
-    this.#phase = { kind: 'requested', request };
+  /** Starts an attempt to subscribe. The owner must send the returned body with this request id. */
+  body(requestId: number): RequestBody {
+    this.#phase = { kind: 'requested', request: requestId };
     const position = this.#buffer.receivedPosition;
     const start: SubscriptionStart = position === undefined ? this.#start : { kind: 'after', position };
     return { kind: 'subscribe', patterns: this.patterns, start };
@@ -139,7 +129,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#phase = { kind: 'catching_up', request: this.#phase.request };
     if (reset) {
       this.#hasReportedCaughtUp = false;
-      if (this.#wasSuspendedWhileCatchingUp) this.#ignoresBufferLimits = true;
+      this.#backpressure.onReset();
       this.#buffer.markStarted(position, 'reset');
     } else {
       const startsWithPresentState =
@@ -158,8 +148,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#buffer.markReceivedUpTo(push.revision);
     if (push.caughtUp) this.#becomeLive(phase.request);
     this.#answerNextCalls();
-    const isFull = this.#buffer.size > bufferedChangesMax || this.#buffer.bytes > bufferedBytesMax;
-    if (isFull && !this.#ignoresBufferLimits) this.#suspend();
+    if (this.#backpressure.mustSuspend(this.#buffer)) this.#suspend();
   }
 
   #becomeLive(request: number): void {
@@ -167,19 +156,18 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     // The reader gets a "caught up" event after the start and after a reset, but not after each reconnect.
     if (!this.#hasReportedCaughtUp) this.#buffer.markCaughtUp();
     this.#hasReportedCaughtUp = true;
-    this.#wasSuspendedWhileCatchingUp = false;
-    this.#ignoresBufferLimits = false;
+    this.#backpressure.onCaughtUp();
   }
 
   #suspend(): void {
-    if (this.#phase.kind !== 'live') this.#wasSuspendedWhileCatchingUp = true;
+    if (this.#phase.kind !== 'live') this.#backpressure.onCatchUpInterrupted();
     this.#owner.unsubscribe(this, /* isFinal */ false);
     this.#phase = { kind: 'suspended' };
   }
 
   /** A heartbeat: if the subscription has caught up, it has everything up to this revision. */
-  heard(revision: number): void {
-    if (this.#phase.kind === 'live') this.#buffer.markReceivedUpTo(revision);
+  heard(heartbeatRevision: number): void {
+    if (this.#phase.kind === 'live') this.#buffer.markReceivedUpTo(heartbeatRevision);
   }
 
   /** Ends the subscription. An error is thrown when the reader has taken everything that was received. */
@@ -193,6 +181,8 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   failed(failure: Failure): void {
     this.end(new FuturestoreError(failure.code, failure.message));
   }
+
+  // ---- called by the timers, the abort signal and the reader
 
   /** Called by the timers, when the pause after a refusal is over. */
   due(): void {
@@ -251,7 +241,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
       answeredCount += 1;
     }
     if (answeredCount > 0) this.#nextCalls.splice(0, answeredCount);
-    if (this.#phase.kind === 'suspended' && this.#mayResume()) {
+    if (this.#phase.kind === 'suspended' && this.#backpressure.mayResume(this.#buffer)) {
       this.#phase = { kind: 'detached' };
       this.#owner.resubscribe(this);
     }
@@ -273,12 +263,5 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#phase = { kind: 'over', error: undefined };
     if (error === undefined) nextCall.resolve({ done: true, value: undefined });
     else nextCall.reject(error);
-  }
-
-  #mayResume(): boolean {
-    return (
-      this.#buffer.size <= bufferedChangesMax * resumeBelowShare &&
-      this.#buffer.bytes <= bufferedBytesMax * resumeBelowShare
-    );
   }
 }

@@ -162,7 +162,7 @@ export class Leases {
   }
 
   /** Records the process that holds the lease. */
-  heldBy(id: string, holder: ProcessId): void {
+  recordHolder(id: string, holder: ProcessId): void {
     if (this.#open.has(id)) this.#storedLeases.open(id, holder);
   }
 
@@ -177,7 +177,7 @@ export class Leases {
   }
 
   /** Tracks a write that will settle or delete the key. */
-  trackSettlement(key: string, awaitOutcome: AwaitOutcome): void {
+  trackQueuedSettlement(key: string, awaitOutcome: AwaitOutcome): void {
     for (const id of this.#open.keys()) this.#trackWrite(id, key, 'settlement', awaitOutcome);
     if (!this.#storedLeases.isInherited(key)) return;
     void awaitOutcome().then((outcome) => {
@@ -186,7 +186,7 @@ export class Leases {
   }
 
   /** A future was settled or deleted through this relay. */
-  settled(key: string): void {
+  recordCommittedSettlement(key: string): void {
     for (const [id, { keys }] of this.#open) if (keys.delete(key)) this.#storedLeases.remove(id, key);
     this.#storedLeases.removeFromInherited(key);
   }
@@ -259,7 +259,7 @@ export class Leases {
   }
 
   /** The lease's connection has closed: rejects its pending futures, and deletes its waiting records. */
-  async closed(id: string): Promise<void> {
+  async close(id: string): Promise<void> {
     const lease = this.#open.get(id);
     if (lease === undefined) return;
     this.#open.delete(id);

@@ -8,15 +8,15 @@ import { summarizeIncident } from '../../src/dashboard/server/incidents/summary.
 
 const symptom = (of: Subject, rest: Partial<Symptom> = {}): Symptom => ({
   subject: of,
-  weight: 'bad',
+  severity: 'bad',
   because: [],
   broken: [],
   blocked: [],
   what: of,
   moment: 'since',
   effect: '',
-  next: '',
-  more: { text: of, topic: { kind: 'cluster' } },
+  advice: '',
+  detailsLink: { text: of, topic: { kind: 'cluster' } },
   ...rest,
 });
 const groups = (...symptoms: readonly Symptom[]): readonly (readonly string[])[] =>
@@ -70,7 +70,7 @@ describe('an incident', () => {
 test('what does most harm comes first', () => {
   const held = (count: number) => [new Set(Array.from({ length: count }, (_, index) => `n${index}`))];
   const order = incidentsOf([
-    symptom('server 2: its certificate ends soon', { weight: 'caution' }),
+    symptom('server 2: its certificate ends soon', { severity: 'caution' }),
     symptom('node a', { blocked: held(2), failsAtMs: 900 }),
     symptom('node b', { blocked: held(2), failsAtMs: 500 }),
     symptom('node c', { blocked: held(2) }),

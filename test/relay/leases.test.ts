@@ -58,7 +58,7 @@ const stateOf = async (key: string): Promise<string> => {
 
 /** The disk is so slow with the request's write that the relay sees the program die first. */
 const dyingDuringSync = async (die: () => void, request: () => Promise<unknown>): Promise<void> => {
-  const closed = vi.spyOn(Leases.prototype, 'closed');
+  const closed = vi.spyOn(Leases.prototype, 'close');
   const synced = vi.spyOn(StateDirectory.prototype, 'synced');
   let slow: Promise<void> | undefined;
   synced.mockImplementation(() => {
@@ -362,13 +362,13 @@ describe('a program with a lease', () => {
 
   test('is known to the relay before it can announce anything, since the relay may be killed right after that', async () => {
     if (areMissing('perl')) return;
-    const heldBy = vi.spyOn(Leases.prototype, 'heldBy');
+    const recordHolder = vi.spyOn(Leases.prototype, 'recordHolder');
     // However busy the machine is, the relay does not stop waiting for perl.
     const host = { ...systemHost, sleep: () => new Promise<void>(() => undefined) };
     await relay.close();
     relay = await site.relay({ host });
     const { lifeline } = await startProgram();
-    expect(heldBy).toHaveBeenCalledWith(lifeline, expect.objectContaining({ pid: process.pid }));
+    expect(recordHolder).toHaveBeenCalledWith(lifeline, expect.objectContaining({ pid: process.pid }));
   });
 
   test('gets its lease after 4 s if it is not identified yet, and is identified later', async () => {
@@ -378,10 +378,10 @@ describe('a program with a lease', () => {
     await relay.close();
     relay = await site.relay({ host: { ...systemHost, sleep } });
     const answered = vi.spyOn(ServerResponse.prototype, 'writeHead');
-    const heldBy = vi.spyOn(Leases.prototype, 'heldBy');
+    const recordHolder = vi.spyOn(Leases.prototype, 'recordHolder');
     await startProgram();
-    await eventually('it is identified', () => heldBy.mock.calls.length > 0);
-    expect(answered).toHaveBeenCalledBefore(heldBy);
+    await eventually('it is identified', () => recordHolder.mock.calls.length > 0);
+    expect(answered).toHaveBeenCalledBefore(recordHolder);
   });
 
   describe('that has died with its machine', () => {

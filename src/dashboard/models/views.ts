@@ -58,7 +58,7 @@ export interface IncidentNote {
 }
 
 /** One occurrence of an incident. */
-export interface PastIncident extends Omit<IncidentSummary, 'sinceMs'> {
+export interface OccurrenceRow extends Omit<IncidentSummary, 'sinceMs'> {
   readonly sinceMs: number;
   /** Absent while it is active. */
   readonly untilMs?: number;
@@ -74,7 +74,7 @@ export interface PastIncident extends Omit<IncidentSummary, 'sinceMs'> {
 interface IncidentsView {
   readonly kind: 'incidents';
   /** The newest first. */
-  readonly past: Rows<PastIncident>;
+  readonly past: Rows<OccurrenceRow>;
   /** False if the viewer may not read the history. */
   readonly isKnown: boolean;
   /** Whether this dashboard may record incidents. */
@@ -90,9 +90,9 @@ export interface IncidentView {
   /** Set if the incident is active. */
   readonly present?: IncidentRow;
   /** Set if it has ended. Both are absent if it is unknown. */
-  readonly past?: PastIncident;
+  readonly past?: OccurrenceRow;
   /** Its other occurrences in the last week. */
-  readonly others: readonly PastIncident[];
+  readonly others: readonly OccurrenceRow[];
 }
 
 /** The Incidents page: what is wrong now. */
@@ -103,7 +103,7 @@ export interface NowView {
   /** How many incidents are snoozed. They come last. */
   readonly snoozed: number;
   /** The most recent resolved incidents. */
-  readonly past: readonly PastIncident[];
+  readonly past: readonly OccurrenceRow[];
   /** Counts of what is healthy. */
   readonly calm: {
     readonly waits: number;

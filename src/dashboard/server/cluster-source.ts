@@ -65,7 +65,7 @@ const isAboutServers = ({ subject }: Incident): boolean =>
   subject === 'the cluster' || subject.startsWith('server ');
 
 /** Only severe incidents are recorded. An incident's first symptom is that of its root cause. */
-const isSevere = ({ symptoms }: Incident): boolean => symptoms[0].weight === 'bad';
+const isSevere = ({ symptoms }: Incident): boolean => symptoms[0].severity === 'bad';
 
 export class ClusterSource implements Source {
   readonly #connect: ClusterSourceOptions['connect'];

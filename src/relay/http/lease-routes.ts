@@ -39,17 +39,19 @@ export const openLease = async (relay: RelayServices, call: Call): Promise<void>
   // Identify the shell first, because it may declare a future as soon as it has the id.
   const shell = isCurl(call.request) ? await shellBehind(call.request) : undefined;
   const id = leases.open();
-  if (shell !== undefined) leases.heldBy(id, shell);
+  if (shell !== undefined) leases.recordHolder(id, shell);
   else {
     // Record the holder before responding: after a restart, the relay needs it to tell when to reject the program's futures.
-    const holderRecorded = peerProcessOf(call.request).then((holder) => holder && leases.heldBy(id, holder));
+    const holderRecorded = peerProcessOf(call.request).then(
+      (holder) => holder && leases.recordHolder(id, holder),
+    );
     await Promise.race([holderRecorded, relay.host.sleep(holderWaitMs, call.signal).catch(() => undefined)]);
   }
   call.response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' });
   call.response.write(`${JSON.stringify({ lifeline: id })}\n`);
   await untilHolderExits(relay, shell, call.signal);
   call.response.end();
-  await leases.closed(id);
+  await leases.close(id);
 };
 
 export const releaseLease = async (relay: RelayServices, call: Call): Promise<void> => {

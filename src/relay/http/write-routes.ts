@@ -63,7 +63,7 @@ const trackInLeases = (
       () => undefined,
     );
   if (lease !== undefined) leases.trackDeclaration(lease, key, awaitOutcome);
-  else if (kind !== 'declare' && kind !== 'touch') leases.trackSettlement(key, awaitOutcome);
+  else if (kind !== 'declare' && kind !== 'touch') leases.trackQueuedSettlement(key, awaitOutcome);
 };
 
 /** A suffix for messages that says why no server is reachable. Empty if one is. */
@@ -158,7 +158,7 @@ const resolveSealed = async (
       'resend the value, which changes nothing if the first write arrived',
     ),
   });
-  relay.leases.settled(operation.key);
+  relay.leases.recordCommittedSettlement(operation.key);
   answerJson(call.response, 200, { result: { key: operation.key, ...result } });
 };
 

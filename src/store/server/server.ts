@@ -96,7 +96,7 @@ export class Server {
     this.#parts = new Components(options, serverParts, this.#loopCallbacks());
     this.#ticks = new Ticks({
       ...options,
-      pace: () => this.#chooseTickPace(),
+      choosePace: () => this.#chooseTickPace(),
       tick: (ticks, dueMs) => this.#guard(() => this.#tick(ticks, dueMs)),
     });
   }

@@ -32,7 +32,7 @@ export interface TicksOptions {
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
   /** Chooses the pace until the timer next fires. */
-  readonly pace: () => Pace;
+  readonly choosePace: () => Pace;
   /** Passes the elapsed ticks to Raft, and does the server's periodic work. The timer was due at `dueMs`. */
   readonly tick: (ticks: number, dueMs: number) => void;
 }
@@ -144,7 +144,7 @@ export class Ticks {
   }
 
   #rearmAndDeliver(elapsedTicks: number): void {
-    const { pace: choosePace, tick } = this.#options;
+    const { choosePace, tick } = this.#options;
     const previousDueMs = this.#dueMs;
     this.#isTimerBroughtForward = false;
     this.#pace = choosePace();

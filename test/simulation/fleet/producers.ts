@@ -74,7 +74,7 @@ export class Producers {
     if (opened === undefined || 'error' in opened) return;
     const lifeline = String(opened.body['lifeline']);
     // The real relay asks the kernel who holds the connection.
-    relay?.served?.leases.heldBy(lifeline, id);
+    relay?.served?.leases.recordHolder(lifeline, id);
     const promised: Promised = { losses: node.losses };
     this.#promised.set(key, promised);
     await post(relay, '/v1/declare', { key, lifeline, wait: 'queued' }, exited);

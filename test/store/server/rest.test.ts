@@ -90,7 +90,7 @@ describe('a server at rest', () => {
       environment: time.environment({ wallOffsetMs: 0, stoppedUntilMs: 0 }),
       heartbeatIntervalMs: 100,
       electionTimeoutMs: 60_000,
-      pace: () => 'following',
+      choosePace: () => 'following',
       tick: () => (wokenMs = time.nowMs),
     });
     let wokenMs = 0;
@@ -117,7 +117,7 @@ describe('a server at rest', () => {
       environment: time.environment({ wallOffsetMs: 0, stoppedUntilMs: 0 }),
       heartbeatIntervalMs: 200,
       electionTimeoutMs: 1000,
-      pace: () => 'leading',
+      choosePace: () => 'leading',
       tick: (passed) => {
         ticksAtMs.push(time.nowMs);
         counted.push(passed);
@@ -143,7 +143,7 @@ describe('a server at rest', () => {
       environment: time.environment({ wallOffsetMs: 0, stoppedUntilMs: 0 }),
       heartbeatIntervalMs,
       electionTimeoutMs: 1000,
-      pace: () => 'following',
+      choosePace: () => 'following',
       tick: (passed) => {
         ticksAtMs.push(time.nowMs);
         counted += passed;
@@ -169,7 +169,7 @@ describe('a server at rest', () => {
       environment: time.environment(clock),
       heartbeatIntervalMs: 100,
       electionTimeoutMs: 1000,
-      pace: () => 'following',
+      choosePace: () => 'following',
       tick: (passed) => counted.push(passed),
     });
     ticks.start();

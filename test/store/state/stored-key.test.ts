@@ -4,11 +4,10 @@ import { defaultContentType, type Future } from '../../../src/protocol/index.ts'
 import { decodeKeyRecord, encodeKeyRecord } from '../../../src/store/state/records/key-record-codec.ts';
 import { KeyRecord } from '../../../src/store/state/records/key-record.ts';
 import { charactersAt, compareTexts } from '../../../src/store/state/indexes/row-keys.ts';
+import { decodePlainFuture, decodeStoredFuture } from '../../../src/store/state/records/stored-future.ts';
 import {
   compareStoredKey,
   hasStoredKey,
-  decodeStoredFuture,
-  decodePlainFuture,
   storedCharactersAt,
   storedKeyOf,
 } from '../../../src/store/state/records/stored-key.ts';

@@ -4,7 +4,7 @@ import type {
   IncidentNote,
   IncidentRow,
   NameSample,
-  PastIncident,
+  OccurrenceRow,
   IncidentSummary,
 } from '../../models/index.ts';
 import { LongText } from './long-text.tsx';
@@ -152,7 +152,7 @@ const NoteText = ({
 export const Period = ({
   past: { sinceMs, untilMs, isLate },
 }: {
-  readonly past: Pick<PastIncident, 'sinceMs' | 'untilMs' | 'isLate'>;
+  readonly past: Pick<OccurrenceRow, 'sinceMs' | 'untilMs' | 'isLate'>;
 }): JSX.Element => (
   <>
     <Timestamp atMs={sinceMs} />
@@ -174,7 +174,7 @@ export const Period = ({
   </>
 );
 
-export const pastIncidentColumns: Columns<PastIncident> = [
+export const pastIncidentColumns: Columns<OccurrenceRow> = [
   {
     title: 'Incident',
     kind: 'name',

@@ -1,7 +1,7 @@
 /** The incident history for the last week, and the page for one incident. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { IncidentView, PastIncident } from '../../models/index.ts';
+import type { IncidentView, OccurrenceRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { pastIncidentColumns, IncidentCard, Period, IncidentHeadline } from '../parts/incident.tsx';
 import { LongTable } from '../parts/table.tsx';
@@ -115,7 +115,7 @@ const Incident = ({
 };
 
 /** An incident that has ended. `what` is its headline, and `said` has the operators' notes. */
-const Past = ({ past }: { readonly past: PastIncident }): JSX.Element => (
+const Past = ({ past }: { readonly past: OccurrenceRow }): JSX.Element => (
   <header class="summary">
     <p class="above">
       <Status sign="good">Ended</Status>

@@ -123,7 +123,7 @@ const earliest = (times: readonly (number | undefined)[]): number | undefined =>
 /** A cluster without a leader comes first, because it blocks all writes. Warnings come last. */
 const rankOf = ({ subject, symptoms: [rootCause] }: Incident): number => {
   if (subject === 'the cluster') return 0;
-  return rootCause.weight === 'caution' ? 2 : 1;
+  return rootCause.severity === 'caution' ? 2 : 1;
 };
 
 const affectedCount = ({ blocked, broken }: Incident): number => blocked.size + broken.size;

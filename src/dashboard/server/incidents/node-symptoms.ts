@@ -1,7 +1,7 @@
 /**
  * Symptoms for offline nodes, and for nodes whose last Puppet run failed (one per cause).
  *
- * A symptom is one observed problem, with a headline (`what`), advice (`next`) and a link (`more`). The dashboard groups symptoms into
+ * A symptom is one observed problem, with a headline (`what`), advice and a link. The dashboard groups symptoms into
  * incidents by their `subject`, and by the subjects that could be their root cause (`because`).
  */
 import type { NodeState } from '../../../orchestration/waits/index.ts';
@@ -93,7 +93,7 @@ const rebootingNodes = ({ runs }: Inputs['plans']): ReadonlySet<string> => {
 
 const offlineWithWaiters = ({ node, sinceMs }: NodeState): Symptom => ({
   subject: `node ${node}`,
-  weight: 'bad',
+  severity: 'bad',
   because: [],
   broken: [node],
   blocked: [],
@@ -101,8 +101,8 @@ const offlineWithWaiters = ({ node, sinceMs }: NodeState): Symptom => ({
   moment: 'since',
   ...(sinceMs !== undefined && { sinceMs }),
   effect: '',
-  next: `Start ${node} or its relay (the dashboard cannot do this), then run Puppet on it.`,
-  more: { text: `View ${node}`, topic: { kind: 'node', node } },
+  advice: `Start ${node} or its relay (the dashboard cannot do this), then run Puppet on it.`,
+  detailsLink: { text: `View ${node}`, topic: { kind: 'node', node } },
 });
 
 /** One warning for all offline nodes that no client waits for. */
@@ -113,7 +113,7 @@ const offlineWithoutWaiters = (offline: readonly NodeState[]): readonly Symptom[
   return [
     {
       subject: 'failure away',
-      weight: 'caution',
+      severity: 'caution',
       because: [],
       broken: names,
       blocked: [],
@@ -121,8 +121,8 @@ const offlineWithoutWaiters = (offline: readonly NodeState[]): readonly Symptom[
       moment: 'since',
       sinceMs: Math.min(...offline.map(({ sinceMs = Infinity }) => sinceMs)),
       effect: `No client is waiting for ${names.length === 1 ? 'it' : 'them'}.`,
-      next: 'If this is unexpected, start the node or its relay. The dashboard cannot do this.',
-      more:
+      advice: 'If this is unexpected, start the node or its relay. The dashboard cannot do this.',
+      detailsLink:
         names.length === 1
           ? { text: `View ${first.node}`, topic: { kind: 'node', node: first.node } }
           : { text: 'All offline nodes', topic: { kind: 'nodes', filter: offlineStatus, window: firstRows } },
@@ -160,7 +160,7 @@ const failureSymptoms = ({ nodes, plans, facts }: Inputs): readonly Symptom[] =>
     const { what, next } = wordingFor(status);
     return {
       subject,
-      weight: 'bad',
+      severity: 'bad',
       because: status === 'lost' ? names.map((node) => `node ${node}` as const) : [],
       broken: names,
       blocked: [],
@@ -170,8 +170,8 @@ const failureSymptoms = ({ nodes, plans, facts }: Inputs): readonly Symptom[] =>
       sinceMs: isStartKnown ? sinceMs : earliestStartMs(facts, incidentIdOf(subject), sinceMs),
       wasOverBefore: isStartKnown,
       effect: detail === '' ? `Outcome of the last Puppet run: ${status}.` : detail,
-      next: next(names.length === 1 ? firstName : 'these nodes'),
-      more:
+      advice: next(names.length === 1 ? firstName : 'these nodes'),
+      detailsLink:
         names.length === 1
           ? { text: `Puppet runs on ${firstName}`, topic: { kind: 'node', node: firstName } }
           : {

@@ -125,14 +125,14 @@ export const planSymptoms = ({ facts, plans, offers }: Inputs): readonly Symptom
 const subjectAndLink = (
   { facts: { plan, id }, title }: RunState,
   step?: string,
-): Pick<Symptom, 'subject' | 'more'> => {
+): Pick<Symptom, 'subject' | 'detailsLink'> => {
   // A run's title is its plan's name, except that an ad hoc command's title describes the command.
   const isNamedPlan = title === plan;
   const text = step !== undefined && isNamedPlan ? `Step ${step} of ${plan}` : `View the run of ${title}`;
   const firstRows = { from: 0, count: 50 };
   return {
     subject: `run ${id}`,
-    more: {
+    detailsLink: {
       text,
       topic: { kind: 'plan-run', plan, run: id, ...(step !== undefined && { step }), window: firstRows },
     },
@@ -164,7 +164,7 @@ const failedRunSymptom = (
   const adHocNodes = adHocPlans.has(plan) && failed.length > 0 ? nameRangesText(failed) : undefined;
   return {
     ...subjectAndLink(run),
-    weight: onlyMissedWindow ? 'caution' : 'bad',
+    severity: onlyMissedWindow ? 'caution' : 'bad',
     because: lost.map((node) => `node ${node}` as const),
     broken: failed,
     blocked: [new Set(skipped)],
@@ -174,7 +174,7 @@ const failedRunSymptom = (
     effect: result?.cause ?? '',
     // The page shows these texts instead. They can contain a command line, so they are never stored in the incident history.
     forViewer: { what: `${adHocNodes ?? run.title} ${outcomeText}`, effect: run.cause },
-    next: adviceAfterFailure(run, onlyMissedWindow),
+    advice: adviceAfterFailure(run, onlyMissedWindow),
     actions: () => offers.forPlanRun(run, siteFacts.nodes),
   };
 };
@@ -210,7 +210,7 @@ const nodeFailureSymptoms = (run: RunState, step: StepView): readonly Symptom[] 
     const lostTargets = group.all.filter(({ isLost }) => isLost);
     return {
       ...subjectAndLink(run, step.name),
-      weight: 'bad',
+      severity: 'bad',
       because: lostTargets.map(({ node }) => `node ${node}` as const),
       broken: nodes,
       blocked: [],
@@ -218,7 +218,7 @@ const nodeFailureSymptoms = (run: RunState, step: StepView): readonly Symptom[] 
       moment: 'at',
       sinceMs: group.sinceMs,
       effect: group.first.cause,
-      next: adviceWhileRunning,
+      advice: adviceWhileRunning,
     };
   });
 
@@ -228,14 +228,14 @@ const isFailedApproval = ({ status, targets }: StepView): boolean =>
 
 const failedApprovalSymptom = (run: RunState, { name, reason = '' }: StepView): Symptom => ({
   ...subjectAndLink(run, name),
-  weight: 'bad',
+  severity: 'bad',
   because: [],
   broken: [],
   blocked: [],
   what: `${run.facts.plan} was not approved`,
   moment: 'at',
   effect: reason,
-  next: adviceWhileRunning,
+  advice: adviceWhileRunning,
 });
 
 /** Reports the step's targets that wait for a turn (a cluster-wide semaphore) whose holder is idle. */
@@ -254,7 +254,7 @@ const turnWaitSymptom = (
   const holderFailure = failuresInRun.find(({ broken }) => broken.includes(node));
   return {
     ...subjectAndLink(run, name),
-    weight: 'bad',
+    severity: 'bad',
     // If the holder has failed in this run, the wait has the same root causes as that failure.
     because: holderFailure?.because ?? [`node ${node}`, turnSubject(holder)],
     broken: [node],
@@ -264,7 +264,7 @@ const turnWaitSymptom = (
     // When the holder's program last changed its state, or else when the turn was granted.
     sinceMs: (holderActivity ?? grant).changedAtMs,
     effect: `${nameRangesText(waitingNodes)} cannot start. ${node}: ${holderProblem(holder) ?? ''}`,
-    next: turnAdvice(holder),
+    advice: turnAdvice(holder),
   };
 };
 

@@ -13,7 +13,7 @@ const commonFields = {
   // A server's problem names no failed nodes and no waiting clients.
   broken: [],
   blocked: [],
-  more: { text: 'All servers', topic: { kind: 'cluster' } },
+  detailsLink: { text: 'All servers', topic: { kind: 'cluster' } },
 } as const;
 
 export const serverSymptoms = ({
@@ -40,13 +40,13 @@ export const serverSymptoms = ({
         ...(sinceMs !== undefined && { sinceMs }),
         subject,
         because: hasLeader ? [] : ['the cluster'],
-        weight: 'bad',
+        severity: 'bad',
         moment: 'since',
         what: isDown(member) ? `${name} is down` : `${name} is lagging`,
         effect: isDown(member)
           ? faultToleranceText(members.length, downNames.length)
           : `${name}: ${problem}.`,
-        next: 'Check that the server is running, and read its log.',
+        advice: 'Check that the server is running, and read its log.',
       });
     }
     for (const warning of warnings) symptoms.push(warningSymptom(id, name, warning));
@@ -60,22 +60,22 @@ const noLeaderSymptom = (sinceMs: number, downNames: string[]): Symptom => {
     ...commonFields,
     sinceMs,
     subject: 'the cluster',
-    weight: 'bad',
+    severity: 'bad',
     moment: 'since',
     what: 'The cluster has no leader',
     effect: `Writes are unavailable.${unreachableText}`,
-    next: 'Start servers until a majority of them are running and can reach each other.',
+    advice: 'Start servers until a majority of them are running and can reach each other.',
   };
 };
 
 const warningSymptom = (serverId: number, serverName: string, warning: string): Symptom => ({
   ...commonFields,
   subject: `server ${serverId}: ${warning}`,
-  weight: 'caution',
+  severity: 'caution',
   moment: 'since',
   what: `${serverName}: ${warning}`,
   effect: '',
-  next: 'Nothing has failed yet, but address this soon.',
+  advice: 'Nothing has failed yet, but address this soon.',
 });
 
 /** How near the cluster is to losing its majority. Empty if the majority is already lost. */

@@ -23,7 +23,7 @@ export interface Symptom {
   /** Symptoms with the same subject belong to one incident. */
   readonly subject: Subject;
   /** `caution`: no harm yet. */
-  readonly weight: 'bad' | 'caution';
+  readonly severity: 'bad' | 'caution';
   /** Subjects whose problems would explain this symptom, most likely first. */
   readonly because: readonly Subject[];
   /** The nodes that have failed. Symptoms caused by one of them join this incident. */
@@ -47,8 +47,8 @@ export interface Symptom {
   /** When the waiters get an error. */
   readonly failsAtMs?: number;
   /** What an operator should do next, as a sentence. */
-  readonly next: string;
-  readonly more: Link;
+  readonly advice: string;
+  readonly detailsLink: Link;
   /** Computed on demand: there can be a thousand incidents, shared by viewers with different permissions. */
   readonly actions?: (offers: ActionOffers) => readonly Action[];
 }

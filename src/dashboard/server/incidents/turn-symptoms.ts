@@ -23,7 +23,7 @@ export const keptTurnSymptom = (holder: TurnParticipant, queue: readonly TurnPar
   const possibleRootCause: Subject = `node ${node}`;
   return {
     subject: turnSubject(holder),
-    weight: hasWaiters ? 'bad' : 'caution',
+    severity: hasWaiters ? 'bad' : 'caution',
     because: [possibleRootCause],
     broken: [node],
     blocked: hasWaiters ? [waiting] : [],
@@ -35,8 +35,8 @@ export const keptTurnSymptom = (holder: TurnParticipant, queue: readonly TurnPar
     effect: `${waitersSentence}${node}: ${holderProblem(holder) ?? ''}`,
     // Replaces `effect` if this symptom is listed under another root cause.
     consequence: `${waitersSentence}${headline}.`,
-    next: turnAdvice(holder),
-    more: { text: headline, topic: { kind: 'node', node } },
+    advice: turnAdvice(holder),
+    detailsLink: { text: headline, topic: { kind: 'node', node } },
     actions: (offers) => offers.toRelease(turn, node),
   };
 };

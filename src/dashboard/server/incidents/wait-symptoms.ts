@@ -92,12 +92,12 @@ const commonFields = (group: CauseGroup) => {
   const [first] = group;
   const { key, advice, explanation } = first.missing;
   return {
-    weight: 'bad',
+    severity: 'bad',
     moment: 'since',
     sinceMs: Math.min(...group.map((cause) => cause.missing.troubleSinceMs)),
     blocked: group.flatMap(waiterNameSets),
-    next: advice,
-    more: isPatternWait(first)
+    advice,
+    detailsLink: isPatternWait(first)
       ? { text: explanation, topic: { kind: 'waits', filter: '', window: firstRows } }
       : { text: explanation, topic: { kind: 'wait', key, window: firstRows } },
   } as const satisfies Partial<Symptom>;

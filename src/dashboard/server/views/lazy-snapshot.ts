@@ -84,7 +84,7 @@ export class LazySnapshot implements Snapshot {
     const { plans, nowMs } = this.facts;
     if (nowMs >= this.#plansValidUntilMs) this.#plans.clear();
     const snapshot = this.#plans.get([plans], () => plansSnapshot(plans, nowMs));
-    this.#plansValidUntilMs = snapshot.untilMs;
+    this.#plansValidUntilMs = snapshot.outdatedAtMs;
     return snapshot;
   }
 

@@ -6,7 +6,7 @@ import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import type { NowView, ViewOf, RowRange } from '../../models/index.ts';
 import { nodesFailedInPlans, symptomsOfRun } from '../incidents/plan-symptoms.ts';
 import { isReportable } from '../incidents/wait-symptoms.ts';
-import { incidentRow, isSnoozed, pastIncidents } from './incidents.ts';
+import { incidentRow, isSnoozed, occurrencesOfLastWeek } from './incidents.ts';
 import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { idOfWait } from './wait-causes.ts';
@@ -26,7 +26,7 @@ export const nowView = (snapshot: Snapshot, window: RowRange): ViewOf<'now'> => 
     kind: 'now',
     incidents: rowsInRange(snoozedLast, window, (incident) => incidentRow(snapshot, incident)),
     snoozed: snoozed.length,
-    past: pastIncidents(snapshot)
+    past: occurrencesOfLastWeek(snapshot)
       .filter(({ untilMs }) => untilMs !== undefined)
       .slice(0, pastIncidentsMax),
     calm,

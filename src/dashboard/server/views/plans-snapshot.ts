@@ -1,15 +1,14 @@
 /**
  * A snapshot of the status of all plan runs.
  *
- * A run can have a maintenance window, which closes at `run.untilMs`, and its steps can wait for turns (cluster-wide semaphores). Both
- * affect its status, although its own records do not change.
+ * A run can have a maintenance window, and its steps can wait for turns (cluster-wide semaphores). Both affect its status, although
+ * its own records do not change.
  */
 import { isResumable } from '../../../orchestration/operations/index.ts';
 import { principalDisplayName, type TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
   lastStepOf,
   planView,
-  approvalRuleOf,
   runTitle,
   shownCause,
   type PlanView,
@@ -17,17 +16,10 @@ import {
   type RunRecords,
   type Step,
 } from '../../../orchestration/plans/index.ts';
-import type { Future } from '../../../client/index.ts';
-import { parseOrderKey, parsePlanKey } from '../../../protocol/keys/index.ts';
+import { parseOrderKey } from '../../../protocol/keys/index.ts';
 import { awaitingApproval, type StatusTone } from '../../models/index.ts';
-import type { PlanFacts } from '../facts/facts.ts';
-
-/** The answer to an approval step. */
-export interface ApprovalAnswer {
-  readonly who: string;
-  readonly atMs: number;
-  readonly isApproved: boolean;
-}
+import type { PlanFacts, PlanRunFact } from '../facts/facts.ts';
+import { answersByStep, type ApprovalAnswer } from './approval-answers.ts';
 
 export interface RunState {
   /** The run's parsed records: its plan, orders, approvals and result. */
@@ -59,16 +51,19 @@ export interface PlansSnapshot {
   readonly runs: readonly RunState[];
   readonly byRunId: ReadonlyMap<string, RunState>;
   /** The cluster time at which the next run's window closes, which outdates this snapshot. Infinity if no window is open. */
-  readonly untilMs: number;
+  readonly outdatedAtMs: number;
+}
+
+/** The values that show whether a run's state may have changed since it was computed. */
+interface Version {
+  readonly recordChangeCount: number;
+  readonly turnChangeCount: number;
+  readonly atMs: number;
 }
 
 interface CachedState {
   readonly state: RunState | undefined;
-  /** The state is valid while the following fields stay the same. */
-  readonly recordChangeCount: number;
-  readonly isWindowClosed: boolean;
-  /** Undefined if turns do not affect the run. */
-  readonly turnChangeCount: number | undefined;
+  readonly version: Version;
 }
 
 const stateCache = new WeakMap<RunRecords, CachedState>();
@@ -76,48 +71,49 @@ const stateCache = new WeakMap<RunRecords, CachedState>();
 /** `nowMs` is the cluster time, which decides whether a run's window has closed. */
 export const plansSnapshot = ({ runs, turns }: PlanFacts, nowMs = 0): PlansSnapshot => {
   const byRunId = new Map<string, RunState>();
-  let untilMs = Infinity;
-  for (const [runId, { records, changes }] of runs) {
-    const state = cachedStateOf(records, changes, turns, nowMs);
+  let nextWindowEndMs = Infinity;
+  for (const [runId, stored] of runs) {
+    const state = cachedStateOf(stored, turns, nowMs);
     if (state === undefined) continue;
     byRunId.set(runId, state);
-    const closesAtMs = windowEndMsOf(state);
-    if (state.facts.result === undefined && closesAtMs > nowMs) untilMs = Math.min(untilMs, closesAtMs);
+    const windowEndMs = windowEndMsOf(state);
+    if (state.facts.result === undefined && windowEndMs > nowMs)
+      nextWindowEndMs = Math.min(nextWindowEndMs, windowEndMs);
   }
   return {
     byRunId,
-    untilMs,
+    outdatedAtMs: nextWindowEndMs,
     runs: [...byRunId.values()].sort((a, b) => b.facts.startedAtMs - a.facts.startedAtMs),
   };
 };
 
-/** Recomputes the state only when the run's records change, its window closes or, if it uses turns, any turn changes. */
 const cachedStateOf = (
-  records: RunRecords,
-  recordChangeCount: number,
+  { records, changes }: PlanRunFact,
   turns: PlanFacts['turns'],
   nowMs: number,
 ): RunState | undefined => {
+  const current: Version = { recordChangeCount: changes, turnChangeCount: turns.changeCount, atMs: nowMs };
   const cached = stateCache.get(records);
-  const previous = cached?.state;
-  const isWindowClosed = previous !== undefined && nowMs >= windowEndMsOf(previous);
-  const turnChangeCount = previous !== undefined && waitsForTurns(previous) ? turns.changeCount : undefined;
-  const turnQueues = turns.queues;
-  const isUnchanged =
-    cached !== undefined &&
-    cached.recordChangeCount === recordChangeCount &&
-    cached.isWindowClosed === isWindowClosed &&
-    cached.turnChangeCount === turnChangeCount;
-  if (isUnchanged) return previous;
-  const state = stateOf(records, turnQueues, nowMs);
-  stateCache.set(records, { state, recordChangeCount, isWindowClosed, turnChangeCount });
+  if (cached !== undefined && !isOutdated(cached, current)) return cached.state;
+  const state = stateOf(records, turns.queues, nowMs);
+  stateCache.set(records, { state, version: current });
   return state;
+};
+
+const isOutdated = ({ state, version }: CachedState, current: Version): boolean => {
+  if (version.recordChangeCount !== current.recordChangeCount) return true;
+  // A run that is gone or unreadable stays so until its records change.
+  if (state === undefined) return false;
+  if (waitsForTurns(state) && version.turnChangeCount !== current.turnChangeCount) return true;
+  const wasWindowOpen = version.atMs < windowEndMsOf(state);
+  const isWindowOpen = current.atMs < windowEndMsOf(state);
+  return wasWindowOpen !== isWindowOpen;
 };
 
 const windowEndMsOf = ({ facts }: RunState): number => facts.run.untilMs ?? Infinity;
 
-const waitsForTurns = ({ facts: { run, result } }: RunState): boolean =>
-  result === undefined && run.plan.steps.some(({ turn }) => turn !== undefined);
+const waitsForTurns = ({ facts }: RunState): boolean =>
+  facts.result === undefined && facts.run.plan.steps.some(({ turn }) => turn !== undefined);
 
 const tones: Readonly<Record<string, StatusTone>> = {
   ok: 'good',
@@ -131,8 +127,9 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   const { facts: storedFacts, run: runFuture, result: resultFuture, orders } = records;
   if (storedFacts === undefined || runFuture === undefined) return undefined;
   const facts = { ...storedFacts, turns };
+  const { plan } = facts.run;
   const mayNeedApproval =
-    facts.result === undefined && facts.run.plan.steps.some(({ work }) => work.kind === 'approve');
+    facts.result === undefined && plan.steps.some(({ work }) => work.kind === 'approve');
   // The view is needed now only to find the steps that wait for approval.
   let view = mayNeedApproval ? planView(facts, nowMs) : undefined;
   const waitingStepNames = view?.steps.filter(({ asks }) => asks !== undefined).map(({ name }) => name) ?? [];
@@ -145,46 +142,13 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     stepsAwaitingApproval: waitingStepNames,
     status,
     tone: tones[status] ?? 'bad',
-    title: runTitle(facts.run.plan),
-    cause: shownCause(facts.run.plan, facts.result?.cause ?? ''),
+    title: runTitle(plan),
+    cause: shownCause(plan, facts.result?.cause ?? ''),
     answers: answersByStep(records.approvals, facts),
     view: () => (view ??= planView(facts, nowMs)),
     lastStepOf: (node) => lastStepOf({ facts, run: runFuture, result: resultFuture, orders }, node),
     isResumable: () => (resumable ??= isResumable(facts.id, runFuture, resultFuture)),
   };
-};
-
-/** The final answers to the run's approval steps. `futures` are those of its approval keys and question keys. */
-const answersByStep = (futures: readonly Future[], facts: RunFacts): ReadonlyMap<string, ApprovalAnswer> => {
-  const answers = new Map<string, ApprovalAnswer>();
-  for (const future of futures) {
-    const key = parsePlanKey(future.key);
-    if (key?.kind !== 'approval' && key?.kind !== 'question') continue;
-    const hasRule = facts.run.plan.steps.some(
-      (step) => step.name === key.step && approvalRuleOf(step) !== undefined,
-    );
-    let answer: ApprovalAnswer | undefined;
-    if (hasRule && key.kind === 'question') answer = answerUnderRule(facts, key.step, future.changedAtMs);
-    else if (!hasRule && key.kind === 'approval') answer = answerWithoutRule(future);
-    if (answer !== undefined) answers.set(key.step, answer);
-  }
-  return answers;
-};
-
-/** A step with a rule about who must approve collects its answers in a question record. */
-const answerUnderRule = (facts: RunFacts, step: string, atMs: number): ApprovalAnswer | undefined => {
-  const question = facts.questions?.get(step);
-  const isDecided = facts.approvals.has(step);
-  if (question === undefined || !isDecided) return undefined;
-  const { approvedBy, refusal } = question;
-  if (refusal !== undefined) return { who: principalDisplayName(refusal.by), atMs, isApproved: false };
-  return { who: approvedBy.map(principalDisplayName).join(', '), atMs, isApproved: true };
-};
-
-/** Any other step is answered by resolving or rejecting its approval key. */
-const answerWithoutRule = ({ state, producer, changedAtMs }: Future): ApprovalAnswer | undefined => {
-  if (state !== 'resolved' && state !== 'rejected') return undefined;
-  return { who: principalDisplayName(producer), atMs: changedAtMs, isApproved: state === 'resolved' };
 };
 
 export const answerText = ({ who, isApproved }: ApprovalAnswer): string =>
@@ -202,18 +166,15 @@ export const stepsNeededBy = ({ require, after, when }: Step): readonly string[]
 ];
 
 /** Estimates when an approval was requested: when the last order of the steps that it depends on finished. */
-export const askedAtMs = (
-  { run, orders, startedAtMs }: RunFacts,
-  step: string,
-  untilMs = Infinity,
-): number => {
-  const needs = new Map(run.plan.steps.map((planStep) => [planStep.name, stepsNeededBy(planStep)]));
+export const askedAtMs = (facts: RunFacts, step: string, answeredAtMs = Infinity): number => {
+  const needs = new Map(facts.run.plan.steps.map((planStep) => [planStep.name, stepsNeededBy(planStep)]));
   const ancestors = new Set(needs.get(step));
   // The loop also visits the names that it adds, and so finds indirect dependencies.
   for (const name of ancestors) for (const earlier of needs.get(name) ?? []) ancestors.add(earlier);
-  let latestMs = startedAtMs;
-  for (const [key, { endedAtMs = 0 }] of orders)
-    if (endedAtMs > latestMs && endedAtMs <= untilMs && ancestors.has(stepOfOrder(key))) latestMs = endedAtMs;
+  let latestMs = facts.startedAtMs;
+  for (const [key, { endedAtMs = 0 }] of facts.orders)
+    if (endedAtMs > latestMs && endedAtMs <= answeredAtMs && ancestors.has(stepOfOrder(key)))
+      latestMs = endedAtMs;
   return latestMs;
 };
 
@@ -232,14 +193,16 @@ const toneOfTarget: Readonly<Record<string, StatusTone>> = {
 export const toneOfWorkStatus = (status: string): StatusTone =>
   (Object.hasOwn(toneOfTarget, status) ? toneOfTarget[status] : undefined) ?? 'bad';
 
+interface LastWork {
+  readonly run: RunState;
+  readonly step: Step;
+}
+
 /** The node's latest step in a finished run, which is what a rerun repeats. */
-export const lastWorkOf = (
-  { runs }: PlansSnapshot,
-  node: string,
-): { readonly run: RunState; readonly step: Step } | undefined => {
-  for (const run of runs) {
-    const step = run.lastStepOf(node);
-    if (step !== undefined) return { run, step };
+export const lastWorkOf = (snapshot: PlansSnapshot, node: string): LastWork | undefined => {
+  for (const state of snapshot.runs) {
+    const step = state.lastStepOf(node);
+    if (step !== undefined) return { run: state, step };
   }
   return undefined;
 };

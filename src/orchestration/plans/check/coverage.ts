@@ -1,14 +1,16 @@
 /**
- * What `plan check` knows of each keyword: it either models it, or reports it as unchecked. Both tables are exhaustive, so a new keyword or
- * a new field of a step does not compile until it is listed here.
+ * `plan check` looks for ways in which a plan can get stuck, by running the real engine against a model of the nodes. The model does not
+ * cover everything that a plan can do. `uncheckedKeywords` lists the gaps for the report, and `simulatedStep` simplifies a step for the
+ * model.
  *
- * `plan check` looks for ways in which a plan can get stuck, by running the real engine against a model of the nodes.
+ * Both use exhaustive tables, so a new keyword of plan files, or a new field of compiled steps, is a type error until it is listed here.
  */
 import { withTurnAsLimit } from '../engine/rules.ts';
 import type { Keyword } from '../language/keywords.ts';
 import type { Plan, Step } from '../plan.ts';
 
-interface Unchecked {
+/** A keyword with an effect that the model lacks. Its other effects may still be simulated. */
+interface Gap {
   /** The aspect of the keyword that is not checked, as a phrase for the report. */
   readonly aspect: string;
   readonly isUsedBy: (step: Step) => boolean;
@@ -17,7 +19,7 @@ interface Unchecked {
 }
 
 /** A modelled keyword has a note on how it is modelled. */
-type Coverage = { readonly modelled: string } | Unchecked;
+type Coverage = { readonly modelled: string } | Gap;
 
 // The ways in which a keyword can be modelled. The notes are only documentation.
 const byEngine = { modelled: 'the real engine applies it' };
@@ -28,7 +30,7 @@ const byCompiler = { modelled: 'the compiler turns it into steps' };
 
 const hasCatalog = ({ work }: Step): boolean => work.kind === 'apply' || work.kind === 'agent';
 
-const uncheckedProgram = (kind: 'command' | 'script' | 'task'): Unchecked => ({
+const uncheckedProgram = (kind: 'command' | 'script' | 'task'): Gap => ({
   aspect: 'futures that the program waits for or publishes',
   isUsedBy: ({ work }) => work.kind === kind,
 });
@@ -76,9 +78,10 @@ const coverageByKeyword: Readonly<Record<Keyword, Coverage>> = {
     isUsedBy: ({ check }) => check !== undefined,
     hidesWaits: ({ check }) => check?.work.kind === 'apply',
   },
+  // This keyword compiles to two fields. Conditions on a step's outcome (`Step.when`) are modelled. Comparisons (`Step.only`) are not.
   when: {
     aspect: 'comparisons, which are assumed to be true on all nodes',
-    isUsedBy: ({ only = [] }) => only.length > 0,
+    isUsedBy: ({ only: comparisons = [] }) => comparisons.length > 0,
     hidesWaits: hasCatalog,
   },
   parameters: {
@@ -111,42 +114,43 @@ export const uncheckedKeywords = (plan: Plan): readonly UncheckedKeyword[] =>
     return { keyword, steps: steps.map(({ name }) => name), aspect, hidesWaits: steps.some(hidesWaits) };
   });
 
-/**
- * A `simulated` field is passed to the engine unchanged, and all others are removed. For a removed field, the value only documents which
- * entry of `coverageByKeyword` covers it.
- */
-const stepFieldHandling: Readonly<Record<keyof Step, 'simulated' | Keyword>> = {
-  name: 'simulated',
-  line: 'simulated',
-  work: 'simulated',
-  targets: 'simulated',
-  require: 'simulated',
-  after: 'simulated',
-  when: 'simulated',
-  waitForAll: 'simulated',
-  repeatOnResume: 'simulated',
-  concurrency: 'simulated',
-  maxFailures: 'simulated',
-  trySleepMs: 'simulated',
-  timeoutMs: 'simulated',
-  beginWithinMs: 'simulated',
-  noop: 'simulated',
-  catchErrors: 'simulated',
-  signedPlan: 'simulated',
-  turn: 'turn',
-  tries: 'tries',
-  reboot: 'reboot',
-  check: 'check',
-  only: 'when',
-  values: 'parameters',
+const stepFieldHandling: Readonly<Record<keyof Step, 'keep' | 'remove'>> = {
+  name: 'keep',
+  line: 'keep',
+  work: 'keep',
+  targets: 'keep',
+  require: 'keep',
+  after: 'keep',
+  when: 'keep',
+  waitForAll: 'keep',
+  concurrency: 'keep',
+  maxFailures: 'keep',
+  trySleepMs: 'keep',
+  timeoutMs: 'keep',
+  beginWithinMs: 'keep',
+  catchErrors: 'keep',
+  signedPlan: 'keep',
+
+  // The engine handles these two as usual. Their gaps lie outside it: the modelled catalogs ignore noop mode, and no run is ever resumed.
+  noop: 'keep',
+  repeatOnResume: 'keep',
+
+  // These are modelled in a simpler form: a turn as a concurrency limit, and retries and a reboot as part of the work.
+  turn: 'remove',
+  tries: 'remove',
+  reboot: 'remove',
+
+  // These are not modelled, and `uncheckedKeywords` reports the steps that have them.
+  check: 'remove',
+  only: 'remove',
+  values: 'remove',
 };
 
 /** The step as the engine gets it from `plan check`. */
 export const simulatedStep = (step: Step): Step => {
-  // `withTurnAsLimit` converts the step's `turn` into the equivalent `concurrency`.
   const kept = Object.entries(withTurnAsLimit(step)).filter(
-    ([name]) => stepFieldHandling[name as keyof Step] === 'simulated',
+    ([name]) => stepFieldHandling[name as keyof Step] === 'keep',
   );
-  // Every step must have `tries`. One is enough, because retries are modelled as part of the work.
+  // `tries` is a required field, so a step without retries has the value 1.
   return { ...(Object.fromEntries(kept) as Omit<Step, 'tries'>), tries: 1 };
 };

@@ -114,7 +114,9 @@ export class StepNet {
   /** The tokens that start a step with a shared gate. As many targets as allowed start at once, so no slot is free. */
   #stepStartTokens(): readonly Tokens[] {
     const { concurrency } = this.#scheduling;
-    const tokens = this.#parts.targets.slice(0, concurrency).map((node) => this.#parts.runningToken(node));
+    const tokens = this.#parts.targets
+      .slice(0, concurrency)
+      .map((node) => this.#parts.declareRunningToken(node));
     if (this.#hasQueue) tokens.push(this.#headOfQueueToken(concurrency));
     if (this.#usesCounters) tokens.push(...this.#counters.initialTokens());
     return tokens;
@@ -169,7 +171,7 @@ export class StepNet {
     const parts = this.#parts;
     const start = parts.targetTransition(node, 'begins', {
       inputs: this.#slotTokens(1),
-      outputs: [parts.runningToken(node), ...extraOutputs],
+      outputs: [parts.declareRunningToken(node), ...extraOutputs],
       needs: this.#counters.withinFailureLimit(),
     });
     const { canStopEarly, failuresMaxToContinue } = this.#scheduling;
@@ -191,7 +193,7 @@ export class StepNet {
     const node = this.#targetAt(index);
     for (const outcome of this.#possibleOutcomes(node)) {
       const { inputs, outputs, skips } = this.#finishArcs(index, outcome);
-      const arcs = { inputs: [parts.runningToken(node), ...inputs], outputs };
+      const arcs = { inputs: [parts.declareRunningToken(node), ...inputs], outputs };
       parts.builder.addTransition(parts.targetTransition(node, outcome, arcs, skips));
     }
   }
@@ -206,7 +208,7 @@ export class StepNet {
 
   #finishArcs(index: number, outcome: TargetOutcome): FinishArcs {
     const nextNode = this.#parts.targets[index + 1];
-    const nextRunning = nextNode === undefined ? [] : [this.#parts.runningToken(nextNode)];
+    const nextRunning = nextNode === undefined ? [] : [this.#parts.declareRunningToken(nextNode)];
     if (!this.#usesCounters) return this.#finishArcsWithoutCounters(index, outcome, nextRunning);
     const { inputs, outputs } = this.#counters.arcsFor(this.#targetAt(index), outcome);
     if (this.#scheduling.kind === 'one by one') return { inputs, outputs: [...outputs, ...nextRunning] };

@@ -61,7 +61,7 @@ export class StepParts {
   }
 
   /** The token that marks a target as running. */
-  runningToken(node: string): Tokens {
+  declareRunningToken(node: string): Tokens {
     const subject = this.#labelOf(node);
     const approvalRule = approvalRuleOf(this.step);
     const activity = approvalRule === undefined ? 'at work' : ruleText(approvalRule);

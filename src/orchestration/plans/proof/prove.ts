@@ -225,8 +225,8 @@ export const provePlan = (sources: PlanSources, name: string, context: ProofCont
     select,
   });
   const problems = compiled.problems.filter(({ isWarning }) => isWarning !== true);
-  if (problems.length > 0 || compiled.wanted.length > 0)
-    return { ok: false, problems, wanted: unique(compiled.wanted) };
+  if (problems.length > 0 || compiled.missingSelectorData.length > 0)
+    return { ok: false, problems, wanted: unique(compiled.missingSelectorData) };
   // Every variant is safe. Merge them into one description.
   const variantSteps = compiled.plans.flatMap(({ steps }) => steps);
   const steps = mergeStepsByName(variantSteps);
@@ -238,13 +238,13 @@ export const provePlan = (sources: PlanSources, name: string, context: ProofCont
     nodes: unique(steps.flatMap((step) => step.nodes)),
     parameters: parameters.map((parameter) => ({
       ...parameter,
-      keywords: [...(compiled.uses.get(parameter.name) ?? [])],
+      keywords: [...(compiled.keywordsByParameter.get(parameter.name) ?? [])],
     })),
     steps,
     selections: fixedSelections(variantSteps),
     hasOpenTargets: variantSteps.some(({ selectors }) => hasPlaceholder(selectors)),
     // Handovers are the requester's values that are passed to code which cannot be analysed.
-    assumptions: assumptionsOf(compiled.handovers, domains, limitingSelectors),
+    assumptions: assumptionsOf(compiled.handoversToUncheckedCode, domains, limitingSelectors),
   };
   const controls = variantSteps.map(({ step }) => step).filter((step) => approvalRuleOf(step) !== undefined);
   return { ok: true, proof, warnings: compiled.problems, controls };

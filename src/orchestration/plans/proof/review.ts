@@ -24,7 +24,7 @@ export class ProofFindings {
   readonly limitsNodes: boolean;
   readonly handovers: Handover[] = [];
   /** The first parameter for which a placeholder was not enough. The plan must be compiled again for each of its values. */
-  splitOn: string | undefined;
+  parameterNeedingValue: string | undefined;
   readonly #domains: ReadonlyMap<string, Domain>;
 
   constructor(domains: ReadonlyMap<string, Domain>, limitsNodes: boolean) {
@@ -43,7 +43,7 @@ export class ProofFindings {
 
   /** Asks for one compilation per choice of the parameter. Like `refuse`, it returns a marker that suppresses follow-up errors. */
   requestVariants(parameter: string): typeof alreadyReported {
-    this.splitOn ??= parameter;
+    this.parameterNeedingValue ??= parameter;
     return alreadyReported;
   }
 

@@ -58,11 +58,11 @@ export interface Variants {
   /** Includes warnings. */
   readonly problems: PlanProblem[];
   /** What must be fetched before the selectors can be evaluated. */
-  readonly wanted: MissingSelectorData[];
+  readonly missingSelectorData: MissingSelectorData[];
   /** The requester's values that are passed to code which cannot be analysed. */
-  readonly handovers: Handover[];
+  readonly handoversToUncheckedCode: Handover[];
   /** By parameter: the keywords that use it. */
-  readonly uses: Map<string, Set<string>>;
+  readonly keywordsByParameter: Map<string, Set<string>>;
 }
 
 /** The parameters that have an actual value in a variant, instead of a placeholder. */
@@ -75,14 +75,20 @@ const noSecretsMessage =
 
 /** Compiles and checks every variant, starting with the one that has only placeholders. */
 export const variantsOf = (planToProve: PlanToProve): Variants => {
-  const results: Variants = { plans: [], problems: [], wanted: [], handovers: [], uses: new Map() };
+  const results: Variants = {
+    plans: [],
+    problems: [],
+    missingSelectorData: [],
+    handoversToUncheckedCode: [],
+    keywordsByParameter: new Map(),
+  };
   const queue: ChosenValues[] = [new Map()];
   let variantCount = 1;
   // A split appends to the queue, and the loop also visits those entries.
   for (const chosenValues of queue) {
     const variant = new Variant(planToProve, chosenValues, results);
     const compiled = variant.compile();
-    const splitParameter = variant.findings.splitOn;
+    const splitParameter = variant.findings.parameterNeedingValue;
     if (splitParameter === undefined) {
       variant.checkAndRecord(compiled);
       continue;
@@ -151,7 +157,7 @@ class Variant {
   }
 
   #recordParameterUses(step: YamlPart): void {
-    const { uses } = this.#results;
+    const { keywordsByParameter: uses } = this.#results;
     for (const [keyword, { raw }] of step.fields())
       for (const parameter of parametersIn(raw)) {
         const keywords = uses.get(parameter) ?? new Set<string>();
@@ -172,7 +178,7 @@ class Variant {
   checkAndRecord(compiled: CompiledPlan): void {
     if (!compiled.ok) {
       for (const problem of compiled.problems) this.#report(problem);
-      this.#results.wanted.push(...compiled.wanted);
+      this.#results.missingSelectorData.push(...compiled.wanted);
       return;
     }
     const { file } = this.#planToProve;
@@ -191,7 +197,7 @@ class Variant {
       return { step, approvals: guards.map(({ name }) => name), ...selection };
     });
     this.#results.plans.push({ plan, steps });
-    this.#results.handovers.push(...this.findings.handovers);
+    this.#results.handoversToUncheckedCode.push(...this.findings.handovers);
   }
 
   /** Reports each step that can start without the nearest approval above it in the plan. */

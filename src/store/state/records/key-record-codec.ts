@@ -25,7 +25,8 @@ import type { RecordByteRange } from '../indexes/record-memory.ts';
 import type { SessionId } from '../types.ts';
 import type { KeyRecord } from './key-record.ts';
 import { checkRecord, decodeOrThrowDamaged } from './state-table.ts';
-import { hasStoredKey, decodePlainFuture, scanPlainFields, type PlainRecordFields } from './stored-key.ts';
+import { decodePlainFuture, scanPlainFields, type PlainRecordFields } from './stored-future.ts';
+import { hasStoredKey } from './stored-key.ts';
 
 export const keyRecordPrefix = 'f/';
 

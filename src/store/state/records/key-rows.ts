@@ -13,13 +13,8 @@ import { RecordMemory, type RecordByteRange } from '../indexes/record-memory.ts'
 import { charactersAt, compareTexts, type SortableKeys } from '../indexes/row-keys.ts';
 import { RowTable } from '../indexes/row-table.ts';
 import { KeyRecord } from './key-record.ts';
-import {
-  compareStoredKey,
-  hasStoredKey,
-  decodeStoredFuture,
-  storedCharactersAt,
-  storedKeyOf,
-} from './stored-key.ts';
+import { decodeStoredFuture } from './stored-future.ts';
+import { compareStoredKey, hasStoredKey, storedCharactersAt, storedKeyOf } from './stored-key.ts';
 
 export class KeyRows implements SortableKeys {
   readonly #encodedByRow = new RecordMemory();
