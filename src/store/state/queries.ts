@@ -112,8 +112,8 @@ const matchesAny = (patterns: readonly Pattern[], key: string): boolean => {
 const changeOf = ({ key, revision, future }: KeyRecord): Change =>
   future === undefined ? { kind: 'deleted', revision, key } : { kind: 'future', revision, key, future };
 
-/** Beyond this many revisions, sorting the matching keys by revision is faster than walking all changes. */
-const walkedRevisionsMax = 512;
+/** Beyond this many changes, sorting the matching keys by revision is faster than walking all changes. */
+const walkedChangesMax = 512;
 /** How many keys may be collected for each page. That takes about a millisecond. */
 const collectedKeysMax = 2048;
 
@@ -150,6 +150,17 @@ const changedMatchingRows = (
   return { rows, looked };
 };
 
+const isNearlyCaughtUp = (table: FutureTable, readerRevision: number, storeRevision: number): boolean => {
+  if (storeRevision - readerRevision > walkedChangesMax) return false;
+  // One revision can change many keys, so count them.
+  let changes = 0;
+  table.revisions.walk(readerRevision, () => {
+    changes += 1;
+    return changes <= walkedChangesMax;
+  });
+  return changes <= walkedChangesMax;
+};
+
 interface WalkResult {
   readonly looked: number;
   /** The patterns match too many keys to collect and sort. The next page's query passes this back, to skip the attempt. */
@@ -167,8 +178,7 @@ const walkChanges = (
   visit: (row: number, revision: number) => boolean,
 ): WalkResult => {
   const manyKeys = query.manyKeys ?? false;
-  const isNearlyCaughtUp = storeRevision - query.revision <= walkedRevisionsMax;
-  if (manyKeys || isNearlyCaughtUp) {
+  if (manyKeys || isNearlyCaughtUp(table, query.revision, storeRevision)) {
     table.revisions.walk(query.revision, visit);
     return { looked: 0, manyKeys };
   }

@@ -287,6 +287,15 @@ describe('changesAfter with a pattern that matches few of many keys', () => {
     expect(after(0, { on: '**', visitMax: 3 }).upTo).toBeLessThan(cluster.store.revision);
   });
 
+  test('visits only the matching keys, even if a few revisions have changed all the others', () => {
+    const { revision } = cluster.store;
+    for (let batch = 0; batch < 20; batch += 1)
+      cluster.write(Array.from({ length: 64 }, (_, index) => op.resolve(`batch/${batch}/${index}`, 'v')));
+    cluster.write([op.resolve('small/4', 'new')]);
+    const page = after(revision, { on: 'small/**', visitMax: 3 });
+    expect(page).toMatchObject({ changes: [{ key: 'small/4' }], upTo: cluster.store.revision });
+  });
+
   test('continues after a page without gaps', () => {
     const keys: string[] = [];
     let upTo = 0;
