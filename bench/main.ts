@@ -10,7 +10,6 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
-import { lowerV8HelperPriority } from '../src/cli/daemons/helper-threads.ts';
 import { chartOf } from './chart.ts';
 import { columnsOf, type Column, type Columns, type Started } from './columns.ts';
 import { describeMachine, machineText, writeAllToDisk } from './machine.ts';
@@ -32,9 +31,6 @@ interface Options {
   readonly markdown?: string;
   readonly svg?: string;
 }
-
-// Some load is made by this process. Its garbage collection must not hold up the servers that are measured.
-lowerV8HelperPriority();
 
 const program = new Command('npm run bench --')
   .argument('[NAME...]', `of ${workloads.map(({ name }) => name).join(', ')}; none: all`)

@@ -15,7 +15,6 @@ import { formatHostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import type { GatewayWorkerData } from './gateway-thread.ts';
 import { writeHasDataMarkers, refuseIfDataIsMissing } from './data-marks.ts';
-import { lowerV8HelperPriority } from './helper-threads.ts';
 import { createLogger, removedText } from './logger.ts';
 import type { LogOptions } from './logger.ts';
 import { DataLossDetector } from './lost-history.ts';
@@ -25,6 +24,7 @@ import { readServerConfiguration, readServerFiles } from './server-files.ts';
 import { ServerWarnings } from './server-warnings.ts';
 import {
   collectGarbageOfLoading,
+  disableParallelScavenge,
   disablePretenuring,
   storeValuesInSharedBuffers,
   letHeapGrow,
@@ -102,7 +102,7 @@ const whenAborted = (signal: AbortSignal): Promise<void> =>
 const tuneMemoryManagement = (): void => {
   letHeapGrow();
   disablePretenuring();
-  lowerV8HelperPriority();
+  disableParallelScavenge();
   storeValuesInSharedBuffers();
 };
 

@@ -37,6 +37,11 @@ export const disablePretenuring = (): void => {
   setV8Flags('serverNoPretenuring');
 };
 
+/** Runs minor collections on the main thread alone, so that they never wait for a helper thread to get a processor. */
+export const disableParallelScavenge = (): void => {
+  setV8Flags('serverSerialScavenge');
+};
+
 /** Loading fewer keys leaves less than a megabyte of garbage, which is not worth a slower start. */
 const keysWorthCollecting = 10_000;
 
