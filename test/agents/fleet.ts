@@ -72,7 +72,8 @@ export class Fleet {
         continue;
       }
       const { certificate: cert, privateKey: key } = credentials;
-      const context = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3' });
+      // OpenSSL's default curve. A system's openssl.cnf may prefer another, which changes the time and memory that an agent costs.
+      const context = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3', ecdhCurve: 'X25519' });
       this.#agents.push(new LightAgent(plan, context, { ports, localAddress, turnstile }));
     }
   }
