@@ -122,7 +122,7 @@ test('a sealed value is plain for its reader, and nowhere on the server or on th
   expect(places(Buffer.from(plain))).toMatchObject({ memory: true, disk: true, snapshot: true });
   for (const form of [direct, relayed].flatMap(formsOf))
     expect(places(form)).toEqual({ memory: false, disk: false, snapshot: false, relays: false });
-  // Nobody else can read it, and receives the reason.
+  // Others cannot read it, and are given the reason.
   expect(await run(['get', keys[0], '--profile', profileOf('admin')])).toMatchObject({
     code: 5,
     stdout: '',

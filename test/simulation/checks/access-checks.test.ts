@@ -96,7 +96,7 @@ describe('the checks find data that a server sends', () => {
     expect(violationOf(() => checks.sent(told(0), push('k/2', 9)))).toBeUndefined();
   });
 
-  test('although policies from before that data forbid it, whatever the gateway was notified', () => {
+  test('although policies from before that data forbid it, whatever the gateway was notified of', () => {
     const checks = restricted();
     expect(violationOf(() => checks.sent(told(0), push('k/2', 11)))).toBe('shown to whom it may be');
   });

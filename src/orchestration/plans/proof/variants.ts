@@ -157,7 +157,7 @@ class Variant {
   }
 
   #recordParameterUses(step: YamlPart): void {
-    const { keywordsByParameter: uses } = this.#results;
+    const uses = this.#results.keywordsByParameter;
     for (const [keyword, { raw }] of step.fields())
       for (const parameter of parametersIn(raw)) {
         const keywords = uses.get(parameter) ?? new Set<string>();
