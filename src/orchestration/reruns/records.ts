@@ -80,6 +80,12 @@ export interface Source {
   readonly atMs: number;
   /** Describes a recent change. */
   readonly text?: string;
+  /** When the run or deactivation that made the change was first noticed. It is the same in all answers that this run has changed. */
+  readonly sinceMs?: number;
+  /** Present while `digest` comes from a run that nobody meant for production. `meant` is the digest from the last run that was. */
+  readonly trial?: { readonly kind: 'noop' | 'environment'; readonly meant: number };
+  /** Present until PuppetDB has the report of a successful run with these rows. */
+  readonly run?: 'running' | 'failed';
 }
 
 export interface Answer {
@@ -90,6 +96,19 @@ export interface Answer {
   readonly sources: readonly Source[];
   /** Why the question has no present answer. */
   readonly problem?: string;
+  /** The resource types that the question asks for. */
+  readonly types?: readonly string[];
+  /** How many rows name no node. */
+  readonly anonymousRows?: number;
+  /** The first few resources that several nodes export under one title. */
+  readonly duplicates?: readonly { readonly resource: string; readonly producers: readonly string[] }[];
+}
+
+/** PuppetDB's nodes. The service writes this before, or together with, any answer that reflects a change in it. */
+export interface PuppetDbNodes {
+  readonly activeCount: number;
+  /** The deactivated and expired nodes. */
+  readonly inactive: readonly string[];
 }
 
 /** Counts how many of a node's Puppet runs have followed a change to the same input. A long streak means a rerun loop. */
@@ -239,9 +258,28 @@ export const readAnswer = recordReader<Answer>(
   object({
     asOfMs: whole,
     isCollection: yesOrNo,
-    sources: list(object({ name: text, digest: whole, previous: whole, atMs: whole, text: optional(text) })),
+    sources: list(
+      object({
+        name: text,
+        digest: whole,
+        previous: whole,
+        atMs: whole,
+        text: optional(text),
+        sinceMs: optional(whole),
+        trial: optional(object({ kind: oneOf(['noop', 'environment']), meant: whole })),
+        run: optional(oneOf(['running', 'failed'])),
+      }),
+    ),
     problem: optional(text),
+    types: optional(list(text)),
+    anonymousRows: optional(whole),
+    duplicates: optional(list(object({ resource: text, producers: list(text) }))),
   }),
+);
+
+export const readPuppetDbNodes = recordReader<PuppetDbNodes>(
+  'the list of nodes',
+  object({ activeCount: whole, inactive: list(text) }),
 );
 
 export const readServiceHealth = recordReader('the status', object({ problem: optional(text) }));

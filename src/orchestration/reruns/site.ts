@@ -31,11 +31,12 @@ import {
   readAnswer,
   readDraft,
   readNodeState,
+  readPuppetDbNodes,
   readQuestion,
   readRunReport,
   readServiceHealth,
 } from './records.ts';
-import type { Draft, NodeState, Question, RunReport } from './records.ts';
+import type { Draft, NodeState, PuppetDbNodes, Question, RunReport } from './records.ts';
 import { defaultSettings, readRerunSettings, type RerunSettings } from './settings.ts';
 
 /** A rerun's plan has one step, named like the plan. This is the order of its first attempt. */
@@ -128,6 +129,7 @@ export class RerunSite {
   fenceRevision: number | undefined;
   /** Why the answers to questions may be outdated. */
   puppetDbProblem: string | undefined = noServiceProblem;
+  puppetDbNodes: PuppetDbNodes | undefined;
   readonly nodes = new Map<string, SiteNode>();
   /** The current state of every input that some node has. */
   readonly inputs = new PresentInputs();
@@ -190,6 +192,9 @@ export class RerunSite {
         this.puppetDbProblem = health === undefined ? noServiceProblem : health.problem;
         return;
       }
+      case 'puppetdb_nodes':
+        this.puppetDbNodes = recordIn(future, readPuppetDbNodes);
+        return;
       case 'site_pause':
         this.pausedBy = whoPaused(future);
         return;

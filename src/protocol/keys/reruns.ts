@@ -19,13 +19,15 @@ export const rerunNodeKey = (node: string): string => `reruns/nodes/${node}`;
 export const rerunQuestionKey = (id: string): string => `reruns/questions/${id}`;
 /** Digests of PuppetDB's current answer to the question with this id. */
 export const rerunAnswerKey = (id: string): string => `reruns/answers/${id}`;
+/** PuppetDB's nodes. It is among the answers, so that the service needs no further permission. No question has this id. */
+export const rerunPuppetDbNodesKey = rerunAnswerKey('nodes');
 
 /** Pauses the reruns of one node, or without a node, of the whole site. */
 export const rerunPauseKey = (node?: string): string =>
   node === undefined ? 'reruns/paused' : `reruns/paused/${node}`;
 
 export type ParsedRerunKey =
-  | { readonly kind: 'settings' | 'fence' | 'puppetdb' | 'site_pause' }
+  | { readonly kind: 'settings' | 'fence' | 'puppetdb' | 'puppetdb_nodes' | 'site_pause' }
   | { readonly kind: 'node' | 'pause'; readonly node: string }
   | { readonly kind: 'question' | 'answer'; readonly id: string }
   | { readonly kind: 'draft'; readonly node: string; readonly catalog: string };
@@ -46,5 +48,6 @@ export const parseRerunKey = (key: string): ParsedRerunKey | undefined => {
   if (folder === 'nodes') return { kind: 'node', node: name };
   if (folder === 'paused') return { kind: 'pause', node: name };
   if (folder === 'questions') return { kind: 'question', id: name };
+  if (key === rerunPuppetDbNodesKey) return { kind: 'puppetdb_nodes' };
   return folder === 'answers' ? { kind: 'answer', id: name } : undefined;
 };
