@@ -32,6 +32,12 @@ class futurestore::console {
 
     # The console's user cannot read the original files.
     $tls = $console.get('tls', { 'cert' => $puppet['certificate'], 'key' => $puppet['key'] })
+    if $tls !~ Hash {
+      fail('tls in futurestore::console needs cert and key')
+    }
+    ($tls.keys - ['cert', 'key']).each |$name| {
+      warning("Futurestore: ${name} under tls in futurestore::console is ignored: remove it (valid settings: cert, key)")
+    }
     $originals = {
       'console-servers.pem' => [$futurestore::ca, $puppet['authority']].filter |$one| { $one =~ NotUndef }[0],
       'console-tls.pem'     => $tls['cert'],

@@ -9,6 +9,13 @@ class futurestore::policy {
     default      => $futurestore::compilers.downcase,
   }
 
+  $additions = { 'realms' => $futurestore::realms, 'policies' => $futurestore::policies }
+  $additions.each |$section, $given| {
+    if $given['console'] and $console[$section]['console'] {
+      warning("Futurestore: console in futurestore::${section} is ignored, because futurestore::console uses that name: rename it")
+    }
+  }
+
   $has_default_administrator = $futurestore::administrators == [$settings::certname]
   if $compilers.length > 1 and $has_default_administrator and !lookup('futurestore::administrators', { 'default_value' => undef }) {
     warning(@(END/L))

@@ -1,4 +1,5 @@
 /** What compilations read and record for reruns, with Puppet's real compiler, a relay and a server. */
+import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
@@ -397,6 +398,52 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       });
     });
 
+    test.each([
+      [
+        ['haproxy::balancermember', '::NAGIOS_host', 'Nagios_host'],
+        ['Haproxy::Balancermember', 'Nagios_host'],
+      ],
+      [[], undefined],
+    ])('publishes wait_for_success %j as catalogs spell the types', async (given, published) => {
+      const compiled = await catalogOf('puppet', reruns({ wait_for_success: given }));
+      expect(parametersOf(compiled, 'reruns/settings')?.['value']).toEqual({
+        mode: 'on',
+        node: 'puppet',
+        wait_for_success: published,
+      });
+    });
+
+    test.each([
+      [{ exclude: 'false' }, 1, undefined],
+      [{ exclude: 'true' }, 0, undefined],
+      [{ exclude: 'yes please' }, 0, 'exclude must be true or false, not "yes please"'],
+      [{ excluded: true }, 0, 'unknown setting "excluded"'],
+      [{ mode: 'never' }, 0, 'got the mode "never"'],
+    ])("%j in a node's own data leaves %d drafts", async (settings, count, problem) => {
+      await takeDrafts();
+      const { warnings } = await catalogOf('lb', reruns(settings));
+      expect(await takeDrafts()).toHaveLength(count);
+      expect(warnings.filter((text) => text.includes('lb is excluded from reruns'))).toEqual(
+        problem === undefined ? [] : [expect.stringContaining(problem)],
+      );
+    });
+
+    test('warns about the keys that the console overrides', async () => {
+      const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+      const key = privateKey.export({ type: 'pkcs8', format: 'pem' });
+      const tls = { cert: '/tls/cert.pem', key: '/tls/key.pem', chain: '/tls/chain.pem' };
+      const { warnings } = await catalogOf('fs1', {
+        hiera: {
+          'futurestore::console': { nodes: ['fs1'], key, roles: {}, tls },
+          'futurestore::policies': { console: [] },
+        },
+      });
+      expect(warnings.filter((text) => text.includes('is ignored'))).toEqual([
+        expect.stringContaining('console in futurestore::policies'),
+        expect.stringContaining('chain under tls'),
+      ]);
+    });
+
     test('gives compilers and the service their policies', async () => {
       const compiled = await catalogOf('fs1', {
         hiera: { ...reruns({ node: 'PDB' }).hiera, 'futurestore::compilers': ['puppet', 'c2'] },
@@ -417,6 +464,9 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       [{ mode: 'enabled' }, 'got the mode "enabled"'],
       [{ concurency: 3 }, 'unknown setting "concurency"'],
       [{ concurrency: 0 }, 'concurrency must be a positive integer, not 0'],
+      [{ node: ['a', 'b'] }, 'node must be one certname'],
+      [{ wait_for_success: 'File' }, 'wait_for_success must be a list of resource types'],
+      [{ wait_for_success: ['File[/etc/motd]'] }, 'wait_for_success must be a list of resource types'],
       [{ secret: null }, 'openssl rand -hex 32'],
       [{ puppetdb_options: '--recheck 1m' }, 'puppetdb_options must be a list'],
     ])("%j fails only the Puppet server's catalog", async (settings, problem) => {

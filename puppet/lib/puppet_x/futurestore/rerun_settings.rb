@@ -11,7 +11,10 @@ module PuppetX
       MODES = { true => 'on', 'on' => 'on', 'report' => 'report', false => 'off', 'off' => 'off' }.freeze
       DURATIONS = %w[merge_delay node_interval producer_wait].freeze
       COUNTS = %w[concurrency consumers_max failures_max loop_runs_max].freeze
-      KNOWN = (%w[mode secret node puppetdb_url puppetdb_options follow_up exclude] + DURATIONS + COUNTS).freeze
+      # Hiera interpolates only into strings.
+      BOOLEANS = { true => true, 'true' => true, false => false, 'false' => false }.freeze
+      KNOWN = (%w[mode secret node puppetdb_url puppetdb_options follow_up exclude wait_for_success] + DURATIONS + COUNTS).freeze
+      TYPE_NAME = /\A(::)?[a-z]\w*(::[a-z]\w*)*\z/i.freeze
       SECRET_CHARACTERS_MIN = 32
       SECRET_NEEDED = "with PuppetDB, reruns need a secret of at least #{SECRET_CHARACTERS_MIN} characters: " \
                       'create one with `openssl rand -hex 32`, and set it as secret in futurestore::reruns'
@@ -29,11 +32,20 @@ module PuppetX
       end
 
       def observe?
-        %w[on report].include?(mode) && @entry['exclude'] != true
+        %w[on report].include?(mode) && !BOOLEANS[@entry['exclude']] && node_problem.nil?
+      end
+
+      # Only the node's own compilation sees its Hiera level. A mistake there may be an attempt to exclude the node, so it has that effect.
+      # @return [String, nil] what is wrong with the settings that may differ between nodes
+      def node_problem
+        check_node_settings
+        nil
+      rescue ArgumentError => e
+        e.message
       end
 
       def follow_up?
-        @entry['follow_up'] == true
+        BOOLEANS.fetch(@entry['follow_up'], false)
       end
 
       def secret
@@ -43,20 +55,17 @@ module PuppetX
 
       # @return [String, nil] the node that publishes the settings and runs the PuppetDB service
       def node
-        @entry['node']&.to_s&.downcase
+        @entry['node'].to_s.downcase if certname?(@entry['node'])
       end
 
       # @return [Hash] the value of the key reruns/settings
       # @raise [ArgumentError]
       def for_orchestrator
-        unknown = @entry.keys - KNOWN
-        raise ArgumentError, "unknown setting #{unknown.first.inspect} (valid settings: #{KNOWN.join(', ')})" if unknown.any?
-        raise ArgumentError, "expected a hash whose mode is on, report or off, got the mode #{@entry['mode'].inspect}" unless mode
-
-        check(%w[follow_up exclude], 'true or false') { |value| [true, false].include?(value) }
+        check_node_settings
         check(COUNTS, 'a positive integer') { |value| value.is_a?(Integer) && value.positive? }
         durations = @entry.slice(*DURATIONS).to_h { |name, value| ["#{name}_ms", Durations.ms(value, name)] }
-        { 'mode' => mode }.merge(durations, @entry.slice(*COUNTS))
+        types = types_that_wait
+        { 'mode' => mode }.merge(durations, @entry.slice(*COUNTS), types.empty? ? {} : { 'wait_for_success' => types })
       end
 
       # @return [Array<String>, nil] options for `futurestore puppetdb`; nil if the service is not needed
@@ -75,6 +84,27 @@ module PuppetX
 
       def mode
         MODES[@entry['mode']]
+      end
+
+      def check_node_settings
+        unknown = @entry.keys - KNOWN
+        raise ArgumentError, "unknown setting #{unknown.first.inspect} (valid settings: #{KNOWN.join(', ')})" if unknown.any?
+        raise ArgumentError, "expected a hash whose mode is on, report or off, got the mode #{@entry['mode'].inspect}" unless mode
+
+        check(%w[follow_up exclude], 'true or false') { |value| BOOLEANS.key?(value) }
+        check(%w[node], 'one certname') { |value| certname?(value) }
+      end
+
+      def certname?(value)
+        (value.is_a?(String) || value.is_a?(Integer)) && value.to_s.match?(/\A[^\s,]+\z/)
+      end
+
+      # @return [Array<String>] as catalogs and PuppetDB spell them
+      def types_that_wait
+        check(%w[wait_for_success], "a list of resource types such as ['Haproxy::Balancermember']") do |names|
+          names.is_a?(Array) && names.all? { |name| name.is_a?(String) && TYPE_NAME.match?(name) }
+        end
+        @entry.fetch('wait_for_success', []).map { |name| name.delete_prefix('::').split('::').map(&:capitalize).join('::') }.uniq
       end
 
       def check(names, expected)

@@ -40,6 +40,10 @@ module PuppetX
           raise Failure.new("#{path}: publish_first must be true or false, not #{first.inspect}", code: 'CONFIGURATION_INVALID')
         end
 
+        unless %w[true false].include?((publish = content.fetch('publish_run', true)).to_s)
+          raise Failure.new("#{path}: publish_run must be true or false, not #{publish.inspect}", code: 'CONFIGURATION_INVALID')
+        end
+
         unknown = content.keys - KNOWN.keys
         return content if unknown.empty?
 
@@ -75,7 +79,7 @@ module PuppetX
       end
 
       def publish_run?
-        value('publish_run') == true
+        value('publish_run').to_s == 'true'
       end
 
       def publish_first?

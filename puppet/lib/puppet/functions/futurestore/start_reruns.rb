@@ -15,6 +15,8 @@ Puppet::Functions.create_function(:'futurestore::start_reruns', Puppet::Function
     settings = PuppetX::Futurestore::RerunSettings.lookup(scope)
     return unless settings
 
+    problem = settings.node_problem
+    Puppet.warning("Futurestore: #{scope.compiler.node.name} is excluded from reruns until you fix futurestore::reruns: #{problem}") if problem
     PuppetX::Futurestore::Compilation.of(scope.compiler).settings = settings
     PuppetX::Futurestore::Observer.start if settings.observe?
     settings.node || default_node
