@@ -46,6 +46,7 @@ beforeAll(async () => {
     await done('schedule', 'add', name, 'shop.yaml', '--at', '2099-01-01 03:00');
   await done('schedule', 'pause', 'resting');
   await done('resolve', 'schedules/secret', await done('get', 'schedules/later'), '--sensitive');
+  await done('resolve', 'reruns/settings', '{"mode":"on"}');
   writeFileSync(cluster.path('ask.yaml'), 'steps: [{ name: ask, approve: Ready? }]');
   const asking = (await done('plan', 'run', 'ask.yaml', '--no-wait')).trim();
   await done('resolve', 'plans/secret/runs/1', await done('get', `plans/ask/runs/${asking}`), '--sensitive');
@@ -81,10 +82,11 @@ const restore = async (name: string, ...options: readonly string[]): Promise<str
 };
 
 // Promise: safe-restores
-test('a restore cancels the run and pauses the schedule, and a person lets both continue', async () => {
+test('a restore cancels the run and pauses the schedule and reruns, and a person lets all continue', async () => {
   const said = await restore('halted');
   expect(said).toMatch(/runs were cancelled.*\n {2}secret 1\n {2}shop \S+\n.*schedules were paused/);
-  expect(said).toMatch(/schedules were paused.*\n {2}later\n {2}secret\nstart its/);
+  expect(said).toMatch(/schedules were paused.*\n {2}later\n {2}secret\nreruns were paused.*\nstart its/);
+  expect(await done('reruns')).toContain('paused by system:restore');
   expect((await asAdmin('plan', 'status', 'shop')).stdout).toContain('cancelled by a restore');
   expect(await done('schedule', 'list')).toMatch(/^later .* paused/m);
   // The node does one order after the other, so it has had its chance to do those of the run.
@@ -94,11 +96,14 @@ test('a restore cancels the run and pauses the schedule, and a person lets both 
   // The node could have been put back since the snapshot, so it does everything again.
   expect(work()).toBe('prepare\nmigrate\nprepare\nmigrate\n');
   expect(await done('schedule', 'resume', 'later')).toContain('2099-01-01');
+  await done('reruns', 'resume');
+  expect(await done('reruns')).not.toContain('paused');
 });
 
-test('with --keep-running, both are as they were in the snapshot', async () => {
+test('with --keep-running, all are as they were in the snapshot', async () => {
   await agents.stopRelay('web1');
   expect(await restore('running', '--keep-running')).not.toMatch(/cancelled|paused/);
   expect(await done('list', 'plans/shop/runs/*/result')).toContain('pending');
+  expect(await done('reruns')).not.toContain('paused');
   expect(await done('schedule', 'list')).toMatch(/^later .* 2099-01-01/m);
 });

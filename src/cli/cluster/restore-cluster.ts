@@ -18,6 +18,7 @@ import {
   detachTurns,
   dropRequests,
   haltWork,
+  nothingHalted,
   type HaltedWork,
 } from '../../orchestration/orchestrator/index.ts';
 
@@ -31,7 +32,7 @@ export interface RestoredCluster extends InitializedCluster, Restored, HaltedWor
 export interface RestoreSettings {
   /** Whether the snapshot's policies and revocations remain in effect. */
   readonly keepAccess: boolean;
-  /** Whether plan runs and schedules continue. */
+  /** Whether plan runs, schedules and reruns continue. */
   readonly keepRunning: boolean;
   /** The keys for an encrypted snapshot. */
   readonly secretKeys?: readonly string[] | undefined;
@@ -44,7 +45,7 @@ export const preventRepeatedWork = (futures: RestoredFutures, keepRunning: boole
   // Always treat programs that held turns as lost, and delete the unanswered requests for published plans.
   detachTurns(futures);
   dropRequests(futures);
-  return keepRunning ? { cancelledRuns: [], pausedSchedules: [] } : haltWork(futures);
+  return keepRunning ? nothingHalted : haltWork(futures);
 };
 
 /** Copies the CA files, agent profiles and policies from the old cluster's directory. */
@@ -85,7 +86,7 @@ class SnapshotChanges {
   readonly #cluster: Omit<NewCluster, 'oldClusterId'>;
   readonly #keepRunning: boolean;
   admitted: AdmittedAdministrator | undefined;
-  halted: HaltedWork = { cancelledRuns: [], pausedSchedules: [] };
+  halted: HaltedWork = nothingHalted;
 
   constructor(cluster: Omit<NewCluster, 'oldClusterId'>, keepRunning: boolean) {
     this.#cluster = cluster;

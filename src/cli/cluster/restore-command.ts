@@ -80,7 +80,7 @@ const reusedCaLines = ({
   );
 };
 
-const haltedLines = ({ cancelledRuns, pausedSchedules }: HaltedWork): string => {
+const haltedLines = ({ cancelledRuns, pausedSchedules, pausedReruns }: HaltedWork): string => {
   const section = (title: string, items: readonly string[]): string =>
     items.length === 0 ? '' : `${title}:\n${items.map((item) => `  ${escapeForTerminal(item)}\n`).join('')}`;
   return (
@@ -93,7 +93,11 @@ const haltedLines = ({ cancelledRuns, pausedSchedules }: HaltedWork): string => 
       'these schedules were paused, because they may have run or changed since the snapshot: ' +
         'resume each with futurestore schedule resume NAME',
       pausedSchedules,
-    )
+    ) +
+    (pausedReruns
+      ? 'reruns were paused, because nodes may have run or been paused since the snapshot: ' +
+        'check futurestore reruns before you run futurestore reruns resume\n'
+      : '')
   );
 };
 
@@ -240,7 +244,7 @@ export const addRestoreCommand = (snapshot: Command, environment: CommandEnviron
     )
     .option(
       '--keep-running',
-      'keep plan runs and schedules active; safe only if nothing has happened since the snapshot',
+      'keep plan runs, schedules and reruns active; safe only if nothing has happened since the snapshot',
     )
     .addOption(
       new Option(

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { errorMessage } from '../../lib/values/index.ts';
-import type { HaltedWork } from '../../orchestration/orchestrator/index.ts';
+import { nothingHalted, type HaltedWork } from '../../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { restoreSnapshotFile, type Restored } from '../../store/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
@@ -41,12 +41,12 @@ export const restoreServer = async (
     throw refused(
       `the snapshot ${file} has the SHA-256 checksum ${found}, not ${sha256}: give every server the same file`,
     );
-  let halted: HaltedWork = { cancelledRuns: [], pausedSchedules: [] };
+  let halted: HaltedWork = nothingHalted;
   const restored = await restoreSnapshotFile({
     file,
     ...(secretKeys && { secretKeys }),
     keepAccess,
-    // Cancels runs and pauses schedules, which could otherwise repeat work that was done after the snapshot.
+    // Cancels runs and pauses schedules and reruns, which could otherwise repeat work that was done after the snapshot.
     changeFutures: (futures) => {
       halted = preventRepeatedWork(futures, keepRunning);
     },

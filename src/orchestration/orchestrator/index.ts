@@ -20,4 +20,4 @@
  */
 export { startOrchestrator, type Orchestrator, type OrchestratorOptions } from './orchestrator.ts';
 export { superviseOrchestrator, type Supervisor } from './supervisor.ts';
-export { detachTurns, dropRequests, haltWork, type HaltedWork } from './restored-work.ts';
+export { detachTurns, dropRequests, haltWork, nothingHalted, type HaltedWork } from './restored-work.ts';

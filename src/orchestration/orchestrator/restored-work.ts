@@ -1,5 +1,5 @@
 /**
- * Halts the runs and schedules of a snapshot for the cluster that is restored from it. That cluster has no record of what
+ * Halts the runs, schedules and reruns of a snapshot for the cluster that is restored from it. That cluster has no record of what
  * happened after the snapshot, so a run that continued would treat a finished order as lost, and retry it or roll it back.
  *
  * The operator can choose to skip `haltWork`, whereas `detachTurns` and `dropRequests` apply to every restore.
@@ -14,6 +14,7 @@ import {
   writePlanResult,
   writeScheduleState,
 } from '../plans/index.ts';
+import { readRerunSettings } from '../reruns/index.ts';
 import { dueAt, knownSchedule, type KnownSchedule } from '../schedules/index.ts';
 import { resolveTo, type Future, type Operation } from '../../protocol/index.ts';
 import {
@@ -22,6 +23,8 @@ import {
   parsePlanKey,
   planRunsPattern,
   requestsPattern,
+  rerunPauseKey,
+  rerunSettingsKey,
   resultKeyOfRun,
   schedulesPattern,
   stateKeyOfSchedule,
@@ -50,7 +53,10 @@ interface CancelledRun {
 export interface HaltedWork {
   readonly cancelledRuns: readonly CancelledRun[];
   readonly pausedSchedules: readonly string[];
+  readonly pausedReruns: boolean;
 }
+
+export const nothingHalted: HaltedWork = { cancelledRuns: [], pausedSchedules: [], pausedReruns: false };
 
 const cause = 'cancelled by a restore: the nodes may have done more than is shown';
 
@@ -72,7 +78,21 @@ export const haltWork = (futures: RestoredFutures): HaltedWork => {
     futures.write(resolve(stateKey, writeScheduleState(pausedState), { supersede: true }));
     pausedSchedules.push(schedule.name);
   }
-  return { cancelledRuns, pausedSchedules };
+  return { cancelledRuns, pausedSchedules, pausedReruns: pauseReruns(futures) };
+};
+
+/** Also pauses the mode `report`, because Puppet publishes the present mode again, which may be `on`. Returns whether it has paused them. */
+const pauseReruns = ({ get, write }: RestoredFutures): boolean => {
+  const settings = readRerunSettings(get(rerunSettingsKey)?.value);
+  const areOff = settings.ok && settings.value.mode === 'off';
+  if (areOff || get(rerunPauseKey())?.state === 'resolved') return false;
+  write(
+    resolveTo(rerunPauseKey(), new TextEncoder().encode('paused'), {
+      contentType: 'text/plain',
+      supersede: true,
+    }),
+  );
+  return true;
 };
 
 /**
