@@ -1,10 +1,6 @@
 /**
- * Decides the orchestrator's next write for reruns: Puppet runs that it starts because an input of a node's last run has changed. It also
- * maintains these records, which `site` mirrors from the store:
- *
- * - A draft lists the inputs that one catalog compilation read.
- * - A node's state has the inputs of its last Puppet run, taken from that run's draft, and its last rerun.
- * - A question is an input that the PuppetDB service must keep answering: a collection of exported resources, or a query.
+ * Decides the orchestrator's next write: the reruns to start, and the upkeep of states, drafts and questions. It looks only at the nodes
+ * that are unsettled, so its cost follows the changes rather than the size of the site.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -17,17 +13,29 @@ import {
   rerunQuestionKey,
 } from '../../protocol/keys/index.ts';
 import { autoRerunPlanName, planOfWork, runIdAt, startRunWrite } from '../plans/index.ts';
+import { labelledId } from './causes.ts';
+import { findingsOf } from './findings.ts';
+import { headcountsOf } from './headcounts.ts';
+import { nextChain, rerunsInARow } from './loops.ts';
 import { draftOfLastRun, isStateBehind, nextState, type MayRead } from './next-state.ts';
-import { recordWrite, type Question, type Rerun } from './records.ts';
+import type { NodeState, Rerun } from './node-state.ts';
+import { isRerunning } from './puppet-runs.ts';
+import { recordWrite, type Question } from './records.ts';
 import type { RerunSite, SiteNode, StoredDraft } from './site.ts';
-import { rerunStatuses, type NeededRerun, type RerunStatus } from './status.ts';
+import type { NeededRerun, RerunStatus } from './rerun-status.ts';
+import { rerunStatuses } from './status.ts';
 
 export interface RerunDecision {
   /** One write. Decide again once the site reflects it, since more may be left to do. */
   readonly operations: readonly Operation[];
   /** Decide again at this time even if nothing changes. It can be infinite. */
   readonly wakeAtMs: number;
+  /** Omits the nodes that were already settled. */
   readonly statuses: ReadonlyMap<SiteNode, RerunStatus>;
+  /** How many of all nodes have each code. */
+  readonly counts: readonly (Pick<RerunStatus, 'status' | 'code'> & { readonly count: number })[];
+  /** The time of the oldest change that some node lacks. */
+  readonly oldestOutdatedSinceMs: number | undefined;
 }
 
 /** Yields groups of operations. Each group must be written atomically. */
@@ -40,6 +48,8 @@ const causesKeptMax = 100;
 const draftsKeptMax = 2;
 /** How long an inactive node's state is kept: as long as the node record of an offline node. */
 const stateKeptMs = 7 * 24 * 3600 * 1000;
+/** How often all nodes are looked at, because states expire without any change in the store. */
+const sweepIntervalMs = 3600 * 1000;
 const writeBytesMax = 256 * 1024;
 
 const deletion = (key: string, revision: number): Operation => ({
@@ -50,6 +60,7 @@ const deletion = (key: string, revision: number): Operation => ({
 
 /** Records the rerun in the node's state, and starts a one-step plan that runs the Puppet agent there. */
 const startRerun = (
+  site: RerunSite,
   { name, state, stateRevision }: SiteNode,
   need: NeededRerun,
   nowMs: number,
@@ -57,10 +68,14 @@ const startRerun = (
   assert(state !== undefined, `${name} is due for a rerun, but has no recorded inputs`);
   const { reason, fingerprint } = need;
   const id = runIdAt(nowMs, createHash('sha256').update(`${name} ${stateRevision} ${nowMs}`).digest());
-  const causes = need.causes.slice(0, causesKeptMax).map((cause) => cause.id);
+  const causes = need.causes
+    .slice(0, causesKeptMax)
+    .map(({ input, source }) => labelledId(site, input, source));
   // An equal fingerprint means that the last rerun was for the same changes.
   const attempt = state.rerun?.fingerprint === fingerprint ? state.rerun.attempt + 1 : 1;
-  const rerun: Rerun = { id, atMs: nowMs, reason, causes, fingerprint, attempt };
+  const chain = nextChain(site, name, state, need.causes);
+  const inARow = rerunsInARow(state, need.sinceMs) + 1;
+  const rerun: Rerun = { id, atMs: nowMs, reason, causes, fingerprint, attempt, chain, inARow };
   const plan = planOfWork(autoRerunPlanName, { kind: 'agent', tags: [] }, [name], { beginWithinMs });
   return [
     recordWrite(rerunNodeKey(name), { ...state, rerun }, stateRevision),
@@ -105,7 +120,7 @@ function* draftDeletions(site: RerunSite, node: SiteNode): Writes {
 /** The questions in the drafts of all nodes that have a Puppet run, by id. A question's id is its name as an input. */
 const questionsInDrafts = (site: RerunSite): ReadonlyMap<string, Question> => {
   const questions = new Map<string, Question>();
-  for (const { drafts, runs } of site.nodes.values()) {
+  for (const { drafts, runs } of site.unsettled) {
     if (runs.length === 0) continue;
     for (const { content } of drafts)
       for (const { name: id, question } of content?.inputs ?? [])
@@ -148,6 +163,35 @@ function* questionDeletions(site: RerunSite, draftQuestions: ReadonlyMap<string,
     if (!site.questions.has(id)) yield [deletion(rerunAnswerKey(id), revision)];
 }
 
+const withPresentHeadcounts = (site: RerunSite, node: SiteNode, nowMs: number): NodeState | undefined => {
+  const { name, state } = node;
+  if (state === undefined || state.hold !== undefined) return undefined;
+  const headcounts = headcountsOf(site, { name, state, findings: findingsOf(site, node) }, nowMs);
+  return headcounts === state.headcounts ? undefined : { ...state, headcounts };
+};
+
+const stateWriteOf = (
+  site: RerunSite,
+  node: SiteNode,
+  mayRead: MayRead,
+  nowMs: number,
+): Operation | undefined => {
+  const { name, stateRevision } = node;
+  const isBehind = isStateBehind(site, node);
+  if (!isBehind && stateRevision !== undefined && isAbandoned(node, nowMs) && !isRerunning(node))
+    return deletion(rerunNodeKey(name), stateRevision);
+  const state = isBehind ? nextState(site, node, mayRead, nowMs) : withPresentHeadcounts(site, node, nowMs);
+  return state && recordWrite(rerunNodeKey(name), state, stateRevision);
+};
+
+/** Whether the status can change only with the node's own keys and inputs. */
+const isAtRest = (status: RerunStatus | undefined): boolean =>
+  status === undefined ||
+  ((status.status === 'current' || status.status === 'held') &&
+    status.need === undefined &&
+    status.outdatedSinceMs === undefined &&
+    status.unconfirmed === undefined);
+
 /** Everything that is due, most urgent first: reruns, questions, and then each node's state and drafts. */
 function* allWrites(
   site: RerunSite,
@@ -157,21 +201,20 @@ function* allWrites(
 ): Writes {
   for (const [node, { code, need }] of statuses)
     if (code === 'due' && need !== undefined && !isAbandoned(node, nowMs))
-      yield startRerun(node, need, nowMs);
+      yield startRerun(site, node, need, nowMs);
   const draftQuestions = questionsInDrafts(site);
   yield* questionWrites(site, draftQuestions, statuses);
   yield* questionDeletions(site, draftQuestions);
-  for (const node of site.nodes.values()) {
-    const { name, stateRevision } = node;
-    const newState = isStateBehind(site, node) ? nextState(site, node, mayRead, nowMs) : undefined;
-    if (newState !== undefined) yield [recordWrite(rerunNodeKey(name), newState, stateRevision)];
-    else if (
-      stateRevision !== undefined &&
-      isAbandoned(node, nowMs) &&
-      statuses.get(node)?.code !== 'running'
-    )
-      yield [deletion(rerunNodeKey(name), stateRevision)];
+  for (const node of site.unsettled) {
+    const status = statuses.get(node);
+    // Starting its rerun has already written the state.
+    const stateWrite =
+      status?.code === 'due' && !isAbandoned(node, nowMs)
+        ? undefined
+        : stateWriteOf(site, node, mayRead, nowMs);
+    if (stateWrite !== undefined) yield [stateWrite];
     if (node.drafts.length > 0) yield* draftDeletions(site, node);
+    else if (stateWrite === undefined && isAtRest(status)) site.unsettled.delete(node);
   }
 }
 
@@ -188,18 +231,41 @@ const fillOneWrite = (groups: Writes): Operation[] => {
   return operations;
 };
 
-/** Decides the next write. As a side effect, it records in `site` since when each node has been out of date. */
+const countsOf = ({ nodes }: RerunSite): RerunDecision['counts'] => {
+  const counts = new Map<
+    string,
+    { status: RerunStatus['status']; code: RerunStatus['code']; count: number }
+  >();
+  for (const { decided } of nodes.values()) {
+    if (decided === undefined) continue;
+    const entry = counts.get(decided.code) ?? { status: decided.status, code: decided.code, count: 0 };
+    entry.count += 1;
+    counts.set(decided.code, entry);
+  }
+  return [...counts.values()];
+};
+
+/** Decides the next write. As a side effect, it records in `site` which nodes are settled, and since when the others have been waiting. */
 export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): RerunDecision => {
-  const statuses = rerunStatuses(site, nowMs);
+  if (nowMs >= site.sweptAtMs + sweepIntervalMs) {
+    site.sweptAtMs = nowMs;
+    site.revisitAll();
+  }
+  const statuses = rerunStatuses(site, nowMs, [...site.unsettled]);
   let wakeAtMs = Infinity;
-  for (const [node, { status, need, untilMs = Infinity }] of statuses) {
+  let oldestOutdatedSinceMs: number | undefined;
+  for (const node of site.unsettled) {
+    const { status, need, untilMs = Infinity, outdatedSinceMs } = statuses.get(node) ?? {};
+    node.decided = statuses.get(node);
     node.outdatedSinceMs = status === 'waiting' ? need?.sinceMs : undefined;
     wakeAtMs = Math.min(wakeAtMs, untilMs);
+    if (outdatedSinceMs !== undefined)
+      oldestOutdatedSinceMs = Math.min(oldestOutdatedSinceMs ?? Infinity, outdatedSinceMs);
   }
   const operations = fillOneWrite(allWrites(site, statuses, mayRead, nowMs));
   // The fence is a key that every write changes conditionally, so only one of two decisions from the same state can succeed.
   const { fenceRevision } = site;
   if (operations.length > 0)
     operations.push(recordWrite(rerunFenceKey, { after: fenceRevision ?? 0 }, fenceRevision));
-  return { operations, wakeAtMs, statuses };
+  return { operations, wakeAtMs, statuses, counts: countsOf(site), oldestOutdatedSinceMs };
 };

@@ -1,9 +1,8 @@
 /**
  * Updates a node's stored rerun state when one of its Puppet runs or reruns has finished.
  *
- * When Puppet compiles a catalog, it stores a draft with the inputs (keys, key patterns and PuppetDB queries) that it has read. Once the
- * node reports the run with that catalog, these inputs enter the node's state. From then on, a change of one causes a rerun, unless the
- * state has a `hold`: a reason not to rerun the node.
+ * Once the node reports the run with a draft's catalog, that draft's inputs enter the node's state. From then on, a change of one causes a
+ * rerun, unless the state has a `hold`.
  */
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
@@ -15,9 +14,15 @@ import {
   readPlanResult,
   type RecordReadResult,
 } from '../plans/index.ts';
+import { brokenAfter, errorOf, failuresOf, healthOf } from './breakage.ts';
+import { inputChangeOf, type Cause } from './causes.ts';
 import { presentDigest } from './compare.ts';
-import { nextStreaks } from './loops.ts';
-import { readRunInputs, type Draft, type Input, type NodeState, type Rerun } from './records.ts';
+import { compareState } from './findings.ts';
+import { headcountsAfterRun, headcountsOf } from './headcounts.ts';
+import { healthLevels, rerunAt, type NodeState, type Rerun } from './node-state.ts';
+import { runsToMove } from './producers.ts';
+import { hasNewCatalog, hasSucceeded } from './puppet-runs.ts';
+import { readRunInputs, type Draft, type Input } from './records.ts';
 import {
   rerunOrderResultKey,
   type RerunSite,
@@ -37,14 +42,7 @@ const noFingerprint = 0;
 /** The size limit for a node's inputs, which must fit into one value together with the rest of its state. */
 const inputBytesMax = 500 * 1024;
 
-/** How far a Puppet run got. Higher is better. */
-const healthLevels = { noNewCatalog: 0, failedWithNewCatalog: 1, succeeded: 2 } as const;
-
-const hasSucceeded = ({ outcome }: StoredRun): boolean => outcome === 'changed' || outcome === 'unchanged';
-
-/** Whether the run applied a freshly compiled catalog. `cached` is Puppet's `cached_catalog_status`. */
-const hasNewCatalog = ({ catalog: { uuid, cached = 'not_used' } }: StoredRun): boolean =>
-  uuid !== undefined && cached === 'not_used';
+const appliedMax = 100;
 
 /** The draft of the node's last run, unless the state already includes it. A draft can arrive later than the report of its run. */
 export const draftOfLastRun = ({ lastRun, drafts, state }: SiteNode): StoredDraft | undefined => {
@@ -102,7 +100,8 @@ export const nextState = (
 ): NodeState | undefined => {
   if (node.state !== undefined && hasNewNoopRun(node)) return { ...node.state, hold: 'noop' };
   let { state } = node;
-  if (node.lastRun !== undefined && hasNewRun(node)) state = afterRun(site, node, node.lastRun, mayRead);
+  if (node.lastRun !== undefined && hasNewRun(node))
+    state = afterRun(site, node, node.lastRun, mayRead, nowMs);
   if (state !== undefined && hasRerunEnded(site, node)) state = afterRerun(site, node.name, state, nowMs);
   return state;
 };
@@ -110,12 +109,14 @@ export const nextState = (
 const withoutFingerprint = (rerun: Rerun | undefined): Rerun | undefined =>
   rerun && { ...rerun, fingerprint: noFingerprint };
 
-/** Forgets rerun loops (`streaks` of repeated changes) and failed reruns, so that the node is tried again. */
-export const withoutLoopsAndFailures = (state: NodeState): NodeState => ({
+/** The state after `reruns resume`: the changes up to now count as intended, and failed reruns are tried again. */
+export const resumedState = (state: NodeState, nowMs: number): NodeState => ({
   ...state,
+  resumedAtMs: nowMs,
   streaks: [],
+  headcounts: undefined,
   broken: undefined,
-  rerun: withoutFingerprint(state.rerun),
+  rerun: state.rerun && { ...state.rerun, fingerprint: noFingerprint, inARow: undefined },
 });
 
 const firstState: NodeState = {
@@ -139,26 +140,35 @@ const extraRunOf = (draft: Draft, run: StoredRun): NodeState['extraRun'] => {
   return draft.missed_queries ? 'missed_queries' : undefined;
 };
 
-const healthOf = (run: StoredRun): number => {
-  if (hasSucceeded(run)) return healthLevels.succeeded;
-  return hasNewCatalog(run) ? healthLevels.failedWithNewCatalog : healthLevels.noNewCatalog;
+const oneOffAfter = (run: StoredRun, { oneOff }: NodeState, compiledAtMs: number): NodeState['oneOff'] => {
+  if (!hasNewCatalog(run)) return oneOff;
+  if (run.one_off_environment === undefined) return undefined;
+  const { environment = '' } = run.catalog;
+  if (oneOff?.environment === environment) return { ...oneOff, runs: oneOff.runs + 1 };
+  const hadMoved = oneOff === undefined || oneOff.runs >= runsToMove;
+  return { environment, runs: 1, sinceMs: hadMoved ? compiledAtMs : oneOff.sinceMs };
 };
 
-/** The rerun that this Puppet run belongs to, judging by its time. Undefined for an ordinary run. */
-const rerunOf = ({ atMs }: StoredRun, { rerun }: NodeState): Rerun | undefined => {
-  if (rerun === undefined) return undefined;
-  const endMs = rerun.end?.atMs ?? Infinity;
-  return rerun.atMs <= atMs && atMs <= endMs ? rerun : undefined;
+/** The changes that a run with these inputs was the first to read. */
+const appliedCauses = (
+  site: RerunSite,
+  node: string,
+  before: NodeState,
+  inputs: readonly Input[],
+): readonly Cause[] => {
+  const digests = new Map(inputs.map(({ kind, name, digest }) => [`${kind} ${name}`, digest]));
+  return before.inputs.flatMap((input) => {
+    const present = presentDigest(site, node, input);
+    const isSame = present === undefined || present === input.digest;
+    const wasReadUnchanged = digests.get(`${input.kind} ${input.name}`) === input.digest;
+    return isSame || wasReadUnchanged ? [] : inputChangeOf(site, node, before, input).causes;
+  });
 };
 
-/** A node becomes `broken` when a rerun lowers its health. It stays so until it regains the earlier health, which `broken` remembers. */
-const brokenAfter = (run: StoredRun, before: NodeState): NodeState['broken'] => {
-  const health = healthOf(run);
-  const rerun = rerunOf(run, before);
-  if (rerun !== undefined && health < before.health)
-    return { causes: rerun.causes, health: before.health, atMs: run.atMs };
-  const isStillBroken = before.broken !== undefined && health < before.broken.health;
-  return isStillBroken ? before.broken : undefined;
+const appliedIds = (applied: readonly Cause[]): NodeState['applied'] => {
+  const newestFirst = applied.toSorted((one, other) => other.atMs - one.atMs);
+  const ids = new Set(newestFirst.flatMap(({ change, part }) => [change, part]));
+  return ids.size === 0 ? undefined : [...ids].slice(0, appliedMax);
 };
 
 /** Removes duplicates. An input that was read several times keeps the digest of the first value. */
@@ -188,34 +198,52 @@ const inputsOf = (
 };
 
 /** Records a Puppet run, and its inputs if it has a draft. */
-const afterRun = (site: RerunSite, node: SiteNode, run: StoredRun, mayRead: MayRead): NodeState => {
-  const before = node.state ?? firstState;
+const afterRun = (
+  site: RerunSite,
+  node: SiteNode,
+  run: StoredRun,
+  mayRead: MayRead,
+  nowMs: number,
+): NodeState => {
+  const { name, state: before = firstState } = node;
   const runSummary = { revision: run.revision, atMs: run.atMs, isOk: hasSucceeded(run) };
   const draft = draftOfLastRun(node);
+  // A draft that arrives after its run must not count that run again.
+  const isNewRun = run.revision > before.run.revision;
+  const oneOff = isNewRun ? oneOffAfter(run, before, draft?.atMs ?? before.run.atMs) : before.oneOff;
   if (draft?.content === undefined) {
     // Without a draft, the inputs of a new catalog are unknown. If there is no new catalog, the earlier inputs and hold still apply.
     const defaultHold = hasNewCatalog(run) ? 'unrecorded' : before.hold;
-    return { ...before, run: runSummary, extraRun: undefined, hold: holdOf(run) ?? defaultHold };
+    return { ...before, run: runSummary, oneOff, extraRun: undefined, hold: holdOf(run) ?? defaultHold };
   }
 
   const { inputs, areUsable } = inputsOf(run, draft.content, before, mayRead);
-  const isUpToDate = inputs.every((input) => input.digest === presentDigest(site, node.name, input));
-  const rerun = rerunOf(run, before);
+  const isUpToDate = inputs.every((input) => input.digest === presentDigest(site, name, input));
+  const rerun = rerunAt(before, run.atMs);
   // A rerun that no changed input has caused is an extra run, and never leads to another.
   const isExtraRun = rerun?.causes.length === 0;
-  return {
+  const applied = appliedCauses(site, name, before, inputs);
+  const state: NodeState = {
     ...before,
-    run: runSummary,
+    run: { ...runSummary, error: errorOf(run, draft.content, before) },
     extraRun: isExtraRun ? undefined : extraRunOf(draft.content, run),
     health: healthOf(run),
-    broken: brokenAfter(run, before),
+    broken: brokenAfter(site, run, before, applied),
+    applied: appliedIds(applied),
     draft: { revision: draft.revision, atMs: draft.atMs },
     inputs: areUsable ? inputs : [],
     hold: areUsable ? holdOf(run) : 'unusable',
-    streaks: nextStreaks(site, node.name, before, { inputs, isRerun: rerun !== undefined }),
+    oneOff,
+    streaks: [],
     // Once the node is up to date, the same changes may cause a rerun again.
     rerun: isUpToDate ? withoutFingerprint(before.rerun) : before.rerun,
   };
+  // The node still has the configuration from its last catalog.
+  if (!hasNewCatalog(run)) return state;
+  const carried = { ...state, headcounts: headcountsAfterRun(before, state.inputs, rerun !== undefined) };
+  const findings = compareState(site, name, carried);
+  const headcounts = headcountsOf(site, { name, state: carried, findings, isNewRun: true }, nowMs);
+  return { ...state, failures: failuresOf(run), headcounts };
 };
 
 /** Undefined if the record is absent or unreadable. */

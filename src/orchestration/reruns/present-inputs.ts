@@ -2,7 +2,7 @@
  * Tracks the current digest of each input (a key, a key pattern or a PuppetDB question) that some node's last Puppet run read.
  *
  * A digest is a number that changes with the content. For a key it is the generation of its value, or 0 without one. For a pattern it is
- * the sum of a hash for each resolved match. Questions are only reference-counted here; their digests are in `PresentAnswer`.
+ * the sum of a hash for each resolved match. Questions only have their consumers here; their digests are in `PresentAnswer`.
  */
 import type { Future } from '../../protocol/index.ts';
 import { parsePattern, SegmentTrie } from '../../protocol/scopes/index.ts';
@@ -21,10 +21,8 @@ export interface KeySource extends Source {
 export interface PresentInput {
   readonly kind: Input['kind'];
   readonly name: string;
-  /** How many nodes have this input. */
-  references: number;
-  /** How many of those nodes are online and take part in reruns. The caller maintains this count. */
-  consumers: number;
+  /** The nodes that have this input. */
+  readonly consumers: Set<string>;
   /** Counts the changes of `keys`. */
   updates: number;
   digest: number;
@@ -108,25 +106,37 @@ export class PresentInputs {
     question: new Map(),
   };
   readonly #patterns = new SegmentTrie<PresentInput>();
+  readonly #onChange: (present: PresentInput) => void;
+
+  constructor(onChange: (present: PresentInput) => void) {
+    this.#onChange = onChange;
+  }
 
   get({ kind, name }: Pick<Input, 'kind' | 'name'>): PresentInput | undefined {
     return this.#byName[kind].get(name);
   }
 
-  /** Adds a reference to the input. Returns an equal one that is shared with other nodes, to save memory. */
-  retain(input: Input): Input {
+  /** Replaces a node's inputs. Returns equal ones that are shared with other nodes, to save memory. */
+  replace(node: string, oldInputs: readonly Input[], newInputs: readonly Input[]): readonly Input[] {
+    const shared = newInputs.map((input) => this.#retain(node, input));
+    const kept = new Set(newInputs.map((input) => this.get(input)));
+    for (const input of oldInputs) if (!kept.has(this.get(input))) this.#release(node, input);
+    return shared;
+  }
+
+  #retain(node: string, input: Input): Input {
     const present = this.get(input) ?? this.#add(input);
-    present.references += 1;
+    present.consumers.add(node);
     if (present.retained?.digest !== input.digest)
       present.retained = { kind: present.kind, name: present.name, digest: input.digest };
     return present.retained;
   }
 
-  release(input: Input): void {
+  #release(node: string, input: Input): void {
     const present = this.get(input);
     if (present === undefined) return;
-    present.references -= 1;
-    if (present.references > 0) return;
+    present.consumers.delete(node);
+    if (present.consumers.size > 0) return;
     this.#byName[input.kind].delete(input.name);
     this.awaitingListing.delete(present);
     const parsed = parsePattern(input.name);
@@ -139,6 +149,7 @@ export class PresentInputs {
       this.#updateKey(present, { key, revision, future, atMs: changedAtMs });
     }
     this.awaitingListing.delete(present);
+    this.#onChange(present);
   }
 
   /** Returns whether any node uses the key. */
@@ -150,7 +161,10 @@ export class PresentInputs {
     const exact = this.#byName.key.get(key);
     const affected = exact === undefined ? [] : [exact];
     this.#patterns.match(key, (present) => affected.push(present));
-    for (const present of affected) this.#updateKey(present, { key, revision, future, atMs });
+    for (const present of affected) {
+      this.#updateKey(present, { key, revision, future, atMs });
+      this.#onChange(present);
+    }
     return affected.length > 0;
   }
 
@@ -159,8 +173,7 @@ export class PresentInputs {
     const present: PresentInput = {
       kind,
       name,
-      references: 0,
-      consumers: 0,
+      consumers: new Set(),
       updates: 0,
       digest: 0,
       keys: [],

@@ -44,6 +44,9 @@ export interface Draft {
   readonly noop?: true;
   /** If the Puppet run changes anything, the node needs one more. */
   readonly follow_up?: true;
+  readonly environment?: string;
+  /** Why the compilation failed, without any value that could be a secret. */
+  readonly error?: string;
   /** `inputs` may lack queries that ran before the compiler started to record them. */
   readonly missed_queries?: true;
   readonly inputs: readonly (Input & { readonly question?: Omit<Question, 'afterMs'> })[];
@@ -53,8 +56,14 @@ export interface Draft {
 export interface RunReport {
   readonly outcome: string;
   /** `cached` is Puppet's `cached_catalog_status`. */
-  readonly catalog: { readonly uuid?: string; readonly cached?: string };
-  readonly counts?: { readonly changed: number };
+  readonly catalog: { readonly uuid?: string; readonly cached?: string; readonly environment?: string };
+  readonly counts?: { readonly changed: number; readonly failed?: number };
+  /** The first failed resources. `refresh` marks a failed restart, which Puppet does not try again. */
+  readonly failed?: readonly {
+    readonly resource: string;
+    readonly message?: string;
+    readonly refresh?: true;
+  }[];
   /** The run was given an environment other than the node's usual one. */
   readonly one_off_environment?: true;
 }
@@ -111,72 +120,6 @@ export interface PuppetDbNodes {
   readonly inactive: readonly string[];
 }
 
-/** Counts how many of a node's Puppet runs have followed a change to the same input. A long streak means a rerun loop. */
-export interface Streak {
-  /** The streak's id: a hash of the input and one source, or of the input alone if the streak counts the changes of all sources. */
-  readonly cause: number;
-  readonly count: number;
-  /** The time of the last change that was counted. */
-  readonly atMs: number;
-  /** The source's digest after that change. */
-  readonly digest?: number | undefined;
-  /** How many Puppet runs other than reruns have followed that change. */
-  readonly quietRuns: number;
-}
-
-export interface Rerun {
-  /** The id of the plan run that carries out the rerun. */
-  readonly id: string;
-  readonly atMs: number;
-  readonly reason: string;
-  /** A hash of the input and source of each change that led to it. Empty if no input had changed. */
-  readonly causes: readonly number[];
-  /** A hash of the changed inputs, so that the same changes cause no second rerun. 0 once the node is up to date. */
-  readonly fingerprint: number;
-  readonly attempt: number;
-  readonly end?: {
-    readonly atMs: number;
-    /** Absent if it succeeded. */
-    readonly problem?: string;
-    /** The node never reported an outcome. */
-    readonly isLost?: true;
-  };
-}
-
-interface Breakage {
-  /** The `causes` of the rerun that broke the node. */
-  readonly causes: readonly number[];
-  /** The node's `health` before that rerun. */
-  readonly health: number;
-  /** When the node failed. */
-  readonly atMs: number;
-}
-
-/** The value of `reruns/nodes/NODE`. */
-export interface NodeState {
-  /** Its last full agent run. */
-  readonly run: { readonly revision: number; readonly atMs: number; readonly isOk: boolean };
-  /** How far its last run with a draft got: 0 without a catalog, 1 with failed resources, 2 if it succeeded. */
-  readonly health: number;
-  /** The draft that `inputs` come from. */
-  readonly draft: { readonly revision: number; readonly atMs: number };
-  readonly inputs: readonly Input[];
-  /**
-   * Why the last run rules out a rerun: it was a noop run, it used a cached catalog or another environment, or its inputs were not recorded
-   * or cannot be used.
-   */
-  readonly hold?: 'noop' | 'cached' | 'environment' | 'unrecorded' | 'unusable' | undefined;
-  /** Why it needs one more run although no input has changed. */
-  readonly extraRun?: 'follow_up' | 'missed_queries' | undefined;
-  readonly streaks: readonly Streak[];
-  /** Set when a rerun lowers the node's `health`, until it has recovered. */
-  readonly broken?: Breakage | undefined;
-  /** The node's latest rerun. */
-  readonly rerun?: Rerun | undefined;
-  /** Why each of the node's last few reruns was started, by the id of its Puppet run. */
-  readonly reasons: readonly { readonly run: string; readonly reason: string }[];
-}
-
 export const recordReader =
   <T>(what: string, schema: Schema<T>) =>
   (value: Uint8Array = new Uint8Array(0)): RecordReadResult<T> =>
@@ -196,7 +139,7 @@ export const recordWrite = (
 
 const whole = wholeNumber(0);
 const digest = wholeNumber(-1);
-const pattern = matching((given) => parsePattern(given).ok, 'a key pattern');
+export const pattern = matching((given) => parsePattern(given).ok, 'a key pattern');
 
 // The Puppet module writes an input as `{ key: 'a/b', digest: 3 }`, which is read as `{ kind: 'key', name: 'a/b', digest: 3 }`.
 // Patterns and questions are written likewise. `byMember` chooses the schema by looking at one member of the object.
@@ -227,6 +170,8 @@ export const readDraft = recordReader<Draft>(
     complete: yesOrNo,
     noop: flag,
     follow_up: flag,
+    environment: optional(text),
+    error: optional(text),
     missed_queries: flag,
     inputs: list(byMember('question', (id) => (id === undefined ? keyOrPatternInput : questionInput))),
   }),
@@ -242,8 +187,9 @@ export const readRunReport = recordReader<RunReport>(
     // The list only has to exist. It is reduced to its length to save memory; `readRunInputs` parses it when it is needed.
     inputs: converted(list(object({})), ({ length }) => length),
     outcome: text,
-    catalog: object({ uuid: optional(text), cached: optional(text) }),
-    counts: optional(object({ changed: whole })),
+    catalog: object({ uuid: optional(text), cached: optional(text), environment: optional(text) }),
+    counts: optional(object({ changed: whole, failed: optional(whole) })),
+    failed: optional(list(object({ resource: text, message: optional(text), refresh: flag }))),
     one_off_environment: flag,
   }),
 );
@@ -282,33 +228,7 @@ export const readPuppetDbNodes = recordReader<PuppetDbNodes>(
   object({ activeCount: whole, inactive: list(text) }),
 );
 
-export const readServiceHealth = recordReader('the status', object({ problem: optional(text) }));
-
-export const readNodeState = recordReader<NodeState>(
-  'the state',
-  object({
-    run: object({ revision: whole, atMs: whole, isOk: yesOrNo }),
-    health: whole,
-    draft: object({ revision: whole, atMs: whole }),
-    // Keys and the IDs of questions are valid patterns too.
-    inputs: list(object({ kind: oneOf(['key', 'pattern', 'question']), name: pattern, digest })),
-    hold: optional(oneOf(['noop', 'cached', 'environment', 'unrecorded', 'unusable'])),
-    extraRun: optional(oneOf(['follow_up', 'missed_queries'])),
-    streaks: list(
-      object({ cause: whole, count: whole, atMs: whole, digest: optional(whole), quietRuns: whole }),
-    ),
-    broken: optional(object({ causes: list(whole), health: whole, atMs: whole })),
-    rerun: optional(
-      object({
-        id: segment,
-        atMs: whole,
-        reason: text,
-        causes: list(whole),
-        fingerprint: whole,
-        attempt: whole,
-        end: optional(object({ atMs: whole, problem: optional(text), isLost: flag })),
-      }),
-    ),
-    reasons: list(object({ run: text, reason: text })),
-  }),
+export const readServiceHealth = recordReader(
+  'the status',
+  object({ problem: optional(text), behindMs: optional(whole) }),
 );

@@ -1,12 +1,10 @@
-/**
- * Reports each node's rerun status, its inputs and their producers, as plain data.
- *
- * An input is a key, key pattern or PuppetDB query that the node's last Puppet run read. Its producers are the nodes that contribute to it.
- */
+/** Reports each node's rerun status, its inputs and their producers, as plain data. */
 import { compareInput, labelOf, producerOf, sourcesOf, type Comparison } from './compare.ts';
-import type { Input, NodeState } from './records.ts';
+import type { NodeState } from './node-state.ts';
+import type { Input } from './records.ts';
+import type { RerunStatus } from './rerun-status.ts';
 import type { RerunSite } from './site.ts';
-import { rerunStatuses, type RerunStatus } from './status.ts';
+import { rerunStatuses } from './status.ts';
 
 interface InputReport {
   readonly kind: Input['kind'];
@@ -22,6 +20,10 @@ export interface NodeReport extends Pick<RerunStatus, 'status' | 'code' | 'detai
   readonly node: string;
   /** Why it needs a rerun. */
   readonly reason?: string;
+  /** The time of the oldest change that it is known to lack. */
+  readonly outdatedSinceMs?: number;
+  /** It is held by something that a person should look at. */
+  readonly needsAttention: boolean;
   readonly pausedBy?: string;
   readonly inputs: readonly InputReport[];
 }
@@ -32,20 +34,24 @@ const producersNamedMax = 20;
 const stateByComparison: Readonly<Record<Comparison, InputReport['state']>> = {
   same: 'current',
   changed: 'changed',
-  // Changed, but read by too many nodes to rerun them.
-  crowded: 'changed',
   // Different, but the stored answer may be older than the one that the node saw.
   unconfirmed: 'unknown',
   unknown: 'unknown',
 };
 
-/** `sourcesOf` takes the name of a node whose contributions it omits. No node has this name. */
-const excludeNoNode = '';
+const alarmingCodes: ReadonlySet<RerunStatus['code']> = new Set([
+  'bad_change',
+  'mass_loss',
+  'producer_failed',
+  'loop',
+  'unknown',
+  'unusable',
+]);
 
 /** The sorted names of the input's producers. A source is one contribution to the input: a key, or a node's rows in PuppetDB. */
 const producersOf = (site: RerunSite, input: Input): readonly string[] => {
   const producers = new Set<string>();
-  for (const source of sourcesOf(site, excludeNoNode, input)) {
+  for (const source of sourcesOf(site, input)) {
     const isAnonymous = source.name === '';
     const isRemoved = source.digest === 0;
     if (!isAnonymous && !isRemoved) producers.add(producerOf(source));
@@ -83,7 +89,7 @@ export const nodeReports = (
   };
   const nodes = selected ?? [...statuses.keys()];
   return nodes.toSorted().map((node) => {
-    const { status, code, detail, need } = statuses.get(node) ?? statusWithoutRecordedRun;
+    const { status, code, detail, need, outdatedSinceMs } = statuses.get(node) ?? statusWithoutRecordedRun;
     const { state, pausedBy } = site.nodes.get(node) ?? {};
     // The reason for the rerun in progress, or else for the one that the node needs next.
     const reason = code === 'running' ? state?.rerun?.reason : need?.reason;
@@ -94,6 +100,9 @@ export const nodeReports = (
       code,
       detail,
       ...(reason !== undefined && { reason }),
+      ...(outdatedSinceMs !== undefined && { outdatedSinceMs }),
+      // A node that fails regardless of its inputs is no matter for reruns.
+      needsAttention: alarmingCodes.has(code) || (code === 'failed' && state?.broken !== undefined),
       ...(pausedBy !== undefined && { pausedBy }),
       inputs,
     };

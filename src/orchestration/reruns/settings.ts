@@ -4,7 +4,7 @@
  * A rerun is an extra Puppet run on a node (a consumer), started because something that its last run read (an input) has changed. The node
  * that changed it is the producer.
  */
-import { converted, object, oneOf, optional, wholeNumber } from '../../protocol/schemas/index.ts';
+import { converted, list, object, oneOf, optional, text, wholeNumber } from '../../protocol/schemas/index.ts';
 import type { RecordReadResult, Schema } from '../../protocol/schemas/index.ts';
 import { recordReader } from './records.ts';
 
@@ -18,12 +18,14 @@ export interface RerunSettings {
   readonly nodeIntervalMs: number;
   /** The longest that a rerun waits for a producer to finish its Puppet run, or to publish a declared value. */
   readonly producerWaitMs: number;
-  /** An input with more consumers is left to regular Puppet runs. */
+  /** A change that outdates more nodes is left to regular Puppet runs. */
   readonly consumersMax: number;
   /** Once a change has made this many consumers fail, the others are not rerun for it. */
   readonly failuresMax: number;
-  /** If the same key or node has changed an input for this many of a consumer's runs, that is treated as an endless loop. */
+  /** How often one node may be rerun in a chain of reruns that cause each other. */
   readonly loopRunsMax: number;
+  /** Resource types, in lower case, whose exports cause a rerun only after a successful Puppet run of their producer. */
+  readonly waitForSuccess: readonly string[];
 }
 
 export const defaultSettings: RerunSettings = {
@@ -35,6 +37,7 @@ export const defaultSettings: RerunSettings = {
   consumersMax: 100,
   failuresMax: 3,
   loopRunsMax: 5,
+  waitForSuccess: [],
 };
 
 const duration = optional(wholeNumber(0));
@@ -50,6 +53,7 @@ const schema: Schema<RerunSettings> = converted(
     consumers_max: count,
     failures_max: count,
     loop_runs_max: count,
+    wait_for_success: optional(list(text)),
   }),
   (given) => ({
     mode: given.mode,
@@ -60,6 +64,7 @@ const schema: Schema<RerunSettings> = converted(
     consumersMax: given.consumers_max ?? defaultSettings.consumersMax,
     failuresMax: given.failures_max ?? defaultSettings.failuresMax,
     loopRunsMax: given.loop_runs_max ?? defaultSettings.loopRunsMax,
+    waitForSuccess: (given.wait_for_success ?? []).map((type) => type.toLowerCase().replace(/^::/, '')),
   }),
 );
 

@@ -1,10 +1,6 @@
 /**
- * Everything in the store that reruns depend on, parsed once and indexed by node. A rerun is a Puppet run that starts automatically because
- * an input has changed.
- *
- * - An input is a key, key pattern or PuppetDB query that a Puppet run read. The node is its consumer.
- * - A draft lists the inputs of one catalog, as recorded when it was compiled.
- * - A question is a stored PuppetDB query. The PuppetDB service keeps its answer current.
+ * Everything in the store that reruns depend on, parsed once and indexed by node. It also notes which nodes a change in the store can
+ * affect, so that the orchestrator decides only for those.
  */
 import type { Change, Future } from '../../protocol/index.ts';
 import {
@@ -26,17 +22,18 @@ import {
 } from '../../protocol/keys/index.ts';
 import type { RecordReadResult } from '../../protocol/schemas/index.ts';
 import { rerunsFeature, autoRerunPlanName, readNodeRecord } from '../plans/index.ts';
-import { presentAnswer, PresentInputs, type PresentAnswer } from './present-inputs.ts';
+import { readNodeState, type NodeState } from './node-state.ts';
+import { presentAnswer, PresentInputs, type PresentAnswer, type PresentInput } from './present-inputs.ts';
 import {
   readAnswer,
   readDraft,
-  readNodeState,
   readPuppetDbNodes,
   readQuestion,
   readRunReport,
   readServiceHealth,
 } from './records.ts';
-import type { Draft, NodeState, PuppetDbNodes, Question, RunReport } from './records.ts';
+import type { Draft, Question, RunReport } from './records.ts';
+import type { CodedStatus } from './codes.ts';
 import { defaultSettings, readRerunSettings, type RerunSettings } from './settings.ts';
 
 /** A rerun's plan has one step, named like the plan. This is the order of its first attempt. */
@@ -93,6 +90,12 @@ export interface SiteNode {
   planTurns: readonly string[];
   /** When an input was first found changed. Remembered so that further changes do not postpone the rerun. */
   outdatedSinceMs?: number | undefined;
+  /** Somebody waits for this node by name, so it is rerun even for a change that exceeds `consumers_max`. */
+  isAwaited?: boolean;
+  /** Counts the changes in the store that can affect the comparison of its inputs. */
+  version: number;
+  /** Its status in the orchestrator's last decision about it. */
+  decided?: CodedStatus | undefined;
 }
 
 /** The record in a future's value. Undefined if there is no value, or if it is invalid. */
@@ -129,10 +132,23 @@ export class RerunSite {
   fenceRevision: number | undefined;
   /** Why the answers to questions may be outdated. */
   puppetDbProblem: string | undefined = noServiceProblem;
-  puppetDbNodes: PuppetDbNodes | undefined;
+  /** How far the PuppetDB service is behind, if that is more than a few seconds. */
+  puppetDbBehindMs: number | undefined;
+  /** Undefined until a PuppetDB service has reported it. */
+  activeNodeCount: number | undefined;
+  /** The nodes that are deactivated or expired in PuppetDB. */
+  inactiveNodes: ReadonlySet<string> = new Set();
   readonly nodes = new Map<string, SiteNode>();
   /** The current state of every input that some node has. */
-  readonly inputs = new PresentInputs();
+  readonly inputs = new PresentInputs((present) => this.#revisitConsumers(present));
+  /** The nodes that need a decision. The orchestrator removes those for which nothing is left to do. */
+  readonly unsettled = new Set<SiteNode>();
+  /** When the orchestrator last looked at all nodes. */
+  sweptAtMs = 0;
+  /** The nodes whose last Puppet run applied a change, by the ids in `NodeState.applied`. */
+  readonly appliedBy = new Map<number, Set<SiteNode>>();
+  /** The nodes with `NodeState.broken`. */
+  readonly broken = new Set<SiteNode>();
   readonly questions = new Map<
     string,
     { readonly revision: number; readonly content: Question | undefined }
@@ -147,6 +163,22 @@ export class RerunSite {
     const isInput = this.inputs.applyChange(change, future, future?.changedAtMs ?? nowMs);
     const isRecord = this.#applyRecord(change.key, future);
     return isInput || isRecord;
+  }
+
+  /** Notes that the node's status may have changed. */
+  revisit(name: string): void {
+    const node = this.nodes.get(name);
+    if (node === undefined) return;
+    node.version += 1;
+    this.unsettled.add(node);
+  }
+
+  revisitAll(): void {
+    for (const name of this.nodes.keys()) this.revisit(name);
+  }
+
+  #revisitConsumers(present: PresentInput | undefined): void {
+    for (const name of present?.consumers ?? []) this.revisit(name);
   }
 
   /** Returns whether the key is of a known kind. Here and below, `future` is undefined if the key was deleted. */
@@ -168,14 +200,17 @@ export class RerunSite {
     node.planTurns = future?.state === 'resolved' ? [...others, turn] : others;
   }
 
+  /** A node stays unsettled while its rerun is in progress, so none has to be revisited. */
   #applyPlanRecord(key: string, future: Future | undefined): void {
     if (future === undefined || future.state === 'pending') this.planRecords.delete(key);
     else this.planRecords.set(key, future);
   }
 
+  /** Returns the node, which the caller is about to change. */
   #ensureNode(name: string): SiteNode {
-    const node = this.nodes.get(name) ?? { name, drafts: [], runs: [], planTurns: [] };
+    const node = this.nodes.get(name) ?? { name, drafts: [], runs: [], planTurns: [], version: 0 };
     this.nodes.set(name, node);
+    this.revisit(name);
     return node;
   }
 
@@ -183,18 +218,19 @@ export class RerunSite {
     switch (parsedKey.kind) {
       case 'settings':
         this.settings = recordIn(future, readRerunSettings) ?? defaultSettings;
-        return;
+        return this.revisitAll();
       case 'fence':
         this.fenceRevision = future?.revision;
         return;
-      case 'puppetdb': {
-        const health = recordIn(future, readServiceHealth);
-        this.puppetDbProblem = health === undefined ? noServiceProblem : health.problem;
+      case 'puppetdb':
+        return this.#applyServiceHealth(future);
+      case 'puppetdb_nodes': {
+        const nodes = recordIn(future, readPuppetDbNodes);
+        if (this.activeNodeCount === undefined) this.revisitAll();
+        this.activeNodeCount = nodes?.activeCount;
+        this.inactiveNodes = new Set(nodes?.inactive);
         return;
       }
-      case 'puppetdb_nodes':
-        this.puppetDbNodes = recordIn(future, readPuppetDbNodes);
-        return;
       case 'site_pause':
         this.pausedBy = whoPaused(future);
         return;
@@ -208,12 +244,12 @@ export class RerunSite {
             revision: future.revision,
             content: recordIn(future, readQuestion),
           });
-        return;
+        return this.#revisitConsumers(this.inputs.get({ kind: 'question', name: parsedKey.id }));
       case 'answer': {
         const answer = recordIn(future, readAnswer);
         if (future === undefined || answer === undefined) this.answers.delete(parsedKey.id);
         else this.answers.set(parsedKey.id, presentAnswer(answer, future.revision));
-        return;
+        return this.#revisitConsumers(this.inputs.get({ kind: 'question', name: parsedKey.id }));
       }
       case 'draft':
         return this.#applyDraft(this.#ensureNode(parsedKey.node), parsedKey.catalog, future);
@@ -222,6 +258,14 @@ export class RerunSite {
       default:
         return parsedKey satisfies never;
     }
+  }
+
+  #applyServiceHealth(future: Future | undefined): void {
+    const { problem, behindMs } = recordIn(future, readServiceHealth) ?? { problem: noServiceProblem };
+    const wasBehind = this.puppetDbBehindMs !== undefined;
+    if (problem !== this.puppetDbProblem || wasBehind !== (behindMs !== undefined)) this.revisitAll();
+    this.puppetDbProblem = problem;
+    this.puppetDbBehindMs = behindMs;
   }
 
   #applyDraft(node: SiteNode, catalog: string, future: Future | undefined): void {
@@ -234,14 +278,16 @@ export class RerunSite {
   #applyState(node: SiteNode, future: Future | undefined): void {
     const oldState = node.state;
     const newState = recordIn(future, readNodeState);
-    this.#updateNode(node, () => {
-      // Inputs are shared between nodes, and reference-counted. Retaining before releasing keeps those that are in both states.
-      node.state = newState && {
-        ...newState,
-        inputs: newState.inputs.map((input) => this.inputs.retain(input)),
-      };
-      for (const input of oldState?.inputs ?? []) this.inputs.release(input);
-    });
+    const inputs = this.inputs.replace(node.name, oldState?.inputs ?? [], newState?.inputs ?? []);
+    node.state = newState && { ...newState, inputs };
+    for (const id of oldState?.applied ?? []) {
+      const nodes = this.appliedBy.get(id);
+      if (nodes?.delete(node) === true && nodes.size === 0) this.appliedBy.delete(id);
+    }
+    for (const id of newState?.applied ?? [])
+      this.appliedBy.set(id, (this.appliedBy.get(id) ?? new Set()).add(node));
+    if (newState?.broken === undefined) this.broken.delete(node);
+    else this.broken.add(node);
     node.stateRevision = future?.revision;
     const isAboutAnotherRun = newState?.run.revision !== oldState?.run.revision;
     if (isAboutAnotherRun) node.outdatedSinceMs = undefined;
@@ -249,31 +295,10 @@ export class RerunSite {
 
   #applyNodeKey(parsedKey: ParsedNodeKey, future: Future | undefined): void {
     const node = this.#ensureNode(parsedKey.node);
-    this.#updateNode(node, () => {
-      // A relay keeps its connection future pending for as long as it is connected.
-      if (parsedKey.kind === 'connection')
-        node.isOffline = future !== undefined && future.state !== 'pending';
-      else if (parsedKey.kind === 'nodeRecord') node.relay = relayOf(future);
-      else if (parsedKey.kind === 'run') this.#applyRun(node, parsedKey.run, future);
-    });
-  }
-
-  /** Changes a node, and keeps each input's count of consumers correct. */
-  #updateNode(node: SiteNode, update: () => void): void {
-    this.#addToConsumerCounts(node, -1);
-    update();
-    this.#addToConsumerCounts(node, 1);
-  }
-
-  /** Only nodes that can be rerun count as consumers. The others keep their state for days. */
-  #addToConsumerCounts({ state, relay, isOffline = false }: SiteNode, step: 1 | -1): void {
-    if (state === undefined) return;
-    const canRerun = state.hold === undefined && relay !== undefined && !isOffline;
-    if (!canRerun) return;
-    for (const input of state.inputs) {
-      const present = this.inputs.get(input);
-      if (present !== undefined) present.consumers += step;
-    }
+    // A relay keeps its connection future pending for as long as it is connected.
+    if (parsedKey.kind === 'connection') node.isOffline = future !== undefined && future.state !== 'pending';
+    else if (parsedKey.kind === 'nodeRecord') node.relay = relayOf(future);
+    else if (parsedKey.kind === 'run') this.#applyRun(node, parsedKey.run, future);
   }
 
   #applyRun(node: SiteNode, id: string, future: Future | undefined): void {

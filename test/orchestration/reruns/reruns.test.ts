@@ -1,26 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ModelSite, type Manifest } from './support/model-site.ts';
-
-const names = (prefix: string, count: number): readonly string[] =>
-  Array.from({ length: count }, (_, at) => `${prefix}${at + 1}`);
-
-/** lb has collected the export of web1. */
-const balanced = (settings: object = {}, manifest: Manifest = {}): ModelSite => {
-  const site = new ModelSite(settings);
-  site.export('web1', 'Member', '80');
-  site.add('lb', Object.assign(manifest, { collects: ['Member'] }));
-  site.pass(30);
-  return site;
-};
-
-const runAll = (site: ModelSite, rounds: number): void => {
-  for (let round = 0; round < rounds; round += 1)
-    for (const node of site.manifests.keys()) {
-      site.run(node);
-      site.pass(60);
-    }
-};
+import { balanced, names, runAll } from './support/sites.ts';
 
 describe('inputs', () => {
   test('a consumer is rerun when an export appears, changes or goes, with that reason', () => {
@@ -112,7 +93,12 @@ describe('inputs', () => {
     const site = balanced();
     for (const key of site.futures.keys()) if (key.startsWith('nodes/')) site.delete(key);
     site.pass(1);
-    expect([...site.futures.keys()]).toEqual(['reruns/settings', 'reruns/puppetdb', 'reruns/fence']);
+    expect([...site.futures.keys()]).toEqual([
+      'reruns/settings',
+      'reruns/puppetdb',
+      'reruns/fence',
+      'reruns/answers/nodes',
+    ]);
   });
 
   test.each(['follow_up', 'missed_queries'])('%s causes one more run, and no second', (field) => {
@@ -136,6 +122,64 @@ describe('storms', () => {
     expect(site.reruns).toHaveLength(1);
   });
 
+  test('a change that outdates too many nodes through a query on each is left to regular runs, to the end', () => {
+    const site = new ModelSite({ consumers_max: 5 });
+    for (const node of names('Query', 8)) site.add(node, { collects: [node] });
+    site.pass(30);
+    for (const type of names('Query', 8)) site.export('new', type, 'peer');
+    site.pass(30);
+    for (const node of names('Query', 6)) site.run(node);
+    site.pass(60);
+    expect([site.reruns, site.report('Query8')?.code]).toEqual([[], 'crowded']);
+  });
+
+  test('a member reaches its balancer although the same run has exported a host key for too many nodes', () => {
+    const site = new ModelSite({ consumers_max: 5 });
+    for (const node of names('node', 8)) site.add(node, { collects: ['Sshkey'] });
+    site.add('lb', { collects: ['Sshkey', 'Member'] });
+    site.pass(30);
+    site.add('web1', { exports: () => ({ Sshkey: 'key', Member: '80' }) });
+    site.pass(60);
+    expect(site.reruns).toEqual(['lb: web1 exported Member[web1]']);
+  });
+
+  test('the only outdated reader of a key with many readers is rerun', () => {
+    const site = new ModelSite({ consumers_max: 2 });
+    for (const node of names('node', 3)) site.add(node, { reads: ['shared/ca'] });
+    site.add('late', { record: { inputs: [{ key: 'shared/ca', digest: -1 }] } });
+    site.pass(60);
+    expect(site.reruns).toEqual(['late: its last Puppet run got no reliable answer for shared/ca']);
+  });
+
+  test.each([
+    { kind: 'a long wave', runSeconds: 10 },
+    { kind: 'hanging runs', runSeconds: 3000 },
+  ])('$kind of one change cannot keep another change waiting', ({ runSeconds }) => {
+    const site = balanced();
+    const app: Manifest = { reads: ['shared/version'] };
+    for (const node of names('app', 90)) site.add(node, app);
+    site.pass(30);
+    site.put('shared/version', {});
+    site.pass(50);
+    app.runSeconds = runSeconds;
+    site.pass(12);
+    site.export('web2', 'Member', '80');
+    site.pass(3);
+    expect(site.reruns).toContain('lb: web2 exported Member[web2]');
+    expect(site.mostAtOnce).toBe(9);
+  });
+
+  test('the orchestrator looks only at the nodes that a change affects', () => {
+    const site = balanced();
+    for (const node of names('app', 50)) site.add(node, { reads: ['shared/version'] });
+    site.pass(30);
+    site.examined.clear();
+    site.export('web2', 'Member', '80');
+    site.run('app7');
+    site.pass(30);
+    expect([...site.examined].sort()).toEqual(['app7', 'lb']);
+  });
+
   test('changes within the merge delay cause one rerun, and later ones do not postpone it', () => {
     const site = balanced({ merge_delay_ms: 5000 });
     for (const value of names('', 6)) {
@@ -148,7 +192,7 @@ describe('storms', () => {
 
   test.each([
     { count: 1000, runsMax: 0, code: 'crowded' },
-    // Four batches of ten while nodes are joining, and then one rerun for each node.
+    // A few reruns while nodes are joining, and then one for each node.
     { count: 80, runsMax: 128, code: 'current' },
   ])(
     '$count nodes with sshkey, and a tenth more that join, cause at most $runsMax reruns',
@@ -163,7 +207,7 @@ describe('storms', () => {
         if (at % (count / 40) === 0) site.pass(4);
       }
       site.pass(120);
-      expect(site.reruns.length).toBeLessThanOrEqual(runsMax);
+      expect(site.reruns.slice(runsMax)).toEqual([]);
       expect(site.mostAtOnce).toBeLessThanOrEqual(10);
       expect(site.reports().filter((one) => one.code === code).length).toBeGreaterThanOrEqual(count);
     },
@@ -171,105 +215,14 @@ describe('storms', () => {
   );
 });
 
-// Promise: reruns-are-bounded
-describe('loops', () => {
-  test('an export that changes in every run is stopped and named, and other changes still arrive', () => {
-    const site = balanced();
-    const web2 = site.add('web2', { exports: () => ({ Member: String(site.nowMs) }) });
-    site.pass(60);
-    runAll(site, 12);
-    expect(site.reruns).toHaveLength(5);
-    expect(site.report('lb')?.detail).toBe(
-      'stopped, because this change keeps repeating: web2 changed Member[web2]',
-    );
-    site.export('web3', 'Member', '80');
-    site.pass(30);
-    expect(site.reruns.slice(5)).toEqual(['lb: web3 exported Member[web3]']);
-
-    web2.exports = () => ({ Member: 'fixed' });
-    runAll(site, 5);
-    site.export('web2', 'Member', '81');
-    site.pass(30);
-    expect(site.isUpToDate('lb')).toBe(true);
-  });
-
-  test.each(['exports', 'values'])(
-    'two nodes that keep changing each other through %s are stopped, across elections',
-    (kind) => {
-      const site = new ModelSite();
-      for (const [node, other] of [
-        ['a', 'b'],
-        ['b', 'a'],
-      ] as const)
-        site.add(
-          node,
-          kind === 'values'
-            ? { reads: [`shared/${other}`], publishes: `shared/${node}` }
-            : { collects: ['Peer'], exports: ([value]) => ({ Peer: `${value}+` }) },
-        );
-      for (let round = 0; round < 40; round += 1) {
-        site.pass(25);
-        site.changeLeader();
-      }
-      expect(site.reruns.length).toBeLessThanOrEqual(10);
-      expect(site.reports().map(({ code }) => code)).toContain('loop');
-    },
-  );
-
-  test('a query whose rows all keep changing is stopped as a whole, and a new row still arrives', () => {
-    const site = new ModelSite();
-    for (const node of names('web', 40)) site.export(node, 'Query', 'up 1 day');
-    site.add('lb', { collects: ['Query'] });
-    for (const node of names('web', 41)) {
-      site.pass(30);
-      site.export(node, 'Query', 'up 2 days');
-    }
-    expect([site.reruns.length, site.report('lb')?.code]).toEqual([20, 'loop']);
-    site.pass(30);
-    expect(site.reruns.slice(20)).toEqual(['lb: web41 exported Query[web41]']);
-  });
-
-  test('draining a node in many deployments is no loop, because its runs in between change nothing', () => {
-    const site = balanced();
-    const web2 = site.add('web2', {});
-    for (let deployment = 0; deployment < 6; deployment += 1)
-      for (const value of ['drained', 'serving', 'serving']) {
-        web2.exports = () => ({ Member: value });
-        site.run('web2');
-        site.pass(60);
-      }
-    expect(site.reruns).toHaveLength(12);
-  });
-
-  test('a cycle that settles is left alone', () => {
-    const site = new ModelSite();
-    for (const node of ['a', 'b'])
-      site.add(node, { collects: ['Peer'], exports: ([value = '']) => ({ Peer: `${value}+`.slice(0, 7) }) });
-    site.pass(600);
-    expect(site.reruns.length).toBeGreaterThan(5);
-    expect(site.reports().map(({ code }) => code)).toEqual(['current', 'current']);
-  });
-
-  test('many producers in a row, or a value that a person keeps changing, are no loop', () => {
-    const site = balanced({}, { reads: ['shared/version'] });
-    for (const node of names('app', 25)) {
-      site.export(node, 'Member', '80');
-      site.pass(30);
-      site.put('shared/version', { node });
-      site.pass(30);
-    }
-    expect(site.reruns).toHaveLength(50);
-  });
-
+describe('failures', () => {
   test('a difference that no rerun removes is tried once', () => {
     const site = balanced({}, { record: { inputs: [{ key: 'shared/db', digest: -1 }] } });
     runAll(site, 3);
     expect(site.reruns).toHaveLength(1);
     expect(site.report('lb')?.detail).toBe('a rerun did not remove this difference');
   });
-});
 
-describe('failures', () => {
   test('a node whose first compilation failed is rerun only when an input changes', () => {
     const site = new ModelSite();
     site.export('web1', 'Member', 'bad');
@@ -313,7 +266,7 @@ describe('failures', () => {
     site.pass(600);
     expect(site.reruns).toHaveLength(3);
     expect(site.report('lb9')?.detail).toBe(
-      'stopped, because Puppet failed on lb1, lb2, lb3 after the change by web2',
+      'stopped, because Puppet failed on lb1, lb10, lb11 after the change by web2: the catalog failed to compile',
     );
     site.export('web2', 'Member', '80');
     site.pass(200);
@@ -424,10 +377,14 @@ test('once changes stop, every node is up to date or has a reason, and an idle s
       site.pass(600);
       expect(site.reports()).toHaveLength(manifests.length);
       for (const { node, code } of site.reports())
-        expect(site.isUpToDate(node) ? ['current', 'failed'] : ['bad_change'], node).toContain(code);
+        expect(site.isUpToDate(node) ? ['current', 'failed'] : ['bad_change', 'mass_loss'], node).toContain(
+          code,
+        );
       expect(site.mostAtOnce).toBeLessThanOrEqual(concurrency);
 
       for (const node of ['plain0', 'plain1']) for (const name of ['A', 'B']) site.export(node, name);
+      site.pass(600);
+      for (const { node, code } of site.reports()) if (code === 'mass_loss') site.resume(node);
       site.pass(600);
       expect(site.reports().filter(({ code }) => code !== 'current')).toEqual([]);
       const { length } = site.reruns;

@@ -21,7 +21,7 @@ import {
   recordWrite,
   RerunSite,
   rerunSitePatterns,
-  withoutLoopsAndFailures,
+  resumedState,
 } from '../../reruns/index.ts';
 import type { NodeReport, RerunSettings } from '../../reruns/index.ts';
 import { clusterTime, warn, type OperationContext } from '../context.ts';
@@ -102,23 +102,23 @@ export const pauseReruns = async (
   return nodes;
 };
 
-/** Removes the record of loops and failures from a node's rerun state, and tries again if the state changes meanwhile. */
-const clearHolds = async (context: OperationContext, key: string): Promise<void> => {
+/** Ends the holds in a node's rerun state, and tries again if the state changes meanwhile. */
+const clearHolds = async (context: OperationContext, key: string, nowMs: number): Promise<void> => {
   const { client, timeoutMs } = context;
   const future = await client.get(key, { timeoutMs });
   const state = readNodeState(future?.value);
   if (!state.ok) return;
   try {
-    await client.batch([recordWrite(key, withoutLoopsAndFailures(state.value), future?.revision)], {
+    await client.batch([recordWrite(key, resumedState(state.value, nowMs), future?.revision)], {
       timeoutMs,
     });
   } catch (error) {
     if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
-    await clearHolds(context, key);
+    await clearHolds(context, key, nowMs);
   }
 };
 
-/** Ends a pause with the same selectors, and retries the nodes that were stopped by a loop or a failure. */
+/** Ends a pause with the same selectors, and accepts the changes for which the nodes are held. */
 export const resumeReruns = async (
   context: OperationContext,
   selectors: readonly string[],
@@ -129,7 +129,8 @@ export const resumeReruns = async (
   const stateKeys = isWholeSite
     ? (await listAll(client, rerunNodeKey('*'), { timeoutMs })).map(({ key }) => key)
     : nodes.map(rerunNodeKey);
-  await inParallel(stateKeys, (key) => clearHolds(context, key));
+  const nowMs = await clusterTime(context);
+  await inParallel(stateKeys, (key) => clearHolds(context, key, nowMs));
   const pauseKeys = isWholeSite ? [sitePauseKey] : nodes.map(rerunPauseKey);
   await inParallel(pauseKeys, async (key) => {
     if ((await client.get(key, { timeoutMs })) !== undefined)

@@ -13,18 +13,23 @@ import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { actorOf, rightsOf } from '../runtime/rights.ts';
 
-/**
- * A decision compares all inputs of all nodes. To leave most of the thread's time to other jobs, the interval between decisions is a
- * multiple of the time that the last one took.
- */
+/** To leave most of the thread's time to other jobs, the interval between decisions is a multiple of the time that the last one took. */
 const intervalPerDecisionTime = 4;
 const intervalMsMin = 20;
 /** The longest time between decisions. Some causes produce no change event: cluster time can jump, and old states expire. */
 const idleMsMax = 60_000;
 const failedWritePauseMs = { conflict: 100, transient: 500, refused: 30_000 };
 const listingsAtOnce = 64;
-/** The reasons for withholding a rerun that are logged: a repeating change, one that broke other nodes, and the report-only mode. */
-const loggedCodes: ReadonlySet<RerunStatus['code']> = new Set(['loop', 'bad_change', 'report']);
+/** The reasons for withholding a rerun that are logged. */
+const loggedCodes: ReadonlySet<RerunStatus['code']> = new Set([
+  'loop',
+  'bad_change',
+  'mass_loss',
+  'producer_failed',
+  'trial',
+  'inactive',
+  'report',
+]);
 
 export class RerunsJob implements Job {
   /** Any key can be an input. */

@@ -6,43 +6,69 @@ import {
   decideReruns,
   nextAnswer,
   nodeReports,
+  readNodeState,
   RerunSite,
+  resumedState,
   sumOfDigests,
 } from '../../../../src/orchestration/reruns/index.ts';
-import type { AnswerRow, NodeReport } from '../../../../src/orchestration/reruns/index.ts';
+import type { Answer, AnswerRow, NodeReport } from '../../../../src/orchestration/reruns/index.ts';
+import type { NodeState } from '../../../../src/orchestration/reruns/node-state.ts';
 import type { Future, Operation } from '../../../../src/protocol/index.ts';
 import { matches, parsePattern } from '../../../../src/protocol/scopes/index.ts';
 
 export interface Manifest {
-  /** Types. `Query` is answered as a query. */
+  /** Types. Those that start with `Query` are answered as queries, and all have the same label. */
   collects?: readonly string[];
   /** Keys and patterns. */
   reads?: readonly string[];
-  /** A value for each type, given the collected values. The value `bad` fails the compilations that collect it. */
+  /** A value for each type, given the collected values. The value `bad` fails the compilations that collect it, and `broken` the restart. */
   exports?: (collected: readonly string[]) => Readonly<Record<string, string>>;
   /** Is set to a new value in each run. */
   publishes?: string;
   runSeconds?: number;
+  /** Resources that fail in every run. */
+  failing?: readonly string[];
   /** Further fields. Null: no draft is written. */
   draft?: object | null;
   record?: object;
+  catalog?: object;
   /** Its orders end like this, without a Puppet run. */
   orderResult?: { readonly outcome: string; readonly cause: string } | undefined;
 }
 
 type Row = AnswerRow & { readonly value: string };
 
+/** What the PuppetDB service knows about a producer's last run. */
+type ProducerRun = Pick<Answer['sources'][number], 'run'> & { readonly trial?: 'noop' | 'environment' };
+
+const restartFailure = {
+  resource: 'Service[haproxy]',
+  message: "Failed to call refresh: 'reload --password hunter2' returned 1: hunter2 is wrong",
+  refresh: true,
+};
+
 export class ModelSite {
   readonly futures = new Map<string, Future>();
   readonly manifests = new Map<string, Manifest>();
   /** As `NODE: REASON`. */
   readonly reruns: string[] = [];
+  /** For each rerun: its node, and the nodes whose reruns were in progress when it started. */
+  readonly starts: { readonly node: string; readonly beside: readonly string[]; readonly atMs: number }[] =
+    [];
+  /** The nodes whose last restart has failed. */
+  readonly down = new Set<string>();
+  readonly producerRuns = new Map<string, ProducerRun>();
+  /** The nodes for which the orchestrator has computed a status. */
+  readonly examined = new Set<string>();
   mostAtOnce = 0;
   isServiceStalled = false;
   nowMs = 1_800_000_000_000;
   #site = new RerunSite();
   #revision = 0;
-  #open = 0;
+  readonly #open = new Set<string>();
+  readonly #active = new Set<string>();
+  readonly #inactive = new Set<string>();
+  readonly #configured = new Map<string, string>();
   #wakeAtMs = 0;
   #endings: { readonly atMs: number; readonly end: () => void }[] = [];
   readonly #exports = new Map<string, Map<string, Row>>();
@@ -96,11 +122,43 @@ export class ModelSite {
   }
 
   /** As by a node without a relay. Without a value, the export is withdrawn. */
-  export(node: string, type: string, value?: string): void {
+  export(node: string, type: string, value?: string, run: ProducerRun = {}): void {
+    this.#activate(node);
+    this.producerRuns.set(node, run);
     const rows = this.#exports.get(type) ?? new Map<string, Row>();
     this.#exports.set(type, rows);
     if (value === undefined) rows.delete(node);
     else rows.set(node, { node, value, digest: digestOf(`${node} ${value}`), resource: `${type}[${node}]` });
+  }
+
+  /** As by `puppet node deactivate`, or expiry. */
+  deactivate(...nodes: readonly string[]): void {
+    for (const node of nodes) {
+      for (const rows of this.#exports.values()) rows.delete(node);
+      this.#active.delete(node);
+      this.#inactive.add(node);
+    }
+  }
+
+  emptyPuppetDb(): void {
+    for (const rows of this.#exports.values()) rows.clear();
+    this.#active.clear();
+    this.#inactive.clear();
+  }
+
+  stateOf(node: string): NodeState {
+    const state = readNodeState(this.futures.get(`reruns/nodes/${node}`)?.value);
+    assert(state.ok);
+    return state.value;
+  }
+
+  resume(node: string): void {
+    this.put(`reruns/nodes/${node}`, resumedState(this.stateOf(node), this.nowMs));
+  }
+
+  #activate(node: string): void {
+    this.#active.add(node);
+    this.#inactive.delete(node);
   }
 
   run(node: string, done?: (outcome: string, id: string) => void): void {
@@ -109,24 +167,38 @@ export class ModelSite {
       exports,
       publishes,
       runSeconds = 10,
+      failing = [],
       draft,
       record,
+      catalog,
     } = this.manifests.get(node) ?? {};
     const id = `r${this.#revision}`;
     const collected = collects.flatMap((type) => this.#rows(type, node).map(({ value }) => value));
+    this.#activate(node);
     const complete = !collected.includes('bad');
     const [questions, inputs] = this.#inputsOf(node);
     if (draft !== null) this.put(`reruns/drafts/${node}/${id}`, { complete, inputs: questions, ...draft });
     if (complete)
-      for (const [type, value] of Object.entries(exports?.(collected) ?? {})) this.export(node, type, value);
+      for (const [type, value] of Object.entries(exports?.(collected) ?? {}))
+        this.export(node, type, value, { run: 'running' });
     if (publishes !== undefined) this.put(publishes, { id }, node);
     this.put(`nodes/${node}/runs/${id}`, 'pending', node);
-    const outcome = complete ? 'changed' : 'failed';
+    const isRestarted = complete && this.#configured.get(node) !== collected.join();
+    if (complete) this.#configured.set(node, collected.join());
+    const isRestartFailing = isRestarted && collected.includes('broken');
+    if (isRestartFailing) this.down.add(node);
+    else if (isRestarted) this.down.delete(node);
+    const failed = [
+      ...failing.map((resource) => ({ resource })),
+      ...(isRestartFailing ? [restartFailure] : []),
+    ];
+    const outcome = complete && failed.length === 0 ? 'changed' : 'failed';
     const end = (): void => {
+      if (exports !== undefined) this.producerRuns.set(node, outcome === 'failed' ? { run: 'failed' } : {});
       this.#seen.set(node, JSON.stringify([questions, inputs]));
       this.put(
         `nodes/${node}/runs/${id}`,
-        { outcome, inputs, catalog: { uuid: complete ? id : null }, ...record },
+        { outcome, inputs, failed, catalog: { uuid: complete ? id : null, ...catalog }, ...record },
         node,
       );
       done?.(outcome, id);
@@ -144,7 +216,7 @@ export class ModelSite {
       if (!this.isServiceStalled) this.#answer();
       for (let writes = 0; this.#wakeAtMs <= this.nowMs; writes += 1) {
         assert(writes < 100, 'the orchestrator never comes to rest');
-        const { operations, wakeAtMs } = decideReruns(
+        const { operations, wakeAtMs, statuses } = decideReruns(
           this.#listed(this.#site),
           () =>
             ({ name }) =>
@@ -152,6 +224,7 @@ export class ModelSite {
           this.nowMs,
         );
         this.#wakeAtMs = wakeAtMs;
+        for (const { name } of statuses.keys()) this.examined.add(name);
         for (const operation of operations) this.#write(operation);
       }
     }
@@ -201,7 +274,7 @@ export class ModelSite {
     const { collects = [], reads = [] } = this.manifests.get(node) ?? {};
     const collect = (type: string): object => ({
       question: type,
-      label: `${type} <<| |>>`,
+      label: type.startsWith('Query') ? 'puppetdb_query() at wrapper.pp:3' : `${type} <<| |>>`,
       encrypted: '',
       digest: sumOfDigests(this.#rows(type, node).map(({ digest }) => digest)),
     });
@@ -217,20 +290,47 @@ export class ModelSite {
     return [collects.map(collect), reads.map(read)];
   }
 
+  #putIfChanged(key: string, value: object): void {
+    if (this.futures.get(key)?.value?.toString() !== JSON.stringify(value)) this.put(key, value);
+  }
+
+  /** Marks a source as the PuppetDB service does. */
+  #withRun(source: Answer['sources'][number], stored: Answer | undefined): Answer['sources'][number] {
+    const { trial: _trial, run: _run, ...plain } = source;
+    const old = stored?.sources.find(({ name }) => name === source.name);
+    const { trial: kind, run } = this.producerRuns.get(source.name) ?? {};
+    const meant = old?.trial?.meant ?? old?.digest ?? 0;
+    const isUnproven = source.digest !== old?.digest || old.run !== undefined;
+    return {
+      ...plain,
+      ...(kind !== undefined && meant !== source.digest && { trial: { kind, meant } }),
+      ...(run !== undefined && isUnproven && source.digest !== 0 && { run }),
+    };
+  }
+
   #answer(): void {
+    if (this.#site.questions.size > 0 || this.#inactive.size > 0)
+      this.#putIfChanged('reruns/answers/nodes', {
+        activeCount: this.#active.size,
+        inactive: [...this.#inactive],
+      });
     for (const [type, { content }] of this.#site.questions) {
       const [stored, rows] = [this.#site.answers.get(type), this.#rows(type)];
       const isSame = stored?.digest === sumOfDigests(rows.map(({ digest }) => digest));
-      if (isSame && stored.asOfMs >= (content?.afterMs ?? 0)) continue;
-      this.put(
-        `reruns/answers/${type}`,
-        nextAnswer(stored, {
-          asOfMs: this.nowMs,
-          isCollection: type !== 'Query',
-          rows,
-          earlierRows: this.#answered.get(type),
-        }),
+      const isMarked = stored?.sources.some(({ trial, run }) => trial !== undefined || run !== undefined);
+      const isRecent = isSame && stored.asOfMs >= (content?.afterMs ?? 0);
+      if (isRecent && isMarked === false) continue;
+      const answer = nextAnswer(stored, {
+        asOfMs: this.nowMs,
+        isCollection: !type.startsWith('Query'),
+        rows,
+        earlierRows: this.#answered.get(type),
+      });
+      const sources = answer.sources.map((source) =>
+        source.atMs === 0 ? source : this.#withRun(source, stored),
       );
+      if (isRecent && JSON.stringify(sources) === JSON.stringify(stored.sources)) continue;
+      this.put(`reruns/answers/${type}`, { ...answer, sources, types: [type] });
       this.#answered.set(type, rows);
     }
   }
@@ -245,9 +345,10 @@ export class ModelSite {
     const { steps, description } = read.value.plan;
     const node = steps[0]?.targets[0] ?? '';
     this.reruns.push(`${node}: ${description}`);
-    this.mostAtOnce = Math.max(this.mostAtOnce, (this.#open += 1));
+    this.starts.push({ node, beside: [...this.#open], atMs: this.nowMs });
+    this.mostAtOnce = Math.max(this.mostAtOnce, this.#open.add(node).size);
     const end = (result: { readonly outcome: string }, runs: readonly string[]): void => {
-      this.#open -= 1;
+      this.#open.delete(node);
       this.put(
         `nodes/${node}/orders/${key.split('/')[3]}/${autoRerunPlanName}.1/result`,
         { cause: 'an error', ...result, runs },

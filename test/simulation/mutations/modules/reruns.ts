@@ -6,7 +6,7 @@ export const rerunMutations: readonly Mutation[] = [
     name: 'running-reruns-uncounted',
     rule: 'No more reruns are in progress than the concurrency allows.',
     file: 'orchestration/reruns/status.ts',
-    find: "if (own?.code === 'running') running += 1;",
+    find: "if (own?.code === 'running') slots.take(findingsOf(site, node).causes);",
     replace: '',
     relays: true,
     likelySeed: 19,
@@ -15,7 +15,7 @@ export const rerunMutations: readonly Mutation[] = [
   {
     name: 'only-the-first-difference-rerun',
     rule: 'A node is rerun again when its inputs change again.',
-    file: 'orchestration/reruns/status.ts',
+    file: 'orchestration/reruns/node-status.ts',
     find: 'rerun?.fingerprint !== need.fingerprint',
     replace: 'rerun === undefined',
     relays: true,

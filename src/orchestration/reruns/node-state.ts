@@ -1,0 +1,190 @@
+/**
+ * The value of `reruns/nodes/NODE`: what the orchestrator knows about a node's last Puppet run and its last rerun.
+ *
+ * Servers of earlier releases read and write it too. They ignore unknown fields, but need all required ones, and no new value of `hold`.
+ */
+import {
+  flag,
+  list,
+  object,
+  oneOf,
+  optional,
+  segment,
+  text,
+  wholeNumber,
+} from '../../protocol/schemas/index.ts';
+import { yesOrNo } from '../../protocol/schemas/index.ts';
+import { pattern, recordReader, type Input } from './records.ts';
+
+export interface Rerun {
+  /** The id of the plan run that carries out the rerun. */
+  readonly id: string;
+  readonly atMs: number;
+  readonly reason: string;
+  /** The `labelledId` of each cause. Empty if no input had changed. */
+  readonly causes: readonly number[];
+  /** A hash of the changed inputs, so that the same changes cause no second rerun. 0 once the node is up to date. */
+  readonly fingerprint: number;
+  readonly attempt: number;
+  /** Hashes of the nodes whose reruns have led to this one, oldest first and ending with this node. */
+  readonly chain?: readonly number[] | undefined;
+  /** How many reruns the node has had without a quiet period, including this one. */
+  readonly inARow?: number | undefined;
+  readonly end?: {
+    readonly atMs: number;
+    /** Absent if it succeeded. */
+    readonly problem?: string;
+    /** The node never reported an outcome. */
+    readonly isLost?: true;
+  };
+}
+
+/** The resources that have failed in a Puppet run. */
+export interface Failures {
+  readonly count: number;
+  /** Hashes of their names. A run lists only its first ones. */
+  readonly resources: readonly number[];
+}
+
+/** A change that a node applied in the run that broke it. The fields are those of a `Cause`. */
+export interface Suspect {
+  readonly source: string;
+  readonly change: number;
+  readonly part: number;
+}
+
+export interface Breakage {
+  /** The `labelledId` of each cause. */
+  readonly causes: readonly number[];
+  readonly suspects?: readonly Suspect[];
+  /** Describes the changes. */
+  readonly reason?: string;
+  /** The node's `health` and `failures` before that run. */
+  readonly health: number;
+  readonly failures?: Failures | undefined;
+  /** A restart has failed. Puppet does not try it again, so an idle run's success proves nothing. */
+  readonly isRefresh?: true | undefined;
+  /** When the node failed. */
+  readonly atMs: number;
+}
+
+/** How many producers an input had when the node last read it. */
+export interface Headcount {
+  /** The question or pattern. Empty for the active nodes of PuppetDB as a whole. */
+  readonly name: string;
+  readonly count: number;
+  /** The count before recent reruns lowered it. */
+  readonly peak?: { readonly count: number; readonly untilMs: number } | undefined;
+  /** The input has lost most of its producers since. */
+  readonly isHeld?: true | undefined;
+}
+
+export interface NodeState {
+  /** Its last full agent run. `error` is Puppet's, without secrets. */
+  readonly run: {
+    readonly revision: number;
+    readonly atMs: number;
+    readonly isOk: boolean;
+    readonly error?: string | undefined;
+  };
+  /** How far its last run with a draft got: one of `healthLevels`. */
+  readonly health: number;
+  /** Those of its last run with a new catalog. */
+  readonly failures?: Failures | undefined;
+  /** The draft that `inputs` come from. */
+  readonly draft: { readonly revision: number; readonly atMs: number };
+  readonly inputs: readonly Input[];
+  /** For each input with several producers. */
+  readonly headcounts?: readonly Headcount[] | undefined;
+  /** The `change` and `part` of each cause that its last run applied. */
+  readonly applied?: readonly number[] | undefined;
+  /**
+   * Why the last run rules out a rerun: it was a noop run, it used a cached catalog or another environment, or its inputs were not recorded
+   * or cannot be used.
+   */
+  readonly hold?: 'noop' | 'cached' | 'environment' | 'unrecorded' | 'unusable' | undefined;
+  /** Its latest runs were given an environment other than its usual one: how many in the last one, and when the first was compiled. */
+  readonly oneOff?:
+    { readonly environment: string; readonly runs: number; readonly sinceMs: number } | undefined;
+  /** Why it needs one more run although no input has changed. */
+  readonly extraRun?: 'follow_up' | 'missed_queries' | undefined;
+  /** The loop counters of an earlier release, by `labelledId`. They apply until the node's next run. */
+  readonly streaks: readonly { readonly cause: number; readonly count: number }[];
+  /** Set when Puppet newly fails in a run that applies a change, until the node has recovered. */
+  readonly broken?: Breakage | undefined;
+  /** An operator has accepted all changes up to this time. */
+  readonly resumedAtMs?: number | undefined;
+  /** The node's latest rerun. */
+  readonly rerun?: Rerun | undefined;
+  /** Why each of the node's last few reruns was started, by the id of its Puppet run. */
+  readonly reasons: readonly { readonly run: string; readonly reason: string }[];
+}
+
+/** How far a Puppet run got. Higher is better. */
+export const healthLevels = { noNewCatalog: 0, failedWithNewCatalog: 1, succeeded: 2 } as const;
+
+/** The rerun that a Puppet run belongs to, judging by the time of its end. Undefined for a regular run. */
+export const rerunAt = ({ rerun }: NodeState, endedAtMs: number): Rerun | undefined =>
+  rerun !== undefined && rerun.atMs <= endedAtMs && endedAtMs <= (rerun.end?.atMs ?? Infinity)
+    ? rerun
+    : undefined;
+
+const whole = wholeNumber(0);
+const failures = object({ count: whole, resources: list(whole) });
+
+export const readNodeState = recordReader<NodeState>(
+  'the state',
+  object({
+    run: object({ revision: whole, atMs: whole, isOk: yesOrNo, error: optional(text) }),
+    health: whole,
+    failures: optional(failures),
+    draft: object({ revision: whole, atMs: whole }),
+    // Keys and the IDs of questions are valid patterns too.
+    inputs: list(
+      object({ kind: oneOf(['key', 'pattern', 'question']), name: pattern, digest: wholeNumber(-1) }),
+    ),
+    headcounts: optional(
+      list(
+        object({
+          name: text,
+          count: whole,
+          peak: optional(object({ count: whole, untilMs: whole })),
+          isHeld: flag,
+        }),
+      ),
+    ),
+    applied: optional(list(whole)),
+    hold: optional(oneOf(['noop', 'cached', 'environment', 'unrecorded', 'unusable'])),
+    oneOff: optional(object({ environment: text, runs: whole, sinceMs: whole })),
+    extraRun: optional(oneOf(['follow_up', 'missed_queries'])),
+    streaks: list(
+      object({ cause: whole, count: whole, atMs: whole, digest: optional(whole), quietRuns: whole }),
+    ),
+    broken: optional(
+      object({
+        causes: list(whole),
+        suspects: optional(list(object({ source: text, change: whole, part: whole }))),
+        reason: optional(text),
+        health: whole,
+        failures: optional(failures),
+        isRefresh: flag,
+        atMs: whole,
+      }),
+    ),
+    resumedAtMs: optional(whole),
+    rerun: optional(
+      object({
+        id: segment,
+        atMs: whole,
+        reason: text,
+        causes: list(whole),
+        fingerprint: whole,
+        attempt: whole,
+        chain: optional(list(whole)),
+        inARow: optional(whole),
+        end: optional(object({ atMs: whole, problem: optional(text), isLost: flag })),
+      }),
+    ),
+    reasons: list(object({ run: text, reason: text })),
+  }),
+);

@@ -1,0 +1,224 @@
+/**
+ * One node's status, before the limits across nodes: whether it is up to date, and if not, why it does not run yet.
+ *
+ * If its changed inputs call for a rerun, this looks for a reason to withhold it, and then for one to delay it.
+ */
+import { nodeNamesText } from '../plans/index.ts';
+import type { Audiences } from './audiences.ts';
+import { failureText } from './breakage.ts';
+import { causesText, fingerprintOf, wasUnreadable, type Cause } from './causes.ts';
+import { labelOf } from './compare.ts';
+import { findingsOf, type Findings } from './findings.ts';
+import { headcountsOf, massLossText } from './headcounts.ts';
+import { isLooping, slowedUntilMs } from './loops.ts';
+import { isStateBehind } from './next-state.ts';
+import type { NodeState } from './node-state.ts';
+import { doubtfulChangeStatus, failedProducersOf, producerWaitStatus } from './producers.ts';
+import { busyUntilMs, isRerunning } from './puppet-runs.ts';
+import type { Input } from './records.ts';
+import type { RerunSite, SiteNode } from './site.ts';
+import { status, type NeededRerun, type RerunStatus } from './rerun-status.ts';
+
+/** How many attempts a rerun gets if it never reaches the node or the compiler, and the pause between them. */
+const lostAttemptsMax = 3;
+const lostRetryMs = 5 * 60_000;
+
+const current = status('current', '');
+
+const holdTexts = {
+  noop: 'its last Puppet run was a noop run',
+  cached: 'its last Puppet run used use_cached_catalog',
+  environment: 'its last Puppet run was given another environment',
+  unrecorded: 'no compiler recorded the inputs of its last Puppet run',
+  unusable: 'the inputs of its last Puppet run are invalid, are not all readable for it, or exceed 500 KiB',
+};
+
+const extraRunTexts = {
+  follow_up: 'follow-up after a Puppet run with changes',
+  missed_queries: 'the compiler could not record all queries of its last Puppet run',
+};
+
+interface Subject {
+  readonly site: RerunSite;
+  readonly node: SiteNode;
+  readonly state: NodeState;
+  readonly findings: Findings;
+  readonly nowMs: number;
+}
+
+const earliestOf = (causes: readonly Cause[]): number =>
+  causes.reduce((first, { atMs }) => Math.min(first, atMs), Infinity);
+
+/** The rerun that the node's last Puppet run has asked for, although no input has changed. */
+const extraRunNeed = ({ extraRun, run }: NodeState): NeededRerun | undefined =>
+  extraRun && { causes: [], reason: extraRunTexts[extraRun], fingerprint: run.revision, sinceMs: run.atMs };
+
+const needFor = ({ site, node, findings, nowMs }: Subject, causes: readonly Cause[]): NeededRerun => {
+  const changed = findings.changed.filter((change) => change.causes.some((cause) => causes.includes(cause)));
+  const omitted = changed.reduce((sum, change) => sum + change.causeCount - change.causes.length, 0);
+  const failed = failedProducersOf(site, causes, nowMs);
+  const failure = failed.size === 0 ? '' : ` (the Puppet run on ${nodeNamesText(failed)} failed)`;
+  const inputs = changed.map(({ input }) => input);
+  return {
+    causes,
+    reason: causesText(causes, omitted) + failure,
+    fingerprint: fingerprintOf(site, node.name, inputs),
+    sinceMs: earliestOf(causes),
+  };
+};
+
+const uncheckedStatus = (site: RerunSite, input: Input): RerunStatus => {
+  const label = labelOf(site, input);
+  if (input.kind !== 'question') return status('checking', `${label} has not been checked yet`);
+  const problem = site.puppetDbProblem ?? site.answers.get(input.name)?.problem;
+  if (problem !== undefined) return status('unknown', `${label} cannot be checked: ${problem}`);
+  const { puppetDbBehindMs: behindMs } = site;
+  const delay =
+    behindMs === undefined ? '' : `: the PuppetDB service is ${Math.ceil(behindMs / 1000)} s behind`;
+  return status('checking', `${label} has not been checked yet${delay}`);
+};
+
+const failedStatus = ({ site, state }: Subject): RerunStatus => {
+  const after =
+    state.broken?.reason === undefined ? 'and no input has changed since' : `after ${state.broken.reason}`;
+  return status('failed', `its last Puppet run failed, ${after}${failureText(site, state)}`);
+};
+
+/** The status of a node that needs no rerun. `crowded` has the changes that are left to regular runs. */
+const idleStatus = (subject: Subject, crowded: readonly Cause[]): RerunStatus => {
+  const { site, state, findings } = subject;
+  const [unchecked] = findings.unchecked;
+  if (unchecked !== undefined) return uncheckedStatus(site, unchecked);
+  const [cause] = crowded;
+  if (cause === undefined) return state.run.isOk ? current : failedStatus(subject);
+  const limit = `it affects more nodes than consumers_max (${site.settings.consumersMax})`;
+  return status('crowded', `${cause.text}, but that is left to regular Puppet runs: ${limit}`);
+};
+
+/** Why a node that needs a rerun cannot get one. */
+const heldStatus = ({ site, node, state }: Subject, need: NeededRerun): RerunStatus | undefined => {
+  if (site.inactiveNodes.has(node.name))
+    return status(
+      'inactive',
+      'it is deactivated or expired in PuppetDB, and a Puppet run would bring it back',
+    );
+  const pausedBy = node.pausedBy ?? site.pausedBy;
+  if (pausedBy !== undefined) return status('paused', `paused by ${pausedBy}`);
+  if (node.relay?.acceptsAgent !== true) return status('no_orders', 'its relay does not accept agent orders');
+  if (!node.relay.knowsReruns) return status('no_orders', 'its relay is too old for reruns: update it');
+  if (node.isOffline === true) return status('offline', 'its relay is offline');
+  if (node.planTurns.length > 0)
+    return status('turn', `a plan is using its turn ${node.planTurns.join(', ')}`);
+  const { rerun, run, draft } = state;
+  if (rerun?.fingerprint !== need.fingerprint) return undefined;
+  // A rerun was already tried for exactly these changes. It is repeated only if it never reached the node or the compiler.
+  const { problem, isLost = false } = rerun.end ?? {};
+  // Puppet has run since the rerun started, but the last compilation is older, as when the Puppet server was down.
+  const wasNotCompiled = draft.atMs < rerun.atMs && rerun.atMs <= run.atMs;
+  const mayRetry = (isLost || wasNotCompiled) && rerun.attempt < lostAttemptsMax;
+  if (mayRetry) return undefined;
+  return status(
+    'failed',
+    problem === undefined ? 'a rerun did not remove this difference' : `its rerun ended as ${problem}`,
+  );
+};
+
+/** An input without a reliable answer may hide a dangerous change. A service that is only behind holds nothing back. */
+const blindStatus = ({ site, state, findings }: Subject, need: NeededRerun): RerunStatus | undefined => {
+  const { resumedAtMs = 0 } = state;
+  if (state.run.atMs <= resumedAtMs && need.causes.every(({ atMs }) => atMs <= resumedAtMs)) return undefined;
+  const isBlind = (input: Input): boolean => {
+    if (input.kind !== 'question') return findings.unchecked.includes(input);
+    if (site.puppetDbProblem !== undefined || findings.unconfirmed.includes(input)) return true;
+    const answer = site.answers.get(input.name);
+    // The node got no answer to that query either.
+    return answer === undefined || (answer.problem !== undefined && !wasUnreadable(input));
+  };
+  const blind = state.inputs.find(isBlind);
+  return blind && uncheckedStatus(site, blind);
+};
+
+/** Why a rerun could do harm now. It would read all of the node's inputs, and not only those that call for it. */
+const unsafeStatus = (subject: Subject, need: NeededRerun): RerunStatus | undefined => {
+  const { site, node, state, findings, nowMs } = subject;
+  const loss = massLossText(site, node.name, headcountsOf(site, { name: node.name, state, findings }, nowMs));
+  if (loss !== undefined)
+    return status('mass_loss', `${loss}: if that is intended, run futurestore reruns resume`);
+  return doubtfulChangeStatus(site, state, findings.causes, nowMs) ?? blindStatus(subject, need);
+};
+
+/** Why the node's rerun does not start yet. */
+const delayedStatus = ({ site, node, state, nowMs }: Subject, need: NeededRerun): RerunStatus | undefined => {
+  const { mergeDelayMs, nodeIntervalMs, producerWaitMs } = site.settings;
+  if (busyUntilMs(node) > nowMs) return status('busy', 'Puppet is running on it', busyUntilMs(node));
+  const mergeEndMs = need.sinceMs + mergeDelayMs;
+  if (mergeEndMs > nowMs) return status('delay', 'waiting for more changes', mergeEndMs);
+  const isRetry = state.rerun?.fingerprint === need.fingerprint;
+  const pauseMs = isRetry ? Math.max(nodeIntervalMs, lostRetryMs) : nodeIntervalMs;
+  const lastEnd = state.rerun?.end;
+  if (lastEnd !== undefined && lastEnd.atMs + pauseMs > nowMs) {
+    const pauseEndMs = lastEnd.atMs + pauseMs;
+    if (!isRetry) return status('delay', 'it has just been rerun', pauseEndMs);
+    return status(
+      'failed',
+      `its rerun will be tried again, after it ended as ${lastEnd.problem}`,
+      pauseEndMs,
+    );
+  }
+  const slowedMs = slowedUntilMs(site, state, need.sinceMs);
+  if (slowedMs > nowMs)
+    return status(
+      'slowed',
+      `it has been rerun ${state.rerun?.inARow} times in a row, so it pauses between reruns`,
+      slowedMs,
+    );
+  return producerWaitStatus(site, need.causes, need.sinceMs + producerWaitMs, nowMs);
+};
+
+/** The status of a node that needs a rerun. */
+const outdatedStatus = (subject: Subject, latestNeed: NeededRerun): RerunStatus => {
+  // Delays count from when the node was first found outdated, so that further changes do not postpone its rerun.
+  const sinceMs = subject.node.outdatedSinceMs ?? Math.min(latestNeed.sinceMs, subject.nowMs);
+  const need: NeededRerun = { ...latestNeed, sinceMs };
+  const obstacle = heldStatus(subject, need) ?? unsafeStatus(subject, need) ?? delayedStatus(subject, need);
+  return { ...(obstacle ?? status('due', "due now: if it does not start, see the leader's log")), need };
+};
+
+const statusFromInputs = (subject: Subject, audiences: Audiences): RerunStatus => {
+  const { site, node, state, findings } = subject;
+  const [causes, looping, crowded]: [Cause[], Cause[], Cause[]] = [[], [], []];
+  for (const cause of findings.causes)
+    if (audiences.isCrowded(cause) && node.isAwaited !== true) crowded.push(cause);
+    else (isLooping(site, node.name, state, cause) ? looping : causes).push(cause);
+  const need = causes.length > 0 ? needFor(subject, causes) : extraRunNeed(state);
+  if (need !== undefined) return outdatedStatus(subject, need);
+  if (looping.length === 0) return idleStatus(subject, crowded);
+  return status('loop', `stopped, because this change keeps repeating: ${causesText(looping)}`);
+};
+
+/** Undefined if the node has reported no full agent run. */
+export const nodeStatus = (
+  site: RerunSite,
+  node: SiteNode,
+  audiences: Audiences,
+  nowMs: number,
+): RerunStatus | undefined => {
+  const { state } = node;
+  if (isRerunning(node)) return status('running', `run ${state?.rerun?.id}`);
+  if (isStateBehind(site, node))
+    return status(
+      'recording',
+      "its last Puppet run is not processed yet: if this lasts, see the leader's log",
+    );
+  if (state === undefined) return node.lastRun && status('unrecorded', holdTexts.unrecorded);
+  if (state.hold !== undefined) return status(state.hold, holdTexts[state.hold]);
+  const findings = findingsOf(site, node);
+  const found = statusFromInputs({ site, node, state, findings, nowMs }, audiences);
+  const { unconfirmed, causes } = findings;
+  if (unconfirmed.length === 0 && causes.length === 0) return found;
+  return {
+    ...found,
+    ...(unconfirmed.length > 0 && { unconfirmed }),
+    ...(causes.length > 0 && { outdatedSinceMs: earliestOf(causes) }),
+  };
+};

@@ -1,0 +1,31 @@
+/** What the store shows about a node's Puppet runs. */
+import type { RunReport } from './records.ts';
+import type { RerunSite, SiteNode } from './site.ts';
+
+/** How long after a compilation its Puppet run is expected to start. A compilation for noop or a catalog diff has no such run. */
+const runStartMs = 60_000;
+
+export const hasSucceeded = ({ outcome }: RunReport): boolean =>
+  outcome === 'changed' || outcome === 'unchanged';
+
+/** Whether the run applied a freshly compiled catalog. */
+export const hasNewCatalog = ({ catalog: { uuid, cached = 'not_used' } }: RunReport): boolean =>
+  uuid !== undefined && cached === 'not_used';
+
+/** Until when the node counts as running Puppet, or 0 if it is idle. */
+export const busyUntilMs = ({ runs, drafts, relay }: SiteNode): number => {
+  if (runs.some(({ isRunning }) => isRunning)) return Infinity;
+  if (relay === undefined) return 0;
+  // Each compilation writes a draft. The newest comes first.
+  const [compilation] = drafts;
+  if (compilation?.content === undefined || compilation.content.noop === true) return 0;
+  const isRunAboutToStart = runs.every(({ revision }) => revision < compilation.revision);
+  return isRunAboutToStart ? compilation.atMs + runStartMs : 0;
+};
+
+export const isRerunning = ({ state }: SiteNode): boolean =>
+  state?.rerun !== undefined && state.rerun.end === undefined;
+
+/** Whether the node is part of the working site, so that a rerun could reach it. */
+export const isReachable = (site: RerunSite, { name, relay, isOffline }: SiteNode): boolean =>
+  relay !== undefined && isOffline !== true && !site.inactiveNodes.has(name);

@@ -1,0 +1,136 @@
+import { describe, expect, test } from 'vitest';
+import { ModelSite } from './support/model-site.ts';
+import { codesOf, names, pool } from './support/sites.ts';
+
+interface Members {
+  readonly site: ModelSite;
+  readonly add: (...nodes: readonly string[]) => void;
+  readonly remove: (...nodes: readonly string[]) => void;
+}
+
+const kinds: Readonly<Record<string, (count: number) => Members>> = {
+  exports: (count) => {
+    const site = pool(count, 1);
+    return {
+      site,
+      add: (...nodes) => nodes.forEach((node) => site.export(node, 'Member', '80')),
+      remove: (...nodes) => site.deactivate(...nodes),
+    };
+  },
+  keys: (count) => {
+    const site = new ModelSite();
+    const keysOf = (nodes: readonly string[]) =>
+      nodes.flatMap((node) => [`nodes/${node}/out/a`, `nodes/${node}/out/b`]);
+    const add = (...nodes: readonly string[]): void => keysOf(nodes).forEach((key) => site.put(key, {}));
+    add(...names('web', count));
+    site.add('lb1', { reads: ['nodes/*/out/*'] });
+    site.pass(30);
+    return { site, add, remove: (...nodes) => keysOf(nodes).forEach((key) => site.delete(key)) };
+  },
+};
+
+// Promise: reruns-are-safe
+describe.each(Object.entries(kinds))('members that are %s', (_, membersOf) => {
+  test('a loss of most of them is held, across elections and while they come back', () => {
+    const { site, add, remove } = membersOf(20);
+    remove(...names('web', 20));
+    site.pass(3600);
+    expect(site.report('lb1')).toMatchObject({
+      code: 'mass_loss',
+      detail: expect.stringContaining('0 of its 20'),
+    });
+    for (const node of names('web', 17)) {
+      site.changeLeader();
+      add(node);
+      site.pass(60);
+    }
+    expect(site.reruns).toEqual([]);
+    add('web18');
+    site.pass(30);
+    expect(site.isUpToDate('lb1')).toBe(true);
+  });
+
+  test('a new leader holds a loss that no leader has seen', () => {
+    const { site, remove } = membersOf(5);
+    remove(...names('web', 3));
+    site.changeLeader();
+    site.pass(60);
+    expect([site.reruns, codesOf(site)]).toEqual([[], ['mass_loss']]);
+  });
+
+  test.each([
+    { seconds: 60, reruns: 4, code: 'mass_loss' },
+    { seconds: 700, reruns: 8, code: 'current' },
+  ])('eight that leave $seconds s apart cause $reruns reruns', ({ seconds, reruns, code }) => {
+    const { site, remove } = membersOf(8);
+    for (const node of names('web', 8)) {
+      remove(node);
+      site.pass(seconds);
+    }
+    site.pass(3600);
+    expect([site.reruns.length, codesOf(site)]).toEqual([reruns, [code]]);
+  });
+
+  test.each([1, 2, 5])('retiring one of %i is fast', (count) => {
+    const { site, remove } = membersOf(count);
+    remove('web1');
+    site.pass(3);
+    expect(site.reruns).toHaveLength(1);
+  });
+
+  test.each([
+    ['a regular run', (site: ModelSite) => site.run('lb1')],
+    ['a resume', (site: ModelSite) => site.resume('lb1')],
+  ])('the hold ends with %s, and does not come back', (_name, end) => {
+    const { site, add, remove } = membersOf(9);
+    remove(...names('web', 7));
+    site.pass(60);
+    end(site);
+    site.pass(30);
+    expect(site.isUpToDate('lb1')).toBe(true);
+    add('next');
+    site.pass(30);
+    remove('next');
+    site.pass(30);
+    expect([site.isUpToDate('lb1'), codesOf(site)]).toEqual([true, ['current']]);
+  });
+});
+
+test('an empty PuppetDB is held even if each input had only one producer', () => {
+  const site = pool(1, 1);
+  site.emptyPuppetDb();
+  site.pass(600);
+  expect(site.reruns).toEqual([]);
+  expect(site.report('lb1')?.detail).toContain('PuppetDB has 0 of its 2 active nodes left');
+});
+
+test('a compilation that fails during the outage does not make the node forget its members', () => {
+  const site = pool(5, 1);
+  const inputs = [{ question: 'Member', label: 'Member <<| |>>', encrypted: '', digest: -1 }];
+  site.isServiceStalled = true;
+  site.add('lb1', { draft: { complete: false, inputs }, record: { outcome: 'failed', catalog: {} } });
+  site.pass(11);
+  site.emptyPuppetDb();
+  site.isServiceStalled = false;
+  site.pass(600);
+  expect([site.reruns, codesOf(site)]).toEqual([[], ['mass_loss']]);
+});
+
+test('a mass expiry holds back no change to a node that has lost nothing', () => {
+  const site = pool(20, 1);
+  site.add('db', { collects: ['Rule'] });
+  site.pass(30);
+  site.deactivate(...names('web', 20));
+  site.export('app', 'Rule', 'allow');
+  site.pass(30);
+  expect(site.reruns).toEqual(['db: app exported Rule[app]']);
+});
+
+test('a state from an earlier release is protected at once, and causes no rerun', () => {
+  const site = pool(5, 1);
+  const state = site.stateOf('lb1');
+  site.deactivate(...names('web', 4));
+  site.put('reruns/nodes/lb1', { ...state, headcounts: undefined });
+  site.pass(60);
+  expect([site.reruns, codesOf(site)]).toEqual([[], ['mass_loss']]);
+});

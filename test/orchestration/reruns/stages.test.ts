@@ -1,0 +1,204 @@
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { digestOf } from '../../../src/orchestration/reruns/digests.ts';
+import { ModelSite, type Manifest } from './support/model-site.ts';
+import { codesOf, names, pool } from './support/sites.ts';
+
+/** How many reruns have started in each second in which any has. */
+const batchesOf = ({ starts }: ModelSite): readonly number[] =>
+  [...new Set(starts.map(({ atMs }) => atMs))].map(
+    (atMs) => starts.filter((start) => start.atMs === atMs).length,
+  );
+
+const ranTogether = ({ starts }: ModelSite, pair: readonly string[]): boolean =>
+  starts.some(({ node, beside }) => pair.includes(node) && beside.some((other) => pair.includes(other)));
+
+const manifestOf = (site: ModelSite, node: string): Manifest => site.manifests.get(node) ?? {};
+
+// Promise: reruns-are-safe
+describe('a change reaches its consumers in stages', () => {
+  test.each([
+    [1, [1]],
+    [2, [1, 1]],
+    [4, [1, 2, 1]],
+    [30, [1, 2, 4, 8, 8, 7]],
+  ])('%i consumers run in batches of %j', (count, batches) => {
+    const site = pool(1, count);
+    site.export('web2', 'Member', '80');
+    site.pass(100);
+    expect(batchesOf(site)).toEqual(batches);
+  });
+
+  test.each([
+    ['other types', ['Check'], ['Member']],
+    ['the same export', ['Member', 'Check'], ['Member']],
+  ])('a pair does not run together after other consumers of %s have gone first', (_, others, own) => {
+    const site = new ModelSite();
+    for (const node of names('a', 7)) site.add(node, { collects: others });
+    for (const node of names('lb', 2)) site.add(node, { collects: own });
+    site.pass(30);
+    site.add('web', { exports: () => ({ Member: '80', Check: 'ping' }) });
+    site.pass(100);
+    expect([site.reruns.length, ranTogether(site, ['lb1', 'lb2'])]).toEqual([9, false]);
+  });
+
+  test('a pair does not run together however changes overlap', () => {
+    const event = fc.record({ node: fc.nat(3), seconds: fc.nat(15) });
+    fc.assert(
+      fc.property(fc.array(event, { maxLength: 12, size: 'max' }), (events) => {
+        const site = pool(2, 2, { node_interval_ms: 0 }, { reads: ['shared/version'] });
+        for (const [at, { node, seconds }] of events.entries()) {
+          if (node === 0) site.put('shared/version', { at });
+          else site.export(`web${node}`, 'Member', `${at}`);
+          site.pass(seconds);
+        }
+        site.pass(60);
+        expect([ranTogether(site, ['lb1', 'lb2']), ...codesOf(site)]).toEqual([false, 'current', 'current']);
+      }),
+      { numRuns: 30 },
+    );
+  });
+
+  test('a regular run of the first counts as its stage', () => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', '80');
+    site.run('lb2');
+    site.pass(9);
+    expect(site.report('lb1')?.detail).toBe(
+      'waiting for lb2, because a change reaches its consumers in stages',
+    );
+    site.pass(1);
+    expect(site.reruns).toHaveLength(1);
+  });
+
+  test.each([
+    ['slow', 184, (site: ModelSite) => (manifestOf(site, 'lb1').runSeconds = 3000)],
+    [
+      'disabled',
+      4,
+      (site: ModelSite) => (manifestOf(site, 'lb1').orderResult = { outcome: 'skipped', cause: 'off' }),
+    ],
+    ['offline', 4, (site: ModelSite) => site.put('nodes/lb1/relay/connection', 'rejected')],
+  ])('a first consumer that is %s delays the second by at most %i s', (_, seconds, hinder) => {
+    const site = pool(1, 2);
+    hinder(site);
+    site.export('web2', 'Member', '80');
+    site.pass(seconds);
+    expect(site.starts.at(-1)?.node).toBe('lb2');
+  });
+});
+
+// Promise: reruns-are-safe
+describe('a change that breaks its consumers', () => {
+  test.each([
+    [2, 1],
+    [3, 1],
+    [5, 2],
+    [20, 10],
+  ])('of %i breaks %i, whatever failures_max allows, and its fix reaches all', (count, broken) => {
+    const site = pool(1, count, { failures_max: 100 }, { failing: ['Exec[old cron job]'] });
+    site.export('web2', 'Member', 'broken');
+    site.pass(2 * 3600);
+    expect(site.down.size).toBe(broken);
+    site.export('web2', 'Member', '80');
+    site.pass(200);
+    expect([site.down.size, names('lb', count).every((node) => site.isUpToDate(node))]).toEqual([0, true]);
+  });
+
+  test('is not carried to the second of a pair by other changes, however many', () => {
+    const site = pool(1, 2, {}, { reads: ['shared/version'] });
+    site.export('web2', 'Member', 'broken');
+    site.pass(60);
+    site.put('shared/version', {});
+    for (const node of names('new', 60)) site.export(node, 'Member', '80');
+    site.changeLeader();
+    site.pass(600);
+    expect([[...site.down], site.report('lb2')?.code]).toEqual([['lb1'], 'bad_change']);
+  });
+
+  test('is still stopped after an idle run of the broken node, which does not try the restart again', () => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', 'broken');
+    site.pass(60);
+    site.run('lb1');
+    site.pass(60);
+    expect([...site.down]).toEqual(['lb1']);
+  });
+
+  test('is stopped if a regular run was the first to break', () => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', 'broken');
+    site.run('lb2');
+    site.pass(60);
+    expect([site.reruns, site.report('lb1')?.code]).toEqual([[], 'bad_change']);
+  });
+
+  test('is shown with the error, without the values that Puppet quotes', () => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', 'broken');
+    site.pass(60);
+    const error = 'Service[haproxy] failed: Failed to call refresh: … returned 1';
+    expect(site.reports().map(({ detail, needsAttention }) => [detail, needsAttention])).toEqual([
+      [`its last Puppet run failed, after web2 exported Member[web2]: ${error}`, true],
+      [`stopped, because Puppet failed on lb1 after the change by web2: ${error}`, true],
+    ]);
+  });
+
+  test.each([
+    ['a regular run', (site: ModelSite) => site.run('lb2')],
+    ['a resume', (site: ModelSite) => site.resume('lb2')],
+    [
+      'the recovery of a node that failed by chance',
+      (site: ModelSite) => site.add('lb1', { collects: ['Member'] }),
+    ],
+  ])('is held until %s, and later changes are not', (_, end) => {
+    const site = pool(1, 2);
+    manifestOf(site, 'lb1').failing = ['Package[mirror]'];
+    site.export('web2', 'Member', '80');
+    site.pass(600);
+    expect(site.report('lb2')?.code).toBe('bad_change');
+    end(site);
+    site.pass(30);
+    expect(site.isUpToDate('lb2')).toBe(true);
+    site.export('web2', 'Member', '81');
+    site.pass(60);
+    expect(site.isUpToDate('lb2')).toBe(true);
+  });
+
+  test('stays stopped while the broken node is offline, until the producer changes it again', () => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', 'broken');
+    site.pass(60);
+    site.put('nodes/lb1/relay/connection', 'rejected');
+    site.pass(600);
+    expect([...site.down]).toEqual(['lb1']);
+    site.export('web2', 'Member', '80');
+    site.pass(30);
+    expect(site.isUpToDate('lb2')).toBe(true);
+  });
+
+  test('stays stopped after an upgrade', () => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', 'bad');
+    site.pass(60);
+    const state = site.stateOf('lb1');
+    const broken = { causes: [digestOf('Member <<| |>> web2')], health: 2, atMs: site.nowMs };
+    site.put('reruns/nodes/lb1', { ...state, applied: undefined, broken });
+    site.pass(60);
+    expect([site.reruns.length, site.report('lb2')?.code]).toEqual([1, 'bad_change']);
+  });
+
+  test('is not suspected of the stray failures among very many regular runs', () => {
+    const site = new ModelSite({ consumers_max: 5 });
+    for (const node of names('node', 12)) site.add(node, { collects: ['Sshkey'] });
+    site.add('lb', { collects: ['Sshkey', 'Member'] });
+    site.pass(30);
+    site.export('web1', 'Sshkey', 'key');
+    for (const node of names('node', 3)) manifestOf(site, node).failing = ['Package[mirror]'];
+    for (const node of names('node', 12)) site.run(node);
+    site.pass(30);
+    site.export('web2', 'Member', '80');
+    site.pass(30);
+    expect(site.reruns).toEqual(['lb: web2 exported Member[web2]']);
+  });
+});
