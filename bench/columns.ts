@@ -3,7 +3,7 @@ import { h2loadVersion } from './load/h2load.ts';
 import { bareParts } from './systems/bare-parts.ts';
 import { consul } from './systems/consul.ts';
 import { etcd, etcdWithoutTls } from './systems/etcd.ts';
-import { futurestore, futurestoreOn } from './systems/futurestore.ts';
+import { futurestoreName, futurestoreOn } from './systems/futurestore.ts';
 import { nats } from './systems/nats.ts';
 import type { System } from './systems/system.ts';
 import { zookeeper } from './systems/zookeeper.ts';
@@ -23,6 +23,8 @@ export interface Started {
 }
 
 export interface Wanted {
+  /** The Node for the servers of this build. */
+  readonly mainNode: string;
   /** Another Node for the servers of this build, in a column of its own. */
   readonly node?: string | undefined;
   readonly parts: boolean;
@@ -61,7 +63,7 @@ const column = <Running extends { stop(): Promise<void> }>(
 };
 
 /** Throws if the other Node does not run this build. */
-export const columnsOf = ({ node, parts, others }: Wanted): Columns => {
+export const columnsOf = ({ mainNode, node, parts, others }: Wanted): Columns => {
   const columns: Column[] = [];
   const absent: string[] = [];
   const add = (name: string, found: Column | undefined): void => {
@@ -69,8 +71,8 @@ export const columnsOf = ({ node, parts, others }: Wanted): Columns => {
     else columns.push(found);
   };
   add(
-    futurestore.name,
-    column(futurestore, (workload) => workload.futurestore),
+    futurestoreName,
+    column(futurestoreOn(mainNode, futurestoreName), (workload) => workload.futurestore),
   );
   const other = node === undefined ? undefined : futurestoreOn(node);
   if (other !== undefined) {

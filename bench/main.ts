@@ -15,7 +15,8 @@ import { columnsOf, type Column, type Columns, type Started } from './columns.ts
 import { describeMachine, machineText, writeAllToDisk } from './machine.ts';
 import { figureRows, goalRows, jsonOf, resultsOf, type FigureResult, type SystemRounds } from './report.ts';
 import { roundsOf, warmUpOf } from './rounds.ts';
-import { futurestore } from './systems/futurestore.ts';
+import { bundledNode } from './systems/bundled-node.ts';
+import { futurestoreName } from './systems/futurestore.ts';
 import { markdownTable, textTable } from './tables.ts';
 import type { LocalWorkload, Measured, SystemsWorkload, Workload } from './workload.ts';
 import { workloads } from './workloads/index.ts';
@@ -52,10 +53,17 @@ if (unknown !== undefined) program.error(`there is no workload '${unknown}'`);
 if (asked !== undefined && (!Number.isInteger(asked) || asked < 1))
   program.error(`--rounds: ${String(options.rounds)} is no number of rounds`);
 
+const mainNode = await bundledNode().catch((error: unknown) => {
+  console.log(
+    `The servers do NOT run as packaged, but on this Node.js: ${error instanceof Error ? error.message : String(error)}`,
+  );
+  return process.execPath;
+});
+
 const wantedColumns = (): Columns => {
   const others = options.alone ? 'none' : options.goals ? 'etcd' : 'all';
   try {
-    return columnsOf({ node: options.node, parts: options.parts ?? false, others });
+    return columnsOf({ mainNode, node: options.node, parts: options.parts ?? false, others });
   } catch (error) {
     return program.error(`--node: ${error instanceof Error ? error.message : String(error)}`);
   }
@@ -92,7 +100,7 @@ const runOnSystems = async (workload: SystemsWorkload): Promise<SystemRounds[]> 
 };
 
 const runLocally = (workload: LocalWorkload): SystemRounds[] => {
-  const own = { system: futurestore.name, rounds: [workload.local({ quick, round: 0 })] };
+  const own = { system: futurestoreName, rounds: [workload.local({ quick, round: 0 })] };
   if (onOtherNode === undefined || options.node === undefined) return [own];
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-bench-'));
   const file = join(directory, 'results.json');
@@ -101,7 +109,7 @@ const runLocally = (workload: LocalWorkload): SystemRounds[] => {
   const { results } = JSON.parse(readFileSync(file, 'utf8')) as { readonly results: readonly FigureResult[] };
   rmSync(directory, { recursive: true });
   const measured = results.flatMap(({ figure, values }) => {
-    const found = values[futurestore.name];
+    const found = values[futurestoreName];
     return found === undefined ? [] : [[figure, found.value] as const];
   });
   return [own, { system: onOtherNode, rounds: [Object.fromEntries(measured)] }];

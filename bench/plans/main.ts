@@ -10,7 +10,6 @@
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
 import {
   orderResultKey,
@@ -159,7 +158,5 @@ if (!flags['finished-runs'])
     await printOtherWrites(client);
   });
 if (!flags['other-writes']) {
-  // As in the systemd unit. Without these variables, malloc keeps much of the memory that deleted orders have freed.
-  Object.assign(process.env, serverMallocVariables);
   await withCluster((cluster, client) => printFinishedRuns(cluster, client, Number(flags.runs)));
 }

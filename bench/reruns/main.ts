@@ -5,7 +5,6 @@
 import { randomBytes } from 'node:crypto';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import {
   connect,
   deleteOperation,
@@ -167,7 +166,6 @@ const printLatency = async (client: Client): Promise<void> => {
   );
 };
 
-Object.assign(process.env, serverMallocVariables);
 for (const hasReruns of [false, true]) {
   const cluster = await futurestore.start();
   const client = connect(loadProfile(cluster.profile));

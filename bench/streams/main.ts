@@ -13,7 +13,6 @@ import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { parse, stringify } from 'yaml';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { issue, makeCa } from '../../test/support/certificates.ts';
 import { OrderNodes } from '../../test/support/order-nodes.ts';
 import { describeMachine, machineText, processorSeconds, residentBytes, writeAllToDisk } from '../machine.ts';
@@ -94,10 +93,7 @@ const repeated = async (work: () => Promise<number>): Promise<number> => {
   return median(results);
 };
 
-// As in their systemd unit. The other processes do not have these variables.
-Object.assign(process.env, serverMallocVariables);
 const system = await futurestore.start();
-for (const name of Object.keys(serverMallocVariables)) Reflect.deleteProperty(process.env, name);
 const { cluster } = system;
 const nodes = new OrderNodes(cluster);
 const client = clientOf(system, 2);

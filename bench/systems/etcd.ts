@@ -2,6 +2,9 @@
  * etcd, from Debian's package `etcd-server`: three durable members with default settings (heartbeat 100 ms and election timeout
  * 1 s, as in Futurestore). Clients of Futurestore have certificates. Clients of etcd mostly have none, because h2load does not
  * support them, which favours etcd.
+ *
+ * With TLS, etcd passes gRPC through Go's HTTP server unless HTTP has its own port. That is much slower, and etcd logs that it
+ * is "not recommended for production". An etcd without that option, such as Debian 12's, gets a labelled column and no ratios.
  */
 import type { ChildProcess } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,6 +26,8 @@ interface Layout {
   /** The file with the CAs of the clients; undefined if clients have no certificates. */
   readonly clientsCa: string | undefined;
 }
+
+const separatesHttp = versionOf('etcd', ['--help'], /(--listen-client-http-urls)/) !== undefined;
 
 const startMember = ({ directory, port, files, clientsCa }: Layout, index: number): ChildProcess => {
   const scheme = files === undefined ? 'http' : 'https';
@@ -46,6 +51,7 @@ const startMember = ({ directory, port, files, clientsCa }: Layout, index: numbe
       `--name=m${index}`,
       `--data-dir=${join(directory, `m${index}`)}`,
       `--listen-client-urls=${client}`,
+      ...(separatesHttp ? [`--listen-client-http-urls=${scheme}://127.0.0.1:${port + 20 + index}`] : []),
       `--advertise-client-urls=${client}`,
       `--listen-peer-urls=${peer(index)}`,
       `--initial-advertise-peer-urls=${peer(index)}`,
@@ -138,7 +144,11 @@ const start = async (withTls: boolean, users?: EtcdUsers): Promise<RunningEtcd> 
 
 const version = (): string | undefined => versionOf('etcd', ['--version'], /etcd Version: (\S+)/);
 
-export const etcd: System<RunningEtcd> = { name: 'etcd', version, start: () => start(true) };
+export const etcd: System<RunningEtcd> = {
+  name: separatesHttp || version() === undefined ? 'etcd' : 'etcd, shared port',
+  version,
+  start: () => start(true),
+};
 
 /** Starts another etcd cluster, with TLS and users. */
 export const startEtcdWithUsers = (users: EtcdUsers): Promise<RunningEtcd> => start(true, users);

@@ -1,5 +1,9 @@
-/** This build of Futurestore. The cluster is set up by `init`, with mutual TLS and policies, and not tuned for benchmarks. */
+/**
+ * This build of Futurestore. The cluster is set up by `init`, with mutual TLS and policies, and not tuned for benchmarks. The servers
+ * have the malloc settings of the systemd unit.
+ */
 import process from 'node:process';
+import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
 import { command, ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { KeyValueEndpoint } from '../load/key-value-client.ts';
@@ -53,26 +57,26 @@ const idAt = (cluster: ProcessCluster, index: number): number => {
 
 /** `node` is the Node program that runs the servers. Load generators always run on the Node of this process. */
 const started = async (node: string, servers = 3): Promise<RunningFuturestore> => {
-  const cluster = await ProcessCluster.start({ servers, node });
+  const cluster = await ProcessCluster.start({ servers, node, env: serverMallocVariables });
   await cluster.someLeader();
   return runningFuturestore(cluster);
 };
 
-export const futurestore: System<RunningFuturestore> = {
-  name: 'futurestore',
-  version: () => versionOf(process.execPath, [command, '--version'], /(\S+)/),
-  start: () => started(process.execPath),
-};
+/** The name of the main column, which the goals apply to. */
+export const futurestoreName = 'futurestore';
 
-/** The same build, with its servers on another version of Node. */
-export const futurestoreOn = (node: string): System<RunningFuturestore> => ({
-  name: `on Node ${versionOf(node, ['--version'], /v(\d+)/) ?? '?'}`,
+/** This build, with its servers on the given Node. The column is named after that Node by default. */
+export const futurestoreOn = (node: string, name?: string): System<RunningFuturestore> => ({
+  name: name ?? `on Node ${versionOf(node, ['--version'], /v(\d+)/) ?? '?'}`,
   version: () => {
     const build = versionOf(node, [command, '--version'], /(\d\S*)/);
     return build === undefined ? undefined : `${build}, Node ${versionOf(node, ['--version'], /v(\S+)/)}`;
   },
   start: () => started(node),
 });
+
+/** On the Node of this process. */
+export const futurestore = futurestoreOn(process.execPath, futurestoreName);
 
 /** Starts a second cluster, on the same Node as the first. */
 export const another = ({ cluster }: RunningFuturestore, servers?: number): Promise<RunningFuturestore> =>

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 const execute = promisify(execFile);
 
 /** From version 26 on, a relay can give back a part of the program's memory. */
-const version = '26.15.1';
+export const bundledNodeVersion = '26.15.1';
 
 /**
  * Of `bin/node`, by npm's name of the architecture. The npm packages are not published by the Node.js project: take the checksums for a
@@ -60,7 +60,7 @@ export const withoutSymbols = (file: Uint8Array): Uint8Array => {
 };
 
 export const nodeBinary = async (architecture: keyof typeof pinnedSha256): Promise<NodeBinary> => {
-  const source = `node-linux-${architecture}@${version}`;
+  const source = `node-linux-${architecture}@${bundledNodeVersion}`;
   const directory = await mkdtemp(join(tmpdir(), 'futurestore-node-'));
   try {
     const { stdout } = await execute('npm', ['pack', '--silent', '--pack-destination', directory, source], {
@@ -81,7 +81,7 @@ export const nodeBinary = async (architecture: keyof typeof pinnedSha256): Promi
         `the Node.js in ${source} has the SHA-256 ${found}, not the pinned ${pinned}: check your npm registry, or use --without-node`,
       );
     return {
-      version,
+      version: bundledNodeVersion,
       program: withoutSymbols(program),
       license: await readFile(join(directory, 'package', 'LICENSE'), 'utf8'),
     };

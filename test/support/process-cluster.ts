@@ -85,6 +85,8 @@ export interface ClusterOptions {
   readonly command?: string;
   /** Another Node, which the servers run on. Default: this process's. */
   readonly node?: string;
+  /** Added to the environment of the servers. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 const defaultServers = 3;
@@ -128,6 +130,7 @@ export class ProcessCluster {
   readonly #paused = new Set<number>();
   readonly #clients: Client[] = [];
   readonly #hosts: readonly string[];
+  readonly #env: ClusterOptions['env'];
   readonly #directories = new Map<number, string>();
 
   private constructor(directory: string, port: number, options: ClusterOptions) {
@@ -136,6 +139,7 @@ export class ProcessCluster {
     this.port = port;
     this.node = node;
     this.#hosts = hosts;
+    this.#env = options.env;
     this.ids = Array.from({ length: servers }, (_, index) => index + 1);
   }
 
@@ -222,7 +226,10 @@ export class ProcessCluster {
       ...(launch.args ?? []),
     ];
     const [executable = this.node, ...args] = [...(launch.prefix ?? []), this.node, ...server];
-    const child = spawn(executable, args, { stdio: ['ignore', log, log] });
+    const child = spawn(executable, args, {
+      stdio: ['ignore', log, log],
+      env: { ...process.env, ...this.#env },
+    });
     closeSync(log);
     this.#children.set(id, child);
     this.#paused.delete(id);
