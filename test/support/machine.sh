@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
 # Becomes a machine: systemd on a copy of this machine's files, which are written nowhere else. `machines.ts` starts it in namespaces of
 # its own, and gives it a network.
-#   machine.sh DIRECTORY NAME
+#   machine.sh DIRECTORY NAME HIERARCHY
+# HIERARCHY is where this machine has mounted systemd's control groups, of version 1 or 2.
 set -e
-directory=$1 name=$2
+directory=$1 name=$2 hierarchy=$3
 root=$directory/root
 mkdir -p "$directory"/{changes,work,root}
 mount --make-rprivate /
 mount -t overlay overlay -o "lowerdir=/,upperdir=$directory/changes,workdir=$directory/work" "$root"
 
 # systemd ends services by their control group, so each machine has one of its own.
-group=/sys/fs/cgroup/systemd/$(basename "$directory")
+group=$hierarchy/$(basename "$directory")
 mkdir -p "$group"
 echo 0 >"$group/cgroup.procs"
 
@@ -18,8 +19,11 @@ mount -t proc proc "$root/proc"
 mount -t sysfs -o ro sysfs "$root/sys"
 for place in run tmp sys/fs/cgroup dev; do mount -t tmpfs -o mode=755 tmpfs "$root/$place"; done
 chmod 1777 "$root/tmp"
-mkdir "$root/sys/fs/cgroup/systemd"
-mount --bind "$group" "$root/sys/fs/cgroup/systemd"
+mkdir -p "$root$hierarchy"
+mount --bind "$group" "$root$hierarchy"
+# With version 2, systemd must also see its group as the root in /proc.
+namespace=()
+[ ! -e "$group/cgroup.controllers" ] || namespace=(unshare --cgroup)
 (
   cd "$root/dev"
   mkdir pts shm
@@ -58,4 +62,4 @@ mkdir -p "$root/etc/facter"
 echo 'facts: { blocklist: [EC2, az_metadata, gce, cloud] }' >"$root/etc/facter/facter.conf"
 echo "$name" >"$root/etc/hostname"
 hostname "$name"
-exec env -i container=lxc PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot "$root" /lib/systemd/systemd --log-target=journal
+exec "${namespace[@]}" env -i container=lxc PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot "$root" /lib/systemd/systemd --log-target=journal

@@ -23,7 +23,10 @@ import { fasterRuby } from './ruby.ts';
 const execute = promisify(execFile);
 /** machine.sh mounts the files there. */
 const ruby = fasterRuby('/run/tests');
-const controlGroups = '/sys/fs/cgroup/systemd';
+/** The hierarchy that systemd uses: of version 2 on current systems, and otherwise of version 1. */
+const controlGroups = existsSync('/sys/fs/cgroup/cgroup.controllers')
+  ? '/sys/fs/cgroup'
+  : '/sys/fs/cgroup/systemd';
 
 /** Why this machine can have no others in it. */
 export const missingForMachines = (): string | undefined => {
@@ -180,7 +183,7 @@ export class Machines {
     mkdirSync(directory, { recursive: true });
     const namespaces = ['--mount', '--pid', '--fork', '--kill-child', '--ipc', '--uts', '--net'];
     const script = resolvePath('test', 'support', 'machine.sh');
-    const child = spawn('unshare', [...namespaces, script, directory, short], {
+    const child = spawn('unshare', [...namespaces, script, directory, short, controlGroups], {
       stdio: ['ignore', 'inherit', 'inherit'],
     });
     const children = `/proc/${child.pid}/task/${child.pid}/children`;
