@@ -147,7 +147,7 @@ describe.skipIf(missing !== undefined)('a real Puppet server', () => {
     write(`${module}/files/repository.asc`, '-----BEGIN PGP PUBLIC KEY BLOCK-----\n');
     for (const version of ['1.9.1', '1.10.1']) write(`${module}/files/futurestore_${version}_arm64.deb`, '');
     for (const name of readdirSync('puppet'))
-      if (!existsSync(join(module, name))) symlinkSync(resolve('puppet', name), join(module, name));
+      if (!existsSync(join(module, name))) symlinkSync(join(site.module, name), join(module, name));
     write('environment.conf', 'environment_timeout = unlimited\n');
     write('manifests/site.pp', manifest);
     write(

@@ -98,13 +98,18 @@ export class SitePuppetServer implements Place {
     return this.path('ca', 'ca_crl.pem');
   }
 
+  /** The server's copy of our module. Its user may be unable to read the clone, such as one below /root. */
+  get module(): string {
+    return this.path('code', 'futurestore');
+  }
+
   /** Makes an environment with our module. Gives its directory. */
   environment(name: string): string {
     const directory = this.path('code', 'environments', name);
     for (const part of ['manifests', 'modules', 'data'])
       mkdirSync(join(directory, part), { recursive: true });
     writeFileSync(join(directory, 'manifests', 'site.pp'), '');
-    symlinkSync(resolvePath('puppet'), join(directory, 'modules', 'futurestore'));
+    symlinkSync(this.module, join(directory, 'modules', 'futurestore'));
     return directory;
   }
 
@@ -169,7 +174,8 @@ const configure = (place: Place, code: string, jrubyInstances: number): void => 
   for (const name of ['auth.conf', 'ca.conf', 'metrics.conf', 'web-routes.conf'])
     cpSync(join(packaged, 'conf.d', name), join(directory, 'conf.d', name));
   // Its own Ruby doesn't look at RUBYOPT.
-  const quiet = resolvePath('test', 'support', 'ruby', 'without_metadata_services.rb');
+  const quiet = join(directory, 'ruby', 'without_metadata_services.rb');
+  cpSync(resolvePath('test', 'support', 'ruby', 'without_metadata_services.rb'), quiet);
   write('ruby/facter.rb', `require '${vendorRuby}/facter.rb'\nrequire '${quiet}'\n`);
   const own = {
     global: { 'logging-config': join(directory, 'logback.xml') },
@@ -247,6 +253,7 @@ export const startPuppetServers = async (
   };
   try {
     configure(primary, primary.path('code'), options.jrubyInstances ?? 1);
+    cpSync(resolvePath('puppet'), primary.module, { recursive: true });
     await primary.ca('setup');
     for (const compiler of compilers) {
       configure(compiler, primary.path('code'), 1);
