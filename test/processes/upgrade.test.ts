@@ -3,24 +3,15 @@ import process from 'node:process';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { Load } from '../chaos/load.ts';
 import { checkHistory } from '../chaos/checks.ts';
-import { buildOf, firstRelease } from '../support/other-build.ts';
+import { buildOf, firstRelease, previousRelease } from '../support/other-build.ts';
 import type { OtherBuild } from '../support/other-build.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
-/** The build to upgrade from: the first release, unless the environment names another commit. */
-const revision = process.env['FUTURESTORE_UPGRADE_FROM'] ?? firstRelease;
+/** The builds to upgrade from, unless the environment names another commit. */
+const revisions = process.env['FUTURESTORE_UPGRADE_FROM']?.split(',') ?? [firstRelease, previousRelease];
 
 /** The other build is made first. That takes ten seconds on a quiet machine, and minutes on a busy one. */
 const buildTimeoutMs = 1_200_000;
-
-let found: OtherBuild | string = 'not looked for';
-beforeAll(async () => {
-  found = await buildOf(revision);
-  if (typeof found === 'string') console.warn(`SKIPPED: no upgrade from another build is tested: ${found}`);
-}, buildTimeoutMs);
-afterAll(() => {
-  if (typeof found !== 'string') found.close();
-});
 
 let cluster: ProcessCluster | undefined;
 afterEach(async () => {
@@ -134,7 +125,16 @@ class MixedCluster {
   }
 }
 
-describe('a cluster of this build and the first release', () => {
+describe.each(revisions)('a cluster of this build and %s', (revision) => {
+  let found: OtherBuild | string = 'not looked for';
+  beforeAll(async () => {
+    found = await buildOf(revision);
+    if (typeof found === 'string') console.warn(`SKIPPED: no upgrade from another build is tested: ${found}`);
+  }, buildTimeoutMs);
+  afterAll(() => {
+    if (typeof found !== 'string') found.close();
+  });
+
   // Promise: mixed-versions
   test.for<{ readonly name: string; readonly builds: readonly [Build, Build, Build] }>([
     { name: 'one old server among two new ones', builds: ['old', 'new', 'new'] },

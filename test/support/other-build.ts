@@ -1,7 +1,19 @@
 /** Another commit's build, beside this one's. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { createHash } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { promisify } from 'node:util';
@@ -20,6 +32,9 @@ export const firstWithTurns = 'b2343633';
 /** The first one with a console. The same holds for its API and its history. */
 export const firstWithConsole = 'b8eee1d2';
 
+/** The release that most sites upgrade from. Move it with each release. */
+export const previousRelease = 'e1489bd8';
+
 export interface OtherBuild {
   readonly commit: string;
   /** Its Puppet module. */
@@ -35,6 +50,39 @@ const reasonOf = (error: unknown): string => {
   return text.trim().split('\n').at(-1) ?? '';
 };
 
+/** Outside of the clone, because CI uses a new clone each time. */
+const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'futurestore', 'builds');
+const cachedForMs = 7 * 24 * 3_600_000;
+
+/** Named after all that a build depends on: it is made by this file, with this clone's dependencies. */
+const archiveOf = (commit: string): string => {
+  const inputs = createHash('sha256').update(process.version);
+  for (const file of ['package-lock.json', new URL(import.meta.url)]) inputs.update(readFileSync(file));
+  return join(cache, `${commit}-${inputs.digest('hex').slice(0, 16)}.tar`);
+};
+
+const keep = async (directory: string, archive: string): Promise<void> => {
+  mkdirSync(cache, { recursive: true });
+  for (const file of readdirSync(cache).map((name) => join(cache, name))) {
+    const madeAtMs = statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    if (Date.now() - madeAtMs > cachedForMs) rmSync(file, { force: true });
+  }
+  // Another test file may build the same commit, so an archive gets its name only when it is complete.
+  const partial = `${archive}.${process.pid}`;
+  await execute('tar', ['-cf', partial, '--exclude=./node_modules', '-C', directory, '.']);
+  renameSync(partial, archive);
+};
+
+const build = async (commit: string, directory: string): Promise<void> => {
+  const sources = join(directory, 'sources.tar');
+  await execute('git', ['archive', '--output', sources, commit]);
+  await execute('tar', ['-xf', sources, '-C', directory]);
+  rmSync(sources);
+  // The variable would become part of the cached build.
+  const { FUTURESTORE_VERSION: _ours, ...env } = process.env;
+  await execute('npm', ['run', '--silent', 'build'], { cwd: directory, env });
+};
+
 /** The reason in words where there is no such commit here: a shallow clone, or no history at all. */
 export const buildOf = async (revision: string): Promise<OtherBuild | string> => {
   let commit: string;
@@ -46,14 +94,14 @@ export const buildOf = async (revision: string): Promise<OtherBuild | string> =>
   }
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-build-'));
   try {
-    const archive = join(directory, 'archive.tar');
-    await execute('git', ['archive', '--output', archive, commit]);
-    await execute('tar', ['-xf', archive, '-C', directory]);
-    rmSync(archive);
     symlinkSync(realpathSync('node_modules'), join(directory, 'node_modules'));
-    await execute('npm', ['run', '--silent', 'build'], { cwd: directory, env: process.env });
+    const archive = archiveOf(commit);
+    const isCached = existsSync(archive);
+    if (isCached) await execute('tar', ['-xf', archive, '-C', directory]);
+    else await build(commit, directory);
     const command = join(directory, 'dist', 'cli', 'futurestore.js');
     if (!existsSync(command)) throw new Error(`the build of ${commit} made no ${command}`);
+    if (!isCached) await keep(directory, archive);
     return {
       commit,
       command,
