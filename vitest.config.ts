@@ -52,7 +52,7 @@ const ofModules = {
 
 /** Without results of an earlier run, Vitest starts the largest files first. These would then finish last, with idle processors. */
 const slow =
-  /\/test\/(story|processes\/(turns|puppet-(site|runs|examples|classes|server-turns)|package|upgrade|chaos))\.test\.ts$/;
+  /\/test\/(story|processes\/(turns|puppet-(site|runs|examples|classes|server-turns|module|inputs|waits)|package|upgrade|chaos|membership))\.test\.ts$/;
 
 class SlowFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -70,6 +70,11 @@ export default defineConfig({
   test: {
     sequence: { sequencer: SlowFilesFirst },
     reporters: ['minimal', new ProgressReporter()],
+    coverage: {
+      include: ['src/**/*.{ts,tsx}'],
+      exclude: ['src/protocol/generated'],
+      reporter: ['text-summary', 'html'],
+    },
     projects: [
       {
         test: {

@@ -1,0 +1,91 @@
+/** The rules of .ci/run: which long part it selects, and which skipped tests it accepts. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import process from 'node:process';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { temporaryDirectory } from './cli/support/command.ts';
+
+let directory: ReturnType<typeof temporaryDirectory>;
+beforeEach(() => {
+  directory = temporaryDirectory();
+  cpSync('.ci', join(directory.path, '.ci'), { recursive: true });
+});
+afterEach(() => directory.remove());
+
+const write = (name: string, text: string): void => {
+  mkdirSync(dirname(join(directory.path, name)), { recursive: true });
+  writeFileSync(join(directory.path, name), text);
+};
+
+test('the long parts name only tests that exist', () => {
+  const script = '. .ci/long-parts; files_of_parts "${!long_files[@]}"; echo "${measured_on_every_push[@]}"';
+  const files = execFileSync('bash', ['-c', script], { encoding: 'utf8' }).trim().split(/\s+/);
+  expect(files.length).toBeGreaterThan(20);
+  expect(files.filter((file) => !existsSync(file))).toEqual([]);
+});
+
+describe('the long part', () => {
+  const commit = (hour: string, file: string, lines: number): void => {
+    write(file, 'line\n'.repeat(lines));
+    const env = { ...process.env, GIT_COMMITTER_DATE: `2026-01-01T${hour}:00:00Z` };
+    const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
+    for (const args of ['init -q', 'add .', 'commit -q --no-gpg-sign -m change'])
+      execFileSync('git', [...identity, ...args.split(' ')], { cwd: directory.path, env, stdio: 'pipe' });
+  };
+  const list = (base = '') =>
+    spawnSync('bash', ['.ci/run', '--list'], {
+      cwd: directory.path,
+      env: { ...process.env, CI_BASE: base },
+      encoding: 'utf8',
+    });
+
+  beforeEach(() => {
+    commit('01', 'README.md', 1);
+    commit('02', 'src/store/gateway/earlier.ts', 100);
+    commit('10', 'src/orchestration/reruns/more.ts', 20);
+    commit('11', 'src/dashboard/page/less.ts', 10);
+  });
+
+  test('is the one with the most changed lines in the last four hours', () => {
+    expect(list().stdout).toContain('selects the long part reruns\n');
+  });
+
+  test('counts changes from CI_BASE, which must be a commit', () => {
+    expect(list('HEAD~1').stdout).toContain('selects the long part browser\n');
+    expect(list('HEAD~3').stdout).toContain('selects the long part agents\n');
+    expect(list('none')).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('is no commit') as string,
+    });
+  });
+
+  test('is selected even if no part has a change', () => {
+    expect(list('HEAD').stdout).toMatch(/: none\n.* selects the long part [\w-]+\n/);
+  });
+});
+
+test('a skipped test is a failure unless .ci/skips lists it for its file', () => {
+  symlinkSync(resolve('node_modules'), join(directory.path, 'node_modules'));
+  write(
+    '.ci/skips',
+    '# A comment\na.test.mjs | by title | why\n* | by reason | why\nb.test.mjs | elsewhere | why\n',
+  );
+  write(
+    'a.test.mjs',
+    `test('passes', () => {});
+    test.skip('listed by title', () => {});
+    test('listed', ({ skip }) => skip('by reason'));
+    test('listed elsewhere', ({ skip }) => skip('no puppet'));`,
+  );
+  const results = join(directory.path, 'results');
+  const vitest = [resolve('node_modules/vitest/vitest.mjs'), 'run', '--no-cache', '--globals'];
+  execFileSync(process.execPath, [...vitest, '--reporter=./.ci/reporter.mjs'], {
+    cwd: directory.path,
+    env: { ...process.env, CI_RESULTS: results },
+  });
+  expect(readFileSync(results, 'utf8').split('\n').slice(0, 2)).toEqual([
+    '1 1 2',
+    'failed: skipped, but not in .ci/skips: a.test.mjs: "listed elsewhere": no puppet',
+  ]);
+});
