@@ -1,0 +1,31 @@
+# Checked with actionlint, but never run on GitHub so far.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # The tests need Debian's packages, and root with mount, network and control group namespaces.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+      # Overlay mounts cannot keep their changes on the container's own overlay.
+      volumes: [/tmp]
+    env:
+      # The first push of a branch has no earlier commit.
+      CI_BASE: ${{ github.event.pull_request.base.sha || (!github.event.created && !github.event.forced && github.event.before) || '' }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The compatibility tests build earlier releases.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
