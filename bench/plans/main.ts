@@ -7,7 +7,6 @@
  * Last, on a new cluster, what finished runs cost: after 300, 900 and 3,000 commands. `--finished-runs` measures only that,
  * and `--runs N` replaces the 300.
  */
-import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';

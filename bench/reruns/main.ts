@@ -3,7 +3,6 @@
  * runs are simulated by their writes, and PuppetDB is in memory, so its own load is not measured.
  */
 import { randomBytes } from 'node:crypto';
-import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   connect,
