@@ -11,6 +11,8 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
@@ -146,9 +148,18 @@ test.each(['as it is', 'from a copy'])(
 );
 
 test('programs get /etc/environment, also as another user, unless the order sets the variable', async ({
+  onTestFinished,
   skip,
 }) => {
-  writeFileSync(cluster.path('environment'), 'SITE_A=site\nSITE_B=site\n');
+  const proxy = createServer((_, response) => response.end('proxy')).listen(0, '127.0.0.1');
+  const service = createServer((_, response) => response.end('service')).listen(0, '127.0.0.1');
+  onTestFinished(() => [proxy, service].forEach((server) => server.close()));
+  await Promise.all([once(proxy, 'listening'), once(service, 'listening')]);
+  const [proxyPort, port] = [proxy, service].map((server) => (server.address() as AddressInfo).port);
+  writeFileSync(
+    cluster.path('environment'),
+    `SITE_A=site\nSITE_B=site\nPATH="/opt/site:/usr/bin"\nhttp_proxy=http://127.0.0.1:${proxyPort}\n`,
+  );
   const mounted = [
     '-m',
     'sh',
@@ -158,8 +169,12 @@ test('programs get /etc/environment, also as another user, unless the order sets
   ];
   if (spawnSync('unshare', [...mounted, 'true']).status !== 0) skip('no mount namespace is available');
   await nodes.kill('web1');
-  nodes.start('web1', ['unshare', ...mounted]);
-  const line = ['command', 'run', 'echo $SITE_A $SITE_B', '--nodes', 'web1', '--env-var', 'SITE_B=order'];
+  nodes.start('web1', ['unshare', ...mounted, 'env', '-i', 'PATH=/usr/bin:/bin']);
+  // The proxy is not asked for the node itself.
+  const command = `echo $SITE_A $SITE_B \${PATH%%:*} $(curl -s localhost:${port} 127.0.0.1:${port} site.invalid)`;
+  const line = ['command', 'run', command, '--nodes', 'web1', '--env-var', 'SITE_B=order'];
   for (const user of [[], ['--run-as', 'nobody']])
-    expect((await as('admin', ...line, ...user)).stdout).toMatch(/^web1: site order\n/);
+    expect((await as('admin', ...line, ...user)).stdout).toMatch(
+      /^web1: site order \/opt\/site serviceserviceproxy\n/,
+    );
 });

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import { programEnvironment, siteEnvironment } from './program-environment.ts';
+import { programEnvironment, proxyExceptions, siteEnvironment } from './program-environment.ts';
 import { filesDirectoryName, orderMarkerVariable } from './task.ts';
 import type { Command } from './task.ts';
 
@@ -129,10 +129,17 @@ const createTemporaryCopy = (files: string, directory: string, account: Account)
   return remove;
 };
 
+/** Adds the order's own variables, which take precedence. */
+const environmentOf = ({ environment, tells }: Command, inherited: Variables): Variables => ({
+  ...inherited,
+  ...(tells !== undefined && proxyExceptions(inherited, environment)),
+  ...environment,
+});
+
 const relayUserInvocation = (command: Command, siteVariables: Variables): Invocation => ({
   program: command.program,
   arguments: command.arguments,
-  environment: { ...siteVariables, ...programEnvironment(process.env), ...command.environment },
+  environment: environmentOf(command, { ...siteVariables, ...programEnvironment(process.env) }),
 });
 
 /** Wraps the command in setpriv, because Node.js's own way to change the user drops the supplementary groups. */
@@ -156,7 +163,7 @@ const otherUserInvocation = (
       command.program,
       ...command.arguments,
     ],
-    environment: {
+    environment: environmentOf(command, {
       ...siteVariables,
       ...Object.fromEntries(inherited),
       // Identifies the program as part of this order.
@@ -165,8 +172,7 @@ const otherUserInvocation = (
       USER: name,
       LOGNAME: name,
       SHELL: shell,
-      ...command.environment,
-    },
+    }),
     account,
   };
 };

@@ -59,3 +59,42 @@ export const siteEnvironment = (): Variables => {
     return {};
   }
 };
+
+const systemDirectory = /^(?:\/usr(?:\/local)?)?\/s?bin$/;
+
+/**
+ * The PATH of a command, script or task: that of a login, and then the rest of the relay's. Directories that the relay has ahead of the
+ * system's stay first, because they were put there to replace programs.
+ */
+export const programPath = (relayPath: string, sitePath = siteEnvironment()['PATH']): string => {
+  if (sitePath === undefined) return relayPath;
+  const own = relayPath.split(':');
+  const firstOfSystem = own.findIndex((directory) => systemDirectory.test(directory));
+  const overrides = firstOfSystem === -1 ? own : own.slice(0, firstOfSystem);
+  // The file expands nothing, so `$PATH` there is no directory.
+  const site = sitePath.split(':').filter((directory) => directory.startsWith('/'));
+  return [...new Set([...overrides, ...site, ...own])].join(':');
+};
+
+const proxyVariable = /^(?:https?|all)_proxy$/i;
+const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
+
+/**
+ * The variables that keep requests for the node itself away from a proxy, whose answer would pass a health check. Empty without a
+ * proxy, or if the order has its own exceptions.
+ */
+export const proxyExceptions = (inherited: Variables, ofOrder: Variables): Variables => {
+  const hasProxy = Object.entries(inherited).some(
+    ([name, value]) => proxyVariable.test(name) && value !== '',
+  );
+  if (!hasProxy || 'no_proxy' in ofOrder || 'NO_PROXY' in ofOrder) return {};
+  const withLoopback = (...lists: readonly (string | undefined)[]): string => {
+    const list = lists.find((one) => one !== undefined && one !== '');
+    // `*` means all hosts only if it stands alone.
+    if (list === '*') return list;
+    return [...new Set([...(list?.split(',') ?? []), ...loopbackHosts])].join(',');
+  };
+  // Programs differ in which spelling they read first.
+  const { no_proxy: lower, NO_PROXY: upper } = inherited;
+  return { no_proxy: withLoopback(lower, upper), NO_PROXY: withLoopback(upper, lower) };
+};

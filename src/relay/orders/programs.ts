@@ -15,6 +15,7 @@ import type {
 } from '../../orchestration/plans/index.ts';
 import { puppetPath } from '../../orchestration/work/index.ts';
 import type { OrderFiles } from './order-files.ts';
+import { programPath } from './program-environment.ts';
 import type { OrderSettings } from './settings.ts';
 import { filesDirectoryName } from './task.ts';
 import type { RunnerAttachment, Command, RunnerInput } from './task.ts';
@@ -161,7 +162,7 @@ const commandOf = (work: ProgramWork, [program = '', ...args]: readonly string[]
   title: titleOf(work),
   program,
   arguments: args,
-  environment: { PATH: puppetPath() },
+  environment: { PATH: programPath(puppetPath()) },
 });
 
 /** The command for a noop order: it runs `true`, and only reports what would have run. */
@@ -235,7 +236,7 @@ const puppetTaskCommand = (
   return {
     command: {
       ...command,
-      environment: { PATH: `${puppetPath()}:${packagesRubyDirectory}`, ...variables },
+      environment: { PATH: `${programPath(puppetPath())}:${packagesRubyDirectory}`, ...variables },
       // The result includes the JSON that the task prints.
       tells: 'task',
       ...(readsStdin && { input: parametersFileName }),
