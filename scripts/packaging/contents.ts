@@ -45,6 +45,7 @@ fi
 `,
   beforeRemoval: `if [ -d /run/systemd/system ]; then
   systemctl disable --now futurestore-relay.service futurestore-server.service futurestore-console.service futurestore-puppetdb.service >/dev/null 2>&1 || true
+  rm -rf /run/futurestore-relay
 fi
 `,
   removed: `if [ -d /run/systemd/system ]; then

@@ -56,8 +56,15 @@ describe('the unit of a relay that takes orders', () => {
       expect(given(unit, setting), setting).toEqual(given(unitOf('relay'), setting));
   });
 
+  test("keeps the socket's directory for containers, as the other one does", () => {
+    for (const text of [unit, unitOf('relay')])
+      expect(given(text, 'RuntimeDirectoryPreserve')).toEqual(['yes']);
+  });
+
   test('may do what Puppet needs', () => {
-    expect(unit).not.toMatch(/^(User|Group|UMask|Protect\w+|Private\w+|NoNewPrivileges|SystemCallFilter)=/m);
+    expect(unit).not.toMatch(
+      /^(User|Group|UMask|Protect\w+|Private\w+|Limit\w+|NoNewPrivileges|SystemCallFilter)=/m,
+    );
   });
 });
 
