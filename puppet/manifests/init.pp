@@ -33,8 +33,8 @@
 # @param repository_key
 #   The content of the repository's `repository.asc`. Default: the key that the module was built with.
 # @param version
-#   The exact version to install from a repository, even if a newer one is installed. Default: the module's version, or a newer one
-#   that is already installed.
+#   The exact version to install from a repository, even if a newer one is installed. System updates then leave it alone. Default:
+#   the module's version, or a newer one that is already installed.
 # @param ensure
 #   `absent` removes the package and all data.
 # @param supported

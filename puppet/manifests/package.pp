@@ -50,7 +50,18 @@ class futurestore::package {
       futurestore::upgrade_from($installed)
     }
 
-    if $file and $file['version'].regsubst('~', '-') != $installed {
+    $installs_file = $file and $file['version'].regsubst('~', '-') != $installed
+    if $futurestore::repository::import_key and ($installs_file or $upgrade) {
+      exec { 'import the key of futurestore':
+        command  => $futurestore::repository::import_key,
+        provider => shell,
+        path     => ['/usr/bin', '/bin'],
+        require  => Class['futurestore::repository'],
+        before   => Package['futurestore'],
+      }
+    }
+
+    if $installs_file {
       # The archive is not kept on the node.
       $archive = "/var/cache/${file['name']}"
       file { $archive:
@@ -85,6 +96,7 @@ class futurestore::package {
         # Reports a wrong URL or key now rather than at the next upgrade, and lets dnf import the key.
         exec { 'check the repository of futurestore':
           command     => $futurestore::repository::refresh,
+          provider    => shell,
           path        => ['/usr/bin', '/bin'],
           refreshonly => true,
           subscribe   => Class['futurestore::repository'],

@@ -169,7 +169,10 @@ else
   failed_scriptlets=/var/lib/futurestore-failed-scriptlets
   installed() { rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE}\n' -a; }
   packaged_files() { rpm -qal; }
-  updatable() { rpm -q --qf '%{NAME}\n' "$@" | grep -v ' is not installed$'; }
+  # The Puppet module writes this file for futurestore::version. With apt, it pins the package instead.
+  held=
+  [ ! -e /etc/dnf/futurestore-module.held ] || held=futurestore
+  updatable() { rpm -q --qf '%{NAME}\n' "$@" | grep -v ' is not installed$' | grep -vxF "$held"; }
   duplicates() { "$dnf" -q check --duplicates >"$work/duplicates" 2>&1 && return 1; grep -q 'duplicate with' "$work/duplicates"; }
   is_rpm_busy() { [ -n "$(find /proc/[0-9]*/fd -lname '*/.rpm.lock' 2>/dev/null)" ]; }
   refuse_duplicates() {
@@ -197,7 +200,7 @@ else
   # A line 'NAME.ARCHITECTURE ->|new VERSION REPOSITORY' for each update. The exit code 100 means that there are some.
   # Below 'Obsoleting Packages', each new package is followed by indented lines with those that it replaces. dnf 4 wraps long lines.
   pending() {
-    "$dnf" -q check-update "$@" $names >"$work/pending" || [ $? -eq 100 ] || return
+    "$dnf" -q check-update ${held:+--exclude=$held} "$@" $names >"$work/pending" || [ $? -eq 100 ] || return
     awk '
       /^Obsoleting/ { replaces = 1 }
       /^[^ ]/ { count = 0; is_package = $1 ~ /\.[a-z0-9_]+$/ }
@@ -237,7 +240,7 @@ else
   }
   # check-update also lists what dnf skips because of a missing dependency. The table of the transaction has the rest.
   foresee() {
-    "$dnf" --assumeno upgrade $(only) $names >"$work/table" 2>&1 || grep -q '^Operation aborted' "$work/table" || {
+    "$dnf" --assumeno upgrade $(only) ${held:+--exclude=$held} $names >"$work/table" 2>&1 || grep -q '^Operation aborted' "$work/table" || {
       cat "$work/table"
       return 1
     }
@@ -248,10 +251,10 @@ else
     cp "$work/possible" "$work/would"
     [ ! -e "$work/skipped" ] || note_kept <"$work/skipped"
   }
-  download() { "$dnf" -y upgrade --downloadonly $(only) $names; }
+  download() { "$dnf" -y upgrade --downloadonly $(only) ${held:+--exclude=$held} $names; }
   # Before rpm 6, dnf succeeds although a scriptlet has failed, such as the one that builds the initramfs of a new kernel.
   update() {
-    "$dnf" -y upgrade $(only) $names >"$work/transaction" 2>&1
+    "$dnf" -y upgrade $(only) ${held:+--exclude=$held} $names >"$work/transaction" 2>&1
     code=$?
     failure='[Ee]rror in [^ ]* scriptlet|scriptlet failed|lua script failed'
     if ! grep -Eq "$failure" "$work/transaction"; then

@@ -25,9 +25,15 @@ Codename: stable
 Date: ${new Date().toUTCString()}
 Architectures: ${architectures.join(' ')}
 Components: main
+Acquire-By-Hash: yes
 SHA256:
 ${lists.map(([path, content]) => ` ${sha256Of(content)} ${content.length} ${path}\n`).join('')}`);
   const files: readonly ReleaseFile[] = [
+    // A cache can serve an old `Packages` with the new `InRelease`. It cannot with these names, which apt prefers.
+    ...lists.map(([path, content]): ReleaseFile => [
+      path.replace(/Packages$/, `by-hash/SHA256/${sha256Of(content)}`),
+      content,
+    ]),
     ...lists,
     ['Release', release],
     ['Release.gpg', signer.signArmored(release)],

@@ -25,6 +25,7 @@ const packages: Readonly<Record<string, { readonly header?: string; readonly scr
   glibc: {},
   openssl: {},
   editor: {},
+  futurestore: {},
   [longName]: {},
   needy: { header: 'Requires: absent' },
   'kernel-core': {
@@ -159,6 +160,14 @@ describe.each([
     offer('mirror', ['glibc']);
     offer('extras', ['editor'], ['editor']);
     expect(patch(security)).toMatch(refusal);
+  });
+
+  test('leaves the version alone that the Puppet module holds', () => {
+    install('futurestore', 'editor');
+    offer('base', ['futurestore', 'editor']);
+    write('changes/etc/dnf/futurestore-module.held', '');
+    expect(patch({ PT_packages: '["futurestore"]' })).toBe('nothing to update\n');
+    expect(patch()).toBe('editor 1-1 -> 2-1\n');
   });
 
   test('names the updates that dnf skips, also with noop', () => {

@@ -2,17 +2,18 @@
  * What is different on Red Hat's systems, with the real rpm, dnf and Puppet: our package, and the task that updates packages. The machine
  * is a Debian that calls itself Rocky Linux, and has no apt.
  */
-import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, existsSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { packageParts } from '../../scripts/packaging/contents.ts';
 import type { NodeBinary } from '../../scripts/packaging/node-binary.ts';
 import { rpmOf } from '../../scripts/packaging/rpm.ts';
+import { gpgSigner, type Signer } from '../../scripts/packaging/signer.ts';
 import { rebootCommand } from '../../src/relay/orders/reboot.ts';
 import { notNeededExitCode } from '../../src/relay/orders/task.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
-import { nodeScript, writeSignedReleases } from '../support/release.ts';
+import { nodeScript, withSigner, writeSignedRelease, writeSignedReleases } from '../support/release.ts';
 
 const missing =
   ['puppet', 'dnf', 'rpmbuild', 'createrepo_c', 'gpg'].find(
@@ -128,6 +129,38 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
       expect(await relay()).toContain(`"version":"${version}"`);
       await apply(2, `${repository}, version => '${earlier}'`);
       expect(await relay()).toContain(`"version":"${earlier}"`);
+      expect(await machine.ask('dnf -y -q check-update futurestore')).toBe('');
+    });
+
+    test("an rpm that demands signatures, as rpm 6 does, accepts the module's file, and then a new subkey", () =>
+      withSigner(async (signer) => {
+        const deploy = async (version: string, withKey: Signer): Promise<void> => {
+          await machine.ask('rm -r /srv/release');
+          await writeSignedRelease(machine.path('/srv/release'), version, withKey);
+          await machine.ask(`tar -xzf /srv/release/futurestore-puppetfile-${version}.tar.gz -C ${module}`);
+        };
+        machine.write('/etc/rpm/macros.verify', '%_pkgverify_level all\n');
+        onTestFinished(() => rmSync(machine.path('/etc/rpm/macros.verify')));
+        await deploy('1.0.11', signer);
+        await machine.ask(`cp /srv/release/*.rpm ${module}/files`);
+        await apply(2);
+        expect(await relay()).toContain('"version":"1.0.11"');
+
+        const repository = "repository => 'http://127.0.0.1/release'";
+        await apply(2, repository);
+        const gpg = (...args: string[]): string =>
+          execFileSync('gpg', args, { encoding: 'utf8', stdio: 'pipe' });
+        const [, fingerprint = ''] = /^fpr:+(\w+)/m.exec(gpg('--with-colons', '--list-keys')) ?? [];
+        gpg('--batch', '--passphrase', '', '--quick-add-key', fingerprint, 'rsa2048', 'sign', 'never');
+        await deploy('1.0.12', gpgSigner(fingerprint));
+        await apply(2, repository);
+        expect(await relay()).toContain('"version":"1.0.12"');
+      }));
+
+    test("a container that has mounted the socket's directory reaches the relay after a restart", async () => {
+      const status = await machine.ask(`mkdir /container && mount --bind /run/futurestore-relay /container &&
+        systemctl restart futurestore-relay && curl -sS --unix-socket /container/relay.sock http://relay/v1/status && umount /container`);
+      expect(status).toContain('"version"');
     });
 
     test('and it goes without a trace', async () => {
@@ -136,7 +169,9 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
       expect(
         left.filter((file) => !/^\/(etc\/puppet|var\/cache\/(puppet|dnf)|srv\/release)\//.test(file)),
       ).toEqual([]);
-      expect(await machine.ask('getent passwd futurestore || true')).toBe('');
+      expect(
+        await machine.ask('getent passwd futurestore; find /run -maxdepth 1 -name futurestore-relay'),
+      ).toBe('');
       await apply(0, 'ensure => absent');
     });
   });

@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { writeIndexes, writeRelease } from '../../scripts/packaging/release.ts';
 import { gpgSigner } from '../../scripts/packaging/signer.ts';
 import { hasPrograms, withSigner, writeSignedReleases } from '../support/release.ts';
@@ -39,6 +39,15 @@ const copyOfRelease = (copy = newRoot()): string => {
   return copy;
 };
 const installedVersion = `${process.execPath} usr/lib/futurestore/dist/cli/futurestore.js --version`;
+
+const download = (repository: string, wanted = 'futurestore', preferences = ''): Promise<string> =>
+  sh(`mkdir -p etc/apt/apt.conf.d etc/apt/preferences.d var/lib/apt/lists/partial var/cache/apt/archives/partial
+    touch status; echo '${preferences}' >etc/apt/preferences
+    echo "Dir \\"$PWD\\"; Dir::State::status \\"$PWD/status\\"; APT::Sandbox::User \\"$(id -un)\\";" >apt.conf
+    echo 'deb [signed-by=${keyOf(release)}] copy://${repository} stable main' >etc/apt/sources.list
+    export APT_CONFIG=$PWD/apt.conf
+    apt-get -qq update; apt-get -qq download ${wanted}
+    dpkg-deb --extract *.deb .; ${installedVersion}`);
 
 describe.skipIf(!hasPrograms('gpg', 'gpgv'))('a signed release', () => {
   beforeAll(async () => {
@@ -83,18 +92,15 @@ describe.skipIf(!hasPrograms('gpg', 'gpgv'))('a signed release', () => {
     }));
 
   describe.skipIf(!hasPrograms('apt-get'))('for apt', () => {
-    const download = (repository: string, wanted = 'futurestore'): Promise<string> =>
-      sh(`mkdir -p etc/apt/apt.conf.d etc/apt/preferences.d var/lib/apt/lists/partial var/cache/apt/archives/partial
-        touch status
-        echo "Dir \\"$PWD\\"; Dir::State::status \\"$PWD/status\\"; APT::Sandbox::User \\"$(id -un)\\";" >apt.conf
-        echo 'deb [signed-by=${keyOf(release)}] copy://${repository} stable main' >etc/apt/sources.list
-        export APT_CONFIG=$PWD/apt.conf
-        apt-get -qq update; apt-get -qq download ${wanted}
-        dpkg-deb --extract *.deb .; ${installedVersion}`);
-
     test('offers the newest version, and still the earlier one', async () => {
       expect(await download(release)).toBe(version);
       expect(await download(release, `futurestore=${earlier}`)).toBe(earlier);
+    });
+
+    test('is readable behind a cache that still has an old list of packages', async () => {
+      const cached = copyOfRelease();
+      await sh("sed -i '/^$/,$d' dists/stable/main/binary-*/Packages", cached);
+      expect(await download(cached)).toBe(version);
     });
 
     test("is refused with another key's signature, or a changed package", async () => {
@@ -203,6 +209,30 @@ Provides: /bin/sh shadow-utils libc.so.6(GLIBC_2.28)(64bit) libstdc++.so.6(GLIBC
     ])('gives a node that has %s the package: %s', async (installed, ensure) => {
       expect(await compile(released, installed, repository)).toMatchObject({ ensure });
     });
+
+    test("leaves a later build of the site's own numbering alone", async () => {
+      const copy = join(newRoot(), 'futurestore');
+      cpSync(module, copy, { recursive: true });
+      await sh(`sed -i 's/${version}/0.2.10+site.2/' metadata.json`, copy);
+      const compiler = new RubyCompiler(directory, join(directory, 'no.sock'), copy);
+      onTestFinished(() => compiler.close());
+      const ensureFor = async (suffix: string): Promise<unknown> =>
+        (await compile(compiler, `0.2.10${suffix}`, repository)).ensure;
+      expect(await ensureFor('+site.10')).toBe('installed');
+      for (const suffix of ['+site.1', '', '+gffffffff'])
+        expect(await ensureFor(suffix)).toBe('0.2.10+site.2');
+    });
+
+    test.skipIf(!hasPrograms('apt-get'))(
+      'holds futurestore::version against apt, until Hiera has none',
+      async () => {
+        const pinWith = async (hiera: object) =>
+          (await compile(released, earlier, hiera)).parameters('/etc/apt/preferences.d/futurestore-module');
+        const pin = await pinWith({ 'futurestore::version': earlier });
+        expect(await download(release, 'futurestore', String(pin?.['content']))).toBe(earlier);
+        expect(await pinWith({})).toMatchObject({ ensure: 'absent' });
+      },
+    );
 
     test('brings its key, and removes the source once Hiera has none', async () => {
       const { parameters } = await compile(released, version, repository);

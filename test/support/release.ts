@@ -40,17 +40,19 @@ export const withSigner = async <Result>(
   }
 };
 
-/** Writes what `npm run package -- --key ID` would for these versions, for this machine's architecture. */
+/** Writes what `npm run package -- --key ID` would for this version, for this machine's architecture. */
+export const writeSignedRelease = (output: string, version: string, signer: Signer): Promise<void> =>
+  writeRelease({
+    root: resolve('.'),
+    version,
+    modifiedSeconds: 0,
+    output,
+    architectures: [process.arch === 'arm64' ? 'arm64' : 'amd64'],
+    nodeFor: () => Promise.resolve(nodeScript),
+    signer,
+  });
+
 export const writeSignedReleases = (output: string, ...versions: readonly string[]): Promise<void> =>
   withSigner(async (signer) => {
-    for (const version of versions)
-      await writeRelease({
-        root: resolve('.'),
-        version,
-        modifiedSeconds: 0,
-        output,
-        architectures: [process.arch === 'arm64' ? 'arm64' : 'amd64'],
-        nodeFor: () => Promise.resolve(nodeScript),
-        signer,
-      });
+    for (const version of versions) await writeSignedRelease(output, version, signer);
   });

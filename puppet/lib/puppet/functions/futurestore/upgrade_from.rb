@@ -21,11 +21,13 @@ Puppet::Functions.create_function(:'futurestore::upgrade_from', Puppet::Function
     end
     # Both kinds of packages write 1.0.0-rc.1 as 1.0.0~rc.1, which comes before 1.0.0.
     own, installed = [own, installed].map { |version| version.sub('-', '~') }
-    own if own != installed && rank(own) >= rank(installed)
+    own unless own == installed || newer?(installed, own)
   end
 
-  # Commit hashes have no order, so between two builds with the same number, the module's wins.
-  def rank(version)
-    Puppet::Util::Package::Version::Debian.parse(version.sub(/\+.*/, ''))
+  # Commit hashes have no order, so between two builds with the same number, the module's wins. A site's own suffix has one.
+  def newer?(*versions)
+    versions = versions.map { |version| version.sub(/\+.*/, '') } if versions.any?(/\+g\h+(\.|\z)/)
+    one, other = versions.map { |version| Puppet::Util::Package::Version::Debian.parse(version) }
+    one > other
   end
 end
