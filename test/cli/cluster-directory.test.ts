@@ -1,5 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, statSync, writeFileSync, mkdirSync, rmSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -236,6 +236,30 @@ describe('cert', () => {
     expect(text('agents', 'twice.pem')).toBe(first);
     expect(await issue('twice', '--force-reissue')).toMatchObject({ code: 0 });
     expect(text('agents', 'twice.pem')).not.toBe(first);
+  });
+
+  test.each([
+    ['kept', 'agents/kept.yaml'],
+    ['admin', 'admin.yaml'],
+  ])("reissuing keeps the settings, comments and mode of %s's profile", async (name, file) => {
+    await issue(name);
+    const original = text(file);
+    const edited = `${original.replace(/^ca: .*/m, 'ca: own.pem')}# Patching only.\norders: { take: [ task ] }\n`;
+    writeFileSync(join(cluster, file), edited.replace(/^key: .*/m, 'key: lost.key'));
+    chmodSync(join(cluster, file), 0o600);
+    expect(await issue(name, '--force-reissue')).toMatchObject({ code: 0 });
+    expect(text(file)).toBe(edited);
+    expect(statSync(join(cluster, file)).mode & 0o777).toBe(0o600);
+    writeFileSync(join(cluster, file), original);
+  });
+
+  test('reissuing changes nothing if the profile is damaged', async () => {
+    await issue('damaged');
+    const key = text('agents', 'damaged.key');
+    writeFileSync(join(cluster, 'agents', 'damaged.yaml'), 'orders: {}\norders: {}\n');
+    const { code, stderr } = await issue('damaged', '--force-reissue');
+    expect([code, stderr]).toEqual([2, expect.stringContaining('is not a valid profile (line 2)')]);
+    expect(text('agents', 'damaged.key')).toBe(key);
   });
 
   test('issues a certificate that works at once, after all earlier ones were revoked', async () => {

@@ -49,7 +49,8 @@ export class MeasuredRelay {
 
   /** That of the node web1, which takes orders. */
   static async start(cluster: ProcessCluster): Promise<MeasuredRelay> {
-    await succeed(cluster, ['cert', 'web1', '--force-reissue', '--dir', cluster.path()]);
+    rmSync(cluster.path('agents', 'web1.yaml'), { force: true });
+    await succeed(cluster, ['cert', 'web1', '--dir', cluster.path()]);
     appendFileSync(cluster.path('agents', 'web1.yaml'), 'orders: { take: [command] }\n');
     const relay = new MeasuredRelay(cluster);
     try {

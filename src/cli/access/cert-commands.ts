@@ -196,13 +196,13 @@ export const addCertCommands = (program: Command, environment: CommandEnvironmen
     .usage('[options] <name> | list | renew')
     .argument('<name>', 'the agent: one segment of a key, such as web1.example.com')
     .option('--dir <dir>', 'the cluster directory that init created', defaultDirectory)
-    .option('--force-reissue', 'replace the existing certificate')
+    .option('--force-reissue', "replace the certificate and key, and update the profile's endpoints")
     .option('--json', 'print JSON')
     .action((name: string, options: IssueOptions) => issue(environment, name, options));
   withSharedOptions(cert.command('issue'))
     .description('same as cert <name>, but also works for an agent named like a subcommand')
     .argument('<name>')
-    .option('--force-reissue', 'replace the existing certificate')
+    .option('--force-reissue', "replace the certificate and key, and update the profile's endpoints")
     .action((name: string, _: unknown, command: Command) => issue(environment, name, optionsOf(command)));
   withSharedOptions(cert.command('list'))
     .description('list certificates and revocation lists, earliest expiry first')

@@ -1,10 +1,11 @@
 /** Creates the directory of a new cluster (`init`), and issues agent certificates in it (`cert`). */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
-import { parse } from 'yaml';
+import { isDeepStrictEqual } from 'node:util';
+import { isMap, parse, parseDocument } from 'yaml';
 import { administratorName, keyProblem } from '../../protocol/scopes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
@@ -15,6 +16,7 @@ import {
   makeDirectory,
   readClusterFile,
   serverDirectoryOf,
+  writeAtomically,
   writeCredentials,
   writePublic,
 } from './cluster-files.ts';
@@ -167,6 +169,29 @@ export const readAuthority = async (
   privateKey: await readClusterFile(join(directory, 'ca', `${purpose}.key`)),
 });
 
+/**
+ * Returns the function that writes a profile. An existing one keeps its mode, comments and settings, except for the endpoints, `cert` and
+ * `key`. Throws CONFIGURATION_INVALID if it is damaged, so call this before replacing its key.
+ */
+const prepareProfile = async (
+  file: string,
+  settings: Parameters<typeof profileText>[0],
+): Promise<() => Promise<void>> => {
+  const document = parseDocument(existsSync(file) ? await readClusterFile(file) : '');
+  if (document.contents === null) return () => writePublic(file, profileText(settings));
+  const [error] = document.errors;
+  if (error !== undefined || !isMap(document.contents))
+    throw invalid(
+      `${file} is not a valid profile (line ${error?.linePos?.[0].line ?? 1}): correct it, or remove it to get a new one`,
+    );
+  const present = document.toJS() as Readonly<Record<string, unknown>>;
+  for (const name of ['endpoints', 'cert', 'key'] as const)
+    if (!isDeepStrictEqual(present[name], settings[name])) document.set(name, settings[name]);
+  if (!document.has('ca')) document.set('ca', settings.ca);
+  const { mode } = await stat(file);
+  return () => writeAtomically(file, document.toString({ lineWidth: 0 }), mode & 0o777);
+};
+
 const writeAdmin = async (
   directory: string,
   endpoints: readonly string[],
@@ -174,17 +199,15 @@ const writeAdmin = async (
   nowMs: number,
 ): Promise<void> => {
   const leaf = { commonName: administratorName, hosts: [], server: false, client: true };
+  const writeProfile = await prepareProfile(adminProfileOf(directory), {
+    endpoints,
+    ca: 'ca/servers.pem',
+    cert: 'admin.pem',
+    key: 'admin.key',
+    owner: 'the administrator',
+  });
   await writeCredentials(directory, administratorName, await issueLeaf(authority, leaf, nowMs));
-  await writePublic(
-    adminProfileOf(directory),
-    profileText({
-      endpoints,
-      ca: 'ca/servers.pem',
-      cert: 'admin.pem',
-      key: 'admin.key',
-      owner: 'the administrator',
-    }),
-  );
+  await writeProfile();
 };
 
 export interface CertificateRequest {
@@ -251,6 +274,13 @@ export const issueAgentCertificate = async (request: CertificateRequest): Promis
       `${name} already has a certificate (${profile}): use it, choose another name, or replace it with --force-reissue`,
     );
   }
+  const writeProfile = await prepareProfile(profile, {
+    endpoints,
+    ca: `${name}.ca`,
+    cert: `${name}.pem`,
+    key: `${name}.key`,
+    owner: `the agent ${name}`,
+  });
   await makeDirectory(agentsDirectory);
   const leaf = { commonName: name, hosts: [], server: false, client: true };
   const issued = await issueLeaf(authority, leaf, nowMs);
@@ -258,16 +288,7 @@ export const issueAgentCertificate = async (request: CertificateRequest): Promis
   const certificate = `${issued.certificate}${authority.certificate}`;
   await writeCredentials(agentsDirectory, name, { ...issued, certificate });
   await writePublic(join(agentsDirectory, `${name}.ca`), await readClusterFile(join(ca, 'servers.pem')));
-  await writePublic(
-    profile,
-    profileText({
-      endpoints,
-      ca: `${name}.ca`,
-      cert: `${name}.pem`,
-      key: `${name}.key`,
-      owner: `the agent ${name}`,
-    }),
-  );
+  await writeProfile();
   return {
     name,
     profile,

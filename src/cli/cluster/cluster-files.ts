@@ -7,7 +7,7 @@ import { FuturestoreError } from '../../protocol/index.ts';
 import type { Credentials } from '../../lib/issuing/index.ts';
 
 /** Writes a temporary file and renames it, so that nobody can read half a file, or read it before its mode is set. */
-const writeAtomically = async (path: string, text: string, mode: number): Promise<void> => {
+export const writeAtomically = async (path: string, text: string, mode: number): Promise<void> => {
   const temporary = `${path}.${process.pid}.new`;
   await writeFile(temporary, text, { mode, flag: 'w' });
   await chmod(temporary, mode);

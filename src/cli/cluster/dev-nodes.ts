@@ -106,6 +106,8 @@ export const prepareDemo = async (options: DemoOptions): Promise<Demo> => {
   const prepareNode = async (name: string): Promise<DemoNode> => {
     const home = join(root, name);
     mkdirSync(home, { recursive: true });
+    // The profile of an earlier start has its own `orders`.
+    rmSync(join(directory, 'agents', `${name}.yaml`), { force: true });
     const { profile } = await issueAgentCertificate({ directory, name, reissue: true, nowMs });
     // No reboots, restarts or tasks such as patching: every node is this machine.
     const orders =
