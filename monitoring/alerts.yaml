@@ -24,13 +24,21 @@ groups:
           summary: The Futurestore server {{ $labels.instance }} has no leader
           description: It cannot reach a majority of the servers. Run futurestore status.
       - alert: FuturestoreCertificateExpires
-        expr: futurestore_certificate_expiration_timestamp_seconds - time() < 21 * 86400
+        # A short-lived one is renewed late, so it must also be in the last fifth of its life.
+        expr: >-
+          futurestore_certificate_expiration_timestamp_seconds - time() < 21 * 86400
+          unless futurestore_certificate_expiration_timestamp_seconds - time() >
+          (time() - futurestore_certificate_start_timestamp_seconds) / 4
         labels: { severity: warning }
         annotations:
           summary: The certificate {{ $labels.subject }} on {{ $labels.instance }} expires within 21 days
           description: Renew it. futurestore status shows how.
       - alert: FuturestoreRevocationListExpires
-        expr: futurestore_revocation_list_expiration_timestamp_seconds - time() < 86400
+        # A short-lived one is renewed late, so it must also be in the last fifth of its life.
+        expr: >-
+          futurestore_revocation_list_expiration_timestamp_seconds - time() < 86400
+          unless futurestore_revocation_list_expiration_timestamp_seconds - time() >
+          (time() - futurestore_revocation_list_start_timestamp_seconds) / 4
         labels: { severity: critical }
         annotations:
           summary: The revocation list of the realm {{ $labels.realm }} on {{ $labels.instance }} expires within a day

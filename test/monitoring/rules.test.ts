@@ -47,6 +47,22 @@ const cases: readonly (readonly [what: string, series: Series, alert?: string])[
   ['there is no leader', { has_leader: lately(2, 1, 0) }, 'WithoutLeader'],
   ['a certificate expires', { certificate_expiration_timestamp_seconds: 20 * day }, 'CertificateExpires'],
   ['a list expires', { revocation_list_expiration_timestamp_seconds: day }, 'RevocationListExpires'],
+  ...(
+    [
+      ['certificate', 'CertificateExpires'],
+      ['revocation_list', 'RevocationListExpires'],
+    ] as const
+  ).flatMap(([kind, alert]) => {
+    const validFor = (fromHours: number, untilHours: number): Series => ({
+      [`${kind}_start_timestamp_seconds`]: (2 + fromHours) * hour,
+      [`${kind}_expiration_timestamp_seconds`]: (2 + untilHours) * hour,
+    });
+    return [
+      [`a ${kind} for a day has 5 hours left`, validFor(-19, 5)],
+      [`a ${kind} for a day has 4 hours left`, validFor(-20, 4), alert],
+      [`a ${kind} for a day has expired`, validFor(-25, -1), alert],
+    ] as const;
+  }),
   ['a clock is behind', { clock_ahead_seconds: -61 }, 'ClockIsWrong'],
   ['the data are large', { data_bytes: 3e9 }, 'DiskFillsUp'],
   ['the disk is small', { disk_available_bytes: 9e8, data_bytes: 1 }, 'DiskFillsUp'],

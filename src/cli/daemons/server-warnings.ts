@@ -88,6 +88,7 @@ export class ServerWarnings {
     return this.#certificates.inUse.map(({ source: { use, realm = '' }, facts }) => ({
       kind: facts.role === 'revocation list' ? 'revocation_list' : 'certificate',
       labels: { use, realm, subject: facts.name },
+      fromMs: facts.fromMs,
       untilMs: facts.untilMs,
     }));
   }

@@ -8,6 +8,7 @@ interface ObservedCredential {
   readonly kind: 'certificate' | 'revocation_list';
   readonly labels: Readonly<Record<'use' | 'realm' | 'subject', string>>;
   /** Milliseconds since 1970. */
+  readonly fromMs: number;
   readonly untilMs: number;
 }
 
@@ -18,10 +19,12 @@ export interface ObservedHost {
   readonly credentials: () => readonly ObservedCredential[];
 }
 
-const helpTexts: Readonly<Record<ObservedCredential['kind'], string>> = {
-  certificate: 'Expiry of each certificate that this server uses, as Unix time',
-  revocation_list: 'Expiry of each CRL that this server uses, as Unix time',
-};
+const credentialNames = { certificate: 'certificate', revocation_list: 'CRL' } as const;
+
+const validityGauges = [
+  { suffix: 'expiration', title: 'Expiry', field: 'untilMs' },
+  { suffix: 'start', title: 'Start of validity', field: 'fromMs' },
+] as const;
 
 /** The total size of the files under a directory. Files that are removed meanwhile count as 0. */
 const bytesBelow = async (directory: string): Promise<number> => {
@@ -73,20 +76,21 @@ export const registerHostGauges = (registry: Registry, host: ObservedHost): void
   addGauge('data_bytes', 'Size of the data directory: the state and the log', () =>
     bytesBelow(host.dataDirectory),
   );
-  for (const kind of ['certificate', 'revocation_list'] as const) {
-    const gauge: Gauge = new Gauge({
-      name: `futurestore_${kind}_expiration_timestamp_seconds`,
-      help: helpTexts[kind],
-      labelNames: ['use', 'realm', 'subject'],
-      registers,
-      collect: () => {
-        // Drop the old labels, because a renewed CA may have another name.
-        gauge.reset();
-        const credentials = host.credentials().filter((credential) => credential.kind === kind);
-        // Among credentials with the same labels, the earliest expiry is set last, and wins.
-        for (const { labels, untilMs } of credentials.sort((a, b) => b.untilMs - a.untilMs))
-          gauge.set(labels, untilMs / 1000);
-      },
-    });
-  }
+  for (const kind of ['certificate', 'revocation_list'] as const)
+    for (const { suffix, title, field } of validityGauges) {
+      const gauge: Gauge = new Gauge({
+        name: `futurestore_${kind}_${suffix}_timestamp_seconds`,
+        help: `${title} of each ${credentialNames[kind]} that this server uses, as Unix time`,
+        labelNames: ['use', 'realm', 'subject'],
+        registers,
+        collect: () => {
+          // Drop the old labels, because a renewed CA may have another name.
+          gauge.reset();
+          const credentials = host.credentials().filter((credential) => credential.kind === kind);
+          // Among credentials with the same labels, the earliest expiry is set last, and wins.
+          for (const credential of credentials.sort((a, b) => b.untilMs - a.untilMs))
+            gauge.set(credential.labels, credential[field] / 1000);
+        },
+      });
+    }
 };

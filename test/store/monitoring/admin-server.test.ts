@@ -198,9 +198,9 @@ describe('metrics', () => {
     const labels = { use: 'agents', realm: '', subject: 'server-1' };
     const listLabels = { use: 'revocation_list', realm: 'puppet', subject: 'Puppet CA' };
     let credentials = [
-      { kind: 'certificate' as const, labels, untilMs: 1_900_000_000_000 },
-      { kind: 'certificate' as const, labels, untilMs: 1_950_000_000_000 },
-      { kind: 'revocation_list' as const, labels: listLabels, untilMs: 1_800_000_000_000 },
+      { kind: 'certificate' as const, labels, fromMs: 1000, untilMs: 1_900_000_000_000 },
+      { kind: 'certificate' as const, labels, fromMs: 2000, untilMs: 1_950_000_000_000 },
+      { kind: 'revocation_list' as const, labels: listLabels, fromMs: 3000, untilMs: 1_800_000_000_000 },
     ];
     metrics.observeHost({ version: '1.2.3', dataDirectory, credentials: () => credentials });
     const certificate =
@@ -214,6 +214,8 @@ describe('metrics', () => {
     expect(await valueOf('futurestore_disk_available_bytes')).toBeLessThanOrEqual(size);
     expect(await valueOf(certificate)).toBe(1_900_000_000);
     expect(await valueOf(list)).toBe(1_800_000_000);
+    expect(await valueOf(certificate.replace('expiration', 'start'))).toBe(1);
+    expect(await valueOf(list.replace('expiration', 'start'))).toBe(3);
     credentials = [];
     expect(await valueOf(certificate)).toBeUndefined();
     rmSync(dataDirectory, { recursive: true });
