@@ -78,3 +78,16 @@ export const lazyBuiltins = {
     return changed;
   },
 };
+
+/**
+ * An application may bundle the library as CommonJS, where esbuild leaves `import.meta` empty.
+ * @type {Plugin}
+ */
+export const urlsInCommonJs = {
+  name: 'urls-in-commonjs',
+  renderChunk: (code) =>
+    code.replaceAll(
+      'import.meta.url',
+      '(import.meta.url ?? globalThis.process.getBuiltinModule("node:url").pathToFileURL(__filename))',
+    ),
+};

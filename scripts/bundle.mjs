@@ -3,7 +3,7 @@
 import { dirname, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { bundlePages } from './bundle-pages.mjs';
-import { externalLevelDb, lazyBuiltins, moduleUrls } from './bundle-plugins.mjs';
+import { externalLevelDb, lazyBuiltins, moduleUrls, urlsInCommonJs } from './bundle-plugins.mjs';
 import { read, root } from './files.mjs';
 import { thirdPartyFiles } from './third-party.mjs';
 
@@ -66,7 +66,7 @@ const commandAndLibrary = async () => {
   const chunks = await chunksOf(
     {
       input: Object.fromEntries(entries.map((entry) => [entry, join(source, `${entry}.ts`)])),
-      plugins: [moduleUrls(source), externalLevelDb(), lazyBuiltins],
+      plugins: [moduleUrls(source), externalLevelDb(), lazyBuiltins, urlsInCommonJs],
       // Optional packages of `ws`, which nobody has installed beside a bundle.
       transform: {
         define: { 'process.env.WS_NO_BUFFER_UTIL': '"1"', 'process.env.WS_NO_UTF_8_VALIDATE': '"1"' },

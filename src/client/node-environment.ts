@@ -10,6 +10,7 @@ import type { Duplex } from 'node:stream';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
+import { trusting } from '../lib/certificates/index.ts';
 import { readTokenText } from '../lib/text/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError, levelSubprotocol, limits, protobufCodec } from '../protocol/index.ts';
@@ -182,7 +183,7 @@ function secureContextOf({ ca, cert, key, token }: Credentials): SecureContext {
   }
   try {
     return createSecureContext({
-      ca,
+      ...trusting(ca),
       ...(cert !== undefined && { cert }),
       ...(key !== undefined && { key }),
       minVersion: 'TLSv1.3',

@@ -3,6 +3,7 @@ import { request, type RequestOptions } from 'node:http';
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
+import { trusting } from '../lib/certificates/index.ts';
 
 const example = 'use http://host:port or http://user:password@host:port';
 
@@ -85,7 +86,7 @@ export async function requestRoute(
   signal: AbortSignal,
 ): Promise<RequestOptions> {
   signal.throwIfAborted();
-  const trust = ca === undefined ? {} : { ca };
+  const trust = trusting(ca);
   if (proxy === undefined || url.protocol !== 'https:') return { agent: false, signal, ...trust };
   const socket = await openTunnel(proxy, url, signal);
   const host = hostOf(url);

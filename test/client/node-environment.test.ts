@@ -1,13 +1,14 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import type { Server } from 'node:https';
 import { createServer as createTcpServer } from 'node:net';
 import type { AddressInfo, Server as TcpServer, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { connect, connectWithProfile } from '../../src/client/index.ts';
 import type { Client, ConnectOptions } from '../../src/client/index.ts';
@@ -15,6 +16,7 @@ import { protobufCodec } from '../../src/protocol/index.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import type { IssuedCertificate, TestCa } from '../support/certificates.ts';
 import { eventually, freeBasePort } from '../support/process-cluster.ts';
+import { hasPrograms } from '../support/release.ts';
 import { welcome } from './support/world.ts';
 
 let agentsCa: TestCa;
@@ -287,6 +289,49 @@ describe('over real TLS', () => {
       .catch((reason: unknown) => reason);
     expect(error).toMatchObject({ code: 'UNAUTHENTICATED' });
     expect(String(error)).toContain('"ca"');
+  });
+
+  test('an intermediate CA is trusted without its root, and other CAs below that root are not', async () => {
+    const [issuing, other] = await Promise.all([makeCa('issuing', serversCa), makeCa('other', serversCa)]);
+    const usual = serverCertificate;
+    const { cert, key } = await issue(issuing, { cn: 'server-1', server: ['127.0.0.1'] });
+    serverCertificate = { cert: `${cert}\n${issuing.cert}\n${serversCa.cert}`, key };
+    const { endpoint } = await listen().finally(() => (serverCertificate = usual));
+    await expect(client(endpoint, { ca: issuing.cert }).get('a')).resolves.toBeUndefined();
+    // The CAs in the client's own chain are not trusted for servers.
+    const stranger = client(endpoint, { ca: other.cert, cert: `${agent.cert}\n${issuing.cert}` });
+    await expect(stranger.get('a')).rejects.toThrow('"ca"');
+  });
+
+  test.skipIf(!hasPrograms('esbuild')).each([
+    ['cjs', 'app.cjs'],
+    ['esm', 'app.mjs'],
+  ])('an application that esbuild has bundled as %s connects', async (format, file) => {
+    const { directory, write } = profileFor((await listen()).endpoint);
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    mkdirSync(join(directory, 'node_modules'));
+    symlinkSync(resolve('.'), join(directory, 'node_modules', 'futurestore'));
+    write(
+      'source.mjs',
+      `import { connectWithProfile } from 'futurestore';
+      import * as orchestration from 'futurestore/orchestration';
+      import * as nets from 'futurestore/nets';
+      const client = connectWithProfile('profile.yaml');
+      new orchestration.Orchestration(client, { plans: orchestration.planDirectory('.') });
+      client.get('a').then((future) => console.log(future, Object.keys(nets).length > 0)).finally(() => client.close());`,
+    );
+    const run = (program: string, ...args: string[]) =>
+      promisify(execFile)(program, args, { cwd: directory });
+    await run(
+      'esbuild',
+      'source.mjs',
+      '--bundle',
+      '--platform=node',
+      `--format=${format}`,
+      `--outfile=${file}`,
+    );
+    rmSync(join(directory, 'node_modules'), { recursive: true });
+    expect((await run(process.execPath, file)).stdout).toBe('undefined true\n');
   });
 
   test.each([

@@ -60,14 +60,17 @@ const validity = (fromDays = -1): { notBefore: Date; notAfter: Date } => ({
   notAfter: new Date(Date.now() + (fromDays + 2) * dayMs),
 });
 
-export const makeCa = async (name: string): Promise<TestCa> => {
+/** With `parent`, an intermediate CA. */
+export const makeCa = async (name: string, parent?: TestCa): Promise<TestCa> => {
   const keys = await makeKeys();
-  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+  const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: nextSerial(),
-    name: `CN=${name}`,
+    subject: `CN=${name}`,
+    issuer: `CN=${parent?.name ?? name}`,
     ...validity(),
     signingAlgorithm: algorithm,
-    keys,
+    publicKey: keys.publicKey,
+    signingKey: (parent?.keys ?? keys).privateKey,
     extensions: [
       new x509.BasicConstraintsExtension(true, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),

@@ -165,7 +165,11 @@ export const serverSettings = v.object(
           v.description('The address to listen on for other servers.'),
           perServer(),
         ),
-        ca: v.pipe(file('a file'), v.description("The CA of the servers' certificates (PEM)."), perServer()),
+        ca: v.pipe(
+          file('a file'),
+          v.description("The CA of the servers' certificates, including its root (PEM)."),
+          perServer(),
+        ),
         cert: v.pipe(
           file('a file'),
           v.description(

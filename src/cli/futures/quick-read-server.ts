@@ -92,6 +92,8 @@ export const readFromServer = (
     // TLS does not allow an IP address as the server name.
     servername: isIP(name) === 0 ? name : '',
     minVersion: 'TLSv1.3',
+    // As in the client library, `ca` may be an intermediate CA.
+    allowPartialTrustChain: true,
     // Explicit, because an environment variable can change the default.
     rejectUnauthorized: true,
   });

@@ -6,6 +6,7 @@
 import { isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { Client, InvalidCredentialsError, ResultCodeError, UnwillingToPerformError } from 'ldapts';
+import { trusting } from '../../lib/certificates/index.ts';
 import { lowerCaseName } from '../../protocol/scopes/index.ts';
 import { bareHost, messageWithCauses } from '../http/outgoing.ts';
 import type { LdapSettings } from '../settings.ts';
@@ -116,7 +117,7 @@ export class Ldap implements IdentityProvider {
     const tlsOptions = {
       host,
       ...(isIP(host) === 0 && { servername: host }),
-      ...(ca !== undefined && { ca }),
+      ...trusting(ca),
     };
     // An ldap: connection is upgraded with StartTLS. An ldaps: connection uses TLS from the start.
     const usesStartTls = url.startsWith('ldap:');

@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { domainToASCII } from 'node:url';
 import { createTransport, type NodemailerError } from 'nodemailer';
+import { trusting } from '../../lib/certificates/index.ts';
 import { escapeForTerminal } from '../../lib/text/index.ts';
 import type { DeliveryResult } from './courier.ts';
 import type { DeliveryOptions } from './http.ts';
@@ -83,7 +84,7 @@ export const mail = async (
     secure: tls === 'implicit',
     requireTLS: tls === 'starttls',
     ignoreTLS: tls === 'none',
-    ...(ca !== undefined && { tls: { ca } }),
+    ...(ca !== undefined && { tls: trusting(ca) }),
     ...(user !== undefined && { auth: { user, pass: password } }),
   });
   const stop = new AbortController();

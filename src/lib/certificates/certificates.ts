@@ -2,6 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 // Loaded early to avoid a bug in Node.js 20: if node:tls is first imported after `toLegacyObject`, it lacks `createSecureContext`.
 import 'node:tls';
+import type { SecureContextOptions } from 'node:tls';
 
 const certificatePattern = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
 
@@ -36,3 +37,10 @@ export const hasKeyOf = (bundle: string, certificate: string): boolean => {
   const { publicKey } = new X509Certificate(certificate);
   return certificatesIn(bundle).some((one) => one.publicKey.equals(publicKey));
 };
+
+/**
+ * The options of a TLS client that trusts only `ca` (PEM), or Node's default CAs without it. Vault and cert-manager often deliver only
+ * the issuing CA, which OpenSSL would not trust without its root.
+ */
+export const trusting = (ca: string | Buffer | undefined): SecureContextOptions =>
+  ca === undefined ? {} : { ca, allowPartialTrustChain: true };

@@ -22,6 +22,7 @@ export {
   isIssuedBy,
   issuersOf,
   serialOf,
+  trusting,
 } from './certificates.ts';
 export { clientCertificateProblem, dnsNamesIn } from './client-certificates.ts';
 export { certificateFacts, credentialsIn, type CredentialFacts, type PemCredential } from './credentials.ts';

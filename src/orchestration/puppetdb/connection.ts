@@ -2,6 +2,7 @@
 import { Agent as PlainAgent, request as plainRequest } from 'node:http';
 import type { IncomingMessage, RequestOptions } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import { trusting } from '../../lib/certificates/index.ts';
 import type { TlsTexts } from './settings.ts';
 
 /** PuppetDB is unreachable, or refused the request. */
@@ -73,7 +74,8 @@ export class Connection {
   #send(path: string, body: unknown, signal: AbortSignal): Promise<IncomingMessage> {
     const { url, tls } = this.#options;
     const text = body === undefined ? undefined : JSON.stringify(body);
-    const options: RequestOptions & TlsTexts = {
+    const texts = this.#isTls ? tls() : {};
+    const options: RequestOptions = {
       method: text === undefined ? 'GET' : 'POST',
       agent: this.#agent,
       signal,
@@ -84,7 +86,8 @@ export class Connection {
           'content-length': Buffer.byteLength(text),
         }),
       },
-      ...(this.#isTls && tls()),
+      ...texts,
+      ...trusting(texts.ca),
     };
     const target = new URL(`${url.pathname.replace(/\/$/, '')}${path}`, url);
     return new Promise((resolve, reject) => {
