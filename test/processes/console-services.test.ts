@@ -1,7 +1,7 @@
 /** The console with the real nginx, Postfix and Tinyproxy. The tests outlast real timeouts, so they run at the same time. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'vitest';
 import { readAuthority } from '../../src/cli/cluster/cluster-directory.ts';
 import { connectWithProfile, loadProfile } from '../../src/client/index.ts';
@@ -199,7 +199,10 @@ test.concurrent(
     expect(await logIn(rig.url, '--proxy', proxy.url, '--ca', rig.path('ca', 'servers.pem'))).toMatchObject({
       code: 0,
     });
+    const readersCa = `readers_ca: ${rig.path('ca', 'agents.pem')}\n`;
+    appendFileSync(profile, readersCa);
     expect(await logIn()).toMatchObject({ code: 0 });
+    expect(readFileSync(profile, 'utf8')).toContain(readersCa);
     const client = connectWithProfile(profile);
     rig.atEnd(() => client.close());
     await client.clock();

@@ -133,7 +133,11 @@ const logIn = async (
     ca: serversCa,
   } = await waitForConfirmation(environment, login, options);
   const serversProxy = options.proxy ?? previousProfile?.proxy;
-  const settings = stringify({ endpoints, ca: serversCa, proxy: serversProxy, login }, { lineWidth: 0 });
+  const readersCa = previousProfile && sectionOfProfile(file, 'readers_ca')?.value;
+  const settings = stringify(
+    { endpoints, ca: serversCa, proxy: serversProxy, readers_ca: readersCa, login },
+    { lineWidth: 0 },
+  );
   writeProfileAtomically(file, settings);
   environment.stdout.write(
     `Logged in as ${escapeForTerminal(principal)}. Your roles: ${escapeForTerminal(roles.join(', '))}.\n`,
