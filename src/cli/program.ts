@@ -124,15 +124,31 @@ const withoutSecrets = (message: string): string => {
   return looksLikeName(name) ? `${what} '${name}'${suggestion}` : `${what} (not shown: it may be a secret)`;
 };
 
+/** What other stores call our commands. Commander would suggest by spelling: `get` for `set`. */
+const synonyms: ReadonlyMap<string, string> = new Map([
+  ['set', 'resolve'],
+  ['put', 'resolve'],
+  ['write', 'resolve'],
+  ['read', 'get'],
+  ['ls', 'list'],
+  ['rm', 'delete'],
+  ['del', 'delete'],
+]);
+
+const withSynonym = (message: string): string => {
+  const { what, typed = '' } = unknownNameMessage.exec(message)?.groups ?? {};
+  const synonym = synonyms.get(typed);
+  return synonym === undefined ? message : `${what} '${typed}'\n(Did you mean ${synonym}?)`;
+};
+
 /** Commander also reports help and version as errors, with exit code 0: these are passed on. */
 const asUsageError = (error: CommanderError, command: Command): Error => {
   if (error.exitCode === 0) return error;
   const path = [...ancestors(command), command].map((one) => one.name()).join(' ');
+  const text = withoutSecrets(error.message.replace(/^error: /, ''));
+  const explained = command.parent === null ? withSynonym(text) : text;
   // Without a subcommand the help was printed; commander has no message for that.
-  const message =
-    error.code === 'commander.help'
-      ? 'no command was given'
-      : withoutSecrets(error.message.replace(/^error: /, ''));
+  const message = error.code === 'commander.help' ? 'no command was given' : explained;
   return new UsageError(`${message} (see ${path} --help)`);
 };
 

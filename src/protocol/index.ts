@@ -42,7 +42,7 @@ export {
 export { decodeChange, encodeChange, protobufCodec } from './protobuf-codec.ts';
 export { jsonCodec } from './json-codec.ts';
 export * from './codecs.ts';
-export { parseJson } from './json-text.ts';
+export { JsonTextError, parseJson } from './json-text.ts';
 export {
   offeredProtocolLevel,
   levelNeeded,

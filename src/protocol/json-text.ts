@@ -12,10 +12,15 @@ export type JsonValue<Custom = never> =
 export type JsonObject<Custom = never> = ReadonlyMap<string, JsonValue<Custom>>;
 
 /** What is wrong with the text, and where. */
-class JsonTextError extends Error {
+export class JsonTextError extends Error {
+  readonly problem: string;
+  readonly offset: number;
+
   constructor(problem: string, offset: number) {
     super(`${problem} at offset ${offset}`);
     this.name = 'JsonTextError';
+    this.problem = problem;
+    this.offset = offset;
   }
 }
 

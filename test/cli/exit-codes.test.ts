@@ -122,6 +122,8 @@ describe('exit codes', () => {
 describe('usage', () => {
   test.each([
     [['gett', 'a'], /unknown command 'gett'.*Did you mean get/],
+    [['set', 'a', 'b'], /unknown command 'set'.*Did you mean resolve\?/],
+    [['put', 'a', 'b'], /unknown command 'put'.*Did you mean resolve\?/],
     [['get'], /missing required argument 'key'.*futurestore get --help/],
     [['status', 'a'], /too many arguments/],
     [['get', 'a', '--jsn'], /unknown option '--jsn'.*Did you mean --json/],

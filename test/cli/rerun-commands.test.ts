@@ -55,6 +55,19 @@ test('reruns says if they are off, or their settings are invalid', async () => {
   expect(await printed(empty, 'reruns')).toContain('concurrency must be a whole number of at least 1');
 });
 
+test('reruns off and on name the commands that do that', async () => {
+  expect(await printed(cluster(), 'reruns off')).toContain('no command off: use futurestore reruns pause');
+  expect(await printed(cluster(), 'reruns on lb')).toContain('no command on: use futurestore reruns resume');
+  expect(await printed(cluster(), 'reruns lbb')).toContain('there is no node lbb');
+});
+
+test('the help of rerun and of reruns each name the other', async () => {
+  expect(await printed(cluster(), 'rerun --help')).toContain(
+    'without executing anything: futurestore reruns',
+  );
+  expect(await printed(cluster(), 'reruns --help')).toContain('again now: futurestore rerun NODE');
+});
+
 test('the site and nodes are paused separately, and resume retries a stopped node', async () => {
   const site = cluster();
   expect(await printed(site, 'reruns pause')).toBe('reruns are paused for the site\n');

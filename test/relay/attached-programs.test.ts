@@ -118,6 +118,10 @@ test('task run --params takes JSON, a file or standard input', async () => {
   for (const given of [json, '@params.json', '-']) expect((await task(given)).stdout).toContain('[1,"a"]');
   for (const wrong of [['["hunter2"]'], ['{"a":hunter2'], ['{"_noop":1}'], ['@missing'], [json, 'a=1']])
     expect(await task(...wrong)).toMatchObject({ code: 2, stderr: expect.not.stringContaining('hunter2') });
+  write(operator.local('params.json'), '{ /* two\nlines */\n  "a": "\\q", "b": hunter2\n}');
+  expect((await task('@params.json')).stderr).toBe(
+    'futurestore: --params @params.json is not valid JSON: expected a value at line 3, column 19\n',
+  );
 });
 
 describe('a shell line', () => {

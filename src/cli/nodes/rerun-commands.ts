@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import {
   nodeNamesText,
+  OrchestrationError,
   pauseReruns,
   reportReruns,
   resumeReruns,
@@ -15,6 +16,7 @@ import {
   type ClientOptions,
 } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 import { withOperations } from '../runs/with-operations.ts';
 
@@ -73,13 +75,26 @@ const writeReport = ({ stdout }: CommandEnvironment, report: RerunReport): void 
   stdout.write(`${summaryLine(report)}\n`);
 };
 
+/** `reruns off` is read as `reruns show off`. If no node has that name, the user wanted a switch. */
+const adviceForSwitch = (error: unknown, [word = '']: readonly string[]): unknown => {
+  const isOff = ['off', 'stop', 'disable'].includes(word);
+  const isSwitch = isOff || ['on', 'start', 'enable'].includes(word);
+  if (!isSwitch || !(error instanceof OrchestrationError) || error.reason !== 'invalid_request') return error;
+  return new UsageError(
+    `reruns has no command ${word}: use futurestore reruns ${isOff ? 'pause' : 'resume'} [NODE...], ` +
+      'or set futurestore::reruns in Hiera to change the mode',
+  );
+};
+
 const show = async (
   environment: CommandEnvironment,
   selectors: readonly string[],
   options: ClientOptions,
 ): Promise<void> =>
   withOperations(environment, options, await timeoutOf(options), async (context) => {
-    const report = await reportReruns(context, selectors);
+    const report = await reportReruns(context, selectors).catch((error: unknown) => {
+      throw adviceForSwitch(error, selectors);
+    });
     if (options.json === true) await writeJson(environment, report);
     else writeReport(environment, report);
   });
@@ -104,7 +119,8 @@ const setRerunState = async (
 export const addRerunCommands = (program: Command, environment: CommandEnvironment): void => {
   const reruns = program
     .command('reruns')
-    .description('show, pause or resume the automatic reruns of nodes whose inputs have changed');
+    .description('show, pause or resume the automatic reruns of nodes whose inputs have changed')
+    .addHelpText('after', "\nTo execute a node's most recent work again now: futurestore rerun NODE");
   clientCommand(reruns, 'show', /* the kind of --timeout */ 'bounded', { isDefault: true })
     .description('show who uses what from whom, and who is out of date (the default)')
     .argument('[node...]', nodesHelp)

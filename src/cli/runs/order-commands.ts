@@ -367,7 +367,8 @@ export const addOrderCommands = (program: Command, environment: CommandEnvironme
     )
     .action((selectors: string[], options: RunOptions) => runPuppet(environment, selectors, options));
   nodeCommand(program, 'rerun')
-    .description("repeat each node's most recent work, after showing it")
+    .description("execute each node's most recent work again, after showing it")
+    .addHelpText('after', '\nTo see automatic Puppet reruns without executing anything: futurestore reruns')
     .option('--yes', 'do not ask for confirmation')
     .action((selectors: string[], options: RerunOptions) => rerun(environment, selectors, options));
   nodeCommand(program, 'restart')

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { isObject } from '../../lib/values/index.ts';
 import type { TaskArgument } from '../../orchestration/operations/index.ts';
-import { readTaskJson } from '../../orchestration/plans/index.ts';
+import { readTaskJson, taskJsonProblem } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { standardInput } from '../command/standard-input.ts';
@@ -24,7 +24,7 @@ const parseArgument = (
     const value = readTaskJson(text);
     if (value !== undefined) return { value };
     throw new UsageError(
-      `the value of ${name} is not JSON. := requires JSON: for a string, write ${name}=TEXT`,
+      `the value of ${name} is not JSON: ${taskJsonProblem(text)}. := requires JSON: for a string, write ${name}=TEXT`,
     );
   }
   // With `isBare`, the parameter's declared type later decides whether the text is parsed as JSON.
@@ -72,9 +72,13 @@ export const jsonParameters = async (
   environment: CommandEnvironment,
 ): Promise<ReadonlyMap<string, TaskArgument>> => {
   const text = await paramsText(option, environment);
-  const parameters = text.trimStart().startsWith('{') ? readTaskJson(text) : undefined;
-  if (!isObject(parameters))
+  if (!text.trimStart().startsWith('{'))
     throw new UsageError('--params requires a JSON object, such as {"name":"nginx"}');
+  const parameters = readTaskJson(text);
+  if (!isObject(parameters)) {
+    const source = option.startsWith('@') ? `--params ${option}` : '--params';
+    throw new UsageError(`${source} is not valid JSON: ${taskJsonProblem(text)}`);
+  }
   if (!Object.keys(parameters).every((name) => parameterName.test(name)))
     throw new UsageError(
       'a name in --params must start with a lowercase letter, followed by lowercase letters, digits or _',

@@ -118,7 +118,7 @@ export * from './records/plans.ts';
 export * from './records/schedules.ts';
 export * from './records/signed-work.ts';
 export type { RecordReadResult } from '../../protocol/schemas/index.ts';
-export { readParameter, readTaskJson } from './records/task-json.ts';
+export { readParameter, readTaskJson, taskJsonProblem } from './records/task-json.ts';
 export { planNet } from './drawing/plan-net.ts';
 export type { PlanNet } from './drawing/net-builder.ts';
 export { readCatalog } from './check/catalog-values.ts';

@@ -1,6 +1,6 @@
 /** JSON that people type as parameters, and JSON as Bolt reads it: in a task's parameters and in what a task prints. */
 import * as v from 'valibot';
-import { parseJson } from '../../../protocol/index.ts';
+import { JsonTextError, parseJson } from '../../../protocol/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import { writtenNumbersIn } from '../parameters/parameter-values.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
@@ -12,15 +12,16 @@ export const readParameter = (text: string, what: string): RecordReadResult<Para
 
 /** The limit of Ruby's parser. */
 const depthMax = 100;
+const limits = { depthMax, valuesMax: Infinity, allowsRepeats: true };
 
 /** A backslash before a character that JSON does not allow there. */
 const unknownEscape = /^\\[^"\\/bfnrtu]/;
 
 /**
- * Bolt uses Ruby's parser, which accepts comments and unknown escapes. This replaces each comment with a space, and drops the backslash of
- * each unknown escape: `"a\qb"` becomes `"aqb"`.
+ * Bolt uses Ruby's parser, which accepts comments and unknown escapes. This replaces each comment with as many spaces, and the backslash of
+ * each unknown escape with `filler`: by default, `"a\qb"` becomes `"aqb"`.
  */
-const asStandardJson = (text: string): string => {
+const asStandardJson = (text: string, filler = ''): string => {
   // A token is a quote, a backslash with the character after it, or the start of a comment.
   const tokens = /"|\\.|\/[*/]/gs;
   const parts: string[] = [];
@@ -35,14 +36,14 @@ const asStandardJson = (text: string): string => {
     if (token === '"') {
       isInString = !isInString;
     } else if (isInString) {
-      if (unknownEscape.test(token)) replaceRange(match.index, match.index + 1, '');
+      if (unknownEscape.test(token)) replaceRange(match.index, match.index + 1, filler);
     } else if (token === '/*' || token === '//') {
       const terminator = token === '/*' ? '*/' : '\n';
       const terminatorIndex = text.indexOf(terminator, tokens.lastIndex);
       // An unterminated comment stays in the text, so that the parser rejects it.
       if (terminatorIndex < 0) break;
       const commentEnd = terminatorIndex + terminator.length;
-      replaceRange(match.index, commentEnd, ' ');
+      replaceRange(match.index, commentEnd, ' '.repeat(commentEnd - match.index));
       tokens.lastIndex = commentEnd;
     }
   }
@@ -56,9 +57,21 @@ const asStandardJson = (text: string): string => {
 export const readTaskJson = (source: string): ParameterValue | undefined => {
   const text = asStandardJson(source);
   try {
-    const limits = { depthMax, valuesMax: Infinity, allowsRepeats: true };
     return v.parse(exactJsonData, parseJson(text, limits, writtenNumbersIn(text)));
   } catch {
     return undefined;
   }
+};
+
+/** Why `readTaskJson` refuses the text, with the line and column. It quotes nothing, because the text may hold a secret. */
+export const taskJsonProblem = (source: string): string => {
+  try {
+    // The filler keeps all positions.
+    parseJson(asStandardJson(source, '_'), limits);
+  } catch (error) {
+    if (!(error instanceof JsonTextError)) throw error;
+    const lines = source.slice(0, error.offset).split('\n');
+    return `${error.problem} at line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
+  }
+  return 'it has a name or number that cannot be passed to a task';
 };
