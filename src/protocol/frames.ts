@@ -453,6 +453,8 @@ export const closeCodes = {
   /** The server cannot check at present whether the client is revoked. */
   identityUnavailable: 4011,
   sessionDetached: 4012,
+  /** The client may be revoked or replaced, but the server cannot be sure. A new connection settles it. */
+  inDoubt: 4013,
   slowConsumer: 4029,
   tooManyConnections: 4031,
   protocolError: 4500,

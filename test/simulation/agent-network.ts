@@ -110,12 +110,12 @@ export class AgentNetwork {
     for (const name of Array.from(this.#blocked)) this.unblock(Math.floor(name / 1024), name % 1024);
   }
 
-  /** The agents whose connections this process of a server has open. */
+  /** The agents whose connections this process of a server has welcomed, and keeps open. */
   agentsOf(listener: Life): readonly number[] {
     const open = this.#wiresNow().filter(
       (wire) => wire.listener.life === listener && wire.listener.sockets.has(wire),
     );
-    return open.filter(({ gatewayEnd }) => !gatewayEnd.ended).map(({ agent }) => agent);
+    return open.filter(({ gatewayEnd }) => gatewayEnd.hasSent && !gatewayEnd.ended).map(({ agent }) => agent);
   }
 
   /** The connections that both sides consider open, by agent. */

@@ -184,6 +184,8 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
   #goesOn = false;
   /** The gateway has closed the connection. The other side may not know yet. */
   ended = false;
+  /** The gateway has welcomed the client. Until then, it may still be deciding whether to refuse it. */
+  hasSent = false;
 
   constructor(wire: Wire) {
     this.#wire = wire;
@@ -245,6 +247,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     if (wire.gatewayOver || this.ended) return;
     const bytes = Buffer.from(data);
     const frame = { listener: wire.listener.life, agent: wire.agent, codec: wire.codec, bytes };
+    this.hasSent = true;
     wire.network.onSent(frame);
     let waited = false;
     this.#buffer.give({

@@ -8,7 +8,7 @@ import { closeCodes } from '../../protocol/index.ts';
 import type { Scope } from '../../protocol/scopes/index.ts';
 import type { OpenedSession } from '../server/index.ts';
 import type { AccessInForce } from './access/access.ts';
-import { revokedProblem } from './connection/connection.ts';
+import type { RevocationChecks } from './access/revocation-checks.ts';
 import type { AgentConnection } from './connection/connection.ts';
 import { principalText } from './identity/identity.ts';
 import type { Identity } from './identity/identity.ts';
@@ -21,13 +21,21 @@ const closeAsReplaced = (connection: AgentConnection): void =>
     `${connection.principal} may have only one connection, and a newer one replaced this one`,
   );
 
+const closeAsChallenged = (connection: AgentConnection): void =>
+  connection.close(
+    closeCodes.inDoubt,
+    `${connection.principal} may have only one connection, and an older one was registered late: connect again`,
+  );
+
 export class ConnectionAdmission {
   readonly #setup: GatewaySetup;
   readonly #currentAccess: () => AccessInForce;
+  readonly #revocationChecks: RevocationChecks;
   /** This gateway's connections of principals with a limit of 1. */
   readonly #soleConnections = new SoleConnections();
 
-  constructor(setup: GatewaySetup, currentAccess: () => AccessInForce) {
+  constructor(setup: GatewaySetup, currentAccess: () => AccessInForce, revocationChecks: RevocationChecks) {
+    this.#revocationChecks = revocationChecks;
     this.#setup = setup;
     this.#currentAccess = currentAccess;
   }
@@ -38,8 +46,7 @@ export class ConnectionAdmission {
     const isNew = connection.identity === undefined;
     const scope = policies.scopeFor(identity.principal);
     if (revocations.find(identity.credential) !== undefined) {
-      // A new connection has no identity yet, so pass its principal for the log.
-      if (isNew) connection.closeForIdentity(closeCodes.revoked, revokedProblem, principalText(identity));
+      if (isNew) this.#revocationChecks.start(connection, principalText(identity));
       else connection.revoke();
       return;
     }
@@ -56,12 +63,16 @@ export class ConnectionAdmission {
   release(connection: AgentConnection): void {
     if (connection.admitted) this.#setup.principals.leave(connection.principal);
     this.#soleConnections.leave(connection);
+    this.#revocationChecks.forget(connection);
   }
 
   /** These sessions were opened through any server. Closes the older connections of their principals, where the limit is 1. */
   closeReplacedBy(sessions: readonly OpenedSession[]): void {
-    const replaced = this.#soleConnections.replacedBy(sessions, this.#setup.clock.nowMs());
-    for (const connection of replaced) closeAsReplaced(connection);
+    const rivalries = this.#soleConnections.challengedBy(sessions, this.#setup.clock.nowMs());
+    for (const { connection, verdict } of rivalries) {
+      if (verdict === 'replaced') closeAsReplaced(connection);
+      else closeAsChallenged(connection);
+    }
   }
 
   /** Another gateway has a connection of a principal with a limit of 1. Closes the one here, unless it is the newer of the two. */
@@ -95,7 +106,7 @@ export class ConnectionAdmission {
     if (isWithinLimit && (isRevoked || connection.ended)) principals.leave(principal);
     if (connection.ended) return;
     if (isRevoked) {
-      connection.closeForIdentity(closeCodes.revoked, revokedProblem, principal);
+      this.#revocationChecks.start(connection, principal);
       return;
     }
     const scope = policies.scopeFor(identity.principal);

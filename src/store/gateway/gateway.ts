@@ -23,6 +23,7 @@ import { closeCodes } from '../../protocol/index.ts';
 import type { RealmDocument } from '../../protocol/scopes/index.ts';
 import { accessAfter, accessOfFile } from './access/access.ts';
 import type { AccessInForce } from './access/access.ts';
+import { RevocationChecks, unconfirmedRevocationProblem } from './access/revocation-checks.ts';
 import { AgentConnection } from './connection/connection.ts';
 import type { ConnectionOwner } from './connection/connection.ts';
 import { chooseMoves } from './balancing/rebalance-choice.ts';
@@ -61,6 +62,12 @@ const withStreamsAfterAccess = (events: readonly GatewayEvent[]): readonly Gatew
   ];
 };
 
+/** A server that catches up also applies revocations from before a connection began, which may have been lifted since. */
+const closeAsRevoked = (connection: AgentConnection, revokedAtMs: number): void => {
+  if (connection.acceptedAtMs <= revokedAtMs) connection.revoke();
+  else connection.revoke(closeCodes.inDoubt, unconfirmedRevocationProblem);
+};
+
 export const createGateway = (options: GatewayOptions): LocalGateway =>
   new SocketGateway(options, (setup, arrived, changed) => new TlsListener(options, setup, arrived, changed));
 
@@ -84,6 +91,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   #statusReportedAtMs: number;
   readonly #admission: ConnectionAdmission;
   readonly #rechecks: AccessRechecks;
+  readonly #revocationChecks: RevocationChecks;
   readonly #rates = new RequestRates();
   /** Limits the pages of listings that one principal has in progress. */
   readonly pageBudget: PageBudget;
@@ -114,7 +122,8 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   constructor(options: GatewayCoreOptions, createListener: CreateListener) {
     this.#setup = setupOf(options);
     this.#access = accessOfFile(options.policies);
-    this.#admission = new ConnectionAdmission(this.#setup, () => this.#access);
+    this.#revocationChecks = new RevocationChecks(this.#setup.port);
+    this.#admission = new ConnectionAdmission(this.#setup, () => this.#access, this.#revocationChecks);
     this.#rechecks = new AccessRechecks(this.#setup.clock);
     this.#status = options.port.status;
     this.#statusReportedAtMs = this.#setup.clock.nowMs();
@@ -190,7 +199,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
         case 'push':
         case 'ended': {
           const connection = this.#connections.get(event.connection);
-          if (connection === undefined) break;
+          if (connection === undefined || this.#revocationChecks.takeAnswer(connection, event)) break;
           connection.handleServerEvent(event);
           toFlush.add(connection);
           break;
@@ -372,11 +381,13 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
         );
       });
     }
+    this.#revocationChecks.accessChanged();
+    const changedAtMs = this.#setup.clock.nowMs() - (event.agoMs ?? 0);
     for (const connection of this.#connections.values()) {
       const { identity } = connection;
       if (identity === undefined) continue;
       if (revocations.find(identity.credential) === undefined) this.#rechecks.add(connection);
-      else connection.revoke();
+      else closeAsRevoked(connection, changedAtMs);
     }
     this.#rechecks.start();
   }

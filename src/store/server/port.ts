@@ -122,6 +122,8 @@ export type GatewayEvent =
       /** Undefined if only revocations were applied. The policy file then still applies. */
       readonly document: PolicyDocument | undefined;
       readonly revocations: readonly Revocation[];
+      /** How long ago the change was written to the log; Infinity if it came in a snapshot. Absent in a gateway's first event. */
+      readonly agoMs?: number;
     }
   /**
    * Sessions that agents opened or resumed at other servers, in log order. If a principal may have only one connection, the gateway closes
@@ -157,7 +159,7 @@ export interface AgentName {
 export interface OpenedSession {
   readonly session: string;
   readonly principal: string;
-  /** How long ago the client asked for the session. If that is unknown, how long ago the session was written to the log. */
+  /** How long ago the client asked for the session. Infinity if it did not: its server has attached the session again. */
   readonly agoMs: number;
   /**
    * Set if the server reports the session again later, because it conflicts with an older session at this server. This is the id of that

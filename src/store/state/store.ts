@@ -345,10 +345,12 @@ export class Store {
     );
   }
 
-  /** Whether the session's client has moved to a server other than `member`. */
-  isAttachedElsewhere(sessionId: string, member: number): boolean {
+  /** Whether the session's client has moved to a server other than `member`, even if it has lost its connection there too. */
+  hasMovedAway(sessionId: string, member: number): boolean {
     const session = this.#tables.sessions.find(sessionId);
-    return session !== undefined && isAttached(session) && session.member !== member;
+    if (session === undefined) return false;
+    if (isAttached(session)) return session.member !== member;
+    return isLastConnectionKnown(session) && session.lastMember !== member;
   }
 
   /** Whether the session is detached, and is known to have last used a different connection. */

@@ -96,6 +96,39 @@ describe('a revocation', () => {
     await rig.greeted();
   });
 
+  test.each<[string, GatewayEvent]>([
+    ['was lifted meanwhile', access(undefined, [])],
+    [
+      'cannot be confirmed in time',
+      {
+        kind: 'answer',
+        connection: 1,
+        request: 0,
+        body: { kind: 'failed', failure: { code: 'TIMED_OUT', message: 'no leader' } },
+      },
+    ],
+  ])('that %s lets the agent try again, and serves it nothing', async (_, event) => {
+    rig = await startGateway();
+    rig.port.isCurrent = false;
+    rig.gateway.deliver([access(undefined, [web1])]);
+    const agent = await rig.agent();
+    await rig.port.until(({ requests }) => requests.length === 1);
+    rig.gateway.deliver([event]);
+    expect(await agent.closed).toMatchObject({ code: 4013 });
+    expect(agent.frames).toEqual([]);
+  });
+
+  test('that a lagging server applies is final only for connections that are older than it', async () => {
+    rig = await startGateway();
+    const before = await rig.greeted();
+    rig.clock.advance(2_000);
+    const after = await rig.greeted();
+    const late = { kind: 'access', revision: 50, document: undefined, agoMs: 1_000 } as const;
+    rig.gateway.deliver([{ ...late, revocations: [web1] }]);
+    expect(await before.closed).toMatchObject({ code: 4503 });
+    expect(await after.closed).toMatchObject({ code: 4013 });
+  });
+
   test('of one serial number leaves another certificate of the same name alone', async () => {
     rig = await startGateway();
     const agent = await rig.greeted();

@@ -335,8 +335,10 @@ describe('the gateway in its thread', () => {
       [toGateway.events, [{ kind: 'access', revision: 3, revocations }]],
       [toGateway.admission, 1, true, 0],
     );
+    await expect.poll(() => tags(heard)).toEqual([toServer.enter, toServer.leave, toServer.requests]);
+    const body = { kind: 'clock', clusterTimeMs: 0 };
+    say([toGateway.events, [{ kind: 'answer', connection: 1, request: 0, body }]]);
     expect((await agent.closed).code).toBe(4503);
-    await expect.poll(() => tags(heard)).toEqual([toServer.enter, toServer.leave]);
     await call(2, 'close');
   });
 

@@ -68,6 +68,8 @@ export class FakePort implements GatewayPort {
   readonly #waiters = new Waiters();
   /** The revision that the server reports for subscriptions; undefined if they are behind. */
   served: number | undefined = undefined;
+  /** Whether the gateway's own reads, with which it confirms a revocation, are answered. */
+  isCurrent = true;
   /** Sends events to the gateway. */
   deliver: (events: readonly GatewayEvent[]) => void = () => undefined;
   /** Called for each batch of requests, after it was recorded. */
@@ -80,6 +82,11 @@ export class FakePort implements GatewayPort {
   submit(requests: readonly GatewayRequest[]): void {
     this.submissions.push(requests);
     this.onSubmit(requests);
+    for (const { kind, connection, request } of requests) {
+      if (kind !== 'clock' || request !== 0 || !this.isCurrent) continue;
+      const body = { kind: 'clock', clusterTimeMs: 0 } as const;
+      setImmediate(() => this.deliver([{ kind: 'answer', connection, request, body }]));
+    }
     this.#waiters.changed();
   }
 

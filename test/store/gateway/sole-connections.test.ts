@@ -126,6 +126,18 @@ describe('a principal that may have only one connection', () => {
     expect(await agent.closed).toEqual(replaced);
   });
 
+  test.each([
+    ['was requested before this connection began', 6_000],
+    ['a server has merely attached again', Infinity],
+  ])('is only asked to reconnect by a session that %s', async (_, agoMs) => {
+    await start();
+    const agent = await asking();
+    answerOpening();
+    rig.clock.advance(5_000);
+    rig.gateway.deliver([opened(other, agoMs)]);
+    expect(await agent.closed).toMatchObject({ code: 4013 });
+  });
+
   test('does not lose its connection to its own session', async () => {
     await start();
     const agent = await asking();

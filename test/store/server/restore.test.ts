@@ -227,7 +227,7 @@ describe('a restored data directory', () => {
     await opened(1, (_, store) => {
       for (const { key } of operations) expect(store.get(key)?.state).toBe('expired');
       expect(store.due(startMs + 100_000, 10_000).sessions).toHaveLength(2991);
-      expect(store.isAttachedElsewhere(session, 9)).toBe(false);
+      expect(store.hasMovedAway(session, 9)).toBe(false);
     });
   });
 

@@ -60,6 +60,21 @@ describe('opened sessions', () => {
     expect(told(cluster, other)).toEqual([agent.session]);
   });
 
+  test('are not revived by a server that was cut off, if their agent has since moved away and died', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const [cut, other] = cluster.followers as [number, number];
+    const agent = cluster.agent(cut);
+    expect(await cluster.answer(agent, agent.open(false, 60_000))).toEqual(opened);
+    cluster.network.isolate(cut, cluster.ids);
+    const moved = cluster.agent(other, agent.session);
+    expect(await cluster.answer(moved, moved.open(true, 60_000))).toEqual(opened);
+    moved.close();
+    await cluster.time.run(8000);
+    cluster.network.heal();
+    await cluster.time.run(3000);
+    expect(told(cluster, other)).toEqual([agent.session]);
+  });
+
   test('are reported with the time since the request, including any wait for a leader', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const [cut, other] = cluster.followers as [number, number];

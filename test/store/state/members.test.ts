@@ -173,7 +173,9 @@ describe('a member', () => {
     expect(cluster.store.announcedIncarnationOf(3)).toBeUndefined();
     const opened = { session: sessionId(9), principal: bob, graceMs: 50, resume: false, connection: 1 };
     expect(cluster.one({ kind: 'session_open', ...opened }, 3, 7)).toEqual({ kind: 'done' });
-    expect(cluster.store.isAttachedElsewhere(sessionId(9), 1)).toBe(false);
+    expect(cluster.store.isAttachedTo(sessionId(9), { member: 3, incarnation: 7, connection: 1 })).toBe(
+      false,
+    );
     expect(cluster.store.due(cluster.nowMs + 50, 9).sessions).toHaveLength(1);
   });
 

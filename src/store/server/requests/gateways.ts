@@ -469,7 +469,7 @@ export class Gateways {
     const store = this.#options.store();
     for (const { gateway, connection, session } of this.#requests.sessions()) {
       // Skip a session whose agent has moved to another server: the connection here is dead, but not closed yet.
-      if (store.isAttachedElsewhere(session.id, this.#options.self)) continue;
+      if (store.hasMovedAway(session.id, this.#options.self)) continue;
       this.#reattachSession(session, connectionNumber(gateway, connection));
     }
   }
@@ -599,9 +599,9 @@ export class Gateways {
   }
 
   /** Tells the gateways that policies or revocations have changed. Call it before the results of the same log entry. */
-  accessChanged(): void {
+  accessChanged(agoMs: number): void {
     const event = this.#options.access.gatewayEvent();
-    if (event !== undefined) for (const { events } of this.#attached) events.push(event);
+    if (event !== undefined) for (const { events } of this.#attached) events.push({ ...event, agoMs });
     this.#options.schedule();
   }
 

@@ -119,7 +119,7 @@ export class AppliedState {
     this.#listeners.writer.recordStateOnDisk(point.index, this.#store.revision);
     this.#options.observer?.restored(point);
     this.#checkOwnDisk();
-    this.#accessChanged();
+    this.#accessChanged(Infinity);
     this.#listeners.feed.replaceSource(this.#store);
     // The snapshot may include commands that are still pending here. Resending them returns the answers that the state remembers.
     this.#listeners.commands.sendAgain();
@@ -178,7 +178,7 @@ export class AppliedState {
     const outcome = this.#store.apply(logEntry, entry.index);
     const { results, changes } = outcome;
     this.#options.observer?.applied(entry, logEntry, outcome);
-    if (this.#store.access !== this.#access) this.#accessChanged();
+    if (this.#store.access !== this.#access) this.#accessChanged(Math.max(0, clusterMs - logEntry.timeMs));
     this.#audit(entry, logEntry, results);
     if (changes.length > 0) this.#publishChanges(changes, clusterMs);
     // The positions, within this entry, of the commands that gave a session a new connection.
@@ -193,8 +193,7 @@ export class AppliedState {
       const isOwn = this.#isThisProcess(command.origin);
       if (command.kind === 'session_open') {
         if (isOwn) this.#reattachIfCredentialMissing(command);
-        else if (newConnections.has(position))
-          this.#reportSessionOpenedElsewhere(command, logEntry, clusterMs);
+        else if (newConnections.has(position)) this.#reportSessionOpenedElsewhere(command, clusterMs);
       } else if (command.kind === 'server_lost') {
         if (this.#isThisProcess(command)) this.#mustReattachSessions = true;
       } else if (command.kind === 'server_started') {
@@ -235,9 +234,9 @@ export class AppliedState {
     if (subject === undefined && this.#access !== undefined) this.#mustReattachSessions = true;
   }
 
-  #reportSessionOpenedElsewhere(command: SessionOpen, logEntry: LogEntry, clusterMs: number): void {
+  #reportSessionOpenedElsewhere(command: SessionOpen, clusterMs: number): void {
     const { session, principal, askedAtMs } = command;
-    const agoMs = Math.max(0, clusterMs - (askedAtMs ?? logEntry.timeMs));
+    const agoMs = askedAtMs === undefined ? Infinity : Math.max(0, clusterMs - askedAtMs);
     this.#listeners.gateways.sessionOpened({ session, principal, agoMs });
   }
 
@@ -255,11 +254,11 @@ export class AppliedState {
    * Notifies the gateways of new policies or revocations. It must come before everything that the same entries cause, since that may
    * depend on the new policies.
    */
-  #accessChanged(): void {
+  #accessChanged(agoMs: number): void {
     const hadAccess = this.#access !== undefined;
     this.#access = this.#store.access;
     if (this.#access === undefined) return;
-    this.#listeners.gateways.accessChanged();
+    this.#listeners.gateways.accessChanged(agoMs);
     this.#listeners.supersededConnections.reportAllAgain();
     // Sessions carry credentials only once there are policies or revocations, so reattach the existing ones to record theirs.
     if (!hadAccess) this.#mustReattachSessions = true;

@@ -68,12 +68,12 @@ export class Agent {
     return this.#lastRequest;
   }
 
-  open(resume = false): number {
+  open(resume = false, graceMs = 5000): number {
     return this.send({
       kind: 'session_open',
       session: this.session,
       principal: this.#principal,
-      graceMs: 5000,
+      graceMs,
       resume,
       subject: this.subject,
     });
