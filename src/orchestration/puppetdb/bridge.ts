@@ -16,7 +16,7 @@ import type { Operation } from '../../protocol/index.ts';
 import type { Report } from './answers.ts';
 import { PuppetDbError } from './connection.ts';
 import { expressionOf } from './name-pattern.ts';
-import { nodeRecordOperations } from './node-records.ts';
+import { isBridgeRecord, nodeRecordOperations } from './node-records.ts';
 import type { PuppetDb } from './puppet-db.ts';
 import { SelectorQueries } from './queries.ts';
 import { ReportSearch } from './report-search.ts';
@@ -223,7 +223,7 @@ export class Bridge {
   /** The open orders of the nodes whose node record this bridge has written. */
   #ordersOfOwnNodes(): readonly OpenOrder[] {
     const { isCurrent, nodeRecords, open } = this.#view;
-    return isCurrent ? open.filter(({ node }) => nodeRecords.get(node)?.producer === this.#principal) : [];
+    return isCurrent ? open.filter(({ node }) => isBridgeRecord(nodeRecords.get(node), this.#principal)) : [];
   }
 
   /** Claims the order, or fails it at once if a node without a relay cannot execute it. Logs which of the two it does. */
@@ -245,7 +245,16 @@ export class Bridge {
   /** The orders that this bridge has claimed. They stay with the bridge if their node gains a relay, since relays ignore claimed orders. */
   #claimedOrders(): readonly ClaimedOrder[] {
     const { isCurrent, open } = this.#view;
-    return isCurrent ? open.filter(isClaimed).filter(({ claim }) => claim.producer === this.#principal) : [];
+    return isCurrent ? open.filter(isClaimed).filter((order) => this.#isOwnClaim(order)) : [];
+  }
+
+  #isOwnClaim({ node, run, claim }: ClaimedOrder): boolean {
+    if (claim.producer !== this.#principal) return false;
+    const record = this.#view.nodeRecords.get(node);
+    const hasRelayWithSameCertificate =
+      record?.producer === this.#principal && !isBridgeRecord(record, this.#principal);
+    // Such a relay's claims look like the bridge's. The bridge keeps only those that it was following before the relay appeared.
+    return !hasRelayWithSameCertificate || this.#reportSearches.has(run);
   }
 
   async #hasOverdueOrder(signal: AbortSignal): Promise<boolean> {

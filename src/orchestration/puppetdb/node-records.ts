@@ -12,6 +12,10 @@ import { isSegment } from '../../protocol/scopes/index.ts';
 import type { AgentFacts, KnownAgent } from './answers.ts';
 import type { SeenNodeRecord } from './store-view.ts';
 
+/** Whether the bridge wrote the record. The producer alone does not tell, because a relay may use the same certificate. */
+export const isBridgeRecord = (record: SeenNodeRecord | undefined, principal: string): boolean =>
+  record?.producer === principal && record.ownSchedule !== undefined;
+
 export interface NodeRecordInputs {
   /** The nodes that PuppetDB knows. */
   readonly agents: readonly (KnownAgent & Partial<AgentFacts>)[];
@@ -19,7 +23,7 @@ export interface NodeRecordInputs {
   readonly isManaged: (node: string) => boolean;
   /** The records that are in the store now, by node. */
   readonly nodeRecords: ReadonlyMap<string, SeenNodeRecord>;
-  /** The bridge's principal. A record with another producer is a relay's. */
+  /** The bridge's principal. */
   readonly principal: string;
   /** How far PuppetDB's clock is ahead of the cluster's. */
   readonly aheadMs: number;
@@ -72,9 +76,9 @@ const updates = ({
 const deletions = ({ agents, nodeRecords, principal, isManaged }: NodeRecordInputs): readonly Operation[] => {
   const puppetDbNodes = new Set(agents.map(({ name }) => name));
   const operations: Operation[] = [];
-  for (const [node, { producer, revision }] of nodeRecords)
-    if (producer === principal && isManaged(node) && !puppetDbNodes.has(node))
-      operations.push(deleteOperation(nodeRecordKey(node), { ifRevision: revision }));
+  for (const [node, record] of nodeRecords)
+    if (isBridgeRecord(record, principal) && isManaged(node) && !puppetDbNodes.has(node))
+      operations.push(deleteOperation(nodeRecordKey(node), { ifRevision: record.revision }));
   return operations;
 };
 
@@ -85,7 +89,7 @@ const needsWrite = (
   facts: AgentFacts['facts'],
 ): boolean => {
   if (nodeRecord === undefined) return true;
-  if (nodeRecord.producer === bridgePrincipal) return !isUpToDate(nodeRecord, reportedAtClusterMs, facts);
+  if (isBridgeRecord(nodeRecord, bridgePrincipal)) return !isUpToDate(nodeRecord, reportedAtClusterMs, facts);
   // A relay's record is replaced only if it has expired and the node has reported to PuppetDB since then. Otherwise a machine that is
   // switched off would reappear.
   const { expiredAtMs } = nodeRecord;

@@ -408,6 +408,24 @@ describe('the bridge', () => {
     expect((await nodeRecordOf('web1'))?.facts?.['os.release.major']).toBe(recorded);
   });
 
+  test('leaves alone the record, the orders and the claims of a relay that has its certificate', async () => {
+    for (const node of ['puppet', 'gone']) await client.resolve(nodeRecordKey(node), writeNodeRecord(relay));
+    mock.add('puppet', 'web1');
+    const [offered, running] = [await give('puppet', { noop: true }), await give('puppet')];
+    await client.declare(orderResultKey(running));
+    bridge();
+    await known('web1');
+    // By the end of this order, the bridge has seen those of the relay, and the report that would finish one.
+    const order = await give('web1');
+    await claimed(order);
+    mock.run('puppet', { status: 'changed' });
+    mock.run('web1', { status: 'changed' });
+    await resultOf(order);
+    expect(await client.get(orderResultKey(offered))).toBeUndefined();
+    expect((await client.get(orderResultKey(running)))?.state).toBe('pending');
+    expect([await nodeRecordOf('puppet'), await nodeRecordOf('gone')]).toEqual([relay, relay]);
+  });
+
   test('finishes an order whose run installed a relay', async () => {
     mock.add('web1', 'web2');
     bridge();
