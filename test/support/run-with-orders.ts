@@ -1,5 +1,6 @@
 import { orderKey, planOfWork } from '../../src/orchestration/plans/index.ts';
 import type { OrderResult, RunFacts } from '../../src/orchestration/plans/index.ts';
+import { finishedOrder } from './order-facts.ts';
 
 /** An ad hoc command with two tries on the node web1, whose orders have ended with these results. */
 export const runWithOrders = (results: readonly OrderResult[]): RunFacts => {
@@ -7,7 +8,7 @@ export const runWithOrders = (results: readonly OrderResult[]): RunFacts => {
   const steps = plan.steps.map((step) => ({ ...step, tries: 2 }));
   const orders = results.map(
     (result, index) =>
-      [orderKey('web1', '7', `command.${index + 1}`), { orderedAtMs: 0, endedAtMs: 0, result }] as const,
+      [orderKey('web1', '7', `command.${index + 1}`), finishedOrder({ orderedAtMs: 0 }, result)] as const,
   );
   return {
     run: { plan: { ...plan, steps }, noop: false, skip: [] },

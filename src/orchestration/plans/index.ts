@@ -23,6 +23,7 @@ export { defaultBackWithinMs, defaultBeginWithinMs } from './runs/default-limits
 export { decide, type Decision, type EndedOrder, type NewOrder } from './engine/decide.ts';
 export type { TurnStart, TurnMove } from './engine/turns.ts';
 export type * from './engine/facts.ts';
+export * from './engine/order-state.ts';
 export { cancelledResult, failedResult } from './engine/result.ts';
 export { resumedRun } from './engine/resume.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';

@@ -2,18 +2,13 @@
  * Declares and settles the results of orders. `order` is always the order's key. The writes go through the relay's `WriteQueue`, which
  * resends them after a reconnect, so none is lost if a server is killed. If the response to a declare is lost and the queue then finds the
  * result pending, it reports the write as committed but `unchanged`. That leaves open who has declared the result.
- *
- * A result has three states:
- * - Pending: the relay has claimed the order.
- * - Pending with a deadline: the work has started.
- * - Settled: the order has finished, or was cancelled or lost.
  */
 import { strict as assert } from 'node:assert';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
-import { recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';
+import { orderStateOf, recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
-import type { Future, Operation } from '../../protocol/index.ts';
+import type { Operation } from '../../protocol/index.ts';
 import { orderResultKey } from '../../protocol/keys/index.ts';
 import type { Timers } from '../timers.ts';
 import type { Uplink } from '../uplink.ts';
@@ -27,9 +22,6 @@ export const possiblyStartedResult: OrderResult = {
     'the relay was interrupted as the order started, or its state directory was restored from a copy: the order may have run, and is not repeated',
   runs: [],
 };
-
-/** The start is marked with a deadline that never comes, because older servers and policies allow no other change to a pending result. */
-const isStarted = (result: Future): boolean => result.deadlineAtMs !== undefined;
 
 export class OrderResultWriter {
   readonly #queue: WriteQueue;
@@ -104,7 +96,7 @@ export class OrderResultWriter {
     const { client, identity } = this.#uplink;
     const future = await client.get(orderResultKey(order), { signal: this.#stopping });
     if (future?.state !== 'pending' || future.producer !== identity?.principal) return undefined;
-    if (!isStarted(future)) return future.revision;
+    if (orderStateOf(future).kind === 'claimed') return future.revision;
     await this.settle(order, future.revision, possiblyStartedResult);
     return undefined;
   }

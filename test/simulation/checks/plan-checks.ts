@@ -5,9 +5,8 @@
  */
 import {
   isOk,
-  isWithdrawn,
+  orderStateOf,
   readOrder,
-  readOrderResult,
   readPlanRun,
   resultKeyOfRun,
   parsePlanOrOrderKey,
@@ -102,12 +101,12 @@ export class PlanChecks {
     let wasOk = false;
     for (let number = 1; this.#futures.has(`${effort}.${number}`); number += 1) {
       const order = `${effort}.${number}`;
-      const read = readOrderResult(this.#futures.get(`${order}/result`)?.value ?? new Uint8Array(0));
-      if (read.ok && isWithdrawn(read.value)) continue;
+      const { kind, result } = orderStateOf(this.#futures.get(`${order}/result`));
+      if (kind === 'withdrawn') continue;
       if (wasOk) violated(check, `${order} came after it was ok`);
       tried += 1;
       if (tried > tries) violated(check, `${order} is one try too many`);
-      wasOk = read.ok && isOk(read.value.outcome);
+      wasOk = result !== undefined && isOk(result.outcome);
     }
   }
 }

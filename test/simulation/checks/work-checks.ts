@@ -5,8 +5,8 @@
 import {
   isOk,
   isParallel,
-  isWithdrawn,
   orderResultKey,
+  orderStateOf,
   readOrder,
   readOrderResult,
   readPlanRun,
@@ -253,10 +253,7 @@ export class WorkChecks implements WorkObserver {
       { length: Number(key.slice(at)) - 1 },
       (_, before) => `${key.slice(0, at)}${before + 1}`,
     );
-    return earlier.every((order) => {
-      const read = readOrderResult(this.#results.get(order)?.value ?? new Uint8Array());
-      return read.ok && isWithdrawn(read.value);
-    });
+    return earlier.every((order) => orderStateOf(this.#results.get(order)).kind === 'withdrawn');
   }
 
   /** Elections do not restart `back_within`. */

@@ -4,7 +4,13 @@
  */
 import { expectsOutput, ifAllowed, listAll, outputSources } from '../../../orchestration/operations/index.ts';
 import type { OutputSource, StoreReader } from '../../../orchestration/operations/index.ts';
-import { isOk, isOutcome, planView, readRunFacts } from '../../../orchestration/plans/index.ts';
+import {
+  wasNeverBegun,
+  isOk,
+  isOutcome,
+  planView,
+  readRunFacts,
+} from '../../../orchestration/plans/index.ts';
 import type { RunFacts, Step, TargetStatus, TargetView } from '../../../orchestration/plans/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { orderKey, orderResultKey, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
@@ -88,7 +94,7 @@ const outputOfOrder = (
   const isSensitive = [order, orderResultKey(order)].some((key) => futures.get(key)?.sensitive);
   if (isSensitive) return { ...pendingOutput(source), problem: 'private' };
   if (stored === undefined) return outputOfMissingOrder(facts, source, status);
-  return stored.neverBegun === true ? undefined : outputFromResult(source);
+  return wasNeverBegun(stored) ? undefined : outputFromResult(source);
 };
 
 const targetId = (step: string, node: string): string => `${step}/${node}`;

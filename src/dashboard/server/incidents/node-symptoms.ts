@@ -4,6 +4,7 @@
  * A symptom is one observed problem, with a headline (`what`), advice and a link. The dashboard groups symptoms into
  * incidents by their `subject`, and by the subjects that could be their root cause (`because`).
  */
+import { isInProgress } from '../../../orchestration/plans/index.ts';
 import type { NodeState } from '../../../orchestration/waits/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { RowRange } from '../../models/index.ts';
@@ -84,10 +85,8 @@ const rebootingNodes = ({ runs }: Inputs['plans']): ReadonlySet<string> => {
   const nodes = new Set<string>();
   const unfinishedRuns = runs.filter((run) => run.facts.result === undefined);
   for (const run of unfinishedRuns)
-    for (const [key, { order, begunAtMs, result }] of run.facts.orders) {
-      const isInProgress = begunAtMs !== undefined && result === undefined;
-      if (order?.work.kind === 'reboot' && isInProgress) nodes.add(nodeOfKey(key) ?? '');
-    }
+    for (const [key, stored] of run.facts.orders)
+      if (stored.order?.work.kind === 'reboot' && isInProgress(stored)) nodes.add(nodeOfKey(key) ?? '');
   return nodes;
 };
 

@@ -1,4 +1,5 @@
 /** The latest order of each node. */
+import { orderStatusOf } from '../../../orchestration/plans/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { LastOrder } from '../../models/index.ts';
 import { stepOfOrder, toneOfWorkStatus, type PlansSnapshot, type RunState } from './plans-snapshot.ts';
@@ -22,7 +23,7 @@ const lastOrdersIn = ({ facts, title }: RunState): ReadonlyMap<string, LastOrder
       });
   };
   for (const [key, order] of orders) {
-    const status = order.result?.outcome ?? (order.begunAtMs === undefined ? 'ordered' : 'working');
+    const status = orderStatusOf(order);
     const sinceMs = order.endedAtMs ?? order.begunAtMs ?? order.orderedAtMs;
     keepIfLatest(nodeOfKey(key) ?? '', stepOfOrder(key), status, sinceMs);
   }

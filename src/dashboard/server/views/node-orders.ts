@@ -1,5 +1,10 @@
 /** The list of recent orders on a node's page. */
-import { autoRerunPlanName, orderKey, type RunFacts } from '../../../orchestration/plans/index.ts';
+import {
+  orderStatusOf,
+  autoRerunPlanName,
+  orderKey,
+  type RunFacts,
+} from '../../../orchestration/plans/index.ts';
 import type { NodeOrder } from '../../models/index.ts';
 import { outputExpansionOf } from './output.ts';
 import { toneOfWorkStatus } from './plans-snapshot.ts';
@@ -26,7 +31,7 @@ export const recentOrdersOf = ({ plans }: Snapshot, node: string): readonly Node
       const order = orders.get(key);
       if (order === undefined) continue;
       const { orderedAtMs, begunAtMs, endedAtMs, result } = order;
-      const status = result?.outcome ?? (begunAtMs === undefined ? 'ordered' : 'working');
+      const status = orderStatusOf(order);
       const row: NodeOrder = {
         id: key,
         plan: planName,

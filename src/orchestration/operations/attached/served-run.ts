@@ -12,11 +12,10 @@ import type { ParsedOrderKey } from '../../../protocol/keys/index.ts';
 import {
   attachStream,
   defaultBeginWithinMs,
-  isWithdrawn,
   orderResultKey,
+  orderStateOf,
   ordersOfRunPattern,
   planResultKey,
-  readOrderResult,
   readPlanResult,
   recordContentType,
   writeOrderResult,
@@ -87,12 +86,6 @@ const totalProgress = (name: string, { localEnd, targets, progress }: ServedStep
 const completeProgress = ({ localEnd, progress }: ServedStep, node: string): void => {
   const totalBytes = progress.get(node)?.totalBytes ?? localEnd.upload?.bytes ?? 0;
   progress.set(node, { bytes: totalBytes, totalBytes });
-};
-
-const orderResultIn = ({ value, rejection }: Future): OrderResult => {
-  const parsed = value && readOrderResult(value);
-  if (parsed?.ok === true) return parsed.value;
-  return { outcome: 'lost', cause: rejection?.message ?? 'its result is unreadable', runs: [] };
 };
 
 /** The ending to report if the run finishes before any order's result was seen. */
@@ -229,13 +222,12 @@ export class ServedRun {
   }
 
   #onOrderResult(parsedKey: ParsedOrderKey, future: Future): void {
-    // A node claims an order by declaring its result.
-    if (future.state === 'pending') return this.#startServing(parsedKey);
+    const { kind, result } = orderStateOf(future);
+    if (result === undefined) return this.#startServing(parsedKey);
     this.#orders.get(parsedKey.order)?.orderFinished.abort();
     this.#offlineWatch.forget(parsedKey.order);
-    const result = orderResultIn(future);
     // An order that was withdrawn before it started is issued again, so this is not the end.
-    if (!isWithdrawn(result)) this.#reportEnding(result);
+    if (kind !== 'withdrawn') this.#reportEnding(result);
   }
 
   /** Anyone who may give orders can add one to this run, but only the step's own targets are served. */

@@ -1,17 +1,18 @@
 /** Tests whether a node executes orders, by sending one that does nothing. It belongs to no run, so it appears in no history. */
 import { randomBytes } from 'node:crypto';
 import { deleteOperation } from '../../../client/index.ts';
-import { noBytes } from '../../../lib/values/index.ts';
 import { formatDuration, hasErrorCode, resolveTo } from '../../../protocol/index.ts';
 import {
+  isOk,
   knowsKind,
   orderKey,
   orderResultKey,
-  readOrderResult,
+  orderStateOf,
   recordContentType,
   runIdAt,
   writeOrder,
   type NodeRecord,
+  type OrderState,
 } from '../../plans/index.ts';
 import type { StoreClient } from '../context.ts';
 
@@ -25,16 +26,10 @@ interface ProbeContext {
   readonly timeoutMs: number;
 }
 
-/** A result has no code for a refusal, so it is recognised by the relay's words. */
-const declined =
-  /does not accept command orders|not listed in orders\.commands|only with an operator's signature/;
-
-const probeOf = (value: Uint8Array): Probe => {
-  const read = readOrderResult(value);
-  if (!read.ok) return { kind: 'failed', cause: read.problem };
-  const { outcome, cause = outcome } = read.value;
-  if (outcome === 'changed' || outcome === 'unchanged') return { kind: 'executed' };
-  return declined.test(cause) ? { kind: 'declined' } : { kind: 'failed', cause };
+const probeOf = ({ kind, result }: OrderState): Probe => {
+  if (kind === 'refused') return { kind: 'declined' };
+  if (result !== undefined && isOk(result.outcome)) return { kind: 'executed' };
+  return { kind: 'failed', cause: result?.cause ?? result?.outcome ?? 'it has no result' };
 };
 
 /** Orders a noop command, for which the relay runs `true`. Puppet's noop would not do: it applies resources with `noop => false`. */
@@ -69,7 +64,7 @@ export const probeNode = async (
   }
   try {
     const { futures } = await client.await({ anyOf: [[orderResultKey(key)]] }, { timeoutMs });
-    return probeOf(futures[0]?.value ?? noBytes);
+    return probeOf(orderStateOf(futures[0]));
   } catch (error) {
     if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
     return {

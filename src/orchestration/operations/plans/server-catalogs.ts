@@ -9,7 +9,7 @@ import type { Operation } from '../../../protocol/index.ts';
 import {
   orderKey,
   orderResultKey,
-  readOrderResult,
+  orderStateOf,
   recordContentType,
   runIdAt,
   writeOrder,
@@ -169,7 +169,7 @@ const orderWrite = ({ key, request, position }: CompileOrder, nowMs: number): Op
   return resolveTo(key, value, { contentType: recordContentType, ttlMs: orderTtlMs });
 };
 
-/** Undefined if the node does not start or finish the order in time, or if its result is unreadable. */
+/** Undefined if the node does not start or finish the order in time. */
 const awaitResult = async (
   client: StoreClient,
   key: string,
@@ -178,12 +178,10 @@ const awaitResult = async (
   for (let waitedMs = 0; waitedMs < compileMsMax; waitedMs += beginWithinMs) {
     try {
       const { futures } = await client.await({ anyOf: [[key]] }, { timeoutMs: beginWithinMs });
-      const read = readOrderResult(futures[0]?.value ?? new Uint8Array());
-      return read.ok ? read.value : undefined;
+      return orderStateOf(futures[0]).result;
     } catch (error) {
       if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
-      // A node declares the result when it starts. Keep waiting only if it has.
-      if ((await client.get(key, { timeoutMs })) === undefined) return undefined;
+      if (orderStateOf(await client.get(key, { timeoutMs })).kind === 'offered') return undefined;
     }
   }
   return undefined;

@@ -3,7 +3,7 @@
  * so that output which a node has lost is noticed.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { isOk, isWithdrawn } from '../../plans/index.ts';
+import { isOk } from '../../plans/index.ts';
 import type { OrderFacts, RunFacts, Step } from '../../plans/index.ts';
 
 export interface OutputOrigin {
@@ -52,9 +52,7 @@ const storedAttempts = (facts: RunFacts, firstAttempt: OutputOrigin): readonly O
   for (let orderNumber = 1; ; orderNumber += 1) {
     const source = sourceOf(facts, { ...firstAttempt, attempt: sources.length + 1 }, orderNumber);
     if (source.stored === undefined) return sources;
-    const { result } = source.stored;
-    if (result !== undefined && isWithdrawn(result)) continue;
-    sources.push(source);
+    if (source.stored.kind !== 'withdrawn') sources.push(source);
   }
 };
 
@@ -94,7 +92,10 @@ export const expectsOutput = (stored: OrderFacts | undefined): boolean => {
   const { outcome, runs: puppetRuns } = stored.result;
   const isPuppet = stored.order?.work.kind === 'agent' || stored.order?.work.kind === 'apply';
   return (
-    bytesAfter(stored, 0) > 0 || outcome === 'lost' || puppetRuns.length > 0 || (isPuppet && isOk(outcome))
+    bytesAfter(stored, 0) > 0 ||
+    stored.kind === 'lost' ||
+    puppetRuns.length > 0 ||
+    (isPuppet && isOk(outcome))
   );
 };
 

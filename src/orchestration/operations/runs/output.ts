@@ -214,8 +214,7 @@ const readAll = async (
   }
 };
 
-const hasStarted = ({ stored }: OutputSource): boolean =>
-  stored?.begunAtMs !== undefined || stored?.result !== undefined;
+const hasStarted = ({ stored }: OutputSource): boolean => stored !== undefined && stored.kind !== 'offered';
 
 /** Reads each order once its node has started it, until the run has finished. */
 const readWhileRunning = async (reading: ReadState, nodes: ReadonlySet<string>): Promise<void> => {

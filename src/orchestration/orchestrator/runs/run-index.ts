@@ -5,8 +5,13 @@
  * `nodes/`, and only their total size and age are kept.
  */
 import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
-import { RunRecords, parsePlanOrOrderKey, type ParsedPlanOrOrderKey } from '../../plans/index.ts';
-import { rejectionCodes, type Future } from '../../../protocol/index.ts';
+import {
+  isResultOfLostNode,
+  RunRecords,
+  parsePlanOrOrderKey,
+  type ParsedPlanOrOrderKey,
+} from '../../plans/index.ts';
+import type { Future } from '../../../protocol/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
 
@@ -26,7 +31,7 @@ export const isSettled = (future: Future | undefined): future is Future =>
 
 /** Whether this result means that its order is over. PRODUCER_LOST does not: the disconnected node may still be working. */
 export const closesOrder = (result: Future | undefined): boolean =>
-  isSettled(result) && result.rejection?.code !== rejectionCodes.producerLost;
+  isSettled(result) && !isResultOfLostNode(result);
 
 export class IndexedRun {
   readonly id: string;

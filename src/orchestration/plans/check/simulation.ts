@@ -5,6 +5,7 @@
  * catalogs, and can fail at any time. A state fits into a few bytes, so that `search.ts` can visit many.
  */
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
+import { finishedOrderState } from '../engine/order-state.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
 import { dependenciesOf } from '../engine/rules.ts';
 import { runStateOf, type RunState } from '../engine/run-state.ts';
@@ -80,9 +81,9 @@ export interface Moves {
 /** The order that the engine sees, indexed by status byte. Times are irrelevant here. */
 const orderFacts: readonly (OrderFacts | undefined)[] = [
   undefined,
-  { orderedAtMs: 0 },
-  { orderedAtMs: 0, begunAtMs: 0 },
-  ...outcomes.map((outcome) => ({ orderedAtMs: 0, endedAtMs: 0, result: { outcome, runs: [] } })),
+  { kind: 'offered', orderedAtMs: 0 },
+  { kind: 'started', orderedAtMs: 0, begunAtMs: 0 },
+  ...outcomes.map((outcome) => ({ orderedAtMs: 0, ...finishedOrderState({ outcome, runs: [] }, 0) })),
 ];
 
 const runId = 'check';

@@ -135,7 +135,7 @@ const cancelOpenOrders = ({ orders }: RunFacts, planResult: PlanResult): readonl
   const end: EndedOrder[] = [];
   for (const [key, order] of orders) {
     if (order.result === undefined) end.push({ key, result, unlessBegun: false });
-    else if (order.mayStillRun === true)
+    else if (order.kind === 'lost' && order.mayStillRun)
       end.push({ key, result: { ...result, wasLost: true }, unlessBegun: false });
   }
   return end;
@@ -216,14 +216,15 @@ const ordersToEnd = (
 
   const windowEndMs = facts.run.untilMs;
   const end: EndedOrder[] = [];
-  for (const [key, { order, orderedAtMs, begunAtMs, result }] of facts.orders) {
+  for (const [key, stored] of facts.orders) {
+    const { order, orderedAtMs } = stored;
     // Skip orders that have finished or were deleted.
-    if (result !== undefined || order === undefined) continue;
+    if (stored.result !== undefined || order === undefined) continue;
     const withdrawAtMs = orderedAtMs + withdrawAfterMsOf(key);
     const { atMs, ...ended } =
-      begunAtMs === undefined
+      stored.kind === 'offered'
         ? deadlineToStart(order, { orderedAtMs, withdrawAtMs, windowEndMs, leaderSinceMs })
-        : deadlineToFinish(order, begunAtMs, leaderSinceMs);
+        : deadlineToFinish(order, stored.begunAtMs, leaderSinceMs);
     if (atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, atMs);
     else end.push({ key, ...ended });
   }

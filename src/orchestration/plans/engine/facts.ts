@@ -3,8 +3,9 @@
  */
 import type { TurnQueues } from '../../waits/index.ts';
 import type { Question } from '../approvals/questions.ts';
-import type { Order, OrderResult } from '../orders/order.ts';
+import type { Order } from '../orders/order.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
+import type { OrderState } from './order-state.ts';
 
 export interface RunFacts {
   readonly run: PlanRun;
@@ -44,17 +45,8 @@ export type ClosedWindow = 'closing' | 'closed';
 
 export type Approval = 'approved' | { readonly refused: string; readonly by?: string };
 
-export interface OrderFacts {
+export type OrderFacts = OrderState & {
   /** Absent if the order was deleted or is unreadable. `result` then gives that as its cause. */
   readonly order?: Order;
   readonly orderedAtMs: number;
-  /** When the node started the order. Only set while the order is running. */
-  readonly begunAtMs?: number;
-  readonly endedAtMs?: number;
-  /** Set once the order has finished, whether the node or the orchestrator wrote the result. */
-  readonly result?: OrderResult;
-  /** The orchestrator ended the order before the node had started it. */
-  readonly neverBegun?: true;
-  /** The node was lost, so the run no longer waits for it, but it may still be executing the order. */
-  readonly mayStillRun?: true;
-}
+};

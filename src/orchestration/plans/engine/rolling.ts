@@ -10,11 +10,12 @@
  * comes to the same conclusion, and a step that has ended stays ended.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { isOk, isWithdrawn } from '../orders/order.ts';
+import { isOk } from '../orders/order.ts';
 import { isSigned, type Step } from '../plan.ts';
 import { patchTask } from '../tasks/tasks.ts';
 import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
+import { wasNeverBegun } from './order-state.ts';
 import { concurrencyOf } from './rules.ts';
 import type { TargetState } from './target-state.ts';
 import * as words from './words.ts';
@@ -206,10 +207,8 @@ const claimStatusOf = (facts: StateFacts, step: Step, node: string): ClaimStatus
     const key = orderKey(node, facts.id, `${step.name}.${missedOrders + 1}`);
     const order = facts.orders.get(key);
     if (order === undefined) return { kind: 'no open order', missedOrders };
-    if (order.result === undefined)
-      return order.begunAtMs === undefined ? { kind: 'open order', key, missedOrders } : { kind: 'claimed' };
-    const wasMissed = order.neverBegun === true || isWithdrawn(order.result);
-    if (!wasMissed) return { kind: 'claimed' };
+    if (order.kind === 'offered') return { kind: 'open order', key, missedOrders };
+    if (!wasNeverBegun(order)) return { kind: 'claimed' };
   }
 };
 
@@ -255,17 +254,17 @@ const healthFromProbes = (facts: StateFacts, step: Step, { node, state, round }:
   let why = isSilent ? words.memberNotResponding : words.memberCheckRunning;
   let failedChecks = 0;
   let nextProbeAtMs = 0;
-  for (const { result, begunAtMs, endedAtMs = 0, neverBegun } of probeOrders) {
+  for (const { kind, result, endedAtMs } of probeOrders) {
     if (result === undefined) {
-      const hasResponded = begunAtMs !== undefined || failedChecks > 0;
+      const hasResponded = kind !== 'offered' || failedChecks > 0;
       return hasResponded ? { kind: 'in doubt', why } : notResponding;
     }
-    if (isWithdrawn(result)) {
+    if (kind === 'withdrawn') {
       needsProbe = true;
       continue;
     }
     const cause = words.causeSentence(result.cause, result.outcome);
-    if (neverBegun === true || result.outcome === 'lost') return { kind: 'down', why: cause };
+    if (kind === 'missed' || kind === 'lost') return { kind: 'down', why: cause };
     if (check === undefined || isOk(result.outcome)) {
       // The probe has passed: without a check, any response does. Another is needed only if the node is offline now.
       needsProbe = isOffline;

@@ -7,11 +7,12 @@
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
-import { isOk, isWithdrawn, type OrderResult, type Outcome } from '../orders/order.ts';
+import { isOk, type OrderResult, type Outcome } from '../orders/order.ts';
 import type { Step } from '../plan.ts';
 import type { TargetStatus, TargetView } from '../runs/view.ts';
 import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
+import { wasNeverBegun } from './order-state.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import {
   attemptFailed,
@@ -198,7 +199,7 @@ const latestAttempt = (
   }
 };
 
-const wasWithdrawn = ({ result }: OrderFacts): boolean => result !== undefined && isWithdrawn(result);
+const wasWithdrawn = ({ kind }: OrderFacts): boolean => kind === 'withdrawn';
 
 /** The key of the order for one attempt at a step's work. A withdrawn order uses up a number, but is no attempt. */
 export const attemptOrderKey = (
@@ -241,8 +242,8 @@ const stateOfAttempt = (phase: Phase, { attempt, latestOrder, runs, next }: Late
   const { activeStatus, failureReason } = phaseDisplay[phase.kind];
   const { result } = latestOrder;
   if (result === undefined) {
-    const { order, orderedAtMs, begunAtMs } = latestOrder;
-    if (begunAtMs !== undefined) return { status: activeStatus, attempt, runs, sinceMs: begunAtMs };
+    const { kind, order, orderedAtMs, begunAtMs } = latestOrder;
+    if (kind !== 'offered') return { status: activeStatus, attempt, runs, sinceMs: begunAtMs };
     const startWithinMs = order === undefined ? 0 : order.beginByMs - orderedAtMs;
     return { status: 'ordered', reason: notStartedYet(startWithinMs), attempt, runs, sinceMs: orderedAtMs };
   }
@@ -260,5 +261,5 @@ const stateOfAttempt = (phase: Phase, { attempt, latestOrder, runs, next }: Late
   const isFailedCheck = phase.kind === 'check' && !isOk(outcome);
   const reason = isFailedCheck ? failureReason(cause) : cause;
   const finalState: TargetState = { status: outcome, outcome, reason, attempt, runs, sinceMs, last: result };
-  return latestOrder.neverBegun === true ? { ...finalState, neverBegun: true } : finalState;
+  return wasNeverBegun(latestOrder) ? { ...finalState, neverBegun: true } : finalState;
 };

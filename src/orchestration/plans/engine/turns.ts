@@ -30,6 +30,7 @@ import {
 import { isOk } from '../orders/order.ts';
 import type { Step, StepTurn } from '../plan.ts';
 import type { OrderFacts, RunFacts, StateFacts } from './facts.ts';
+import { wasNeverBegun } from './order-state.ts';
 import { isActive, type StepTargets, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
 
@@ -269,7 +270,7 @@ const moveForStepResult = (
     if (stepResult?.done.includes(seeker.node) === true) return release;
     return keepBecause(stepResult?.leftOut[seeker.node]?.cause);
   }
-  if (orders.every(({ neverBegun }) => neverBegun === true)) {
+  if (orders.every(wasNeverBegun)) {
     // Nothing ran, so the step has neither broken nor repaired the node.
     const hasFailedEarlier = seeker.atWork !== undefined;
     return hasFailedEarlier ? { kind: 'keep', seeker } : release;

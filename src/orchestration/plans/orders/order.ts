@@ -105,16 +105,13 @@ export const streamsOf = ({
 
 /**
  * The result of an order that was withdrawn before its node started. The node gets another order later, and this one does not
- * count as an attempt. The engine recognises it by the cause, so that string is part of the stored format.
+ * count as an attempt. `orderStateOf` recognises it by the cause, so that string is part of the stored format.
  */
 export const withdrawnResult: OrderResult = {
   outcome: 'skipped',
   cause: 'the order was taken back before the node had begun: it gets another one',
   runs: [],
 };
-
-export const isWithdrawn = ({ outcome, cause }: OrderResult): boolean =>
-  outcome === withdrawnResult.outcome && cause === withdrawnResult.cause;
 
 /**
  * Refers to a signed plan, which is stored once for all nodes. Any node may read it there, so it is encrypted with `secret`, which a node

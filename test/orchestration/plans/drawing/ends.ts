@@ -2,6 +2,7 @@
 import { enabledTransitions, fire, incidenceOfNet } from '../../../../src/orchestration/nets/index.ts';
 import { decide, planView } from '../../../../src/orchestration/plans/index.ts';
 import type { OrderFacts, Plan, PlanNet, RunFacts } from '../../../../src/orchestration/plans/index.ts';
+import { finishedOrder, offeredOrder } from '../../../support/order-facts.ts';
 
 type End = Readonly<Record<string, string>>;
 
@@ -96,18 +97,13 @@ export const endsOfEngine = (plan: Plan): ReadonlySet<string> => {
         changed.push(
           new Map<string, OrderFacts>([
             ...orders,
-            ...decision.orders.map(({ key, order }): [string, OrderFacts] => [
-              key,
-              { order, orderedAtMs: 1 },
-            ]),
+            ...decision.orders.map(({ key, order }): [string, OrderFacts] => [key, offeredOrder(order, 1)]),
           ]),
         );
       for (const [key, order] of orders)
         if (order.result === undefined)
           for (const outcome of outcomes)
-            changed.push(
-              new Map([...orders, [key, { ...order, endedAtMs: 1, result: { outcome, runs: [] } }]]),
-            );
+            changed.push(new Map([...orders, [key, finishedOrder(order, { outcome, runs: [] }, 1)]]));
       if (changed.length === 0) throw new Error('the engine waits for nothing');
       for (const one of changed) {
         const name = [...one]

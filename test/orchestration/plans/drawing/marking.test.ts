@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { decide, netOfRun, planView } from '../../../../src/orchestration/plans/index.ts';
 import type { OrderFacts, RunFacts } from '../../../../src/orchestration/plans/index.ts';
 import { plan, step } from '../support/small-plans.ts';
+import { finishedOrder, offeredOrder } from '../../../support/order-facts.ts';
 
 const release = plan(
   step('primary', ['db1']),
@@ -26,12 +27,9 @@ const markingsOf = (decisions: number): readonly (readonly string[])[] => {
     orders = new Map<string, OrderFacts>([
       ...[...orders].map(([key, order]): [string, OrderFacts] => {
         const outcome = key.includes('web2') && key.includes('/web.') ? 'failed' : 'changed';
-        return [key, { endedAtMs: 1, ...order, result: { outcome, runs: [] } }];
+        return [key, finishedOrder(order, { outcome, runs: [] }, 1)];
       }),
-      ...decide(facts, 1).orders.map(({ key, order }): [string, OrderFacts] => [
-        key,
-        { order, orderedAtMs: 1 },
-      ]),
+      ...decide(facts, 1).orders.map(({ key, order }): [string, OrderFacts] => [key, offeredOrder(order, 1)]),
     ]);
     return net.places.filter(({ tokens }) => tokens > 0).map(({ name }) => name);
   });

@@ -15,6 +15,7 @@ import {
 } from '../../../../src/orchestration/plans/index.ts';
 import { ModelRun } from './support/model.ts';
 import { planOf, runOf, stepOf, work } from './support/plans.ts';
+import { finishedOrder, unclaimedOrder } from '../../../support/order-facts.ts';
 
 /** By `NODE/STEP`: an outcome, or the version that the node reports. `running` leaves the order open, and the run is then cancelled. */
 type Ends = Readonly<Record<string, 'changed' | 'unchanged' | 'failed' | 'running' | 'offline' | number>>;
@@ -41,14 +42,14 @@ const play = (given: PlanRun, ends: Ends = {}): Played => {
       const end = ends[name] ?? 'changed';
       if (end === 'running') continue;
       if (end === 'offline') {
-        model.orders.set(key, { ...order, neverBegun: true, result: { outcome: 'timed_out', runs: [] } });
+        model.orders.set(key, unclaimedOrder(order, { outcome: 'timed_out', runs: [] }));
         continue;
       }
       const result: OrderResult =
         typeof end === 'number'
           ? { outcome: 'changed', runs: [], data: { version: end } }
           : { outcome: end, runs: [] };
-      model.orders.set(key, { ...order, result });
+      model.orders.set(key, finishedOrder(order, result));
     }
   const result = readPlanResult(writePlanResult(model.result ?? cancelledResult(model, 'enough')));
   if (!result.ok) throw new Error(result.problem);

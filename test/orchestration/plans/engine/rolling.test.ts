@@ -6,6 +6,7 @@ import { decide, patchTask, planOfWork, planView } from '../../../../src/orchest
 import type { OrderFacts, PlanResult, RunFacts, Step } from '../../../../src/orchestration/plans/index.ts';
 import { shortOrLong } from '../../../support/length.ts';
 import { minuteMs, planOf, runOf, stepOf, work } from './support/plans.ts';
+import { finishedOrder, offeredOrder, unclaimedOrder } from '../../../support/order-facts.ts';
 
 const reboot = { kind: 'reboot', backWithinMs: minuteMs } as const;
 const check = { work: work('healthy'), tries: 3, trySleepMs: 5000 };
@@ -35,15 +36,9 @@ const play = (more: Partial<Step>, happens: (site: Site, taken: readonly string[
     const { nowMs } = site;
     const decision = decide({ ...facts, offline: site.offline }, nowMs);
     result = decision.result;
-    for (const { key, order } of decision.orders) orders.set(key, { order, orderedAtMs: nowMs });
+    for (const { key, order } of decision.orders) orders.set(key, offeredOrder(order, nowMs));
     for (const ended of decision.ordersToEnd)
-      orders.set(ended.key, {
-        orderedAtMs: 0,
-        ...orders.get(ended.key),
-        endedAtMs: nowMs,
-        result: ended.result,
-        neverBegun: true,
-      });
+      orders.set(ended.key, unclaimedOrder(orders.get(ended.key) ?? { orderedAtMs: 0 }, ended.result, nowMs));
     for (const { reason = '' } of planView(facts).steps[0]?.targets ?? []) reasons.add(reason);
     let isQuiet = decision.orders.length + decision.ordersToEnd.length === 0;
     for (const [key, open] of orders) {
@@ -51,11 +46,7 @@ const play = (more: Partial<Step>, happens: (site: Site, taken: readonly string[
       if (open.result !== undefined || site.offline.has(node) || site.hung.has(node)) continue;
       if (/^s\.\d+$/.test(name)) taken.push(node);
       const fails = open.order?.work === check.work && site.sick.has(node);
-      orders.set(key, {
-        ...open,
-        endedAtMs: nowMs,
-        result: { outcome: fails ? 'failed' : 'changed', runs: [] },
-      });
+      orders.set(key, finishedOrder(open, { outcome: fails ? 'failed' : 'changed', runs: [] }, nowMs));
       isQuiet = false;
     }
     if (isQuiet) site.nowMs = Math.min(nowMs + 10_000, decision.wakeAtMs ?? Infinity);
@@ -193,7 +184,7 @@ test('in a large step, only the members that are offline are checked', () => {
 // Promise: rolling-steps
 test('ad hoc patching with a concurrency stops at the first failure', () => {
   const run = runOf(planOfWork('task', patch, ['web1', 'web2'], { concurrency: 1 }));
-  const failed: OrderFacts = { orderedAtMs: 0, endedAtMs: 1, result: { outcome: 'failed', runs: [] } };
+  const failed = finishedOrder({ orderedAtMs: 0 }, { outcome: 'failed', runs: [] }, 1);
   const orders = new Map([['nodes/web1/orders/r/task.1', failed]]);
   const facts: RunFacts = { run, plan: 'task', id: 'r', startedAtMs: 0, orders, approvals: new Map() };
   expect(decide(facts, 2)).toMatchObject({ orders: [], result: { outcome: 'failed' } });

@@ -4,6 +4,7 @@ import { cancelledResult, resumedRun, type PlanRun } from '../../../../src/orche
 import { ModelRun } from './support/model.ts';
 import { approvalOf, minuteMs, planOf, runOf, stepOf, work } from './support/plans.ts';
 import { start, stepIn, targetOf } from './support/views.ts';
+import { finishedOrder } from '../../../support/order-facts.ts';
 
 test.each([
   [
@@ -499,7 +500,7 @@ test('output that one node produced for many targets is measured only once', () 
   };
   model.go();
   for (const [key, order] of model.orders)
-    model.orders.set(key, { ...order, result: { outcome: 'changed', runs: [], data: { members } } });
+    model.orders.set(key, finishedOrder(order, { outcome: 'changed', runs: [], data: { members } }));
   expect(model.go()).toHaveLength(targets.length);
   expect(reads).toBeLessThan(10);
 });

@@ -10,13 +10,16 @@ import {
   readRunFacts,
   RunRecords,
   parsePlanOrOrderKey,
+  withdrawnResult,
   writeOrder,
   writeOrderResult,
   writePlanResult,
   writePlanRun,
   type Order,
   type OrderFacts,
+  type OrderResult,
 } from '../../../../src/orchestration/plans/index.ts';
+import { orchestratorName } from '../../../../src/protocol/events/index.ts';
 import type { Future } from '../../../../src/protocol/index.ts';
 import { approvalOf, planOf, runOf, stepOf, work } from './support/plans.ts';
 
@@ -61,7 +64,7 @@ describe('the facts of a run', () => {
     expect(facts).toMatchObject({ plan: 'release', id: 'r1', startedAtMs: 1000, run: { plan } });
     expect(facts?.result).toBeUndefined();
     expect(facts?.approvals.get('sure')).toEqual({ refused: 'not today' });
-    expect(facts?.orders.get(orderAt('web1'))).toEqual({ order, orderedAtMs: 1000 });
+    expect(facts?.orders.get(orderAt('web1'))).toEqual({ kind: 'offered', order, orderedAtMs: 1000 });
   });
 
   test('are missing if the run is absent or unreadable', () => {
@@ -79,7 +82,6 @@ describe('the facts of a run', () => {
     expect(orderFacts(theOrder, futureOf(key, undefined))).toMatchObject({ begunAtMs: 1000 });
     expect(resultOf(futureOf(key, writeOrderResult(changed)))).toEqual(changed);
     expect(resultOf(rejected(key, 'PRODUCER_LOST', 'gone'))).toMatchObject({ outcome: 'lost' });
-    expect(orderFacts(theOrder, rejected(key, 'PRODUCER_LOST', 'gone'))?.mayStillRun).toBe(true);
     expect(resultOf(rejected(key, 'REJECTED', 'no disk'))).toMatchObject({
       outcome: 'failed',
       cause: 'no disk',
@@ -91,6 +93,35 @@ describe('the facts of a run', () => {
       'supervisor',
     );
     expect(orderFacts(futureOf(orderAt('web1'), '{}'))?.result).toMatchObject({ outcome: 'failed' });
+  });
+
+  const resultKey = orderResultKey(orderAt('web1'));
+  const ended = (result: Omit<OrderResult, 'runs'>, producer = 'agents:web1'): Future =>
+    futureOf(resultKey, writeOrderResult({ runs: [], ...result }), { producer });
+  const refusal = 'web1 does not accept command orders: its relay profile allows only agent';
+
+  test.each<[string, Future, object]>([
+    ['claimed', futureOf(resultKey, undefined), { kind: 'claimed' }],
+    ['started', futureOf(resultKey, undefined, { deadlineAtMs: 9e12 }), { kind: 'started' }],
+    ['withdrawn by its node', ended(withdrawnResult), { kind: 'withdrawn' }],
+    ['withdrawn by the orchestrator', ended(withdrawnResult, orchestratorName), { kind: 'withdrawn' }],
+    ['skipped by its node', ended({ outcome: 'skipped', cause: 'disabled' }), { kind: 'ended' }],
+    ['never claimed', ended({ outcome: 'timed_out' }, orchestratorName), { kind: 'missed' }],
+    ['refused', ended({ outcome: 'failed', cause: refusal }), { kind: 'refused' }],
+    [
+      'a failure that only prints the words of a refusal',
+      ended({ outcome: 'failed', cause: refusal, output: { text: refusal, bytes: refusal.length } }),
+      { kind: 'ended' },
+    ],
+    ['lost with its node', rejected(resultKey, 'PRODUCER_LOST', 'gone'), { kind: 'lost', mayStillRun: true }],
+    ['reported as lost', ended({ outcome: 'lost' }), { kind: 'lost', mayStillRun: false }],
+    [
+      'cancelled after its loss',
+      ended({ outcome: 'cancelled', wasLost: true }, orchestratorName),
+      { kind: 'ended' },
+    ],
+  ])('have the state of an order that is %s', (_, result, state) => {
+    expect(orderFacts(theOrder, result)).toMatchObject(state);
   });
 
   test('show that a run has ended, even if its result is rejected or invalid', () => {

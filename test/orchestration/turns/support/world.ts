@@ -32,6 +32,7 @@ import {
 import type { NodeTurn, TurnIntent, TurnStep } from '../../../../src/protocol/waiting/index.ts';
 import { FutureMap, type Writer } from '../../../support/future-map.ts';
 import { planOf, runOf, stepOf as planStep } from '../../plans/engine/support/plans.ts';
+import { finishedOrder, unclaimedOrder } from '../../../support/order-facts.ts';
 
 type Fault = 'late write' | 'lost session' | 'kill' | 'failure' | 'give up' | 'restore' | 'cancel';
 
@@ -295,13 +296,13 @@ const orchestratorMoves = (world: World): readonly Move[] => {
 };
 
 const orderFacts: Readonly<Record<OrderState, OrderFacts>> = {
-  ordered: { orderedAtMs: 0 },
-  working: { orderedAtMs: 0, begunAtMs: 0 },
-  ok: { orderedAtMs: 0, result: { outcome: 'changed', runs: [] } },
-  failed: { orderedAtMs: 0, result: { outcome: 'failed', runs: [] } },
-  cancelled: { orderedAtMs: 0, result: { outcome: 'cancelled', runs: [] } },
-  leftover: { orderedAtMs: 0, result: { outcome: 'cancelled', runs: [] } },
-  'never begun': { orderedAtMs: 0, result: { outcome: 'cancelled', runs: [] }, neverBegun: true },
+  ordered: { kind: 'offered', orderedAtMs: 0 },
+  working: { kind: 'started', orderedAtMs: 0, begunAtMs: 0 },
+  ok: finishedOrder({ orderedAtMs: 0 }, { outcome: 'changed', runs: [] }),
+  failed: finishedOrder({ orderedAtMs: 0 }, { outcome: 'failed', runs: [] }),
+  cancelled: finishedOrder({ orderedAtMs: 0 }, { outcome: 'cancelled', runs: [] }),
+  leftover: finishedOrder({ orderedAtMs: 0 }, { outcome: 'cancelled', runs: [] }),
+  'never begun': unclaimedOrder({ orderedAtMs: 0 }, { outcome: 'cancelled', runs: [] }),
 };
 
 const runs = new Map<string, RunFacts['run']>();

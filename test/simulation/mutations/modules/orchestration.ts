@@ -106,8 +106,8 @@ export const orchestrationMutations: readonly Mutation[] = [
     name: 'lost-nodes-go-on',
     rule: 'With its run, the work of a node ends that counts as lost.',
     file: 'orchestration/plans/engine/decide.ts',
-    find: 'else if (order.mayStillRun === true)',
-    replace: 'else if (order.mayStillRun === true && key === "")',
+    find: "else if (order.kind === 'lost' && order.mayStillRun)",
+    replace: "else if (key === '')",
     relays: 'lost-nodes',
   },
 ];

@@ -48,7 +48,7 @@ export const relayMutations: readonly Mutation[] = [
     name: 'copy-starts-what-it-has-claimed',
     rule: 'An order runs at most once, also from a state directory that was copied after the claim.',
     file: 'relay/orders/results.ts',
-    find: 'if (!isStarted(future)) return future.revision;',
+    find: "if (orderStateOf(future).kind === 'claimed') return future.revision;",
     replace: 'return future.revision;',
     relays: true,
     quick: true,

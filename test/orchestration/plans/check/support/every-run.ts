@@ -11,6 +11,7 @@ import {
   type Plan,
   type RunFacts,
 } from '../../../../../src/orchestration/plans/index.ts';
+import { finishedOrder, offeredOrder, startedOrder } from '../../../../support/order-facts.ts';
 
 export interface EveryRun {
   readonly canGetStuck: boolean;
@@ -24,11 +25,8 @@ interface Moment {
   readonly published: ReadonlySet<string>;
 }
 
-const ended = (order: OrderFacts, outcome: Outcome): OrderFacts => ({
-  ...order,
-  endedAtMs: 1,
-  result: { outcome, runs: [] },
-});
+const ended = (order: OrderFacts, outcome: Outcome): OrderFacts =>
+  finishedOrder(order, { outcome, runs: [] }, 1);
 
 const textOf = ({ orders, approvals, published }: Moment): string => {
   const parts = [...published];
@@ -67,7 +65,7 @@ class Model {
     const progress: Moment[] = [];
     const failures: Moment[] = [];
     if (decision.orders.length > 0) {
-      const given = decision.orders.map(({ key, order }) => [key, { order, orderedAtMs: 1 }] as const);
+      const given = decision.orders.map(({ key, order }) => [key, offeredOrder(order, 1)] as const);
       progress.push({ ...moment, orders: new Map<string, OrderFacts>([...moment.orders, ...given]) });
     }
     const view = planView(facts);
@@ -95,7 +93,7 @@ class Model {
         orders: new Map([...moment.orders, [key, facts_]]),
       });
       if (order.begunAtMs === undefined) {
-        if (!busy.has(node)) progress.push(becomes({ ...order, begunAtMs: 1 }));
+        if (!busy.has(node)) progress.push(becomes(startedOrder(order, 1)));
         continue;
       }
       this.carriedOut.add(name);

@@ -11,6 +11,7 @@ import {
   type PlanRun,
   type RunFacts,
 } from '../../../../../src/orchestration/plans/index.ts';
+import { finishedOrder, offeredOrder, startedOrder } from '../../../../support/order-facts.ts';
 
 export class ModelRun implements RunFacts {
   readonly run: PlanRun;
@@ -44,7 +45,7 @@ export class ModelRun implements RunFacts {
     if (result !== undefined) this.result ??= result;
     for (const { key, result: ended } of end) this.#end(key, ended);
     const created = orders.filter(({ key }) => !this.orders.has(key));
-    for (const { key, order } of created) this.orders.set(key, { order, orderedAtMs: this.nowMs });
+    for (const { key, order } of created) this.orders.set(key, offeredOrder(order, this.nowMs));
     return created.map(({ key }) => shortOf(key));
   }
 
@@ -56,8 +57,7 @@ export class ModelRun implements RunFacts {
   begin(short: string): void {
     const key = this.#keyOf(short);
     const order = this.orders.get(key);
-    if (order !== undefined && order.begunAtMs === undefined && order.result === undefined)
-      this.orders.set(key, { ...order, begunAtMs: this.nowMs });
+    if (order?.kind === 'offered') this.orders.set(key, startedOrder(order, this.nowMs));
   }
 
   end(short: string, outcome: Outcome = 'changed', cause?: string): void {
@@ -67,7 +67,7 @@ export class ModelRun implements RunFacts {
   #end(key: string, result: OrderResult): void {
     const order = this.orders.get(key);
     if (order === undefined) throw new Error(`there is no order ${key}`);
-    if (order.result === undefined) this.orders.set(key, { ...order, endedAtMs: this.nowMs, result });
+    if (order.result === undefined) this.orders.set(key, finishedOrder(order, result, this.nowMs));
   }
 
   #keyOf(short: string): string {
