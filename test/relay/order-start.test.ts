@@ -6,10 +6,11 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { orderResultKey, withdrawnResult } from '../../src/orchestration/plans/index.ts';
 import type { Work } from '../../src/orchestration/plans/index.ts';
-import { FuturestoreError, type Operation } from '../../src/protocol/index.ts';
+import { FuturestoreError, type Future, type Operation } from '../../src/protocol/index.ts';
+import { forgottenResult } from '../../src/relay/orders/forgotten-orders.ts';
 import { possiblyStartedResult } from '../../src/relay/orders/results.ts';
 import { classOf, Node } from './support/orders.ts';
-import { Site } from './support/site.ts';
+import { eventually, Site } from './support/site.ts';
 
 let site: Site;
 let node: Node;
@@ -185,4 +186,71 @@ describe('a relay whose directory is restored while an order runs', () => {
       expect(node.runs).toHaveLength(2);
     },
   );
+});
+
+// Promise: forgotten-orders-end
+describe('an order that the relay has no record of', () => {
+  /** Longer than a claim's owner gets to reconnect. */
+  const awayMs = 15_000;
+
+  test.each(['lost', 'restored from a copy'])(
+    'ends as lost when its work has stopped, if the state directory was %s',
+    async (fate) => {
+      const [state, copy] = [join(site.directory, 'state'), join(site.directory, 'copy')];
+      const first = await site.relay(node.options);
+      await node.result(await node.give(classOf('changes')));
+      await first.close();
+      cpSync(state, copy, { recursive: true });
+      const second = await site.relay(node.options);
+      const order = await node.give(classOf('waits'));
+      await eventually('it runs', () => node.runs.length === 2);
+      await second.close();
+      rmSync(state, { recursive: true });
+      if (fate !== 'lost') renameSync(copy, state);
+
+      const processes = vi.spyOn(node.runners, 'list').mockReturnValue([{ order }]);
+      await site.relay(node.options);
+      const client = site.connect();
+      const claim = (): Promise<Future | undefined> => client.get(orderResultKey(order));
+      await eventually(
+        'the old session is gone',
+        async () => (await claim())?.producerGoneSinceMs !== undefined,
+      );
+      processes.mockClear();
+      site.passes(awayMs);
+      await eventually('the relay has looked twice', () => processes.mock.calls.length >= 2);
+      expect((await claim())?.state).toBe('pending');
+
+      processes.mockReturnValue([]);
+      expect(await node.result(order)).toEqual(forgottenResult);
+      expect(node.runs).toHaveLength(2);
+    },
+  );
+
+  test('is left to another relay with the same certificate, while that one is connected', async () => {
+    await site.relay(node.options);
+    const order = await node.give(classOf('waits'));
+    await eventually('it runs', () => node.runs.length === 1);
+    site.passes(awayMs);
+    let looks = 0;
+    const second = join(site.directory, 'second');
+    await site.relay({
+      ...node.options,
+      socket: `${second}.sock`,
+      readOnlySocket: `${second}-read-only.sock`,
+      stateDirectory: second,
+      makeClient: (options) => {
+        const client = site.connect(options);
+        const get = client.get.bind(client);
+        vi.spyOn(client, 'get').mockImplementation((key, ...rest) => {
+          if (key === orderResultKey(order)) looks += 1;
+          return get(key, ...rest);
+        });
+        return client;
+      },
+    });
+    await eventually('the second relay has looked twice', () => looks >= 2);
+    node.go();
+    expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
+  });
 });

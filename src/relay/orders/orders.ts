@@ -12,6 +12,7 @@ import { ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { Notifier } from '../notifier.ts';
 import { attachedStreams } from './attached/attached-streams.ts';
 import { NodePackages } from './encrypted-catalogs.ts';
+import { ForgottenOrders } from './forgotten-orders.ts';
 import { missingRuleLog } from './missing-rules.ts';
 import { nodeOf } from './node-record.ts';
 import { NodeFacts } from './node-facts.ts';
@@ -65,6 +66,7 @@ export class Orders {
     await this.#services.records.load();
     await this.#reporter.load();
     const intake = new OrderIntake(this.#services);
+    const forgotten = new ForgottenOrders(this.#services);
     this.#services.streams.start(this.#services.uplink, this.#stopping.signal);
     const loops = [
       this.#keepRunning(() => this.#reporter.maintainNodeRecord()),
@@ -73,6 +75,7 @@ export class Orders {
       this.#keepRunning(() => this.#subscribeToOrders()),
       this.#keepRunning(() => intake.processQueue()),
       this.#keepRunning(() => intake.processParallelOrders()),
+      this.#keepRunning(() => forgotten.report()),
     ];
     const isStateDirectorySecure = this.#services.stateDirectoryProblem === undefined;
     if (isStateDirectorySecure) loops.push(this.#keepRunning(() => this.#tidyUp()));

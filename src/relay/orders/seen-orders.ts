@@ -20,18 +20,19 @@ export interface SeenOrder {
 export class SeenOrders {
   readonly #keys = new Set<string>();
   readonly #open = new Map<string, SeenOrder>();
-  /** The orders that have a result, which may be pending. */
-  readonly #withResult = new Set<string>();
-  /** The orders whose result is resolved, by this relay or by another client. */
-  readonly #withResolvedResult = new Set<string>();
-  /** The orders whose result is no longer pending: those in `#withResolvedResult`, and those that are lost. */
-  readonly #withSettledResult = new Set<string>();
+  /** The state of each order's result future, if it has one. */
+  readonly #results = new Map<string, Future['state']>();
   /** The subscription has caught up, so an order without a known result really has none. */
   isCurrent = false;
 
   /** The orders that have no result yet, oldest first. */
   get open(): readonly SeenOrder[] {
     return this.isCurrent ? [...this.#open.values()] : [];
+  }
+
+  /** The keys of the orders that are claimed, and not finished. */
+  get inProgress(): readonly string[] {
+    return this.isCurrent ? [...this.#keys].filter((key) => this.#results.get(key) === 'pending') : [];
   }
 
   /** False only if the order is known to be gone. */
@@ -41,12 +42,12 @@ export class SeenOrders {
 
   /** False if the order was deleted or its result is resolved, as by a cancellation. */
   isWanted(key: string): boolean {
-    return this.has(key) && !this.#withResolvedResult.has(key);
+    return this.has(key) && this.#results.get(key) !== 'resolved';
   }
 
   /** No run waits for this order any more. */
   isSettled(key: string): boolean {
-    return !this.has(key) || this.#withSettledResult.has(key);
+    return !this.has(key) || (this.#results.get(key) ?? 'pending') !== 'pending';
   }
 
   handleEvent(event: SubscriptionEvent): void {
@@ -71,14 +72,7 @@ export class SeenOrders {
   /** Forgets everything, before the subscription delivers the current state again. */
   clear(): void {
     this.isCurrent = false;
-    for (const known of [
-      this.#keys,
-      this.#open,
-      this.#withResult,
-      this.#withResolvedResult,
-      this.#withSettledResult,
-    ])
-      known.clear();
+    for (const known of [this.#keys, this.#open, this.#results]) known.clear();
   }
 
   #onFuture(future: Future): void {
@@ -90,7 +84,7 @@ export class SeenOrders {
   #onOrder({ key, state, value, contentType }: Future): void {
     if (state !== 'resolved' || value === undefined) return;
     this.#keys.add(key);
-    if (this.#withResult.has(key)) return;
+    if (this.#results.has(key)) return;
     const read = readOrder(value);
     this.#open.set(key, {
       key,
@@ -101,18 +95,14 @@ export class SeenOrders {
 
   /** A rejected result means that this relay was offline for too long. Work that it had started continues. */
   #onResult(order: string, { state }: Future): void {
-    this.#withResult.add(order);
+    this.#results.set(order, state);
     this.#open.delete(order);
-    if (state !== 'pending') this.#withSettledResult.add(order);
-    if (state === 'resolved') this.#withResolvedResult.add(order);
   }
 
   #onDeleted(key: string): void {
     const part = parseOrderKey(key);
     if (part?.kind === 'order_result') {
-      this.#withResult.delete(part.order);
-      this.#withResolvedResult.delete(part.order);
-      this.#withSettledResult.delete(part.order);
+      this.#results.delete(part.order);
     } else {
       this.#open.delete(key);
       this.#keys.delete(key);

@@ -9,15 +9,13 @@ import {
   type OperationContext,
   type RerunReport,
 } from '../../../src/orchestration/operations/index.ts';
-import { autoRerunPlanName, writePlanResult } from '../../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName } from '../../../src/orchestration/plans/index.ts';
 import { QuestionService } from '../../../src/orchestration/puppetdb/index.ts';
 import type { Change } from '../../../src/protocol/index.ts';
 import {
   parseNodeKey,
   nodeRunKey,
-  parseOrderKey,
   parsePlanKey,
-  planResultKey,
   rerunDraftKey,
   rerunSettingsKey,
 } from '../../../src/protocol/keys/index.ts';
@@ -59,8 +57,6 @@ export class PuppetSite implements WorkObserver {
   /** By node: the last run whose record has reached the store. */
   readonly #reported = new Map<string, PuppetRun>();
   readonly #openReruns = new Set<string>();
-  /** By rerun: its node, and that node's `losses` when it got the order. */
-  readonly #targets = new Map<string, { readonly node: FleetNode; readonly losses: number }>();
   #rerunCount = 0;
   #generation = 0;
   #service = new AbortController();
@@ -86,10 +82,6 @@ export class PuppetSite implements WorkObserver {
     const ofNode = parseNodeKey(change.key);
     const run = ofNode?.kind === 'run' ? this.#runs.get(ofNode.run) : undefined;
     if (run !== undefined) this.#reported.set(run.node.name, run);
-    const order = parseOrderKey(change.key);
-    const target = this.#nodes.find(({ name }) => name === order?.node);
-    if (order?.kind === 'order' && target !== undefined && this.#openReruns.has(order.run))
-      this.#targets.set(order.run, { node: target, losses: target.losses });
     const part = parsePlanKey(change.key);
     if (part?.plan !== autoRerunPlanName) return;
     if (part.kind === 'result') this.#openReruns.delete(part.run);
@@ -129,7 +121,6 @@ export class PuppetSite implements WorkObserver {
       await this.#change();
     }
     this.#puppetDb.isDown = false;
-    await this.#cancelOrphanedReruns();
     for (const { node, status } of await this.#settled())
       if (status === 'current' && !this.#isUpToDate(node))
         this.#world.fail(check, `${node} is out of date, but is reported as current`);
@@ -137,14 +128,6 @@ export class PuppetSite implements WorkObserver {
     this.#service.abort();
     await this.#write(rerunSettingsKey, { mode: 'off' });
     this.unrest = undefined;
-  }
-
-  /** If a relay loses its state directory, its order ends only with the old session or the timeout, which outlast a simulation. */
-  async #cancelOrphanedReruns(): Promise<void> {
-    const result = writePlanResult({ outcome: 'cancelled', cause: 'its relay has forgotten it', steps: [] });
-    for (const [run, { node, losses }] of this.#targets)
-      if (this.#openReruns.has(run) && node.losses !== losses)
-        await this.#surely(() => this.#program.client.resolve(planResultKey(autoRerunPlanName, run), result));
   }
 
   async #change(): Promise<void> {

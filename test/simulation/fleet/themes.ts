@@ -164,6 +164,25 @@ const forgottenHolders = (random: Random): Theme => {
   };
 };
 
+/** Relays lose their state directories with an order in progress, whose time limit outlasts the simulation. */
+const forgottenOrders = (random: Random): Theme => {
+  const work = random.pick([
+    { command: safeCommand, timeout: '1h', check: { command: safeCommand } },
+    { reboot: { back_within: '1h' }, timeout: '1h' },
+  ]);
+  return {
+    workload: { atMs: startMs, steps: [{ name: 'roll', ...work, turn: turnName, max_failures: 2 }] },
+    aloneMs: 30_000,
+    nodeFaults: nodes.map((node) => ({
+      atMs: 0,
+      node,
+      kind: 'lose_directory',
+      forMs: 1000,
+      moment: { of: 'claim', skips: random.whole(0, 3), delayMs: random.whole(0, 100) },
+    })),
+  };
+};
+
 const themes = {
   'missed-turns': missedTurns,
   'queued-writes': queuedWrites,
@@ -177,6 +196,7 @@ const themes = {
   'busy-turn': busyTurn,
   'leftover-work': leftoverWork,
   'forgotten-holders': forgottenHolders,
+  'forgotten-orders': forgottenOrders,
 } satisfies Record<string, (random: Random) => Theme>;
 
 export type FleetTheme = keyof typeof themes;
@@ -189,6 +209,7 @@ const shares: readonly (readonly [share: number, themes: readonly FleetTheme[]])
   [0.06, ['dead-first-member', 'late-member', 'late-retry', 'busy-turn']],
   [0.03, ['leftover-work']],
   [0.02, ['forgotten-holders']],
+  [0.02, ['forgotten-orders']],
 ];
 
 /** Undefined for most seeds. */

@@ -25,6 +25,14 @@ export const relayMutations: readonly Mutation[] = [
     likelySeed: 6,
   },
   {
+    name: 'forgotten-orders-stay-open',
+    rule: 'An order that its relay has forgotten ends once its work has stopped.',
+    file: 'relay/orders/forgotten-orders.ts',
+    find: 'await results.settle(key, claim.revision, forgottenResult);',
+    replace: 'void results;',
+    relays: 'forgotten-orders',
+  },
+  {
     name: 'reboot-reported-without-a-boot',
     rule: 'A reboot order succeeds only if the machine has restarted.',
     file: 'relay/orders/claimed-orders.ts',
