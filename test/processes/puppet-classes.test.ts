@@ -65,6 +65,27 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
   });
   afterAll(() => machines?.close());
 
+  const doctor = (): ReturnType<Machine['run']> => machine.run('futurestore doctor --timeout 3m');
+
+  test('doctor passes', async () => {
+    const { code, output } = await doctor();
+    expect(code, output).toBe(0);
+  });
+
+  test('systemd restarts a frozen relay, and leaves a working one alone', async () => {
+    const property = (key: string): Promise<string> =>
+      machine.ask(`systemctl show --value --property ${key} futurestore-relay`);
+    const lastSignOfLife = (): Promise<string> => property('WatchdogTimestampMonotonic');
+    await expect.poll(() => property('WatchdogUSec')).toBe('45s');
+    const [frozen, first] = [await property('MainPID'), await lastSignOfLife()];
+    await expect.poll(lastSignOfLife).not.toBe(first);
+    expect(await property('MainPID')).toBe(frozen);
+    await machine.ask(`kill -STOP ${frozen}`);
+    await machine.ask(`timeout 120 tail --pid ${frozen} -f /dev/null`);
+    await expect.poll(() => property('SubState')).toBe('running');
+    expect(await property('MainPID')).not.toBe(frozen);
+  });
+
   test('a setting is added to those of its section', async () => {
     const settings = { agents: { advertise: ['wss://agents.site:443'] } };
     await apply(2, { 'futurestore::server::settings': settings });
@@ -125,6 +146,11 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     // The service writes this once it has read its files and connected.
     await awaited('reruns/puppetdb');
     await apply(0, reruns('on'));
+    expect((await doctor()).output).toMatch(/^ok +puppetdb +futurestore-puppetdb is running here/m);
+    await machine.ask('systemctl stop futurestore-puppetdb');
+    expect((await doctor()).output).toMatch(
+      /^failed +puppetdb +futurestore-puppetdb is set up here, but is inactive/m,
+    );
     await apply(2, reruns('off'));
     expect(await awaited('reruns/settings')).toContain('"off"');
     expect(await processOf('puppetdb')).toBe('MainPID=0');

@@ -115,6 +115,7 @@ const runRelay = async (environment: CommandEnvironment, options: RelayCommandOp
       sessionGraceMs,
       logLevel,
       notifySocket: environment.variables['NOTIFY_SOCKET'],
+      watchdogUsec: environment.variables['WATCHDOG_USEC'],
     },
     environment.interruption(),
   );

@@ -23,6 +23,7 @@ import { unsafeDirectoryProblem } from './own-directory.ts';
 import { packageVersion } from '../package-version.ts';
 import { versionsOf } from './relay-update/versions.ts';
 import { notifySystemd } from './systemd-notify.ts';
+import { startWatchdog } from './systemd-watchdog.ts';
 
 export interface ServeRelayOptions {
   readonly profile: string;
@@ -34,6 +35,7 @@ export interface ServeRelayOptions {
   readonly logLevel: LogOptions['level'];
   /** The value of NOTIFY_SOCKET. Absent or empty: systemd does not wait for a message. */
   readonly notifySocket: string | undefined;
+  readonly watchdogUsec: string | undefined;
 }
 
 const whenAborted = (signal: AbortSignal): Promise<void> =>
@@ -114,6 +116,7 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
   const { socket, readOnlySocket, stateDirectory } = options;
   logger.info({ version: packageVersion(), socket, readOnlySocket, state: stateDirectory }, 'listening');
   notifySystemd('--ready', options.notifySocket, logger);
+  startWatchdog(options, logger);
   await whenAborted(AbortSignal.any([interruption, restartRequest.signal]));
   logger.info(restartRequest.signal.aborted ? 'stopping for a restart' : 'stopping');
   notifySystemd('STOPPING=1', options.notifySocket, logger);
