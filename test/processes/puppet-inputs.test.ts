@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { join } from 'node:path';
+import { text as bodyOf } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { jsonOf, type Client } from '../../src/client/index.ts';
@@ -103,11 +104,11 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
     );
     return compiled.error ?? parametersOf(compiled, 'result')?.['message'];
   };
-  const replaceRelay = async (listener: RequestListener): Promise<void> => {
+  const replaceRelay = async (listener: RequestListener, patience = '0'): Promise<void> => {
     const socket = join(site.directory, 'other.sock');
     const server = createServer(listener).listen(socket);
     await once(server, 'listening');
-    compiler.write('futurestore.yaml', `socket: ${socket}\nrelay_patience: 0\n`);
+    compiler.write('futurestore.yaml', `socket: ${socket}\nrelay_patience: ${patience}\n`);
     onTestFinished(async () => {
       server.close().closeAllConnections();
       // Waits for the draft, and discards its warning.
@@ -342,6 +343,60 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       await expect
         .poll(takeDrafts)
         .toMatchObject([{ complete: false, inputs: [{ pattern: 'shared/no/*', digest: -1 }] }]);
+    });
+
+    test('in an outage, a read waits only for what is left of its 10 s', async () => {
+      const waits: number[] = [];
+      let outageMs = 0;
+      await replaceRelay((request, response) => {
+        if (request.url === '/v1/status') {
+          response.end(JSON.stringify({ connected: outageMs === 0, since: new Date(Date.now() - outageMs) }));
+          return;
+        }
+        void bodyOf(request).then((body) => {
+          waits.push(Number(/timeout_ms\W+(\d+)/.exec(`${request.url} ${body}`)?.[1]));
+          response.writeHead(504).end('{"error":{"code":"TIMED_OUT","message":"timed out"}}');
+        });
+      });
+      const levels = [
+        { name: 'a', uri: 'shared/a', data_hash: 'futurestore::hiera', options: { keys: ['a'] } },
+      ];
+      for (const [knownMs, waitMsMax] of [
+        [0, 10_000],
+        [4_000, 6_000],
+        [60_000, 100],
+      ] as const)
+        for (const [call, options] of [
+          ["futurestore::lookup('shared/x')", {}],
+          ["lookup('a')", { levels }],
+        ] as const) {
+          outageMs = knownMs;
+          expect(await evaluate(call, options)).toContain('the servers are not responding');
+          const longest = Math.max(...waits.splice(0));
+          expect(longest).toBeLessThanOrEqual(waitMsMax);
+          expect(longest).toBeGreaterThan(waitMsMax / 10);
+        }
+    });
+
+    test('only the first lookup waits for a relay that has stopped, until one has answered again', async () => {
+      let attempts = 0;
+      let isStopped = true;
+      await replaceRelay((request, response) => {
+        attempts += 1;
+        if (isStopped) request.socket.destroy();
+        else response.end('{"futures":[]}');
+      }, '2s');
+      const attemptsOfLookup = async (): Promise<number> => {
+        attempts = 0;
+        await evaluate("futurestore::lookup_all('shared/*')", {});
+        return attempts;
+      };
+      expect(await attemptsOfLookup()).toBeGreaterThan(1);
+      expect(await attemptsOfLookup()).toBe(1);
+      isStopped = false;
+      expect(await evaluate("futurestore::lookup_all('shared/*')", {})).toEqual({});
+      isStopped = true;
+      expect(await attemptsOfLookup()).toBeGreaterThan(1);
     });
 
     test('a revoked node gets nothing', async () => {

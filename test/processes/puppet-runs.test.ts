@@ -1,6 +1,8 @@
 /** What a run does with manifests that are wrong, producers that fail, and runs that are cut short. */
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connect, createServer, type Socket } from 'node:net';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
 import { eventually, ProcessCluster } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion, type Application } from '../support/puppet-agents.ts';
@@ -336,6 +338,40 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(b.code, b.output).toBe(2);
     expect(content('b', 'stalled')).toBe('x');
     expect(await admin.get('nodes/a/out/stalled')).toMatchObject({ state: 'resolved', generation: 1 });
+  });
+
+  test('a run waits for a frozen relay once, and uses it again as soon as it answers', async () => {
+    const socket = work('a', 'frozen.sock');
+    const requests: string[] = [];
+    const held: Socket[] = [];
+    const pass = (connection: Socket): unknown =>
+      connection.pipe(connect(agents.socket('a'))).pipe(connection);
+    const thawed = work('a', 'thawed');
+    const proxy = createServer((connection) => {
+      connection.on('error', () => undefined);
+      if (existsSync(thawed)) pass(connection);
+      else {
+        held.push(connection);
+        connection.once('data', (data) => requests.push(String(data).split(' ')[1] ?? ''));
+      }
+    }).listen(socket);
+    onTestFinished(() => void proxy.close());
+    await once(proxy, 'listening');
+    const frozenPart = work('a', 'frozen-part');
+    const { ended } = agents.apply(
+      'a',
+      `exec { '/bin/sh -c "touch ${frozenPart}; until test -e ${thawed}; do sleep 0.1; done"': }
+       -> futurestore_value { 'nodes/a/out/thawed': value => 'x' }`,
+      { env: { FUTURESTORE_SOCKET: socket } },
+    );
+    await eventually('the run has begun', () => Promise.resolve(existsSync(frozenPart)));
+    // The fact, and the request that stays open. The lease and the declaration have not waited.
+    expect(requests).toEqual(['/v1/status', '/v1/queue/0']);
+    writeFileSync(thawed, '');
+    for (const connection of held) connection.end('HTTP/1.1 404 Not Found\r\n\r\n');
+    const { code, output } = await ended;
+    expect(code, output).toBe(2);
+    expect(await admin.get('nodes/a/out/thawed')).toMatchObject({ state: 'resolved' });
   });
 
   test('a node tells its classes when they are others than before, also without changing anything', async () => {

@@ -3,6 +3,7 @@
 require 'json'
 require 'socket'
 require_relative 'errors'
+require_relative 'silence'
 
 module PuppetX
   module Futurestore
@@ -13,6 +14,8 @@ module PuppetX
 
       # @return [Lease, nil] nil: the relay does not answer, or is too old to know leases
       def self.open(path)
+        return if Silence.since_ms(path)
+
         socket = UNIXSocket.new(path)
         socket.write("POST /v1/lifeline HTTP/1.1\r\nHost: relay\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
         text = +''

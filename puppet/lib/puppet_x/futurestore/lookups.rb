@@ -1,17 +1,14 @@
 # frozen_string_literal: true
 
 require 'puppet/ssl/oids'
+require_relative 'compiler_relay'
 require_relative 'observer'
-require_relative 'relay'
 require_relative 'values'
 
 module PuppetX
   module Futurestore
     # Reads futures during a compilation, with the permissions of the node whose catalog it is.
     module Lookups
-      # Long enough for a relay's restart. A JRuby instance serves no other node meanwhile.
-      RELAY_PATIENCE_MS = 5_000
-
       class << self
         def one(key, options)
           future, = read('key', key) { |inputs, futures| inputs.key(key, futures.first) }
@@ -39,16 +36,11 @@ module PuppetX
           Observer.start
           compilation.lookups[[kind, name]] ||= begin
             request = identity(compilation.compiler.node).merge(kind => name)
-            compilation.inputs.reading(kind, name) { fetch(request) }.tap { |futures| yield(compilation.inputs, futures) }
+            compilation.inputs.reading(kind, name) { CompilerRelay.new.lookup(request) }.tap { |futures| yield(compilation.inputs, futures) }
           end
         rescue Failure => e
           hint = ' (add this Puppet server to futurestore::compilers)' if e.code == 'PERMISSION_DENIED' && e.message.include?('acl.get')
           raise Failure.new("cannot look up #{name}: #{e.message}#{hint}", code: e.code)
-        end
-
-        def fetch(request)
-          relay = Relay.new
-          relay.patiently(Durations.now_ms + RELAY_PATIENCE_MS) { relay.lookup(request) }
         end
 
         # From the certificate: a node can report any facts.

@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
 require 'json'
-require_relative 'relay'
+require_relative 'compiler_relay'
 require_relative 'values'
 
 module PuppetX
@@ -28,7 +28,7 @@ module PuppetX
           refuse('futurestore::orders() must be called before any declaration in site.pp') if declared?(compiler)
 
           node = compiler.node.trusted_data['certname']
-          section = section_of(Relay.at(socket), node, wanted.to_s.split)
+          section = section_of(CompilerRelay.at(socket), node, wanted.to_s.split)
           check_class(section['name'], compiler.environment)
           compiler.extend(self)
           compiler.futurestore_section = section

@@ -6,6 +6,7 @@ require 'socket'
 require_relative 'durations'
 require_relative 'errors'
 require_relative 'settings'
+require_relative 'silence'
 
 module PuppetX
   module Futurestore
@@ -72,14 +73,15 @@ module PuppetX
       end
 
       # Tries again while the relay does not answer, as long as `relay_patience` and `deadline_ms` (by `Durations.now_ms`)
-      # allow. The block must be harmless when it runs twice.
+      # allow. The patience counts from the first missing answer. The block must be harmless when it runs twice.
       def patiently(deadline_ms = nil)
-        end_ms = [Durations.now_ms + @settings.relay_patience_ms, deadline_ms].compact.min
+        end_ms = nil
         begin
           result = yield
           @given_up = false
           result
         rescue RelayUnreachable
+          end_ms ||= [(Silence.since_ms(socket) || Durations.now_ms) + @settings.relay_patience_ms, deadline_ms].compact.min
           if @given_up || Durations.now_ms >= end_ms
             @given_up = true if deadline_ms.nil? || Durations.now_ms < deadline_ms
             raise
@@ -111,8 +113,8 @@ module PuppetX
       # @param cached [Boolean] whether the relay's cache will do while no server answers. The future may have been replaced since
       # @return [Hash, nil] the future; nil: there is no such key
       # @raise [Failure] `unanswered?` where the servers do not answer
-      def future(key, cached: true)
-        answer = get_json("/v1/futures/#{escape(key)}?timeout_ms=#{ASK_MS}", ASK_MS)
+      def future(key, cached: true, timeout_ms: ASK_MS)
+        answer = get_json("/v1/futures/#{escape(key)}?timeout_ms=#{timeout_ms}", timeout_ms)
         raise Failure.new('the servers are not responding', code: 'UNAVAILABLE') if answer['from'] == 'cache' && !cached
 
         answer['future']
@@ -130,8 +132,8 @@ module PuppetX
 
       # @param body [Hash] `node`, whose permissions apply, its certificate's `extensions`, and `key` or `pattern`
       # @return [Array<Hash>] the futures that have values
-      def lookup(body)
-        all_pages { |after| post_if_supported('/v1/lookup', body.merge('after' => after, 'timeout_ms' => ASK_MS), 'lookups') }
+      def lookup(body, timeout_ms: ASK_MS)
+        all_pages { |after| post_if_supported('/v1/lookup', body.merge('after' => after, 'timeout_ms' => timeout_ms), 'lookups') }
       end
 
       # @return [Array<Hash>] `question` and `encrypted` for each text
@@ -240,10 +242,7 @@ module PuppetX
       end
 
       def request(message, timeout_ms)
-        message['connection'] = 'close'
-        http = Http.new(socket)
-        http.read_timeout = (timeout_ms + ANSWER_MS) / 1000.0
-        answer = http.start { |connection| connection.request(message) }
+        answer = exchange(message, timeout_ms)
         body = answer.body.to_s.empty? ? {} : JSON.parse(answer.body)
         return body if answer.is_a?(Net::HTTPSuccess)
 
@@ -252,6 +251,19 @@ module PuppetX
         raise RelayUnreachable, "cannot reach the Futurestore relay at #{socket} (#{reason(e)}): #{advice(e)}"
       rescue ArgumentError => e
         raise RelayUnreachable, "#{socket} is not a valid socket path: #{e.message}"
+      end
+
+      def exchange(message, timeout_ms)
+        due_ms = Durations.now_ms + timeout_ms
+        raise Timeout::Error if Silence.since_ms(socket)
+
+        message['connection'] = 'close'
+        http = Http.new(socket)
+        http.read_timeout = (timeout_ms + ANSWER_MS) / 1000.0
+        http.start { |connection| connection.request(message) }
+      rescue Timeout::Error
+        Silence.suspect(socket, due_ms)
+        raise
       end
 
       # Not the exception's own message: a parser quotes what it read, which may be a secret.
@@ -273,6 +285,7 @@ module PuppetX
 
       def advice(error)
         return 'run this program as a member of the group that owns the socket' if refused?(error)
+        return 'restart the relay, and check the load of this machine' if error.is_a?(Timeout::Error)
 
         "start the relay, or set its socket path in #{Settings.file || 'FUTURESTORE_SOCKET'}"
       end

@@ -23,8 +23,9 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
 
   def hiera(options, _context)
     require_relative '../../../puppet_x/futurestore/observer' unless defined?(PuppetX::Futurestore::Observer)
+    require_relative '../../../puppet_x/futurestore/compiler_relay' unless defined?(PuppetX::Futurestore::CompilerRelay)
     inputs = PuppetX::Futurestore::Observer.inputs
-    future = inputs.reading('key', options['uri']) { PuppetX::Futurestore::Relay.at(options['socket']).future(options['uri'], cached: false) }
+    future = inputs.reading('key', options['uri']) { PuppetX::Futurestore::CompilerRelay.at(options['socket']).future(options['uri'], cached: false) }
     inputs.key(options['uri'], future)
     return {} unless future && future['state'] == 'resolved'
 
