@@ -125,6 +125,31 @@ describe('check-config', () => {
     expect(code).toBe(2);
   });
 
+  test.each([
+    ['its own host', (text: string) => text, undefined],
+    [
+      'a renamed host',
+      (text: string) => text.replace('wss://127.0.0.1:7421', 'wss://fs.new.test:7421'),
+      'fs.new.test',
+    ],
+    [
+      'a load balancer',
+      (text: string) => text.replace(/^agents: \{/m, "$& advertise: ['wss://lb.test:7421'],"),
+      'lb.test',
+    ],
+  ])("compares a server's certificate with %s", async (_, change, missing) => {
+    writeFileSync(
+      at('server-1', 'changed.yaml'),
+      change(readFileSync(at('server-1', 'server.yaml'), 'utf8')),
+    );
+    const { warnings } = JSON.parse((await check('server-1/changed.yaml', '--json')).stdout) as {
+      warnings: unknown;
+    };
+    expect(warnings).toEqual(
+      missing === undefined ? [] : [expect.stringContaining(`is not for ${missing}, `)],
+    );
+  });
+
   describe('the certificate for the other servers', () => {
     const checkWith = async (
       ca: string,

@@ -65,6 +65,7 @@ describe('SELinux', () => {
   const check = (files: Parameters<typeof rootWith>[0]) =>
     checkSelinux(
       nowMs,
+      { ports: [7422, 443], socket: '/run/app/store.sock' },
       rootWith({
         'sys/fs/selinux/enforce': '1',
         'run/auditd.pid': '7',
@@ -87,6 +88,11 @@ describe('SELinux', () => {
       { 'etc/audit/auditd.conf': 'log_file = /a/b.log', 'a/b.log': denial(socket) },
       'failed',
     ],
+    ['a default port', { [log]: denial('comm="haproxy" dest=7421') }, 'failed'],
+    ['a configured port', { [log]: denial('comm="haproxy" dest=7422') }, 'failed'],
+    ['a configured port that others use too', { [log]: denial('comm="haproxy" dest=443') }, 'warning'],
+    ['another port', { [log]: denial('comm="haproxy" dest=74220') }, 'ok'],
+    ['a configured socket', { [log]: denial('comm="java" name="store.sock"') }, 'failed'],
     ['a permissive denial', { [log]: denial(socket, 1) }, 'warning'],
     ['any Node.js', { [log]: denial('comm="node"') }, 'warning'],
     [

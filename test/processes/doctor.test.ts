@@ -51,7 +51,8 @@ const doctor = async (line: string, aheadMs = 0): Promise<Record<string, unknown
 };
 
 const like = (pattern: RegExp): unknown => expect.stringMatching(pattern);
-const [passed, unknown] = [like(/^(ok: .*\n)+$/), like(/^(unknown: .*\n)+$/)];
+const only = (status: string): unknown => like(new RegExp(`^(${status}: .*\\n)+$`));
+const [passed, unknown, skipped] = ['ok', 'unknown', 'skipped'].map(only);
 
 const changedProfile = (changes: object): string => {
   writeFileSync(
@@ -77,21 +78,24 @@ test('a healthy machine passes, and neither the store nor the home directory cha
   expect(readdirSync(home)).toEqual([]);
 });
 
-test('what a node may not check is unknown, and an administrator checks it from elsewhere', async () => {
+test('a node skips what it may not check, and an administrator checks it from elsewhere', async () => {
   expect(await doctor(`${relay('web1')} --profile agents/web1.yaml`)).toMatchObject({
-    code: 4,
+    code: 0,
     policy: passed,
     clock: passed,
-    cluster: unknown,
-    versions: unknown,
-    order: like(/^unknown: .*doctor --node web1\n$/),
+    cluster: skipped,
+    versions: skipped,
+    order: like(/^ok: web1 has registered for command orders\nskipped: .*doctor --node web1\n$/),
+    puppetdb: skipped,
   });
+  expect(await doctor('--node web1 --profile agents/web1.yaml')).toMatchObject({ code: 4, cluster: unknown });
   expect(await doctor('--node web1')).toEqual({
     code: 0,
     profile: passed,
     cluster: passed,
     versions: passed,
     order: passed,
+    puppetdb: skipped,
   });
   expect(await doctor('--node web9')).toMatchObject({
     code: 3,
@@ -99,9 +103,34 @@ test('what a node may not check is unknown, and an administrator checks it from 
   });
 });
 
+test('a server without a profile passes', async () => {
+  const { code, stdout } = await runCommand(['doctor', '--config', 'server.yaml', '--timeout', '100s'], {
+    workingDirectory: cluster.serverPath(1),
+    variables: { FUTURESTORE_PROFILE: '' },
+    now: Date.now,
+  });
+  expect(stdout).toMatch(/^ok +server .*\n[^]*^skipped +cluster /m);
+  expect(code, stdout).toBe(0);
+});
+
+test('finds a PuppetDB service that has stopped or gets no answers, if reruns need it', async () => {
+  const found = async (): Promise<unknown> => (await doctor('--node web1'))['puppetdb'];
+  onTestFinished(async () => {
+    for (const { key } of (await admin.list('reruns/**')).futures) await admin.delete(key);
+  });
+  await admin.resolve('reruns/settings', { json: { mode: 'report' } });
+  expect(await found()).toEqual(skipped);
+  await admin.resolve('reruns/puppetdb', { json: {} });
+  expect(await found()).toEqual(passed);
+  await admin.resolve('reruns/puppetdb', { json: { problem: 'PuppetDB is down' } }, { supersede: true });
+  expect(await found()).toMatch(/^failed: PuppetDB is down/);
+  await admin.resolve('reruns/puppetdb', { json: {} }, { supersede: true, ttlMs: 1 });
+  await expect.poll(found).toMatch(/^failed: the PuppetDB service is not running/);
+});
+
 test('a refused order does not pass for an executed one', async () => {
   expect(await doctor(relay('db1'))).toMatchObject({
-    order: like(/^ok: db1 received.*\nunknown: db1 started no process/),
+    order: like(/^ok: db1 received.*\nskipped: db1 started no process/),
     puppet: like(/^failed: .*set orders.puppet/),
   });
 });
@@ -109,7 +138,7 @@ test('a refused order does not pass for an executed one', async () => {
 test('finds a wrong clock and expired certificates', async () => {
   expect(await doctor(relay('web1'), -120_000)).toMatchObject({
     code: 3,
-    clock: like(/^failed: .* s behind/),
+    clock: like(/^failed: .* s behind.*timedatectl.*futurestore status/),
   });
   expect(await doctor(`${relay('web1')} --config server-1/server.yaml`, 3000 * 86_400_000)).toMatchObject({
     clock: like(/^failed: .* s ahead/),
@@ -158,7 +187,7 @@ test('finds an open socket, and a state directory that prevents orders', async (
     socket: like(/warning: .*chmod/),
     order: like(/^failed: .*state directory/),
   });
-  expect(await doctor('--node open1')).toMatchObject({ order: unknown });
+  expect(await doctor('--node open1')).toMatchObject({ order: like(/^warning: open1 accepts no orders/) });
 });
 
 test("reads the real Puppet's settings, and creates none of its directories", async ({ skip }) => {

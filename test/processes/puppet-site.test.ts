@@ -203,6 +203,19 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(told.code, told.output).toBe(0);
   });
 
+  test('doctor passes on every kind of machine', async () => {
+    for (const [name, options] of [
+      ['puppet', ''],
+      ['puppet', '--node app1.site'],
+      ['fs1.site', ''],
+      ['app1.site', ''],
+      ['sql1.site', ''],
+    ] as const) {
+      const { code, output } = await on(name).run(`futurestore doctor --timeout 3m ${options}`);
+      expect(code, output).toBe(0);
+    }
+  });
+
   const setHiera = (settings: string): void =>
     writeFileSync(
       join(environment, 'data', 'common.yaml'),

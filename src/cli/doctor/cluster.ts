@@ -6,7 +6,7 @@ import { hasErrorCode, type ClusterStatus } from '../../protocol/index.ts';
 import { nodeKey, nodeRecordKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { nodeWrittenKeys, parsePrincipal } from '../../protocol/scopes/index.ts';
 import { readOrderSettings } from '../../relay/index.ts';
-import { leaderOf, shellWord } from '../command/output.ts';
+import { leaderOf } from '../command/output.ts';
 import { isBehind, newestOf } from '../command/version-order.ts';
 import { clockDifferenceMsMax } from '../daemons/server-warnings.ts';
 import type { Connection } from './connections.ts';
@@ -67,7 +67,7 @@ export const checkClock = async (
   if (differenceMs < clockDifferenceMsMax) return [ok(`the clock differs from cluster time by ${seconds} s`)];
   return [
     failed(
-      `the clock is ${seconds} s ${aheadMs > 0 ? 'ahead of' : 'behind'} cluster time: check time synchronisation with timedatectl, here and on the servers`,
+      `the clock is ${seconds} s ${aheadMs > 0 ? 'ahead of' : 'behind'} cluster time, so one of them is wrong: check this clock with timedatectl. If it is right, futurestore status on an administrator's machine says how to correct cluster time`,
     ),
   ];
 };
@@ -116,11 +116,15 @@ export const fetchNodeRecord = async (
   throw new Error(`${read.problem}: restart the relay of ${node}`);
 };
 
-/** Checks that the node accepts the configured kinds of orders, and sends it a test order. `profile`: the relay's, if it is local. */
+/**
+ * Checks that the node accepts the configured kinds of orders, and sends it a test order. `profile`: the relay's, if it is local.
+ * `notAllowed`: the finding if the connection may not give orders.
+ */
 export const checkOrder = async (
   connection: Connection,
   node: string,
-  profile?: string,
+  profile: string | undefined,
+  notAllowed: readonly Finding[],
 ): Promise<readonly Finding[]> => {
   const record = await fetchNodeRecord(connection, node);
   const acceptedKinds = record.takes;
@@ -137,7 +141,7 @@ export const checkOrder = async (
   if (acceptedKinds.length === 0 || hasNoRelay)
     return [
       profile === undefined
-        ? unknown(`${node} accepts no orders: if it should, run futurestore doctor there`)
+        ? warning(`${node} accepts no orders: if it should, run futurestore doctor there`)
         : skipped(`${node} accepts no orders`),
     ];
   const probe = await probeNode(connection, node, record);
@@ -147,18 +151,14 @@ export const checkOrder = async (
     case 'declined':
       return [
         ok(`${node} received an order, and answered it`),
-        unknown(
+        skipped(
           `${node} started no process, because its profile does not allow the command true: try one of its own orders (${acceptedKinds.join(', ')}) with --noop`,
         ),
       ];
     case 'too_old':
       return [unknown(`the relay of ${node} is too old for the test order: upgrade it`)];
     case 'not_permitted':
-      return [
-        unknown(
-          `${connection.server.principal} may not give orders: as an administrator, run futurestore doctor --node ${shellWord(node)}`,
-        ),
-      ];
+      return [ok(`${node} has registered for ${acceptedKinds.join(', ')} orders`), ...notAllowed];
     case 'failed':
       return [
         failed(`the test order failed (${probe.cause}): see journalctl -u futurestore-relay on ${node}`),

@@ -8,6 +8,7 @@ import { connect, consoleToken, loadProfile, type Client, type ConnectOptions } 
 import { readTokenText } from '../../lib/text/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { formatHostAndPort, type Welcome } from '../../protocol/index.ts';
+import { hostOf } from '../configuration/check/host-names.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { failed, findingOfError, ok, unknown, type Finding } from './findings.ts';
 
@@ -22,6 +23,8 @@ export interface ConnectionAttempt {
   readonly findings: readonly Finding[];
   /** The connection to the first endpoint that accepted one. The caller closes it. */
   readonly connection?: Connection | undefined;
+  /** The profile's endpoints. Absent if it cannot be read. */
+  readonly endpoints?: readonly string[];
 }
 
 const connectionFailure = (
@@ -84,7 +87,11 @@ export const dial = async (
     );
     const [connection, ...others] = results.flatMap((result) => result.connection ?? []);
     await Promise.all(others.map(({ client }) => client.close()));
-    return { findings: results.flatMap(({ findings }) => findings), connection };
+    return {
+      findings: results.flatMap(({ findings }) => findings),
+      connection,
+      endpoints: profile.endpoints,
+    };
   } catch (error) {
     return { findings: [unknown(`cannot connect: ${findingOfError(error).message}`)] };
   }
@@ -95,11 +102,12 @@ const reasonOf = (error: unknown): string => {
   return code === 'ABORT_ERR' ? 'no response' : code;
 };
 
+/** A URL omits the default port of wss:. */
+export const portOf = (url: string): number => Number(new URL(url).port || 443);
+
 const checkPort = async (what: string, url: string, timeoutMs: number): Promise<Finding> => {
-  const { host, hostname, port } = new URL(url);
-  // A URL puts an IPv6 address in brackets, and omits the default port of wss:.
-  const bareHostname = hostname.replaceAll(/[[\]]/g, '');
-  const socket = connectTcp(Number(port || 443), bareHostname);
+  const { host } = new URL(url);
+  const socket = connectTcp(portOf(url), hostOf(url));
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(timeoutMs) });
     return ok(`${what}, ${host}, is open`);

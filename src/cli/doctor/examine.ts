@@ -16,10 +16,17 @@ import {
   fetchNodeRecord,
   statusIfAllowed,
 } from './cluster.ts';
-import { checkReadiness, checkServerPorts, type Connection, type ConnectionAttempt } from './connections.ts';
+import {
+  checkReadiness,
+  checkServerPorts,
+  portOf,
+  type Connection,
+  type ConnectionAttempt,
+} from './connections.ts';
 import { failed, ok, problemsOrOk, skipped, unknown, warning, type Check, type Finding } from './findings.ts';
 import type { Machine } from './machine.ts';
 import { checkPuppet } from './puppet.ts';
+import { checkRerunService, checkServiceUnit } from './puppetdb.ts';
 import { checkSocket } from './relay.ts';
 import { checkSelinux } from './selinux.ts';
 
@@ -42,24 +49,42 @@ interface Node {
 }
 
 const noConnection = [unknown('this needs a connection to a server: see the other findings')];
+/** A server that was set up by hand has no client certificate, and needs none. */
+const noProfile = [
+  skipped('this machine has no profile: as an administrator, run futurestore status, or use --profile'),
+];
 const noRelay = [skipped('no relay is checked')];
 
-const statusNotAllowed = (connection: Connection, node: Node | undefined): readonly Finding[] => {
-  const advice =
-    node?.name === undefined
-      ? "use --profile with an administrator's profile"
-      : `as an administrator, run futurestore doctor --node ${shellWord(node.name)}`;
-  return [unknown(`${connection.server.principal} may not see the servers' status: ${advice}`)];
-};
+/**
+ * The finding for a check that needs an administrator's permissions. A node is not meant to have them, so on the node itself the check
+ * does not apply. Whoever uses another profile, or --node, has asked for it.
+ */
+const needsAdministrator = (
+  { server: { principal } }: Connection,
+  node: Node | undefined,
+  action: string,
+): readonly Finding[] =>
+  node?.profile !== undefined && node.name === nodeOf(principal)
+    ? [
+        skipped(
+          `a node may not ${action}: as an administrator, run futurestore doctor --node ${shellWord(node.name)}`,
+        ),
+      ]
+    : [unknown(`${principal} may not ${action}: use --profile with an administrator's profile`)];
 
-/** Checks the servers' status and versions, and sends the node a test order. `node` is undefined on a server without a relay. */
+/**
+ * Checks the servers' status and versions and the PuppetDB service, and sends the node a test order. `node` is undefined on a server without
+ * a relay. `unconnected`: the finding if there is no connection.
+ */
 const examineCluster = async (
   { run }: Examination,
   connection: Connection | undefined,
   node: Node | undefined,
+  unconnected: readonly Finding[] = noConnection,
 ): Promise<void> => {
   const statusRequest = connection && statusIfAllowed(connection);
-  const noStatus = connection === undefined ? noConnection : statusNotAllowed(connection, node);
+  const noStatus =
+    connection === undefined ? unconnected : needsAdministrator(connection, node, "see the servers' status");
   await run('cluster', async () => {
     const status = await statusRequest;
     return status === undefined ? noStatus : checkStatus(status);
@@ -80,8 +105,13 @@ const examineCluster = async (
     if (node === undefined) return noRelay;
     return connection === undefined || node.name === undefined
       ? noConnection
-      : checkOrder(connection, node.name, node.profile);
+      : checkOrder(connection, node.name, node.profile, needsAdministrator(connection, node, 'give orders'));
   });
+  await run('puppetdb', () =>
+    connection === undefined
+      ? unconnected
+      : checkRerunService(connection, needsAdministrator(connection, node, 'see the state of reruns')),
+  );
 };
 
 /** For `doctor --node`: uses an administrator's profile for the checks that the node's own permissions do not allow. */
@@ -147,6 +177,8 @@ interface Connections {
   readonly asUser: ConnectionAttempt | undefined;
   /** The connection for most checks: the user's, which may have more permissions, or else the relay's. */
   readonly preferred: Connection | undefined;
+  /** The finding of a check that lacks that connection. */
+  readonly unconnected: readonly Finding[];
 }
 
 /** Connects to the servers with the relay's profile and with the user's, and asks the running relay for its status. */
@@ -164,17 +196,17 @@ const connectAll = async (
   const machineClusterId =
     relayConnection?.server.clusterId ?? socketCheck?.status?.cluster_id ?? server?.configuration?.clusterId;
   const asUser = userAttempt && refuseOtherCluster(userAttempt, machineClusterId);
-  return { asRelay, socketCheck, asUser, preferred: asUser?.connection ?? relayConnection };
+  const unconnected = asRelay === undefined && asUser === undefined ? noProfile : noConnection;
+  return { asRelay, socketCheck, asUser, preferred: asUser?.connection ?? relayConnection, unconnected };
 };
 
 /** Reports how the connection attempts went, and checks the local server's ports and readiness, and the clock. */
 const examineConnections = async (
   { run, now, timeoutMs }: Examination,
-  { asRelay, socketCheck, asUser, preferred }: Connections,
+  { asRelay, socketCheck, asUser, preferred, unconnected }: Connections,
   server: LocalServer | undefined,
 ): Promise<void> => {
-  if (asUser === undefined && asRelay === undefined)
-    await run('profile', () => [unknown('there is no profile to connect with: name one with --profile')]);
+  if (asUser === undefined && asRelay === undefined) await run('profile', () => noProfile);
   if (asUser !== undefined) await run('profile', () => asUser.findings);
   if (asRelay !== undefined) await run('ports', () => asRelay.findings);
   if (server !== undefined) {
@@ -188,7 +220,7 @@ const examineConnections = async (
     );
   }
   await run('socket', () => socketCheck?.findings ?? noRelay);
-  await run('clock', () => (preferred === undefined ? noConnection : checkClock(preferred, now)));
+  await run('clock', () => (preferred === undefined ? unconnected : checkClock(preferred, now)));
 };
 
 /** Checks the relay's permissions, and the local server's policy file. */
@@ -218,10 +250,26 @@ const localNode = (profile: string, { asRelay, socketCheck }: Connections): Node
   return { name, version: relayStatus?.version, profile };
 };
 
+/** Every port that this machine's settings name. */
+const configuredPorts = (
+  { asRelay, asUser }: Connections,
+  settings: ServerConfiguration | undefined,
+): readonly number[] => {
+  const profilePorts = [...(asRelay?.endpoints ?? []), ...(asUser?.endpoints ?? [])].map(portOf);
+  if (settings === undefined) return profilePorts;
+  const { agents, peers, adminListen, members } = settings;
+  return [
+    ...profilePorts,
+    ...[agents.listen, peers.listen, adminListen].map(({ port }) => port),
+    ...agents.advertise.map(portOf),
+    ...members.flatMap((member) => [portOf(member.agents), member.peers.port]),
+  ];
+};
+
 /** Checks this machine's relay and server, either of which may be absent. */
 export const examineMachine = async (
   examination: Examination,
-  { relay, server: serverFile }: Machine,
+  { relay, server: serverFile, hasPuppetDbService }: Machine,
 ): Promise<void> => {
   const { run, now, timeoutMs } = examination;
   if (relay !== undefined)
@@ -233,8 +281,14 @@ export const examineMachine = async (
   await examinePolicies(examination, connections, server);
 
   const node = relay && localNode(relay.profile, connections);
-  await examineCluster(examination, connections.preferred, node);
+  await examineCluster(examination, connections.preferred, node, connections.unconnected);
+  if (hasPuppetDbService) await run('puppetdb', () => checkServiceUnit(timeoutMs));
   await run('puppet', () => (relay === undefined ? noRelay : checkPuppet(relay, node?.name, timeoutMs)));
   // Last, so that it finds the denials that the other checks have caused.
-  await run('selinux', () => checkSelinux(now()));
+  await run('selinux', () =>
+    checkSelinux(now(), {
+      ports: configuredPorts(connections, server?.configuration),
+      socket: relay?.socket,
+    }),
+  );
 };

@@ -18,6 +18,7 @@ export interface Machine {
   readonly relay: { readonly profile: string; readonly socket: string } | undefined;
   /** The path of server.yaml. */
   readonly server: string | undefined;
+  readonly hasPuppetDbService?: true;
 }
 
 /** Unlike `existsSync`, this returns true if the file's directory is unreadable. */
@@ -43,6 +44,12 @@ const installedConfig = (root: string): string | undefined => {
     .find(mayExist);
 };
 
+/** The Puppet module's files, and the link that `systemctl enable` creates. */
+const puppetDbServiceFiles = [
+  '/etc/systemd/system/futurestore-puppetdb.service.d/reruns.conf',
+  '/etc/systemd/system/multi-user.target.wants/futurestore-puppetdb.service',
+];
+
 /** What the options name, or else what is installed. Only tests set `root`. */
 export const findMachine = (
   { relayProfile, socket, config }: MachineOptions,
@@ -62,7 +69,9 @@ export const findMachine = (
     };
   const hasRelay = mayExist(relay.profile) || mayExist(relay.socket);
   const server = installedConfig(root);
-  if (hasRelay || server !== undefined) return { relay: hasRelay ? relay : undefined, server };
+  const hasPuppetDbService = puppetDbServiceFiles.some((file) => mayExist(root + file));
+  if (hasRelay || server !== undefined || hasPuppetDbService)
+    return { relay: hasRelay ? relay : undefined, server, ...(hasPuppetDbService && { hasPuppetDbService }) };
   throw new UsageError(
     `found neither ${relayProfilePath} nor ${defaultConfig}: name a relay with --relay-profile and --socket, a server with --config, or another machine with --node`,
   );

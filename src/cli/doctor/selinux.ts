@@ -14,10 +14,13 @@ const advice =
   'explain it with ausearch -m avc,user_avc,selinux_err -ts yesterday | audit2why, and fix wrong file labels with restorecon -R';
 
 /**
- * Matches Futurestore's name, socket and default ports. `(urestore)` is not a typo: until a service's process executes the program, it has
- * the last eight characters of the program's name.
+ * Matches Futurestore's name and default socket. `(urestore)` is not a typo: until a service's process executes the program, it has the
+ * last eight characters of the program's name.
  */
-const ours = /futurestore|comm="\(urestore\)"|relay\.sock|\b(src|dest)=(7421|7431|7441|7480)\b/;
+const ourNames = /futurestore|comm="\(urestore\)"|relay\.sock/;
+const defaultPorts = [7421, 7431, 7441, 7480];
+/** A lower port, such as a load balancer's 443, is also that of unrelated programs. */
+const ownPortMin = 1024;
 /** These denials are only warnings, because other software also uses Node.js and Puppet. */
 const possiblyOurs = /comm="(node|(node-)?MainThread|puppet)"|scontext=\S*:puppet/;
 
@@ -26,6 +29,12 @@ const eventIdPattern = /audit\(([\d.]+):\d+\)/;
 const denialPattern = /avc: +denied|type=SELINUX_ERR/;
 /** The parts of a denial that are shown: the permissions in braces, and some of the `name=value` fields. */
 const shownPartsPattern = /\{[^}]*\}|\b(op|comm|path|name|src|dest|(s|t|old|new)context|tclass)=[^\s']+/g;
+
+/** What this machine's settings name. */
+interface Configured {
+  readonly ports: readonly number[];
+  readonly socket?: string | undefined;
+}
 
 interface Denial {
   readonly atMs: number;
@@ -36,7 +45,7 @@ interface Denial {
 /** The records of one system call. Often only its SYSCALL record has the program's path. */
 interface AuditEvent {
   readonly denials: Denial[];
-  /** The records from the first denial on, which `ours` and `possiblyOurs` are matched against. */
+  /** The records from the first denial on, which show whom it concerns. */
   records: string;
 }
 
@@ -52,7 +61,7 @@ const addRecord = (events: Map<string, AuditEvent>, id: string, line: string, at
   if (!isDenial && !events.has(id)) return;
   const event = events.get(id) ?? { denials: [], records: '' };
   if (isDenial) event.denials.push(denialOf(line, atMs));
-  // Drop the working directory and the host name, which could match `ours` for an unrelated program.
+  // Drop the working directory and the host name, which could match `ourNames` for an unrelated program.
   if (!line.includes('type=CWD')) event.records += `${line.replace(/^node=\S+/, '')}\n`;
   events.set(id, event);
 };
@@ -86,16 +95,25 @@ const readLogSince = async (log: string, sinceMs: number): Promise<RecentLog> =>
 };
 
 /** The event's denials, if it may concern Futurestore. Those that are not failures are warnings. */
-const relevantDenials = ({ denials, records }: AuditEvent): (Denial & { readonly isFailure: boolean })[] => {
-  const isOurs = ours.test(records);
-  if (!isOurs && !possiblyOurs.test(records)) return [];
+const relevantDenials = (
+  { denials, records }: AuditEvent,
+  { ports, socket }: Configured,
+): (Denial & { readonly isFailure: boolean })[] => {
+  const deniedPorts = [...records.matchAll(/\b(?:src|dest)=(\d+)\b/g)]
+    .map(([, port]) => Number(port))
+    .filter((port) => defaultPorts.includes(port) || ports.includes(port));
+  const isOurSocket =
+    socket !== undefined &&
+    [`name="${basename(socket)}"`, `path="${socket}"`].some((field) => records.includes(field));
+  const isOurs = ourNames.test(records) || isOurSocket || deniedPorts.some((port) => port >= ownPortMin);
+  if (!isOurs && deniedPorts.length === 0 && !possiblyOurs.test(records)) return [];
   return denials.map((denial) => ({ ...denial, isFailure: denial.isEnforced && isOurs }));
 };
 
 /** One finding for each distinct denial: failures first, and then the newest. */
-const denialFindings = (events: readonly AuditEvent[]): Finding[] => {
+const denialFindings = (events: readonly AuditEvent[], configured: Configured): Finding[] => {
   const denials = events
-    .flatMap(relevantDenials)
+    .flatMap((event) => relevantDenials(event, configured))
     .sort((one, other) => Number(other.isFailure) - Number(one.isFailure) || other.atMs - one.atMs);
   const distinct = new Map<string, Finding>();
   for (const { text, atMs, isEnforced, isFailure } of denials) {
@@ -118,14 +136,18 @@ const isAuditdRunning = (root: string): boolean =>
   mayExist(`${root}/run/auditd.pid`) || mayExist(`${root}/run/audit/auditd.pid`);
 
 /** Only tests set `root`. */
-export const checkSelinux = async (nowMs: number, root = ''): Promise<readonly Finding[]> => {
+export const checkSelinux = async (
+  nowMs: number,
+  configured: Configured,
+  root = '',
+): Promise<readonly Finding[]> => {
   const enforce = optionalText(`${root}/sys/fs/selinux/enforce`).trim();
   if (enforce === '') return [skipped('SELinux is not enabled')];
   const mode = `SELinux is ${enforce === '1' ? 'enforcing' : 'permissive'}`;
   const log = auditLogPath(root);
   const { hasRecords, deniedEvents } = mayExist(log) ? await readLogSince(log, nowMs - dayMs) : emptyLog;
   const isRecording = hasRecords && isAuditdRunning(root);
-  const findings = denialFindings(deniedEvents);
+  const findings = denialFindings(deniedEvents, configured);
   if (!isRecording)
     findings.push(
       unknown(`${mode}, but auditd is not writing ${log}: start it, or search with journalctl --grep avc:`),

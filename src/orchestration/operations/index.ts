@@ -41,6 +41,7 @@ export { readInventory } from './nodes/inventory.ts';
 export type { Inventory } from './nodes/inventory.ts';
 export { listNodeRuns, listNodes, type NodeRunList } from './nodes/list-nodes.ts';
 export { probeNode } from './nodes/probe.ts';
+export { rerunService } from './nodes/rerun-service.ts';
 export { checkReachable, unreachableAfterMs } from './nodes/reachable.ts';
 export type { ReplacedValue } from './nodes/node-runs.ts';
 export { readProducerActivity, possibleProducers, nodeStates } from './nodes/node-states.ts';

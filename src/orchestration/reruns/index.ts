@@ -24,6 +24,7 @@ export { resumedState } from './next-state.ts';
 export { readNodeState } from './node-state.ts';
 export { recordWrite, readAnswer, readPuppetDbNodes, readQuestion } from './records.ts';
 export type { Answer, Input, PuppetDbNodes } from './records.ts';
+export { readServiceHealth } from './records.ts';
 export { nodeReports, type NodeReport } from './report.ts';
 export type { RerunStatus } from './rerun-status.ts';
 export { readRerunSettings, type RerunSettings } from './settings.ts';

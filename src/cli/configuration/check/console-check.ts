@@ -1,19 +1,17 @@
 /** Checks console.yaml, and prints who gets which role. */
 import { X509Certificate } from 'node:crypto';
-import { isIP } from 'node:net';
 import type { ConsoleSettings } from '../../../console/index.ts';
 import { formatDuration, formatHostAndPort } from '../../../protocol/index.ts';
 import { readConsoleSettings } from '../console/read.ts';
 import type { FileToCheck, Findings } from './findings.ts';
+import { hostOf, isCertificateFor } from './host-names.ts';
 
 const certificateWarnings = ({ url, tls }: ConsoleSettings, nowMs: number): readonly string[] => {
   if (tls === undefined) return [];
   const certificate = new X509Certificate(tls.cert);
-  // A URL has an IPv6 address in brackets.
-  const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
-  const matchedName = isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host);
   const warnings: string[] = [];
-  if (matchedName === undefined) warnings.push(`tls.cert is not for ${host}, so browsers refuse it`);
+  if (!isCertificateFor(tls.cert, url))
+    warnings.push(`tls.cert is not for ${hostOf(url)}, so browsers refuse it`);
   if (Date.parse(certificate.validTo) < nowMs) warnings.push(`tls.cert expired on ${certificate.validTo}`);
   return warnings;
 };

@@ -7,6 +7,7 @@ import { FuturestoreError } from '../../../protocol/index.ts';
 import { readFactNames, readOrderSettings } from '../../../relay/index.ts';
 import { certificateFacts, certificatesIn, issuersOf } from '../../../lib/certificates/index.ts';
 import { effectiveSettings } from '../effective-settings.ts';
+import type { ServerConfiguration } from '../server-configuration.ts';
 import {
   readPolicyDocument,
   readServerConfiguration,
@@ -16,6 +17,7 @@ import {
 import { publicKeysProblem } from '../../cluster/snapshot-keys.ts';
 import { credentialsIn, credentialTable, expiryWarnings, tokenClaims } from './credentials-check.ts';
 import type { FileToCheck, Findings } from './findings.ts';
+import { hostOf, isCertificateFor } from './host-names.ts';
 import { revocationListWarnings } from './policy-check.ts';
 
 interface PeerCertificates {
@@ -56,6 +58,17 @@ const checkPeerCertificate = (paths: PeerCertificates, texts: PeerCertificates):
     throw refused(`is only for ${role} use: use a certificate that allows both server and client use`);
 };
 
+/** Only a warning, because profiles may reach the server under another name. Each server needs only one of the advertised names. */
+const hostNameWarnings = ({ agents, self }: ServerConfiguration, certPem: string): readonly string[] => {
+  const urls = agents.advertise.length > 0 ? agents.advertise : [self.agents];
+  if (urls.some((url) => isCertificateFor(certPem, url))) return [];
+  const hosts = [...new Set(urls.map(hostOf))];
+  return [
+    `${agents.cert} is not for ${hosts.join(' or ')}, so agents that connect there refuse this server: ` +
+      `run futurestore cert renew servers --san ${hosts.join(' ')}, or get a certificate with that name from your CA`,
+  ];
+};
+
 export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Findings> => {
   const configuration = readServerConfiguration(file);
   const texts = readServerFiles(configuration, nowMs);
@@ -75,6 +88,7 @@ export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Finding
       credentialTable(certificates),
     ],
     warnings: [
+      ...hostNameWarnings(configuration, texts.agents.cert),
       ...expiryWarnings(certificates, nowMs),
       ...revocationListWarnings(readPolicyDocument(configuration.policyFile).realms, nowMs),
     ],
