@@ -145,7 +145,7 @@ describe('usage', () => {
     [['member', 'add', 'x', '--host', 'a:b c'], /--host "a:b c" is not a host name/],
     [['member', 'promote'], /missing required argument 'who'/],
     [['snapshot', 'save'], /missing required argument 'file'/],
-    [['snapshot', 'restore', 'f'], /missing required argument 'dir'/],
+    [['snapshot', 'restore', 'f', '--servers', '1'], /missing required argument 'dir'/],
     [['snapshot', 'restore', 'f', 'd', '--servers', '10'], /--servers "10" is not a whole number/],
     [['init', 'x', '--servers', '10'], /--servers "10" is not a whole number from 1 to 9/],
     [['init', 'x', '--port', '65535'], /--port "65535" is not a whole number/],

@@ -97,6 +97,16 @@ test("restoring a Puppet site's snapshot into a directory explains how to restor
   expect(stdout).not.toContain('puppet:///');
 });
 
+test('without a directory, restore prints the Hiera entry, and says that nothing is restored', async () => {
+  await run(['snapshot', 'save', 'backup'], serving(await snapshotParts()));
+  expect(await run(['snapshot', 'restore', 'backup'])).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('futurestore::server::restore:'),
+    stderr: expect.stringContaining('Nothing is restored yet'),
+  });
+  expect((await run(['snapshot', 'restore', 'missing'])).code).not.toBe(0);
+});
+
 describe('snapshot save', () => {
   test('writes a file that only its owner may read, and that verify accepts', async () => {
     const outcome = await run(['snapshot', 'save', 'backup'], serving(await snapshotParts()));

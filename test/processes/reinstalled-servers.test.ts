@@ -109,7 +109,7 @@ test("the empty cluster keeps the earlier one's backups, and warns about them", 
 
 test('without a directory, snapshot restore prints the Hiera entry', async () => {
   const { code, stdout } = await run(['snapshot', 'restore', goodBackup]);
-  expect(code).toBe(2);
+  expect(code).toBe(0);
   expect(parse(stdout.split('\n').slice(1, -2).join('\n'))).toMatchObject({
     'futurestore::server::restore': { sha256: checksum(), key: 'AGE-SECRET-KEY-…' },
   });

@@ -2,7 +2,6 @@
  * The command `snapshot restore`. Given a directory, it creates a whole new cluster there. With --config, it restores one server's data in
  * place. With neither, it prints the steps for a site whose servers Puppet manages.
  */
-import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Option, type Command } from 'commander';
 import type { HaltedWork } from '../../orchestration/orchestrator/index.ts';
@@ -211,17 +210,14 @@ const restore = async (
   if (options.sha256 !== undefined || options.dataIn !== undefined)
     throw new UsageError('--sha256 and --data-in require --config');
   if (directory !== undefined) return restoreToDirectory(environment, file, directory, options);
-  // Without a destination, print the instructions for a Puppet site before failing.
-  if (options.json !== true && existsSync(file)) {
-    const secretKeys = await secretKeysOf(environment, options);
-    const { encryptedFor } = await verifySnapshotFile(file, /* onRead */ undefined, secretKeys);
-    const isEncrypted = options.key !== undefined || encryptedFor !== undefined;
-    const steps = restoreSteps(file, await sha256OfFile(file), isEncrypted);
-    environment.stdout.write(`${steps}\n`);
-  }
-  throw new UsageError(
-    "nothing is restored: missing required argument 'dir' (a Puppet site needs a Hiera entry instead)",
-  );
+  const { json, servers, host, san, authorities, filePolicies, keepRunning } = options;
+  if ([json, servers, host, san, authorities, filePolicies, keepRunning].some((one) => one !== undefined))
+    throw new UsageError("nothing is restored: missing required argument 'dir', which these options are for");
+  const secretKeys = await secretKeysOf(environment, options);
+  const { encryptedFor } = await verifySnapshotFile(file, /* onRead */ undefined, secretKeys);
+  const isEncrypted = options.key !== undefined || encryptedFor !== undefined;
+  environment.stdout.write(`${restoreSteps(file, await sha256OfFile(file), isEncrypted)}\n`);
+  environment.stderr.write('Nothing is restored yet. Without Puppet, add a directory for the new cluster.\n');
 };
 
 export const addRestoreCommand = (snapshot: Command, environment: CommandEnvironment): void => {
