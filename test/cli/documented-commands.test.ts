@@ -88,9 +88,13 @@ test.each(pages)('$page shows only commands and options that exist', async ({ co
 });
 
 test("cert gets the cluster's directory, except where that is the one of npm start", () => {
-  const withDemoCluster = ['docs/getting-started/tour.md', 'docs/guides/publish.md', 'proto/README.md'];
+  const withDemoCluster = new Set([
+    'docs/getting-started/tour.md',
+    'docs/guides/publish.md',
+    'proto/README.md',
+  ]);
   const lacking = pages
-    .filter(({ page }) => !withDemoCluster.includes(page))
+    .filter(({ page }) => !withDemoCluster.has(page))
     .flatMap(({ page, commands }) => commands.map(({ words }) => `${page}: ${words.join(' ')}`))
     .filter((line) => /: cert (?!(renew|list)$)/.test(line) && !line.includes(' --dir '));
   expect(lacking).toEqual([]);

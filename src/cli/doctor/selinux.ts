@@ -18,7 +18,7 @@ const advice =
  * last eight characters of the program's name.
  */
 const ourNames = /futurestore|comm="\(urestore\)"|relay\.sock/;
-const defaultPorts = [7421, 7431, 7441, 7480];
+const defaultPorts = new Set([7421, 7431, 7441, 7480]);
 /** A lower port, such as a load balancer's 443, is also that of unrelated programs. */
 const ownPortMin = 1024;
 /** These denials are only warnings, because other software also uses Node.js and Puppet. */
@@ -101,7 +101,7 @@ const relevantDenials = (
 ): (Denial & { readonly isFailure: boolean })[] => {
   const deniedPorts = [...records.matchAll(/\b(?:src|dest)=(\d+)\b/g)]
     .map(([, port]) => Number(port))
-    .filter((port) => defaultPorts.includes(port) || ports.includes(port));
+    .filter((port) => defaultPorts.has(port) || ports.includes(port));
   const isOurSocket =
     socket !== undefined &&
     [`name="${basename(socket)}"`, `path="${socket}"`].some((field) => records.includes(field));

@@ -65,7 +65,7 @@ const hostNameWarnings = ({ agents, self }: ServerConfiguration, certPem: string
   const hosts = [...new Set(urls.map(hostOf))];
   return [
     `${agents.cert} is not for ${hosts.join(' or ')}, so agents that connect there refuse this server: ` +
-      `run futurestore cert renew servers --san ${hosts.join(' ')}, or get a certificate with that name from your CA`,
+      `run futurestore cert renew servers --san ${hosts.join(' ')} --dir DIR with the directory from init, or get a certificate with that name from your CA`,
   ];
 };
 
