@@ -54,6 +54,14 @@ describe('command run', () => {
     expect((await operator.run(['rerun', 'web1', '--yes'])).stderr).toMatch(/enter the command again/);
   });
 
+  test('the cause of a failure does not quote output that can repeat --stdin', async () => {
+    const { stdout } = await command('cat >&2; exit 3', ['--stdin'], [Buffer.from('tulip-42')]);
+    expect(stdout).toContain('tulip-42');
+    const stored = await operator.stored();
+    expect(stored).toContain('"cause":"exited with code 3"');
+    expect(stored).not.toMatch(/"cause":"[^"]*tulip/);
+  });
+
   test('--raw returns any amount of any bytes, stderr apart, and the exit code', async () => {
     const input = randomBytes(20e6);
     const { code, stdoutBytes, stderr } = await command(

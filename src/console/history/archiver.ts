@@ -12,6 +12,7 @@ import { readRunFacts } from '../../orchestration/plans/index.ts';
 import { lastEventKey, type RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { parsePlanKey, planRunKey, planRunsPattern, resultKeyOfRun } from '../../protocol/keys/index.ts';
+import { denialCause } from './denials.ts';
 import type { Gap, HistoryDatabase, Progress } from './database.ts';
 import {
   entryOfEvent,
@@ -231,7 +232,9 @@ class Round {
       this.#stage(withEvent(entry, event));
     } else if (event.run === undefined) {
       const summary = entryOfEvent(event);
-      if (summary !== undefined) this.#stage({ summary });
+      if (summary === undefined) return;
+      const cause = event.kind === 'denied' ? await denialCause(this.#client, event) : undefined;
+      this.#stage({ summary: cause === undefined ? summary : { ...summary, cause } });
     }
   }
 

@@ -21,6 +21,7 @@ import { OutputStore } from './output/store.ts';
 import { dayMs, isEntryId, shownDetails, shownEntry, type EntrySummary } from './records.ts';
 import { searchPage, type HistoryPage, type HistoryQuery, type PageQuery } from './search.ts';
 import { mayRead, withVisibleActions, type HistoryReader } from './visibility.ts';
+import { upgradeHistory } from './upgrade.ts';
 
 /** The pause between rounds. It must be well below the 5 s for which the servers are sure to keep a finished run. */
 const catchUpEachMs = 1000;
@@ -99,6 +100,7 @@ export class History {
   /** One round of `archive`. */
   async catchUp(client: ArchiveClient): Promise<void> {
     await this.#database.recover();
+    await upgradeHistory(this.#database, this.#output);
     // The archiver returns cluster time. Prune by the earlier of both clocks, so that one wrong clock cannot delete the history.
     const nowMs = Math.min(await this.#archiver.catchUp(client), Date.now());
     if (nowMs - this.#prunedAtMs < pruneEachMs) return;

@@ -7,11 +7,14 @@
 import { createHash } from 'node:crypto';
 import {
   boltProcessOf,
+  hasPrivateOutput,
   isAdHoc,
   jsonText,
   runTitle,
   shownCause,
+  publicCause,
   triggerOf,
+  withoutQuotedOutput,
   workText,
 } from '../../orchestration/plans/index.ts';
 import type { Plan, PlanResult, PlanRun, Step, StepResult } from '../../orchestration/plans/index.ts';
@@ -272,6 +275,23 @@ const detailsWithResult = (details: EntryDetails, result: PlanResult): EntryDeta
   return { ...details, steps };
 };
 
+const withPublicCause = <Result extends NodeOutcome>(result: Result): Result =>
+  result.cause === undefined ? result : { ...result, cause: withoutQuotedOutput(result.cause) };
+
+const detailsWithPublicCauses = (details: EntryDetails): EntryDetails => ({
+  ...details,
+  steps: details.steps.map((step) => ({
+    ...withPublicCause(step),
+    groups: step.groups.map(withPublicCause),
+  })),
+});
+
+/** Removes the output that the causes of a stored entry quote. */
+export const withPublicCauses = ({ summary, details }: StoredEntry): StoredEntry => ({
+  summary: withPublicCause(summary),
+  details: details && detailsWithPublicCauses(details),
+});
+
 /** Adds the outcomes from the run's result, which was written at `atMs`. `plan` is the run's plan, if the store still has it. */
 export const withResult = (
   entry: StoredEntry,
@@ -282,7 +302,9 @@ export const withResult = (
   const { summary } = entry;
   // Ignore a result that was not written at the recorded end: it has overwritten the original.
   if (hasEndedAtAnotherTime(summary, atMs)) return entry;
-  const details = entry.details && detailsWithResult(entry.details, result);
+  const fullDetails = entry.details && detailsWithResult(entry.details, result);
+  const isPrivate = plan !== undefined && hasPrivateOutput(plan);
+  const details = fullDetails && isPrivate ? detailsWithPublicCauses(fullDetails) : fullDetails;
   const { cause } = result;
   return {
     summary: {
@@ -291,7 +313,9 @@ export const withResult = (
       status: summary.endedAtMs === undefined ? result.outcome : summary.status,
       endedAtMs: atMs,
       resultAtMs: atMs,
-      ...(cause !== undefined && { cause: plan === undefined ? cause : shownCause(plan, cause) }),
+      ...(cause !== undefined && {
+        cause: plan === undefined ? cause : shownCause(plan, publicCause(plan, cause)),
+      }),
       ...(details && { failedCount: [...worstOutcomeByNode(details).values()].filter(hasFailed).length }),
     },
     details,

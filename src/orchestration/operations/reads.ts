@@ -19,7 +19,7 @@ export const ifAllowed = async <T>(request: Promise<T>): Promise<T | undefined> 
 
 /** All futures of the pattern. Empty if they may not be listed. */
 export const listAll = async (
-  client: StoreReader,
+  client: Pick<StoreReader, 'list'>,
   pattern: string,
   options: { readonly timeoutMs: number; readonly values?: boolean },
 ): Promise<readonly Future[]> => {

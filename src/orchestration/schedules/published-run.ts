@@ -8,6 +8,7 @@ import { escapeForTerminal } from '../../lib/text/index.ts';
 import {
   nodesWithoutCluster,
   nodeRecordsByName,
+  readPlanHeader,
   resumedRun,
   selectGroup,
   withEnforcedApprovals,
@@ -103,6 +104,16 @@ const redactProblems = (
   return [...new Set(redacted)];
 };
 
+/** Requests sort their parameters by name. Readers expect the plan's order, in which the most important come first. */
+const inDeclaredOrder = ({ plan, files }: Publication, parameters: Parameters): Parameters => {
+  const { file = plan, text = '' } = files[plan] ?? {};
+  const header = readPlanHeader({ file, content: new TextEncoder().encode(text) });
+  const names = header.parameters.map(({ name }) => name);
+  return Object.fromEntries(
+    Object.entries(parameters).toSorted(([one], [other]) => names.indexOf(one) - names.indexOf(other)),
+  );
+};
+
 export const newPublishedRun = (
   { publication, version, parameters: requestParameters, noop, seesInventory }: PublishedStart,
   inventory: Inventory,
@@ -126,7 +137,11 @@ export const newPublishedRun = (
       : redactProblems(problems, parameterProblems(publication, requestParameters));
     return refused(compiled.reason ?? 'invalid_plan', ...shown);
   }
-  const origin = { version, ...(commit !== undefined && { commit }), parameters: requestParameters };
+  const origin = {
+    version,
+    ...(commit !== undefined && { commit }),
+    parameters: inDeclaredOrder(publication, requestParameters),
+  };
   // This makes each step require the approval above it, so that not even a resumed run can bypass one.
   const planWithApprovals = withEnforcedApprovals(compiled.plan);
   const plan =

@@ -78,6 +78,8 @@ export const runCommand = async (
   }
 
   const how = exitCode === null ? 'killed by a signal' : `exited with code ${exitCode}`;
+  // The output can repeat the caller's input, and a cause is copied to logs, incidents and the history.
+  if (callerStreams.input !== undefined) return { outcome: 'failed', cause: how, ...programReport };
   // As in Bolt, a task explains its failure on stdout. For other programs, the last line of either stream is used.
   const text = outputKind === 'task' ? capture.endOfStdout : lastLine;
   const why = causeIn({ text, stderr: capture.endOfStderr, directory: launch.files }, causeLengthMax);

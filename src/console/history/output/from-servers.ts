@@ -6,6 +6,7 @@ import { expectsOutput, ifAllowed, listAll, outputSources } from '../../../orche
 import type { OutputSource, StoreReader } from '../../../orchestration/operations/index.ts';
 import {
   wasNeverBegun,
+  hasPrivateOutput,
   isOk,
   isOutcome,
   planView,
@@ -26,16 +27,6 @@ import {
 } from './records.ts';
 
 const timeoutMs = 10_000;
-
-/**
- * Whether the output is only for the client that sent the order: it was streamed to that client (`raw`, as for Bolt), or could repeat the
- * shell line or input that the client streamed to the node.
- */
-const isPrivate = ({ work }: Step): boolean => {
-  if (work.kind !== 'command' && work.kind !== 'script') return false;
-  const { raw, line, input } = work.attached ?? {};
-  return raw === true || line === true || input === true;
-};
 
 /** An empty record for the order that `source` describes. Records are grouped by node, so they do not repeat its name. */
 const pendingOutput = (source: OutputSource): ArchivedOutput => {
@@ -153,10 +144,13 @@ const fetchRunFutures = async (
   if (runFuture === undefined || result === undefined || !isEntryOfRun(summary, runFuture))
     return 'unreadable';
   const futures = new Map([runFuture, result].map((future) => [future.key, future]));
-  const steps = readRunFacts(futures)?.run.plan.steps;
-  if (steps === undefined) return 'unreadable';
-  if (runFuture.sensitive || steps.some(isPrivate)) return 'private';
-  const orderFutures = await listAll(client, ordersPattern(run, steps), { timeoutMs, values: true });
+  const compiledPlan = readRunFacts(futures)?.run.plan;
+  if (compiledPlan === undefined) return 'unreadable';
+  if (runFuture.sensitive || hasPrivateOutput(compiledPlan)) return 'private';
+  const orderFutures = await listAll(client, ordersPattern(run, compiledPlan.steps), {
+    timeoutMs,
+    values: true,
+  });
   for (const future of orderFutures) futures.set(future.key, future);
   return futures;
 };

@@ -89,6 +89,17 @@ export class OutputStore {
     return bytes && (JSON.parse((await promisify(gunzip)(bytes)).toString()) as NodeOutput);
   }
 
+  /** The runs whose output was not kept because it is private. */
+  async *privateRunIds(): AsyncGenerator<string> {
+    const { gt: start, lt } = keysUnder(prefixes.status);
+    for (let gt: string | undefined = start; gt !== undefined;) {
+      const range: { gt: string; lt: string; limit: number } = { gt, lt, limit: 1000 };
+      const records = await this.#database.reading((level) => level.iterator(range).all());
+      for (const [key, status] of records) if (status === 'private') yield withoutPrefix(key);
+      gt = records.at(-1)?.[0];
+    }
+  }
+
   async queuedRunIds(limit: number): Promise<readonly string[]> {
     return (await this.#keys(keysUnder(prefixes.queued), limit)).map(withoutPrefix);
   }

@@ -58,10 +58,18 @@ export const Outcome = ({ status }: { readonly status?: string | undefined }): J
 );
 
 const titleOf = (
-  { plan, run, title, group, noop, nodeStatus, cause }: HistoryEntry,
+  { plan, run, title, status, group, noop, nodeStatus, cause }: HistoryEntry,
   search: HistorySearch,
 ): JSX.Element => {
-  if (run === undefined) return <bdi>{title}</bdi>;
+  if (run === undefined)
+    return (
+      <>
+        <bdi>{title}</bdi>
+        {status === 'denied' && (
+          <bdi class="about">The servers refused a request{cause === undefined ? '' : `: ${cause}`}</bdi>
+        )}
+      </>
+    );
   if (group !== undefined)
     return (
       <PageLink to={{ kind: 'history', search: { ...search, boltProcess: group.boltProcess } }}>

@@ -92,15 +92,19 @@ function RunAgain({
   );
 }
 
+const invalidValuesStatus = 422;
+
 /** Requests a preview, or starts a run. `action` is the pressed button's value: 'preview', 'noop' or 'start'. */
-const postForm = (
+const postForm = async (
   plan: string,
   action: string,
   parameters: object,
   submissionId: string,
 ): Promise<ApiResult<Preview | { run: string }>> => {
   const path = `/plans/${encodeURIComponent(plan)}`;
-  if (action === 'preview') return callApi<Preview>(`${path}/preview`, { body: { parameters } });
+  // A preview finds invalid values first, so that a typo is not recorded as a denied request.
+  const preview = await callApi<Preview>(`${path}/preview`, { body: { parameters } });
+  if (action === 'preview' || (!preview.ok && preview.status === invalidValuesStatus)) return preview;
   return callApi<{ run: string }>(`${path}/runs`, {
     body: { parameters, noop: action === 'noop' },
     idempotencyKey: `${submissionId} ${action}`,

@@ -12,9 +12,9 @@ import { nodesCoveredByPlans } from '../views/failed-targets.ts';
 import type { Snapshot } from '../views/snapshot.ts';
 import { failingNodes, lastFailedRuns } from './failed-runs.ts';
 import { incidentIdOf } from './incidents.ts';
-import { unresolvedFailedRuns } from './plan-symptoms.ts';
 import type { Symptom } from './symptom.ts';
 import { nameRangesText, pluralize } from './texts.ts';
+import { unresolvedFailedRuns } from './unresolved-runs.ts';
 
 interface Wording {
   readonly what: string;

@@ -1,5 +1,5 @@
 /**
- * Symptoms for plans: failed runs, failed nodes in a run that is still in progress, and refused approvals.
+ * Symptoms for plans: failed runs, and failed or blocked nodes in a run that is still in progress.
  *
  * A symptom is one observed problem. The dashboard groups symptoms into incidents: by their `subject`, and by the subjects that they list
  * in `because` as possible root causes.
@@ -11,7 +11,7 @@ import {
   blockingHolder,
 } from '../../../orchestration/waits/index.ts';
 import type { StepView } from '../../../orchestration/plans/index.ts';
-import { autoRerunPlanName, isSigned } from '../../../orchestration/plans/index.ts';
+import { isSigned, publicCause, shownCause } from '../../../orchestration/plans/index.ts';
 import { failedTargets } from '../views/failed-targets.ts';
 import type { Snapshot } from '../views/snapshot.ts';
 import type { PlansSnapshot, RunState } from '../views/plans-snapshot.ts';
@@ -20,73 +20,9 @@ import type { RunningPlan } from './incidents.ts';
 import type { Symptom } from './symptom.ts';
 import { nameRangesText } from './texts.ts';
 import { turnSubject } from './turn-symptoms.ts';
+import { adHocPlans, unfinishedNodesOf, unresolvedFailedRuns } from './unresolved-runs.ts';
 
 type Inputs = Pick<Snapshot, 'facts' | 'plans' | 'offers'>;
-
-/** Older failures are shown only in the list of plan runs. */
-const recentMs = 24 * 3600 * 1000;
-
-/** The plan names of ad hoc commands, such as `futurestore run`. */
-const adHocPlans: ReadonlySet<string> = new Set(['run', 'rerun', 'restart', 'reboot', 'update']);
-
-interface UnfinishedNodes {
-  readonly failed: readonly string[];
-  /** Those of the failed nodes that never reported an outcome. */
-  readonly lost: readonly string[];
-  /** Nodes that did not start because others failed. */
-  readonly skipped: readonly string[];
-}
-
-const unfinishedNodesOf = ({ facts }: RunState): UnfinishedNodes => {
-  const failed = new Set<string>();
-  const lost = new Set<string>();
-  const skipped = new Set<string>();
-  for (const { leftOut: unfinishedByNode } of facts.result?.steps ?? [])
-    for (const [node, { outcome }] of Object.entries(unfinishedByNode)) {
-      if (outcome === 'lost') lost.add(node);
-      if (outcome === 'skipped' || outcome === 'cancelled') skipped.add(node);
-      else failed.add(node);
-    }
-  for (const node of failed) skipped.delete(node);
-  return { failed: [...failed], lost: [...lost], skipped: [...skipped] };
-};
-
-/** Adds the run's targets to the set of a plan. */
-const addTargets = (targetsByPlan: Map<string, Set<string>>, plan: string, { facts }: RunState): void => {
-  const targets = targetsByPlan.get(plan) ?? new Set<string>();
-  for (const step of facts.run.plan.steps) for (const node of step.targets) targets.add(node);
-  targetsByPlan.set(plan, targets);
-};
-
-const hasFailedRecently = ({ tone, facts: { endedAtMs = 0 } }: RunState, nowMs: number): boolean =>
-  // The tone `bad` covers every outcome except success and cancellation.
-  tone === 'bad' && endedAtMs > nowMs - recentMs;
-
-/** Whether newer runs have targeted all nodes that failed in this run. `newerTargets` is undefined if there is no newer run. */
-const isSuperseded = (run: RunState, newerTargets: ReadonlySet<string> | undefined): boolean =>
-  newerTargets !== undefined && unfinishedNodesOf(run).failed.every((node) => newerTargets.has(node));
-
-/** Recently failed runs, except those that newer runs of the same plan have superseded. */
-export const unresolvedFailedRuns = ({ runs }: PlansSnapshot, nowMs: number): readonly RunState[] => {
-  const unresolved: RunState[] = [];
-  // The runs are sorted newest first, so these maps have the targets of newer runs, by plan. A real run is one without --noop.
-  const targetsOfAllRuns = new Map<string, Set<string>>();
-  const targetsOfRealRuns = new Map<string, Set<string>>();
-  for (const run of runs) {
-    const { facts } = run;
-    // Failed reruns appear as failed Puppet runs, which are grouped by cause.
-    if (facts.plan === autoRerunPlanName) continue;
-    // All ad hoc commands count as one plan.
-    const plan = adHocPlans.has(facts.plan) ? 'run' : facts.plan;
-    const isNoop = facts.run.noop;
-    // A --noop run fixes nothing, so only a real run can supersede a real run.
-    const newerTargets = isNoop ? targetsOfAllRuns.get(plan) : targetsOfRealRuns.get(plan);
-    if (hasFailedRecently(run, nowMs) && !isSuperseded(run, newerTargets)) unresolved.push(run);
-    addTargets(targetsOfAllRuns, plan, run);
-    if (!isNoop) addTargets(targetsOfRealRuns, plan, run);
-  }
-  return unresolved;
-};
 
 const runsInProgress = ({ runs }: PlansSnapshot): readonly RunState[] =>
   runs.filter(({ facts }) => facts.result === undefined);
@@ -159,6 +95,7 @@ const failedRunSymptom = (
   const { failed, lost, skipped } = unfinishedNodesOf(run);
   /** The maintenance window closed before the run finished, but no node failed. */
   const onlyMissedWindow = result?.isUnfinished === true && failed.length === 0;
+  const cause = publicCause(run.facts.run.plan, result?.cause ?? '');
   const outcomeText = run.status === 'timed_out' ? 'timed out' : 'failed';
   // The headline of an ad hoc command names the failed nodes instead of the plan.
   const adHocNodes = adHocPlans.has(plan) && failed.length > 0 ? nameRangesText(failed) : undefined;
@@ -171,9 +108,12 @@ const failedRunSymptom = (
     what: `${adHocNodes ?? plan} ${outcomeText}`,
     moment: 'at',
     ...(endedAtMs !== undefined && { sinceMs: endedAtMs }),
-    effect: result?.cause ?? '',
+    effect: cause,
     // The page shows these texts instead. They can contain a command line, so they are never stored in the incident history.
-    forViewer: { what: `${adHocNodes ?? run.title} ${outcomeText}`, effect: run.cause },
+    forViewer: {
+      what: `${adHocNodes ?? run.title} ${outcomeText}`,
+      effect: shownCause(run.facts.run.plan, cause),
+    },
     advice: adviceAfterFailure(run, onlyMissedWindow),
     actions: () => offers.forPlanRun(run, siteFacts.nodes),
   };
@@ -192,9 +132,8 @@ const failureHeadlines = (
 export const symptomsOfRun = (run: RunState): readonly Symptom[] => {
   const { steps } = run.view();
   const failures = steps.flatMap((step) => nodeFailureSymptoms(run, step));
-  const approvals = steps.filter(isFailedApproval).map((step) => failedApprovalSymptom(run, step));
   const turnWaits = steps.flatMap((step) => turnWaitSymptom(run, step, failures) ?? []);
-  const symptoms = [...failures, ...approvals, ...turnWaits];
+  const symptoms = [...failures, ...turnWaits];
   // An incident takes its headline from its first symptom.
   const summary = summaryOfFailures(run, failures);
   return summary === undefined ? symptoms : [summary, ...symptoms];
@@ -217,26 +156,10 @@ const nodeFailureSymptoms = (run: RunState, step: StepView): readonly Symptom[] 
       ...failureHeadlines(run, nodes),
       moment: 'at',
       sinceMs: group.sinceMs,
-      effect: group.first.cause,
+      effect: publicCause(run.facts.run.plan, group.first.cause),
       advice: adviceWhileRunning,
     };
   });
-
-/** Approvals are the only steps without targets. */
-const isFailedApproval = ({ status, targets }: StepView): boolean =>
-  status === 'failed' && targets.length === 0;
-
-const failedApprovalSymptom = (run: RunState, { name, reason = '' }: StepView): Symptom => ({
-  ...subjectAndLink(run, name),
-  severity: 'bad',
-  because: [],
-  broken: [],
-  blocked: [],
-  what: `${run.facts.plan} was not approved`,
-  moment: 'at',
-  effect: reason,
-  advice: adviceWhileRunning,
-});
 
 /** Reports the step's targets that wait for a turn (a cluster-wide semaphore) whose holder is idle. */
 const turnWaitSymptom = (

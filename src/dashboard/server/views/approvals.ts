@@ -5,7 +5,7 @@ import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { PendingApproval, ViewOf, RowRange } from '../../models/index.ts';
 import { pluralize, nameRangesText } from '../incidents/texts.ts';
 import { failedTargets } from './failed-targets.ts';
-import { askedAtMs, stepsNeededBy, type RunState } from './plans-snapshot.ts';
+import { askedAtMs, stepsAfter, type RunState } from './plans-snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { parametersOf, workText } from './run-texts.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -80,15 +80,6 @@ export const pendingApproval = (
     warnings: warningsAbout(state, plans.runs),
     ...(ineligible !== undefined && { ineligible }),
   };
-};
-
-/** The steps that depend on `step`, directly or indirectly. */
-const stepsAfter = (steps: readonly Step[], step: string): readonly Step[] => {
-  // One pass is enough, because a compiled plan lists each step after those that it depends on.
-  const dependents = new Set([step]);
-  for (const candidate of steps)
-    if (stepsNeededBy(candidate).some((name) => dependents.has(name))) dependents.add(candidate.name);
-  return steps.filter(({ name }) => name !== step && dependents.has(name));
 };
 
 /** 'profile::ok on web1–web4, one at a time' */

@@ -165,6 +165,15 @@ export const stepsNeededBy = ({ require, after, when }: Step): readonly string[]
   ...when.flatMap(({ steps }) => steps),
 ];
 
+/** The steps that depend on `step`, directly or indirectly. */
+export const stepsAfter = (steps: readonly Step[], step: string): readonly Step[] => {
+  // One pass is enough, because a compiled plan lists each step after those that it depends on.
+  const dependents = new Set([step]);
+  for (const candidate of steps)
+    if (stepsNeededBy(candidate).some((name) => dependents.has(name))) dependents.add(candidate.name);
+  return steps.filter(({ name }) => name !== step && dependents.has(name));
+};
+
 /** Estimates when an approval was requested: when the last order of the steps that it depends on finished. */
 export const askedAtMs = (facts: RunFacts, step: string, answeredAtMs = Infinity): number => {
   const needs = new Map(facts.run.plan.steps.map((planStep) => [planStep.name, stepsNeededBy(planStep)]));

@@ -33,6 +33,7 @@ import type { OrderFacts, RunFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';
 import { isActive, type StepTargets, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
+import { publicCause } from '../runs/private-output.ts';
 
 /** A change to one node's turn that the orchestrator must write. */
 export type TurnMove =
@@ -260,7 +261,7 @@ const moveForStepResult = (
   const keepBecause = (cause: string | undefined): TurnMove => ({
     kind: 'keep',
     seeker,
-    reason: `step ${name} of ${run.plan.name} (${id}): ${words.causeSentence(cause ?? runResult?.cause, 'failed')}`,
+    reason: `step ${name} of ${run.plan.name} (${id}): ${words.causeSentence(publicCause(run.plan, cause ?? runResult?.cause ?? ''), 'failed')}`,
   });
 
   const hasStepStarted = seeker.plan !== undefined;
