@@ -60,7 +60,7 @@ for (const node of nodes) storeCatalog(node, Date.now() - runIntervalMs * (1 - n
 const drafts = groups.map((group) => {
   const query = `nodes group${group}-`;
   const question = draftQuestion('puppetdb_query() at site.pp:1', { query });
-  const digest = sumOfDigests(puppetDb.answer(query).map((row) => secret.rowDigest(question.question, row)));
+  const digest = sumOfDigests(puppetDb.rows(query).map((row) => secret.rowDigest(question.question, row)));
   const inputs = [...typesOf(group).map((type) => puppetDb.collect('', type)), { ...question, digest }];
   return JSON.stringify({ complete: true, inputs });
 });
@@ -116,7 +116,8 @@ const fill = async (client: Client, hasReruns: boolean): Promise<void> => {
       );
       while ((await countOf(client, rerunDraftKey('*', '*'))) > 300) await sleep(100);
     }
-  const answers = hasReruns ? 5 * groups.length : 0;
+  // The service keeps two records of its own among the answers.
+  const answers = hasReruns ? 5 * groups.length + 2 : 0;
   while ((await countOf(client, rerunAnswerKey('*'))) < answers) await sleep(1000);
 };
 
@@ -171,7 +172,7 @@ for (const hasReruns of [false, true]) {
   const stopped = new AbortController();
   const service = new QuestionService({
     client,
-    send: (query) => Promise.resolve(puppetDb.answer(query)),
+    send: (request) => Promise.resolve(puppetDb.answer(request)),
     secret,
     queriesPerMinute: 600,
     recheckMs: 300_000,

@@ -150,10 +150,33 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
           key: `reruns/drafts/lb/${catalog?.catalog_uuid}`,
           complete: true,
           follow_up: false,
-          inputs: [{ label: 'puppetdb_query() at manifests/site.pp:2' }, { label: 'Notify <<| |>>' }],
+          inputs: [
+            { label: 'puppetdb_query() at manifests/site.pp:2' },
+            { label: "Notify <<| tag == 'web' |>>" },
+          ],
         },
       ]);
       expect(JSON.stringify(drafts)).not.toMatch(new RegExp(`hunter2|${secret}`));
+    });
+
+    test('a query through wrapper functions is labelled with their caller', async () => {
+      compiler.write(
+        'modules/util/functions/ask.pp',
+        'function util::ask($text) {\n  puppetdb_query($text)\n}',
+      );
+      const manifest = [
+        'include futurestore',
+        'function named($name) {',
+        '  [1].map |$_| { util::ask("nodes { certname = \'${name}\' }") }',
+        '}',
+        "class pool { named('a') }",
+        "util::ask('nodes {}')",
+        'include pool',
+      ];
+      expect(await inputsOf(manifest.join('\n'), { puppetDb })).toMatchObject([
+        { label: 'puppetdb_query() at manifests/site.pp:6' },
+        { label: 'puppetdb_query() at manifests/site.pp:5' },
+      ]);
     });
 
     test("a collection's digest depends only on PuppetDB's first answer", async () => {

@@ -32,15 +32,47 @@ const bodies = [
 /** HMAC hashes a key of more than 64 bytes first. */
 const answers = bodies.map((body, index) => ({ body, id: `${index}`, secret: `é${'s'.repeat(31 + index)}` }));
 
+const equal = (name: string, value: unknown): unknown => [name, '==', value];
+const filterLabels = new Map<unknown, string>([
+  [null, 'Member <<| |>>'],
+  [
+    [equal('tag', "it's é\n"), 'and', [equal('port', 80), 'or', ['title', '!=', true]]],
+    "Member <<| tag == 'it\\'s é ' and (port == 80 or title != true) |>>",
+  ],
+  [
+    [equal('db_Password', 'hunter2'), 'or', equal('options', { token: 'hunter2' })],
+    'Member <<| db_Password == [redacted] or options == [redacted] |>>',
+  ],
+  [equal('url', 'https://admin:hunter2@db'), 'Member <<| url == [redacted] |>>'],
+  [equal('tag', 'é'.repeat(200)), `Member <<| tag == '${'é'.repeat(111)}… |>>`],
+]);
+const modules = '/etc/puppetlabs/code/environments/production/modules';
+const stackLabels = new Map<unknown, string>([
+  [[], 'puppetdb_query()'],
+  [
+    [
+      [`${modules}/util/functions/nodes.pp`, 2],
+      [`${modules}/lb/manifests/functions/pool.pp`, 7],
+      ['site.pp', 1],
+    ],
+    'puppetdb_query() at modules/lb/manifests/functions/pool.pp:7',
+  ],
+]);
+
 for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
   const isMissing = spawnSync('which', [program]).status !== 0;
   if (isMissing) console.warn(`SKIPPED: there is no ${program} on this machine (Debian: ${program})`);
 
   describe.skipIf(isMissing)(`in ${program}`, () => {
-    let result: { readonly keySets: unknown; readonly digests: unknown };
+    let result: { readonly keySets: unknown; readonly digests: unknown; readonly labels: unknown };
 
     beforeAll(() => {
-      const input = JSON.stringify({ keys: [...validKeys, ...invalidKeys], answers });
+      const input = JSON.stringify({
+        keys: [...validKeys, ...invalidKeys],
+        answers,
+        filters: [...filterLabels.keys()],
+        stacks: [...stackLabels.keys()],
+      });
       const args = [...options, '--disable-gems', 'test/support/ruby/portable_code.rb'];
       result = JSON.parse(
         execFileSync(program, args, { input, encoding: 'utf8', env: { ...process.env, RUBYOPT: '' } }),
@@ -52,6 +84,10 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
         ...validKeys.map(() => new ConsoleKey(key).keySet),
         ...invalidKeys.map(() => null),
       ]);
+    });
+
+    test("labels show a collector's filter without secrets, and a query's caller", () => {
+      expect(result.labels).toEqual([...filterLabels.values(), ...stackLabels.values()]);
     });
 
     test("the digests of PuppetDB's answers are those of the PuppetDB service", () => {

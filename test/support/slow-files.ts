@@ -21,7 +21,7 @@ export const slowFiles: readonly string[] = [
   'orchestration/plans/drawing/plan-net',
   'orchestration/plans/engine/runs',
   'orchestration/plans/language/{shell-line,sub-plans}',
-  'orchestration/puppetdb/bridge',
+  'orchestration/puppetdb/{bridge,producer-runs,question-service}',
   'orchestration/requester/requester',
   'orchestration/reruns/reruns',
   'orchestration/turns/exhaustive',

@@ -9,7 +9,7 @@ import { servePuppetDb } from './serve-puppetdb.ts';
 import { badOption } from '../command/exit-codes.ts';
 
 interface PuppetDbCommandOptions {
-  readonly url: string;
+  readonly url: readonly [string, ...string[]];
   readonly ca?: string;
   readonly certificate?: string;
   readonly key?: string;
@@ -38,7 +38,7 @@ const runBridge = async (environment: CommandEnvironment, options: PuppetDbComma
   await servePuppetDb(
     {
       profile: locateProfile(options.profile, environment),
-      url,
+      urls: url,
       tls: {
         ...(ca !== undefined && { ca: absolute(ca) }),
         ...(certificate !== undefined && { certificate: absolute(certificate) }),
@@ -59,7 +59,11 @@ export const addPuppetDbCommand = (program: Command, environment: CommandEnviron
   program
     .command('puppetdb')
     .description('include nodes without a relay in plans, using their reports in PuppetDB')
-    .requiredOption('--url <url>', "PuppetDB's URL, such as https://puppetdb.example.com:8081")
+    .requiredOption(
+      '--url <url>',
+      "PuppetDB's URL, such as https://puppetdb.example.com:8081; repeat it for instances to fall back on",
+      (url: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), url],
+    )
     .option('--ca <file>', "the CA of PuppetDB's certificate (default: the CAs that Node.js trusts)")
     .option('--certificate <file>', 'the client certificate for PuppetDB')
     .option('--key <file>', "the certificate's private key")

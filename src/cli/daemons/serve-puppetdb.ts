@@ -25,7 +25,8 @@ import { FuturestoreError } from '../../protocol/index.ts';
 
 export interface ServePuppetDbOptions {
   readonly profile: string;
-  readonly url: string;
+  /** In order of preference. */
+  readonly urls: readonly [string, ...string[]];
   readonly tls: TlsFiles;
   readonly nodes: string;
   readonly intervalMs: number;
@@ -62,11 +63,12 @@ export const servePuppetDb = async (
 ): Promise<void> => {
   const { profile, tls, nodes, intervalMs, secretFile, queriesPerMinute, recheckMs, notifySocket } = options;
   const logger = createLogger({ level: 'info' });
-  const url = parsePuppetDbUrl(options.url);
+  const [first, ...others] = options.urls;
+  const [url, otherUrls] = [parsePuppetDbUrl(first), others.map(parsePuppetDbUrl)];
   // Report an invalid file at startup, and not only when a plan needs PuppetDB.
   readTlsFiles(tls);
   const secret = secretFile === undefined ? undefined : readSecret(secretFile);
-  const puppetDb = new PuppetDb({ url, answerBytesMax, tls: () => readTlsFiles(tls) });
+  const puppetDb = new PuppetDb({ url, otherUrls, answerBytesMax, tls: () => readTlsFiles(tls) });
   const client = connectWithProfile(profile, {
     name: 'futurestore-puppetdb',
     ...rememberedServers(),
@@ -87,7 +89,7 @@ export const servePuppetDb = async (
         queriesPerMinute,
         recheckMs,
         logger,
-        send: (query, signal) => puppetDb.query(query, signal),
+        send: (request, signal) => puppetDb.send(request, signal),
         monotonicMs: () => performance.now(),
         sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
       });

@@ -1,177 +1,199 @@
-/**
- * Finds out, with a few small queries, which questions may have a new answer. Periodic rechecks cover whatever this misses.
- *
- * A question is a collection of exported resources, or a PuppetDB query, that a catalog depends on.
- */
-import { createHash } from 'node:crypto';
-import { exportsQuery, objectsIn, type SendQuery } from './question-queries.ts';
+/** Follows PuppetDB's nodes: lists those that have run or left, reads them, and finds the questions that their differences can affect. */
+import { PuppetDbError } from './connection.ts';
+import { NodeListing, timeOf, type ListingNeeds } from './node-listing.ts';
+import { NodeReader } from './node-reader.ts';
+import { hasChanged, needsReportTime, nextNodeRuns, type NodeRuns } from './node-runs.ts';
+import type { Likelihood, NodeDifference, QuestionFilter } from './question-filter.ts';
+import type { Row, SendRequest } from './question-queries.ts';
+import type { Table } from './question-scans.ts';
+import type { Reading } from './scan-table.ts';
 
-export interface Activity {
-  /** A node has new facts, a new catalog or a new report, or is gone, or its exports were read for the first time. */
-  readonly hasActivity: boolean;
-  /** The types whose exports have changed, or `all` if that is unknown. */
-  readonly types: ReadonlySet<string> | 'all';
-  /** Nodes that are gone, or whose earlier exports are unknown. They may have withdrawn exports of types that `types` lacks. */
-  readonly nodes: ReadonlySet<string>;
+export interface NodeChange<Question> {
+  readonly node: string;
+  /** Undefined if it has joined. */
+  readonly before: NodeRuns | undefined;
+  readonly affected: ReadonlyMap<Question, Likelihood>;
 }
 
-type Row = Readonly<Record<string, unknown>>;
-
-/** The checksums of one node's exported resources, by resource type. */
-type ExportChecksums = ReadonlyMap<string, string>;
-
-interface KnownNode {
-  readonly catalogTimestamp: unknown;
-  /** The timestamps of its catalog, facts and report, as one string for comparison. */
-  readonly timestamps: string;
-  /** Undefined until a poll has fetched the exports of its current catalog. */
-  readonly exports: ExportChecksums | undefined;
+export interface Activity<Question> {
+  /** Empty after the first poll, which has nothing to compare with. */
+  readonly changes: readonly NodeChange<Question>[];
+  readonly hasInactiveChanged: boolean;
+  /** No node has left unnoticed. */
+  readonly isCounted: boolean;
 }
 
-const timeFields = ['catalog_timestamp', 'facts_timestamp', 'report_timestamp'];
-/** How far each poll looks back. PuppetDB timestamps a command when it arrives, and may store it after later ones. */
-const overlapMs = 60_000;
-/** Nodes are counted once in this many polls, because deactivation and expiry change no timestamp. */
-const pollsPerNodeCount = 5;
-/** The most node names in one query. PuppetDB's query time grows with the square of their number. */
-const namesMax = 250;
+/** Reads all nodes once, a batch after each poll, so that their next runs can be compared for questions that are new. */
+interface Sweep<Question> {
+  readonly table: 'facts' | 'resources';
+  remaining: readonly string[];
+  /** The last batch. It is valid only for the nodes that the next poll finds unchanged. */
+  staged: ReadonlyMap<string, { readonly reading: Reading<Question> }>;
+  /** The number of scans and guesses when the last sweep started. */
+  startedAtCount: number;
+  spentMs: number;
+  notBeforeMs: number;
+}
 
-const timestampsOf = (row: Row): string => JSON.stringify(timeFields.map((field) => row[field]));
+/** Sweeping this many nodes costs about as much as one needless question. */
+const nodesPerQuestion = 100;
+/** After a sweep, the next one waits this many times as long as it took. */
+const sweepPauseFactor = 10;
+const failedSweepPauseMs = 10_000;
+const departuresKeptMs = 3_600_000;
 
-export class ActivityPoll {
-  readonly #send: SendQuery;
-  readonly #nodes = new Map<string, KnownNode>();
-  /** The newest timestamp seen, on PuppetDB's clock. Reports are excluded, because their times come from the nodes. */
-  #latestMs = 0;
-  #polls = 0;
+const isSameRow = (one: Row | undefined, other: Row): boolean =>
+  one !== undefined && Object.keys(other).every((column) => one[column] === other[column]);
 
-  constructor(send: SendQuery) {
-    this.#send = send;
+export class ActivityPoll<Question> {
+  /** The active nodes. */
+  readonly nodes = new Map<string, NodeRuns>();
+  /** When recent departures were noticed, in cluster time, the oldest first. */
+  readonly departures = new Map<string, number>();
+  /** The deactivated and expired nodes, the most recent first. Undefined before the first poll. */
+  inactive: readonly string[] | undefined;
+  readonly #filter: QuestionFilter<Question>;
+  readonly #listing: NodeListing;
+  readonly #reader: NodeReader<Question>;
+  readonly #monotonicMs: () => number;
+  readonly #sweeps = (['resources', 'facts'] as const).map((table): Sweep<Question> => ({
+    table,
+    remaining: [],
+    staged: new Map(),
+    startedAtCount: 0,
+    spentMs: 0,
+    notBeforeMs: 0,
+  }));
+
+  constructor(send: SendRequest, filter: QuestionFilter<Question>, monotonicMs: () => number) {
+    this.#filter = filter;
+    this.#listing = new NodeListing(send, monotonicMs);
+    this.#reader = new NodeReader(send, filter);
+    this.#monotonicMs = monotonicMs;
   }
 
-  /** What has happened since the last call that succeeded. */
-  async poll(signal: AbortSignal): Promise<Activity> {
-    this.#polls += 1;
-    // Normally only the recently active nodes are listed. All are listed at first, and when their number is not as expected.
-    let listsAllNodes = this.#latestMs === 0;
-    if (!listsAllNodes && this.#polls % pollsPerNodeCount === 0)
-      listsAllNodes = (await this.#countNodes(signal)) !== this.#nodes.size;
-    const since = new Date(this.#latestMs - overlapMs).toISOString();
-    const isRecent = ['or', ...timeFields.map((field) => ['>', field, since])];
-    const columns = ['certname', ...timeFields];
-    const extract = listsAllNodes ? ['extract', columns] : ['extract', columns, isRecent];
-    const rows = objectsIn(await this.#send(['from', 'nodes', extract], signal));
-    const rowByNode = new Map(rows.map((row) => [String(row['certname']), row]));
+  /** What has happened since the last call that succeeded. `nowMs` is the cluster time. */
+  async poll(needs: ListingNeeds, nowMs: number, signal: AbortSignal): Promise<Activity<Question>> {
+    const isFirst = this.inactive === undefined;
+    const rowOf = (node: string): Row | undefined => this.nodes.get(node)?.row;
+    const listing = await this.#listing.list(this.nodes, needs, signal);
+    const moved = [...listing.rows].filter(([node, row]) => !isSameRow(rowOf(node), row));
+    const nodesWhere = (test: (before: Row | undefined, row: Row) => boolean): readonly string[] =>
+      moved.filter(([node, row]) => test(rowOf(node), row)).map(([node]) => node);
+    const options = { forScans: !isFirst, signal };
+    const withNewFacts = nodesWhere((before, row) => hasChanged(before, row, 'facts'));
+    const withNewCatalog = nodesWhere((before, row) => hasChanged(before, row, 'catalog'));
+    const facts = await this.#reader.read('facts', withNewFacts, options);
+    const resources = await this.#reader.read('resources', withNewCatalog, options);
+    const reportTimes = await this.#reader.reportTimes(nodesWhere(needsReportTime), signal);
 
-    // If too many nodes have a new catalog, no exports are fetched, and all types count as changed.
-    const nodesWithNewCatalog = this.#nodesWithNewCatalog(rowByNode);
-    const hasTooManyCatalogs = nodesWithNewCatalog.length > namesMax;
-    const nodesToFetch = this.#topUpWithUnfetchedNodes(nodesWithNewCatalog);
-    const exportsByNode = hasTooManyCatalogs
-      ? new Map<string, ExportChecksums>()
-      : await this.#exportChecksumsOf(nodesToFetch, signal);
+    // Nothing below can fail, so a poll takes effect as a whole.
+    this.#listing.accept(listing, rowOf);
+    const changes: NodeChange<Question>[] = [];
+    for (const [node, row] of moved) {
+      const before = this.nodes.get(node);
+      const read = facts.get(node)?.facts;
+      const isNoop = read?.receivedMs === timeOf(row['facts_timestamp']) ? read.isNoop : undefined;
+      const reportMs = reportTimes.get(row['latest_report_hash']);
+      this.nodes.set(node, nextNodeRuns(before, { row, nowMs, isNoop, reportMs }));
+      if (isFirst) continue;
+      const readings = new Map<Table, Reading<Question>>([['nodes', this.#filter.tables.nodes.read([row])]]);
+      for (const [table, all] of [
+        ['facts', facts],
+        ['resources', resources],
+      ] as const) {
+        const reading = all.get(node)?.reading;
+        if (reading !== undefined) readings.set(table, reading);
+      }
+      changes.push(this.#apply({ node, kind: before === undefined ? 'joined' : 'ran', readings }, before));
+    }
+    if (listing.inactive !== undefined) changes.push(...this.#removeUnlisted(listing.rows, nowMs));
+    for (const sweep of this.#sweeps) this.#applyStaged(sweep, new Set(changes.map(({ node }) => node)));
+    const hasInactiveChanged = this.#updateInactive(listing.inactive, changes) && !isFirst;
+    return { changes, hasInactiveChanged, isCounted: listing.isCounted };
+  }
 
-    const goneNodes = listsAllNodes ? this.#forgetUnlistedNodes(rowByNode) : [];
-    const nodesWithoutBaseline = [...exportsByNode.keys()].filter(
-      (name) => this.#nodes.get(name)?.exports === undefined,
+  /** Reads the next batch of each sweep that is due. A failure is left for the next poll to find. */
+  async sweep(signal: AbortSignal): Promise<void> {
+    for (const sweep of this.#sweeps) {
+      const startMs = this.#monotonicMs();
+      if (startMs < sweep.notBeforeMs || sweep.staged.size > 0) continue;
+      if (sweep.remaining.length === 0) this.#startIfWorthwhile(sweep);
+      const batch = sweep.remaining.slice(0, this.#reader.batchSize);
+      if (batch.length === 0) continue;
+      try {
+        sweep.staged = await this.#reader.read(sweep.table, batch, { forScans: true, signal });
+      } catch (error) {
+        if (!(error instanceof PuppetDbError)) throw error;
+        sweep.notBeforeMs = this.#monotonicMs() + failedSweepPauseMs;
+        return;
+      }
+      sweep.remaining = sweep.remaining.slice(batch.length);
+      sweep.spentMs += this.#monotonicMs() - startMs;
+      if (sweep.remaining.length === 0)
+        sweep.notBeforeMs = this.#monotonicMs() + sweepPauseFactor * sweep.spentMs;
+    }
+  }
+
+  #startIfWorthwhile(sweep: Sweep<Question>): void {
+    const { lastNumber, readings } = this.#filter.tables[sweep.table];
+    const count = lastNumber + this.#filter.guesses[sweep.table];
+    const threshold = sweep.startedAtCount === 0 ? 1 : Math.max(1, this.nodes.size / nodesPerQuestion);
+    if (count - sweep.startedAtCount < threshold) return;
+    sweep.startedAtCount = count;
+    sweep.spentMs = 0;
+    sweep.remaining = [...this.nodes.keys()].filter(
+      (node) => (readings.get(node)?.lastNumber ?? 0) < lastNumber,
     );
-    const hasNewTimestamps = [...rowByNode].some(
-      ([name, row]) => timestampsOf(row) !== this.#nodes.get(name)?.timestamps,
-    );
-    const activity: Activity = {
-      hasActivity: goneNodes.length > 0 || nodesToFetch.length > 0 || hasNewTimestamps,
-      types: hasTooManyCatalogs ? 'all' : this.#changedTypes(exportsByNode),
-      nodes: new Set([...goneNodes, ...nodesWithoutBaseline]),
-    };
-    this.#rememberForNextPoll(rowByNode, exportsByNode);
-    return activity;
   }
 
-  #nodesWithNewCatalog(rowByNode: ReadonlyMap<string, Row>): readonly string[] {
-    const names: string[] = [];
-    for (const [name, row] of rowByNode) {
-      // PuppetDB reports null for a node without a catalog.
-      const previousTimestamp = this.#nodes.get(name)?.catalogTimestamp ?? null;
-      if (row['catalog_timestamp'] !== previousTimestamp) names.push(name);
+  /** Earlier fingerprints stay, because a difference from them is a change that a poll has yet to find. */
+  #applyStaged(sweep: Sweep<Question>, changed: ReadonlySet<string>): void {
+    const { readings } = this.#filter.tables[sweep.table];
+    for (const [node, { reading }] of sweep.staged) {
+      const old = readings.get(node);
+      const knownNumber = old?.lastNumber ?? 0;
+      if (changed.has(node) || !this.nodes.has(node) || knownNumber >= reading.lastNumber) continue;
+      const kept = [...(old?.fingerprints ?? [])].filter(([scan]) => scan.readers.size > 0);
+      const added = [...reading.fingerprints].filter(([scan]) => scan.number > knownNumber);
+      readings.set(node, { lastNumber: reading.lastNumber, fingerprints: new Map([...kept, ...added]) });
     }
-    return names;
+    sweep.staged = new Map();
   }
 
-  /** Uses a query's spare room for nodes that have no checksums yet. Their next catalog would otherwise count as a change. */
-  #topUpWithUnfetchedNodes(nodesWithNewCatalog: readonly string[]): readonly string[] {
-    const names = new Set(nodesWithNewCatalog);
-    for (const [name, node] of this.#nodes) if (node.exports === undefined) names.add(name);
-    return [...names].slice(0, namesMax);
+  #apply(difference: NodeDifference<Question>, before: NodeRuns | undefined): NodeChange<Question> {
+    const { node } = difference;
+    const { nodes } = this.#filter.tables;
+    // The earlier row is at hand, so this table needs no sweep.
+    if (before !== undefined) nodes.readings.set(node, nodes.read([before.row]));
+    const affected = this.#filter.apply(difference);
+    nodes.readings.delete(node);
+    return { node, before, affected };
   }
 
-  /** Returns the names of the forgotten nodes. */
-  #forgetUnlistedNodes(rowByNode: ReadonlyMap<string, Row>): readonly string[] {
-    const names = [...this.#nodes.keys()].filter((name) => !rowByNode.has(name));
-    for (const name of names) this.#nodes.delete(name);
-    return names;
+  #removeUnlisted(rows: ReadonlyMap<string, Row>, nowMs: number): readonly NodeChange<Question>[] {
+    for (const [node, atMs] of this.departures)
+      if (atMs < nowMs - departuresKeptMs) this.departures.delete(node);
+    return [...this.nodes]
+      .filter(([node]) => !rows.has(node))
+      .map(([node, before]) => {
+        this.nodes.delete(node);
+        this.departures.set(node, nowMs);
+        return this.#apply({ node, kind: 'left', readings: new Map() }, before);
+      });
   }
 
-  #changedTypes(exportsByNode: ReadonlyMap<string, ExportChecksums>): ReadonlySet<string> {
-    const types = new Set<string>();
-    for (const [name, after] of exportsByNode) {
-      const before = this.#nodes.get(name)?.exports ?? new Map<string, string>();
-      for (const type of [...after.keys(), ...before.keys()])
-        if (before.get(type) !== after.get(type)) types.add(type);
-    }
-    return types;
-  }
-
-  #rememberForNextPoll(
-    rowByNode: ReadonlyMap<string, Row>,
-    exportsByNode: ReadonlyMap<string, ExportChecksums>,
-  ): void {
-    for (const [name, exports] of exportsByNode) {
-      const node = this.#nodes.get(name);
-      if (node !== undefined) this.#nodes.set(name, { ...node, exports });
-    }
-    for (const [name, row] of rowByNode) {
-      const previous = this.#nodes.get(name);
-      const catalogTimestamp = row['catalog_timestamp'];
-      // After a new catalog, only checksums from this poll are valid.
-      const exports =
-        catalogTimestamp === previous?.catalogTimestamp ? previous?.exports : exportsByNode.get(name);
-      this.#nodes.set(name, { catalogTimestamp, timestamps: timestampsOf(row), exports });
-      for (const timestamp of [catalogTimestamp, row['facts_timestamp']])
-        this.#latestMs = Math.max(this.#latestMs, Date.parse(String(timestamp)) || 0);
-    }
-  }
-
-  async #countNodes(signal: AbortSignal): Promise<unknown> {
-    const [row] = objectsIn(
-      await this.#send(['from', 'nodes', ['extract', [['function', 'count']]]], signal),
-    );
-    return row?.['count'];
-  }
-
-  async #exportChecksumsOf(
-    nodes: readonly string[],
-    signal: AbortSignal,
-  ): Promise<ReadonlyMap<string, ExportChecksums>> {
-    const checksumsByNode = new Map(nodes.map((name) => [name, new Map<string, string>()]));
-    if (nodes.length === 0) return checksumsByNode;
-    // `resource` is PuppetDB's hash of the parameters.
-    const query = exportsQuery(
-      ['certname', 'type', 'title', 'tags', 'resource'],
-      [['in', 'certname', ['array', nodes]]],
-    );
-    const rows = objectsIn(await this.#send(query, signal)).map((row) => ({
-      row,
-      text: JSON.stringify(row),
-    }));
-    // Each row is hashed together with its type's checksum so far, so the rows need a fixed order.
-    rows.sort((one, other) => (one.text < other.text ? -1 : 1));
-    for (const { row, text } of rows) {
-      const checksums = checksumsByNode.get(String(row['certname']));
-      if (checksums === undefined) continue;
-      const type = String(row['type']);
-      const hash = createHash('sha256').update(`${checksums.get(type)} ${text}`);
-      checksums.set(type, hash.digest('base64'));
-    }
-    return checksumsByNode;
+  /** Returns whether the list has changed. Otherwise it stays the same array. */
+  #updateInactive(listed: readonly string[] | undefined, changes: readonly NodeChange<Question>[]): boolean {
+    const old = this.inactive;
+    const hasJoins = changes.some(({ before }) => before === undefined);
+    const next = listed ?? (hasJoins ? old?.filter((node) => !this.nodes.has(node)) : old);
+    if (
+      next === old ||
+      (next?.length === old?.length && next?.every((node, at) => node === old?.[at]) === true)
+    )
+      return false;
+    this.inactive = next;
+    return true;
   }
 }

@@ -10,6 +10,11 @@ export class PuppetDbError extends Error {
   override readonly name = 'PuppetDbError';
 }
 
+/** PuppetDB has rejected the request itself (HTTP status 400), so another instance would too. */
+export class BadRequestError extends PuppetDbError {}
+
+export class ResponseTimeoutError extends PuppetDbError {}
+
 /** Repeating the request would not help. */
 export class ResponseTooLargeError extends PuppetDbError {}
 
@@ -27,7 +32,7 @@ export interface Answer {
   readonly total: number | undefined;
 }
 
-const defaultTimeoutMs = 30_000;
+export const defaultTimeoutMs = 30_000;
 const defaultAnswerBytesMax = 16 * 1024 * 1024;
 const excerptLengthMax = 300;
 const certificateAdvice = 'pass a certificate from the Puppet CA with --certificate and --key';
@@ -64,7 +69,10 @@ export class Connection {
       return { json: this.#parseJson(text), total: Number.isSafeInteger(total) ? total : undefined };
     } catch (error) {
       signal.throwIfAborted();
-      if (timeout.aborted) throw this.#failure(`did not respond within ${timeoutMs / 1000} s`);
+      if (timeout.aborted)
+        throw new ResponseTimeoutError(
+          `PuppetDB at ${this.host} did not respond within ${timeoutMs / 1000} s`,
+        );
       if (error instanceof Error && 'code' in error && !(error instanceof PuppetDbError))
         throw this.#networkError(String(error.code), error.message);
       throw error;
@@ -118,6 +126,11 @@ export class Connection {
     try {
       return JSON.parse(text);
     } catch {
+      // PuppetDB streams its rows, and has sent the status by the time that a query fails.
+      if (text.startsWith('['))
+        throw new ResponseTimeoutError(
+          `PuppetDB at ${this.host} broke off its response: the query probably timed out`,
+        );
       throw this.#failure('did not respond with JSON: check that the URL points to PuppetDB');
     }
   }
@@ -135,7 +148,8 @@ export class Connection {
     if (status === 404)
       return this.#failure('has no query endpoint (404): check that the URL points to PuppetDB');
     const quoted = excerpt === '' ? '' : `: ${excerpt}`;
-    return this.#failure(`refused the request (HTTP status ${status})${quoted}`);
+    const message = `PuppetDB at ${this.host} refused the request (HTTP status ${status})${quoted}`;
+    return status === 400 ? new BadRequestError(message) : new PuppetDbError(message);
   }
 
   #networkError(code: string, message: string): PuppetDbError {

@@ -17,5 +17,6 @@ export { PuppetDb } from './puppet-db.ts';
 export { parsePuppetDbUrl, readTlsFiles } from './settings.ts';
 export type { TlsFiles } from './settings.ts';
 export { PuppetDbError } from './connection.ts';
+export type { PuppetDbRequest } from './question-queries.ts';
 export { QuestionSecret } from './question-secret.ts';
 export { QuestionService } from './question-service.ts';

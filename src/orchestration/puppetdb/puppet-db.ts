@@ -14,8 +14,10 @@ import {
   submissionOf,
 } from './answers.ts';
 import type { AgentFacts, Compilation, KnownAgent, Report, ResourceEvent } from './answers.ts';
-import { Connection, PuppetDbError } from './connection.ts';
-import type { PuppetDbOptions } from './connection.ts';
+import { BadRequestError, defaultTimeoutMs, PuppetDbError } from './connection.ts';
+import type { Answer } from './connection.ts';
+import { Failover, type FailoverOptions } from './failover.ts';
+import type { PuppetDbRequest } from './question-queries.ts';
 
 const queryPath = '/pdb/query/v4';
 /** The most node names in one query. PuppetDB's time grows with the square of their number: 0.1 s for 250, and 20 s for 5,000. */
@@ -37,17 +39,21 @@ interface Query {
   readonly orderBy: readonly string[];
 }
 
-interface QueryOptions extends PuppetDbOptions {
+interface QueryOptions extends FailoverOptions {
   /** Results per page. */
   readonly pageLength?: number;
 }
 
 export class PuppetDb {
-  readonly #connection: Connection;
+  readonly #connection: Failover;
   readonly #pageLength: number;
+  /** Sent with each query for reruns, as far as PuppetDB accepts them. Without `timeout`, an abandoned query keeps running. */
+  readonly #queryOptions: Map<string, unknown>;
 
   constructor(options: QueryOptions) {
-    this.#connection = new Connection(options);
+    this.#connection = new Failover(options);
+    const timeout = Math.ceil((options.timeoutMs ?? defaultTimeoutMs) / 1000);
+    this.#queryOptions = new Map(Object.entries({ origin: 'futurestore', timeout }));
     this.#pageLength = options.pageLength ?? 1_000;
   }
 
@@ -59,9 +65,21 @@ export class PuppetDb {
     this.#connection.close();
   }
 
-  /** Any query, in PQL or as an array. */
-  async query(query: unknown, signal: AbortSignal): Promise<unknown> {
-    return (await this.#connection.ask(queryPath, signal, { query })).json;
+  /** Carries out a request of the `QuestionService`. */
+  async send(request: PuppetDbRequest, signal: AbortSignal): Promise<unknown> {
+    if (request.kind === 'time') return this.time(signal);
+    const { kind, query } = request;
+    const options = Object.fromEntries(this.#queryOptions);
+    try {
+      const body = { query, ...options, ...(kind === 'parse' && { ast_only: true }) };
+      return (await this.#connection.ask(queryPath, signal, body, { mayBeSlow: kind === 'question' })).json;
+    } catch (error) {
+      const refused =
+        error instanceof BadRequestError && /Unsupported query parameter \W*(\w+)/.exec(error.message);
+      if (!refused || !Object.hasOwn(options, refused[1] ?? '')) throw error;
+      this.#queryOptions.delete(refused[1] ?? '');
+      return this.send(request, signal);
+    }
   }
 
   /** In milliseconds since 1970, by PuppetDB's clock. */
@@ -217,7 +235,7 @@ export class PuppetDb {
     offset: number,
     limit: number,
     signal: AbortSignal,
-  ): ReturnType<Connection['ask']> {
+  ): Promise<Answer> {
     return this.#connection.ask(`${queryPath}${path}`, signal, {
       query: ['extract', fields, where],
       order_by: orderBy.map((field) => ({ field })),

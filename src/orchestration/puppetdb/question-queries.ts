@@ -10,8 +10,18 @@ import type { AnswerRow } from '../reruns/index.ts';
 import { PuppetDbError } from './connection.ts';
 import { withoutVolatileColumns } from './question-secret.ts';
 
-/** Sends a query, in PQL or as an array, and returns the response. Rejects with a `PuppetDbError`. */
-export type SendQuery = (query: unknown, signal: AbortSignal) => Promise<unknown>;
+export type PuppetDbRequest =
+  /** A query, in PQL or as an array. A `question` may be slow, whereas a `poll` that is slow shows that PuppetDB is unwell. */
+  | { readonly kind: 'question' | 'poll'; readonly query: unknown }
+  /** Returns a query in PQL as an array, without running it. */
+  | { readonly kind: 'parse'; readonly query: string }
+  /** Returns PuppetDB's time, in milliseconds since 1970. */
+  | { readonly kind: 'time' };
+
+/** Rejects with a `PuppetDbError`. */
+export type SendRequest = (request: PuppetDbRequest, signal: AbortSignal) => Promise<unknown>;
+
+export type Row = Readonly<Record<string, unknown>>;
 
 export interface QuestionQuery {
   readonly query: unknown;
@@ -31,7 +41,7 @@ const expressionOf = (filter: unknown): unknown => {
   return operator === '!=' ? ['not', equality] : equality;
 };
 
-export const exportsQuery = (fields: readonly string[], conditions: readonly unknown[]): unknown => [
+const exportsQuery = (fields: readonly string[], conditions: readonly unknown[]): unknown => [
   'from',
   'resources',
   ['extract', fields, ['and', ['=', 'exported', true], ...conditions]],
@@ -54,10 +64,22 @@ export const queryOfQuestion = (text: string): QuestionQuery | undefined => {
   }
 };
 
-export const objectsIn = (response: unknown): readonly Readonly<Record<string, unknown>>[] => {
+export const objectsIn = (response: unknown): readonly Row[] => {
   if (Array.isArray(response) && response.every(isObject)) return response;
   throw new PuppetDbError('PuppetDB did not respond with a list of rows');
 };
+
+/** Sends one of the queries with which the service follows PuppetDB's nodes. */
+export const pollRows = async (
+  send: SendRequest,
+  from: readonly [entity: string, ...clauses: readonly unknown[]],
+  signal: AbortSignal,
+): Promise<readonly Row[]> => objectsIn(await send({ kind: 'poll', query: ['from', ...from] }, signal));
+
+/** The most node names in one query. PuppetDB's query time grows with the square of their number. */
+export const namesMax = 250;
+
+export const isAmong = (nodes: readonly string[]): unknown => ['in', 'certname', ['array', nodes]];
 
 /** Hashes each row, without columns such as timestamps. The hashed data must match `question.rb`, which hashes what the compilation saw. */
 export const answerRows = (
@@ -72,3 +94,12 @@ export const answerRows = (
     const digest = digestOf([`${node}|${type}|${String(title)}`, parameters ?? {}]);
     return { node, digest, resource: `${type}[${String(title)}]` };
   });
+
+/** The resource types in a query's response. Rows of facts have a `type` too, but theirs is in lower case. */
+export const typesInResponse = (response: unknown): readonly string[] => [
+  ...new Set(
+    objectsIn(response).flatMap(({ type }) =>
+      typeof type === 'string' && /^[A-Z]/.test(type) ? [type] : [],
+    ),
+  ),
+];

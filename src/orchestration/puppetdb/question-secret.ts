@@ -31,7 +31,7 @@ const canonical = (value: unknown): string => {
 };
 
 /** Columns that digests omit, because they change even in Puppet runs without changes, or when lines of a manifest move. */
-const volatileColumn =
+export const volatileColumn =
   /^(?:file|line|resource|producer|latest_report_hash|latest_report_job_id|(?:\w+_)?timestamp)$/;
 
 export const withoutVolatileColumns = (row: unknown): unknown =>

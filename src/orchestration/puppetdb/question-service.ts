@@ -1,76 +1,80 @@
 /**
  * Keeps the answers to questions up to date, so that the orchestrator can tell which nodes must run Puppet again.
  *
- * A question is something that a catalog compilation asked PuppetDB: a collection of exported resources, or a free
- * query. Its stored answer has one digest per contributing node (`sources`).
+ * A question is something that a catalog compilation asked PuppetDB: a collection of exported resources, or a free query. Its stored answer
+ * has one digest per contributing node (`sources`). docs/internals/puppetdb-service.md explains the design.
  *
- * Two loops run: `#mirrorStore` copies the questions and answers from the store. `#answerQuestions` polls PuppetDB for activity, queues the
- * affected questions, and asks them again, one at a time within a rate limit. Writes are conditional, so two services can run side by side.
+ * The main loop polls PuppetDB, queues the affected questions, and asks them. A changed answer is stored only after one more poll, which
+ * shows from which Puppet runs its rows come. Writes are conditional, so two services can run side by side.
  */
-import { resolveOperation, type Client } from '../../client/index.ts';
-import { hasErrorCode, limits, type Change } from '../../protocol/index.ts';
+import type { Client } from '../../client/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
 import {
   rerunAnswerKey,
-  parseRerunKey,
-  rerunQuestionKey,
-  rerunServiceKey,
+  rerunEnvironmentsKey,
+  rerunPuppetDbNodesKey,
+  rerunServicesKey,
 } from '../../protocol/keys/index.ts';
-import { recordContentType } from '../plans/index.ts';
-import {
-  nextAnswer,
-  readAnswer,
-  readQuestion,
-  recordWrite,
-  type Answer,
-  type AnswerRow,
-} from '../reruns/index.ts';
+import { recordWrite, withProducerRun } from '../reruns/index.ts';
 import { ActivityPoll, type Activity } from './activity.ts';
 import { PuppetDbError } from './connection.ts';
-import { answerRows, queryOfQuestion, type QuestionQuery, type SendQuery } from './question-queries.ts';
+import type { NodeRuns } from './node-runs.ts';
+import { producerRunOf, type AnswerContext, type Producers } from './producer-runs.ts';
+import { answerFrom, isSameAnswer, nodesRecord, type QueryOutcome } from './question-answers.ts';
+import { QuestionFilter } from './question-filter.ts';
+import { HealthReporter, type Health } from './question-health.ts';
+import { QuestionMirror, type StoredAnswer, type TrackedQuestion } from './question-mirror.ts';
+import { answerRows, typesInResponse, type SendRequest } from './question-queries.ts';
+import { QuestionQueue, slowMs, type Lane } from './question-queue.ts';
+import { analyse, type Analysis } from './question-scans.ts';
 import type { QuestionSecret } from './question-secret.ts';
 import { isHarmless } from './store-writes.ts';
+import { UsualEnvironments } from './usual-environments.ts';
 
 export interface QuestionServiceOptions {
   readonly client: Pick<Client, 'subscribe' | 'batch' | 'clock'>;
-  readonly send: SendQuery;
+  readonly send: SendRequest;
   /** Shared with the Puppet servers that compile. It decrypts the questions, and is the key for the rows' digests. */
   readonly secret: QuestionSecret;
   /** Includes the polls for activity. */
   readonly queriesPerMinute: number;
-  /** Each question is repeated this often even without activity. */
+  /** Each question is repeated this often even without activity, as far as a tenth of the rate allows. */
   readonly recheckMs: number;
   readonly monotonicMs: () => number;
   readonly sleep: (delayMs: number, signal: AbortSignal) => Promise<void>;
   readonly logger: { warn(details: object, message: string): void };
 }
 
-/** A question, and when to ask it again. */
-interface TrackedQuestion {
-  readonly id: string;
-  readonly label: string;
-  /** Undefined if the question cannot be decrypted. */
-  readonly query: QuestionQuery | undefined;
-  /** The stored answer is too old unless it dates from this cluster time or later. */
-  afterMs: number;
-  /** When the periodic recheck is due, by the monotonic clock. */
-  recheckAtMs: number;
-  /** The rows of a collection's previous answer. */
-  rows?: readonly AnswerRow[];
+/** One repetition of a question, from its query until its answer is stored. */
+interface Attempt {
+  readonly question: TrackedQuestion;
+  readonly lane: Lane;
+  /** These are read before the query, so that the answer is at least this recent and never replaces a newer one. */
+  readonly stored: StoredAnswer | undefined;
+  readonly asOfMs: number;
+  readonly causes: Set<string>;
+  readonly earlier: Map<string, NodeRuns[]>;
+  readonly wasSlow: boolean;
+  sentAtMs?: number;
+  /** Settles when there is an `outcome`. */
+  answered: Promise<void>;
+  outcome?: QueryOutcome;
+  /** Present while it waits for a poll: the nodes whose rows have changed. */
+  changedNodes?: readonly string[];
 }
 
-type QueryOutcome =
-  | { readonly kind: 'rows'; readonly rows: readonly AnswerRow[] }
-  | { readonly kind: 'failed'; readonly problem: string };
-
 const pollMsMin = 1000;
-/** A poll sends up to three queries. One poll for every six queries of the rate limit leaves at least half of them for questions. */
-const queriesBetweenPolls = 6;
-const idleMs = 100;
+const tickMs = 100;
 const outagePauseMs = 3000;
 const failedRecheckMs = 30_000;
-const healthIntervalMs = 30_000;
-const healthTtlMs = 4 * healthIntervalMs;
-const answerBytesMax = limits.valueBytesMax - 1024;
+/** After a quiet time, this much of the rate can be used at once. */
+const burstMs = 1000;
+const rechecksShare = 0.1;
+const queriesAtOnceMax = 4;
+const behindMsMin = 5000;
+const behindOnlyMax = 100;
+/** Allows for the difference between the servers' clock and PuppetDB's. */
+const clockSlackMs = 60_000;
 const wrongSecretProblem =
   "the PuppetDB service cannot decrypt it: its --reruns-secret must be the compiler's secret";
 
@@ -78,75 +82,70 @@ const wrongSecretProblem =
 const messageWithoutResponse = ({ message }: PuppetDbError): string =>
   message.replace(/(\(HTTP status \d+\)).*/s, '$1');
 
-/** The resource type that a collection asks for. Undefined for any other question. */
-const collectedTypeOf = ({ query }: TrackedQuestion): string | undefined => query?.type;
-
-/** Whether exports of the collected type have changed, or a node in the previous answer may have withdrawn its exports. */
-const affectsCollection = (
-  { types, nodes }: Activity,
-  type: string,
-  previousRows: readonly AnswerRow[],
-): boolean => {
-  if (types === 'all' || types.has(type)) return true;
-  return nodes.size > 0 && previousRows.some(({ node }) => nodes.has(node));
-};
-
-/** The answer that follows the stored one. If nothing has changed or there is a problem, its `sources` is the stored array itself. */
-const answerFrom = (
-  outcome: QueryOutcome,
-  question: TrackedQuestion,
-  stored: Answer | undefined,
-  asOfMs: number,
-): Answer => {
-  const isCollection = collectedTypeOf(question) !== undefined;
-  const failure = (problem: string): Answer => ({
-    asOfMs,
-    isCollection,
-    sources: stored?.sources ?? [],
-    problem,
-  });
-  if (outcome.kind === 'failed') return failure(outcome.problem);
-  const answer = nextAnswer(stored, { asOfMs, isCollection, rows: outcome.rows, earlierRows: question.rows });
-  const hasChanged = answer.sources !== stored?.sources;
-  if (hasChanged && Buffer.byteLength(JSON.stringify(answer)) > answerBytesMax)
-    return failure('its answer comes from more nodes than can be stored');
-  return answer;
+const laneOf = ({ query, analysis }: TrackedQuestion): Lane => {
+  if (query?.type !== undefined) return 'collection';
+  return analysis?.isOpaque === false ? 'query' : 'doubtful';
 };
 
 export class QuestionService {
   readonly #options: QuestionServiceOptions;
-  readonly #activity = new ActivityPoll((query, signal) => this.#send(query, signal));
-  readonly #questions = new Map<string, TrackedQuestion>();
-  readonly #answers = new Map<string, { readonly revision: number; readonly answer: Answer | undefined }>();
-  /** The questions that are due. The queues are served in rotation, because on a busy site `affectedQueries` is never empty. */
-  readonly #queues = {
-    /** The stored answer is missing or too old, or the last attempt failed. */
-    requested: new Set<TrackedQuestion>(),
-    /** These two hold the questions that activity in PuppetDB may have affected. */
-    affectedCollections: new Set<TrackedQuestion>(),
-    affectedQueries: new Set<TrackedQuestion>(),
-    periodic: new Set<TrackedQuestion>(),
-  };
-  /** The same queues, with the one that was served longest ago first. */
-  #rotation = Object.values(this.#queues);
-  #isCaughtUp = false;
-  #nextSendAtMs = 0;
+  readonly #mirror: QuestionMirror;
+  readonly #queue: QuestionQueue<TrackedQuestion>;
+  readonly #filter = new QuestionFilter<TrackedQuestion>((question, node) =>
+    this.#mayHaveRows(question, node),
+  );
+  readonly #activity: ActivityPoll<TrackedQuestion>;
+  readonly #environments = new UsualEnvironments();
+  readonly #producers: Producers;
+  readonly #health: HealthReporter;
+  readonly #attempts = new Map<TrackedQuestion, Attempt>();
+  /** The queries in PQL that PuppetDB has yet to parse. */
+  readonly #unparsed = new Set<TrackedQuestion>();
+  /** The value of `rerunPuppetDbNodesKey` as this service sees it, and the last revision of the stored one that it has checked. */
+  #nodesRecord: { text?: string; revision?: number | undefined } = {};
+  /** Why the last poll failed. */
+  #problem: string | undefined;
+  /** When the poll after the last successful one was due. Undefined before the first. */
+  #pollDueAtMs: number | undefined;
   #nextPollAtMs = 0;
-  #health: { readonly problem: string | undefined; readonly renewAtMs: number } = {
-    problem: undefined,
-    renewAtMs: 0,
-  };
+  #pollQueries = 0;
+  #nextSendAtMs: number;
+  #tick: Promise<void> | undefined;
 
   constructor(options: QuestionServiceOptions) {
+    const { secret, monotonicMs, queriesPerMinute } = options;
     this.#options = options;
+    this.#nextSendAtMs = monotonicMs();
+    this.#queue = new QuestionQueue(monotonicMs, 60_000 / queriesPerMinute / rechecksShare);
+    this.#activity = new ActivityPoll(this.#sendForPoll, this.#filter, monotonicMs);
+    const { nodes, departures } = this.#activity;
+    this.#producers = { nodes, departures, isUsual: (node, name) => this.#environments.isUsual(node, name) };
+    this.#health = new HealthReporter(options);
+    this.#mirror = new QuestionMirror(secret, {
+      changed: (question, isNew) => this.#enqueueIfNeeded(question, isNew),
+      removed: (question) => {
+        this.#queue.remove(question);
+        this.#filter.remove(question);
+        this.#unparsed.delete(question);
+      },
+      recordChanged: (key) => {
+        const record = key === rerunServicesKey ? this.#mirror.records.get(key) : undefined;
+        if (record !== undefined) this.#health.hear(record.value);
+      },
+    });
   }
 
   /** Runs until the signal aborts. Rejects if the servers refuse what it needs. */
   async run(signal: AbortSignal): Promise<void> {
     const failed = new AbortController();
-    const stopSignal = AbortSignal.any([signal, failed.signal]);
+    const stop = AbortSignal.any([signal, failed.signal]);
     try {
-      await Promise.all([this.#mirrorStore(stopSignal), this.#answerQuestions(stopSignal)]);
+      await Promise.all([
+        this.#mirror.follow(this.#options.client, stop),
+        this.#repeat(() => this.#work(stop), stop),
+        this.#repeat(() => this.#parseNext(stop), stop),
+        this.#repeat(() => this.#reportHealth(stop), stop),
+      ]);
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
@@ -154,188 +153,363 @@ export class QuestionService {
     }
   }
 
-  async #mirrorStore(signal: AbortSignal): Promise<void> {
-    for await (const event of this.#options.client.subscribe([rerunQuestionKey('*'), rerunAnswerKey('*')], {
-      signal,
-    })) {
-      if (event.kind === 'future' || event.kind === 'deleted') this.#applyChange(event);
-      else if (event.kind === 'caught_up') this.#isCaughtUp = true;
-      else if (event.kind === 'reset') {
-        this.#isCaughtUp = false;
-        this.#questions.clear();
-        this.#answers.clear();
-        for (const queue of this.#rotation) queue.clear();
-      }
-    }
-  }
-
-  #applyChange(change: Change): void {
-    const parsedKey = parseRerunKey(change.key);
-    if (parsedKey?.kind !== 'question' && parsedKey?.kind !== 'answer') return;
-    const { id } = parsedKey;
-    if (parsedKey.kind === 'answer') {
-      this.#applyAnswerChange(id, change);
-    } else {
-      this.#applyQuestionChange(id, change);
-    }
-  }
-
-  #applyAnswerChange(id: string, change: Change): void {
-    if (change.kind === 'deleted') this.#answers.delete(id);
-    else {
-      const parsed = readAnswer(change.future.value);
-      this.#answers.set(id, { revision: change.revision, answer: parsed.ok ? parsed.value : undefined });
-    }
-    this.#enqueueIfOutdated(id);
-  }
-
-  #applyQuestionChange(id: string, change: Change): void {
-    if (change.kind === 'deleted') {
-      this.#questions.delete(id);
-      return;
-    }
-    const parsed = readQuestion(change.future.value);
-    if (!parsed.ok) return;
-    const { label, encrypted, afterMs } = parsed.value;
-    const text = this.#options.secret.decrypt(id, encrypted);
-    const query = text === undefined ? undefined : queryOfQuestion(text);
-    const existing = this.#questions.get(id);
-    if (existing === undefined) this.#questions.set(id, { id, label, query, afterMs, recheckAtMs: 0 });
-    else existing.afterMs = afterMs;
-    this.#enqueueIfOutdated(id);
-  }
-
-  /** Queues the question if its answer is missing or too old. */
-  #enqueueIfOutdated(id: string): void {
-    const question = this.#questions.get(id);
-    const answeredAtMs = this.#answers.get(id)?.answer?.asOfMs ?? -1;
-    if (question !== undefined && answeredAtMs < question.afterMs) this.#queues.requested.add(question);
-  }
-
-  async #answerQuestions(signal: AbortSignal): Promise<never> {
-    const { sleep } = this.#options;
+  async #repeat(step: () => Promise<void>, signal: AbortSignal): Promise<never> {
     for (;;) {
+      signal.throwIfAborted();
       try {
-        // Undefined while PuppetDB works.
-        const outageMessage = await this.#answerNextQuestion(signal).catch((error: unknown) => {
-          if (error instanceof PuppetDbError) return error.message;
-          throw error;
-        });
-        await this.#reportHealth(outageMessage, signal);
-        if (outageMessage !== undefined) await sleep(outagePauseMs, signal);
+        await step();
       } catch (error) {
         // Continue after a transient error of the store, or a write that lost against another service.
         if (!isHarmless(error)) throw error;
-        await sleep(hasErrorCode(error, 'PRECONDITION_FAILED') ? idleMs : outagePauseMs, signal);
+        await this.#options.sleep(
+          hasErrorCode(error, 'PRECONDITION_FAILED') ? tickMs : outagePauseMs,
+          signal,
+        );
       }
     }
   }
 
-  /** Polls if that is due, and repeats one queued question, unless it has been deleted meanwhile. */
-  async #answerNextQuestion(signal: AbortSignal): Promise<undefined> {
-    const { monotonicMs, sleep } = this.#options;
-    if (this.#isCaughtUp && this.#questions.size > 0 && monotonicMs() >= this.#nextPollAtMs)
-      await this.#poll(signal);
-    const question = this.#isCaughtUp ? this.#dequeue() : undefined;
-    if (question === undefined) await sleep(idleMs, signal);
-    else if (this.#questions.get(question.id) === question)
-      await this.#askAgain(question, signal).catch((error: unknown) => {
-        this.#queues.requested.add(question);
-        throw error;
-      });
+  /** One timer serves all waits, so that those which end early leave none behind. */
+  #nextTick(signal: AbortSignal): Promise<void> {
+    this.#tick ??= this.#options.sleep(tickMs, signal).finally(() => (this.#tick = undefined));
+    return this.#tick;
   }
 
-  async #poll(signal: AbortSignal): Promise<void> {
-    const { monotonicMs, queriesPerMinute } = this.#options;
-    const startMs = monotonicMs();
-    this.#enqueueDueQuestions(await this.#activity.poll(signal));
-    // A slow poll must leave time for the questions.
-    const intervalMs = Math.max(
-      pollMsMin,
-      (queriesBetweenPolls * 60_000) / queriesPerMinute,
-      2 * (monotonicMs() - startMs),
-    );
-    this.#nextPollAtMs = startMs + intervalMs;
+  #enqueueIfNeeded(question: TrackedQuestion, isNew: boolean): void {
+    const answer = this.#mirror.answers.get(question.id)?.answer;
+    const query = question.query?.query;
+    if (isNew && typeof query === 'string') this.#unparsed.add(question);
+    else if (isNew && query !== undefined) this.#register(question, analyse(query));
+    if (isNew || (answer === undefined && !this.#attempts.has(question)))
+      this.#queue.add(question, 'first', { isOutdated: answer !== undefined });
+    const answeredAtMs = Math.max(answer?.asOfMs ?? 0, this.#attempts.get(question)?.asOfMs ?? 0);
+    if (answeredAtMs < question.afterMs) this.#queue.add(question, 'requested', { isOutdated: false });
   }
 
-  /** Queues the questions that the activity may have affected, and those whose periodic recheck is due. */
-  #enqueueDueQuestions(activity: Activity): void {
-    const { affectedCollections, affectedQueries, periodic } = this.#queues;
-    const nowMs = this.#options.monotonicMs();
-    for (const question of this.#questions.values()) {
-      if (question.recheckAtMs <= nowMs) periodic.add(question);
-      if (!activity.hasActivity || question.query === undefined) continue;
-      const type = collectedTypeOf(question);
-      // Any activity can change the answer to a free query.
-      if (type === undefined) affectedQueries.add(question);
-      else if (affectsCollection(activity, type, question.rows ?? [])) affectedCollections.add(question);
+  #register(question: TrackedQuestion, analysis: Analysis): void {
+    question.analysis = analysis;
+    if (this.#mirror.questions.get(question.id) === question) this.#filter.add(question, analysis);
+  }
+
+  #mayHaveRows(question: TrackedQuestion, node: string): boolean {
+    if (this.#attempts.has(question)) return true;
+    const sources = this.#mirror.answers.get(question.id)?.answer?.sources ?? [];
+    return question.rows?.some((row) => row.node === node) ?? sources.some(({ name }) => name === node);
+  }
+
+  /** Parses ahead of the queue, so that after a restart a changed question can overtake those that only await their first check. */
+  async #parseNext(signal: AbortSignal): Promise<void> {
+    const [question] = this.#unparsed;
+    if (question === undefined || this.#problem !== undefined) return this.#nextTick(signal);
+    this.#unparsed.delete(question);
+    if (!this.#attempts.has(question)) await this.#parse(question, signal);
+  }
+
+  /** A query that PuppetDB fails to parse is opaque, until it is parsed at its next repetition. */
+  async #parse(question: TrackedQuestion, signal: AbortSignal): Promise<void> {
+    const query = question.query?.query;
+    const isParsed = (): boolean => question.isParsed === true;
+    if (typeof query !== 'string' || isParsed()) return;
+    try {
+      const parsed = await this.#options.send({ kind: 'parse', query }, signal);
+      if (!isParsed()) this.#register(question, analyse(parsed));
+      question.isParsed = true;
+    } catch (error) {
+      if (!(error instanceof PuppetDbError)) throw error;
+      if (question.analysis === undefined) this.#register(question, analyse(query));
     }
   }
 
-  /** Takes a question from the next queue that has one, and removes it from the other queues too. */
-  #dequeue(): TrackedQuestion | undefined {
-    const queue = this.#rotation.find(({ size }) => size > 0);
-    const [question] = queue ?? [];
-    if (queue === undefined || question === undefined) return undefined;
-    this.#rotation = [...this.#rotation.filter((other) => other !== queue), queue];
-    for (const each of this.#rotation) each.delete(question);
-    return question;
+  async #work(signal: AbortSignal): Promise<void> {
+    const { monotonicMs } = this.#options;
+    if (!this.#mirror.isCaughtUp) return this.#nextTick(signal);
+    await this.#finishUnchanged(signal);
+    const attempts = [...this.#attempts.values()];
+    const open = attempts.filter(({ outcome }) => outcome === undefined);
+    const isSlow = ({ wasSlow, sentAtMs = Infinity }: Attempt): boolean =>
+      wasSlow || monotonicMs() > sentAtMs + slowMs;
+    const isFree = open.every(isSlow);
+    const mayAsk = this.#problem === undefined && this.#pollDueAtMs !== undefined;
+    const next =
+      mayAsk && isFree && open.length < queriesAtOnceMax ? this.#queue.peek(open.length === 0) : undefined;
+    // With nothing else to do, an answer need not wait for the regular poll.
+    const isPollEarly =
+      mayAsk && isFree && next === undefined && attempts.some(({ changedNodes }) => changedNodes);
+    if (monotonicMs() >= this.#nextPollAtMs || isPollEarly) await this.#poll(signal);
+    else if (next !== undefined) await this.#start(next, signal);
+    else if (open.length > 0 || attempts.every(({ changedNodes }) => changedNodes))
+      await Promise.race([this.#nextTick(signal), ...open.map(({ answered }) => answered)]);
   }
 
-  /** Sends the question's query, and stores the answer if it has changed or a newer one was requested. */
-  async #askAgain(question: TrackedQuestion, signal: AbortSignal): Promise<void> {
-    const { client, logger, monotonicMs, recheckMs } = this.#options;
-    const { id, label, afterMs } = question;
-    // Read the revision and the time before the query, so that the answer is at least this recent and never replaces a newer one.
-    const { revision, answer: stored } = this.#answers.get(id) ?? {};
-    const clusterMs = await client.clock({ signal });
+  async #start(
+    next: NonNullable<ReturnType<QuestionQueue<TrackedQuestion>['peek']>>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { question, lane, isSlow } = next;
+    const stored = this.#mirror.answers.get(question.id);
+    const clusterMs = await this.#options.client.clock({ signal });
     // The new answer must satisfy the request, and be dated later than the stored one.
-    const asOfMs = Math.max(clusterMs, afterMs, (stored?.asOfMs ?? 0) + 1);
-    const outcome = await this.#sendQuestion(question, signal);
-    const answer = answerFrom(outcome, question, stored, asOfMs);
-    const { sources, problem } = answer;
-    if (problem !== undefined && problem !== stored?.problem)
-      logger.warn({}, `${label} cannot be checked: ${problem}`);
-    if (sources !== stored?.sources || problem !== stored.problem || stored.asOfMs < afterMs)
-      await client.batch([recordWrite(rerunAnswerKey(id), answer, revision)], { signal });
-    if (answer.isCollection && outcome.kind === 'rows') question.rows = outcome.rows;
-    const delayMs = problem === undefined ? recheckMs : Math.min(recheckMs, failedRecheckMs);
-    question.recheckAtMs = monotonicMs() + delayMs;
+    const asOfMs = Math.max(clusterMs, question.afterMs, (stored?.answer?.asOfMs ?? 0) + 1);
+    const { causes } = question;
+    const attempt: Attempt = {
+      question,
+      lane,
+      stored,
+      asOfMs,
+      causes,
+      earlier: new Map(),
+      wasSlow: isSlow,
+      answered: Promise.resolve(),
+    };
+    question.causes = new Set();
+    this.#queue.take(question, lane);
+    this.#attempts.set(question, attempt);
+    attempt.answered = this.#ask(attempt, signal).then((outcome) => void (attempt.outcome = outcome));
+    // The main loop gets the error when it next waits for this attempt.
+    attempt.answered.catch(() => undefined);
   }
 
-  /** Returns `failed` if only this question fails, and rejects if PuppetDB is down. */
-  async #sendQuestion({ id, query }: TrackedQuestion, signal: AbortSignal): Promise<QueryOutcome> {
+  async #ask(attempt: Attempt, signal: AbortSignal): Promise<QueryOutcome> {
+    const { send, secret, monotonicMs } = this.#options;
+    const { question } = attempt;
+    const { id, query } = question;
     if (query === undefined) return { kind: 'failed', problem: wrongSecretProblem };
+    await this.#parse(question, signal);
+    await this.#awaitRate(signal);
+    const sentAtMs = monotonicMs();
+    attempt.sentAtMs = sentAtMs;
     try {
-      const response = await this.#send(query.query, signal);
-      const rows = answerRows(query, response, (row) => this.#options.secret.rowDigest(id, row));
-      return { kind: 'rows', rows };
+      const response = await send({ kind: 'question', query: query.query }, signal).finally(() =>
+        this.#queue.noteCost(question, monotonicMs() - sentAtMs),
+      );
+      const rows = answerRows(query, response, (row) => secret.rowDigest(id, row));
+      return {
+        kind: 'rows',
+        rows,
+        types: [...(question.analysis?.types ?? []), ...typesInResponse(response)],
+      };
     } catch (error) {
       if (!(error instanceof PuppetDbError)) throw error;
-      // This poll throws if PuppetDB as a whole is down.
-      await this.#poll(signal);
       return { kind: 'failed', problem: messageWithoutResponse(error) };
     }
   }
 
-  async #send(query: unknown, signal: AbortSignal): Promise<unknown> {
-    const { monotonicMs, sleep, send, queriesPerMinute } = this.#options;
-    const waitMs = this.#nextSendAtMs - monotonicMs();
-    if (waitMs > 0) await sleep(Math.ceil(waitMs), signal);
-    this.#nextSendAtMs = monotonicMs() + 60_000 / queriesPerMinute;
-    return send(query, signal);
+  /** Finishes the attempts that need no poll. A failed one does, because only a poll shows whether PuppetDB as a whole is down. */
+  async #finishUnchanged(signal: AbortSignal): Promise<void> {
+    for (const attempt of this.#attempts.values()) {
+      const { question, outcome, stored, asOfMs } = attempt;
+      if (outcome === undefined || attempt.changedNodes !== undefined) continue;
+      const { sources } = answerFrom(outcome, question, stored?.answer, { asOfMs });
+      const hasFailed = outcome.kind === 'failed' && question.query !== undefined;
+      const hasChanged = sources !== stored?.answer?.sources && sources.length > 0;
+      if (hasFailed || hasChanged || this.#hasOutdatedMarks(question, stored, asOfMs))
+        attempt.changedNodes = sources.filter(({ atMs }) => atMs === asOfMs).map(({ name }) => name);
+      else await this.#finish(attempt, { isAfterPoll: false }, signal);
+    }
   }
 
-  /** Publishes that this service is alive, with PuppetDB's problem if there is one. The value expires if the service stops. */
-  async #reportHealth(problem: string | undefined, signal: AbortSignal): Promise<void> {
-    const { client, logger, monotonicMs } = this.#options;
-    const isNew = problem !== this.#health.problem;
-    if (!isNew && monotonicMs() < this.#health.renewAtMs) return;
-    if (isNew && problem !== undefined) logger.warn({}, problem);
-    // The time makes each value differ, which renews the TTL.
-    const value = JSON.stringify({ atMs: await client.clock({ signal }), problem });
-    const options = { contentType: recordContentType, supersede: true, ttlMs: healthTtlMs };
-    await client.batch([resolveOperation(rerunServiceKey, value, options)], { signal });
-    this.#health = { problem, renewAtMs: monotonicMs() + healthIntervalMs };
+  async #poll(signal: AbortSignal): Promise<void> {
+    const { monotonicMs, queriesPerMinute, logger } = this.#options;
+    const [startMs, queriesBefore] = [monotonicMs(), this.#pollQueries];
+    const waiting = [...this.#attempts.values()].filter(({ changedNodes }) => changedNodes !== undefined);
+    try {
+      const nowMs = await this.#followNodes(waiting, signal);
+      this.#problem = undefined;
+      // A poll must leave time, and half of the rate, for the questions.
+      const costMs = Math.max(
+        monotonicMs() - startMs,
+        ((this.#pollQueries - queriesBefore) * 60_000) / queriesPerMinute,
+      );
+      this.#nextPollAtMs = startMs + Math.max(pollMsMin, 2 * costMs);
+      this.#pollDueAtMs = this.#nextPollAtMs;
+      await Promise.all(waiting.map((attempt) => this.#finish(attempt, { isAfterPoll: true }, signal)));
+      this.#queue.addDueRechecks();
+      for (const question of this.#mirror.questions.values())
+        if (
+          !this.#attempts.has(question) &&
+          this.#hasOutdatedMarks(question, this.#mirror.answers.get(question.id), nowMs)
+        )
+          this.#queue.add(question, laneOf(question), { isOutdated: false });
+      await this.#activity.sweep(signal);
+    } catch (error) {
+      if (!(error instanceof PuppetDbError)) throw error;
+      if (error.message !== this.#problem) logger.warn({}, error.message);
+      this.#problem = error.message;
+      this.#nextPollAtMs = monotonicMs() + outagePauseMs;
+      for (const attempt of this.#attempts.values())
+        if (attempt.outcome?.kind === 'failed') this.#putBack(attempt);
+    }
+  }
+
+  /** Polls, and stores what must be known before any answer that reflects it. Returns the cluster time. */
+  async #followNodes(waiting: readonly Attempt[], signal: AbortSignal): Promise<number> {
+    const { client } = this.#options;
+    const { records } = this.#mirror;
+    const [storedNodes, storedEnvironments] = [
+      records.get(rerunPuppetDbNodesKey),
+      records.get(rerunEnvironmentsKey),
+    ];
+    const storedText = storedNodes && Buffer.from(storedNodes.value).toString();
+    // Another service has seen something else. Only a full listing shows which of the two is right.
+    const isDisputed =
+      storedNodes?.revision !== this.#nodesRecord.revision && storedText !== this.#nodesRecord.text;
+    const thoroughness = isDisputed ? 'all' : waiting.length > 0 ? 'count' : 'usual';
+    const nodes = [...new Set(waiting.flatMap(({ changedNodes = [] }) => changedNodes))];
+    const [isFirst, nowMs] = [this.#activity.inactive === undefined, await client.clock({ signal })];
+    const activity = await this.#activity.poll({ thoroughness, nodes }, nowMs, signal);
+    this.#enqueueAffected(activity);
+
+    this.#nodesRecord.revision = storedNodes?.revision;
+    this.#environments.load(storedEnvironments);
+    if (isFirst) this.#environments.noteAll(this.#activity.nodes.keys());
+    if (activity.isCounted) {
+      const record = nodesRecord(this.#activity.nodes.size, this.#activity.inactive ?? []);
+      this.#nodesRecord.text = JSON.stringify(record);
+      if (this.#nodesRecord.text !== storedText)
+        await client.batch([recordWrite(rerunPuppetDbNodesKey, record, storedNodes?.revision)], { signal });
+    }
+    const save = (record: object): Promise<unknown> =>
+      client.batch([recordWrite(rerunEnvironmentsKey, record, storedEnvironments?.revision)], { signal });
+    await this.#environments.update(this.#activity.nodes, { send: this.#sendForPoll, save }, signal);
+    return nowMs;
+  }
+
+  #enqueueAffected({ changes, hasInactiveChanged }: Activity<TrackedQuestion>): void {
+    for (const { node, before, affected } of changes) {
+      this.#environments.noteChange(node);
+      for (const { earlier } of this.#attempts.values())
+        earlier.set(node, [...(earlier.get(node) ?? []), ...(before === undefined ? [] : [before])]);
+      for (const [question, likelihood] of affected) {
+        question.causes.add(node);
+        this.#attempts.get(question)?.causes.add(node);
+        this.#queue.add(question, likelihood === 'likely' ? laneOf(question) : 'doubtful', {
+          isOutdated: true,
+        });
+      }
+    }
+    if (hasInactiveChanged)
+      for (const question of this.#filter.seeingInactiveNodes())
+        this.#queue.add(question, 'doubtful', { isOutdated: true });
+  }
+
+  /** Whether a producer has moved on since a `trial` or `run` was stored. */
+  #hasOutdatedMarks({ analysis }: TrackedQuestion, stored: StoredAnswer | undefined, nowMs: number): boolean {
+    if (analysis === undefined || stored === undefined || stored.marked.length === 0) return false;
+    const context = {
+      analysis,
+      nowMs,
+      causes: new Set<string>(),
+      earlier: new Map(),
+      knownUntilMs: 0,
+      isFirstAnswer: false,
+    };
+    return (
+      stored.answer?.problem === undefined &&
+      stored.marked.some((source) => {
+        const run = producerRunOf(this.#producers, context, {
+          name: source.name,
+          stored: source,
+          hasChanged: false,
+        });
+        return withProducerRun(source, run) !== source;
+      })
+    );
+  }
+
+  /** Stores the answer if it has changed or a newer one was requested. */
+  async #finish(
+    attempt: Attempt,
+    { isAfterPoll }: { readonly isAfterPoll: boolean },
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { client, logger, recheckMs } = this.#options;
+    const { question, outcome, asOfMs, causes, earlier, changedNodes = [] } = attempt;
+    const { id, label, analysis } = question;
+    const stored = attempt.stored?.answer;
+    if (outcome === undefined || this.#mirror.questions.get(id) !== question)
+      return void this.#attempts.delete(question);
+    const knownUntilMs = (stored?.asOfMs ?? question.storedAtMs) - clockSlackMs;
+    // A question that has only ever failed has a stored answer, but no types.
+    const isFirstAnswer =
+      stored === undefined ||
+      (stored.problem !== undefined && (stored.types ?? stored.sources[0]) === undefined);
+    const context: AnswerContext | undefined =
+      analysis && isAfterPoll
+        ? { analysis, nowMs: asOfMs, causes, earlier, knownUntilMs, isFirstAnswer }
+        : undefined;
+    const answer = answerFrom(outcome, question, stored, {
+      asOfMs,
+      ...(context && {
+        runOf: (name, old, hasChanged) =>
+          producerRunOf(this.#producers, context, { name, stored: old, hasChanged }),
+      }),
+    });
+    const { problem } = answer;
+    if (problem !== undefined && problem !== stored?.problem)
+      logger.warn({}, `${label} cannot be checked: ${problem}`);
+    const hasChanged = stored === undefined || !isSameAnswer(answer, stored);
+    const mayBeReplaced = question.replaced !== undefined && question.replaced.stored === attempt.stored;
+    question.replaced = undefined;
+    if (hasChanged || mayBeReplaced || stored.asOfMs < question.afterMs) {
+      question.replaced = { stored: attempt.stored };
+      try {
+        await client.batch([recordWrite(rerunAnswerKey(id), answer, attempt.stored?.revision)], { signal });
+      } catch (error) {
+        this.#putBack(attempt);
+        if (isHarmless(error)) return this.#nextTick(signal);
+        throw error;
+      }
+    }
+    if (outcome.kind === 'rows') question.rows = outcome.rows;
+    else for (const node of causes) question.causes.add(node);
+    this.#attempts.delete(question);
+    this.#queue.finish(question, {
+      hasChanged,
+      recheckMs: problem === undefined ? recheckMs : Math.min(recheckMs, failedRecheckMs),
+    });
+    // The rows may show a state that no poll has seen, and that the node has left again.
+    if (changedNodes.some((node) => earlier.has(node)))
+      this.#queue.add(question, laneOf(question), { isOutdated: true });
+  }
+
+  #putBack({ question, lane, causes }: Attempt): void {
+    this.#attempts.delete(question);
+    for (const node of causes) question.causes.add(node);
+    this.#queue.putBack(question, lane);
+  }
+
+  readonly #sendForPoll: SendRequest = async (request, signal) => {
+    if (request.kind !== 'time') {
+      this.#pollQueries += 1;
+      await this.#awaitRate(signal);
+    }
+    return this.#options.send(request, signal);
+  };
+
+  async #awaitRate(signal: AbortSignal): Promise<void> {
+    const { monotonicMs, sleep, queriesPerMinute } = this.#options;
+    const sendAtMs = Math.max(this.#nextSendAtMs, monotonicMs() - burstMs);
+    this.#nextSendAtMs = sendAtMs + 60_000 / queriesPerMinute;
+    if (sendAtMs > monotonicMs()) await sleep(Math.ceil(sendAtMs - monotonicMs()), signal);
+  }
+
+  async #reportHealth(signal: AbortSignal): Promise<void> {
+    const health = this.#presentHealth();
+    if (health !== undefined) await this.#health.report(health, signal);
+    await this.#options.sleep(5 * tickMs, signal);
+  }
+
+  /** Undefined until the first poll has ended. */
+  #presentHealth(): Health | undefined {
+    if (this.#problem !== undefined) return { problem: this.#problem };
+    if (this.#pollDueAtMs === undefined) return undefined;
+    const pollDelayMs = this.#options.monotonicMs() - this.#pollDueAtMs;
+    const overdue = this.#queue.overdue(behindMsMin);
+    const behindMs = Math.round(
+      [...overdue.values()].reduce((one, other) => Math.max(one, other), pollDelayMs),
+    );
+    if (behindMs <= behindMsMin) return {};
+    if (pollDelayMs > behindMsMin || overdue.size > behindOnlyMax) return { behindMs };
+    return { behindMs, behindOnly: [...overdue.keys()].map(({ id }) => id) };
   }
 }

@@ -19,11 +19,11 @@
  */
 export { decideReruns } from './decide.ts';
 export { sumOfDigests } from './digests.ts';
-export { nextAnswer, type AnswerRow } from './next-answer.ts';
+export { nextAnswer, withProducerRun, type AnswerRow, type ProducerRun } from './next-answer.ts';
 export { resumedState } from './next-state.ts';
 export { readNodeState } from './node-state.ts';
 export { recordWrite, readAnswer, readPuppetDbNodes, readQuestion } from './records.ts';
-export type { Answer, Input, PuppetDbNodes } from './records.ts';
+export type { Answer, Input, PuppetDbNodes, Source } from './records.ts';
 export { readServiceHealth } from './records.ts';
 export { nodeReports, type NodeReport } from './report.ts';
 export type { RerunStatus } from './rerun-status.ts';

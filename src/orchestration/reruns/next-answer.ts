@@ -16,14 +16,30 @@ export interface AnswerRow {
   readonly resource?: string;
 }
 
-interface QueryResult extends Pick<Answer, 'asOfMs' | 'isCollection'> {
+/** What is known about the Puppet run from which a source's present rows come. */
+export interface ProducerRun {
+  readonly sinceMs?: number | undefined;
+  readonly trial?: Omit<NonNullable<Source['trial']>, 'meant'> | undefined;
+  /** Absent if it has succeeded, or if no active node has made the rows. */
+  readonly run?: Source['run'] | undefined;
+}
+
+interface QueryResult extends Pick<Answer, 'asOfMs' | 'isCollection' | 'types'> {
   readonly rows: readonly AnswerRow[];
   /** The rows that the query returned last time. They are kept only in memory, and so are undefined after a restart. */
   readonly earlierRows: readonly AnswerRow[] | undefined;
+  /** Is called for each source that has changed, or that has a `trial` or `run`. Without it, those that are unchanged stay as they are. */
+  readonly runOf?: (name: string, stored: Source | undefined, hasChanged: boolean) => ProducerRun;
+  /** Keeps only the details that must not be lost, for an answer that is otherwise too large. */
+  readonly isCompact?: boolean;
 }
 
-/** How many changes keep their description, and how many removed nodes stay listed. */
+/** How many changes keep their description. */
 const recentMax = 100;
+/** Beyond those, how long a change keeps its `sinceMs`, and a removed node stays listed. */
+const detailsKeptMs = 3_600_000;
+const duplicatesMax = 3;
+const duplicateProducersMax = 5;
 const resourceLengthMax = 200;
 const digestOfNoRows = 0;
 
@@ -60,39 +76,112 @@ const changeText = (before: readonly AnswerRow[], after: readonly AnswerRow[]): 
   return describeRows(wasExportedBefore ? 'changed' : 'exported', added);
 };
 
-/** Keeps the answer small: beyond the most recent changes, drops the descriptions and the nodes that have no rows any more. */
-const withoutOldDetails = (sources: readonly Source[]): readonly Source[] => {
-  const recent = sources.slice(0, recentMax);
-  const older = sources
-    .slice(recentMax)
-    .filter(({ digest }) => digest !== digestOfNoRows)
-    .map(({ name, digest, previous, atMs }) => ({ name, digest, previous, atMs }));
-  return [...recent, ...older];
+/** Keeps the answer small. A trial stays whole even if it has no rows, since it would otherwise look like a meant removal. */
+const withoutOldDetails = (sources: readonly Source[], oldBeforeMs: number): readonly Source[] => {
+  const older = sources.slice(recentMax).flatMap((source): readonly Source[] => {
+    const { text: _text, sinceMs, ...rest } = source;
+    if (source.trial !== undefined) return [source];
+    if (source.atMs >= oldBeforeMs) return [{ ...rest, ...(sinceMs !== undefined && { sinceMs }) }];
+    return source.digest === digestOfNoRows ? [] : [rest];
+  });
+  return [...sources.slice(0, recentMax), ...older];
 };
 
-/** Builds the next answer. If nothing has changed, its `sources` is the stored array itself, so callers can compare by identity. */
-export const nextAnswer = (
-  stored: Answer | undefined,
-  { asOfMs, isCollection, rows, earlierRows = [] }: QueryResult,
-): Answer => {
+const duplicatesIn = (rows: readonly AnswerRow[]): NonNullable<Answer['duplicates']> => {
+  const firstProducers = new Map<string, string>();
+  const duplicates = new Map<string, Set<string>>();
+  for (const { node, resource } of rows) {
+    if (resource === undefined) continue;
+    const first = firstProducers.get(resource);
+    if (first === undefined) firstProducers.set(resource, node);
+    else if (first !== node)
+      duplicates.set(resource, (duplicates.get(resource) ?? new Set([first])).add(node));
+  }
+  // PuppetDB's order of rows varies, and must not change the answer.
+  return [...duplicates]
+    .sort(([one], [other]) => (one < other ? -1 : 1))
+    .slice(0, duplicatesMax)
+    .map(([resource, producers]) => ({
+      resource: resource.slice(0, resourceLengthMax),
+      producers: [...producers].sort().slice(0, duplicateProducersMax),
+    }));
+};
+
+/** A source whose rows are unchanged, after what its producer has done since. Returns the source itself if that makes no difference. */
+export const withProducerRun = (source: Source, producer: ProducerRun): Source => {
+  const { trial: oldTrial, run: oldRun, ...rest } = source;
+  const trial = oldTrial &&
+    producer.trial && { ...oldTrial, ...(producer.trial.by && { by: producer.trial.by }) };
+  // A failure stands until the next report.
+  const run = oldRun && (producer.run === 'running' ? oldRun : producer.run);
+  const isSameTrial =
+    (trial === undefined) === (oldTrial === undefined) &&
+    trial?.by?.nodes.length === oldTrial?.by?.nodes.length;
+  return run === oldRun && isSameTrial ? source : { ...rest, ...(trial && { trial }), ...(run && { run }) };
+};
+
+const changedSource = (
+  change: Pick<Source, 'name' | 'digest' | 'atMs'>,
+  stored: Source | undefined,
+  { sinceMs, trial, run }: ProducerRun,
+): Source => {
+  const previous = stored?.digest ?? digestOfNoRows;
+  const meant = stored?.trial?.meant ?? previous;
+  return {
+    ...change,
+    previous,
+    ...(sinceMs !== undefined && { sinceMs }),
+    ...(trial !== undefined && change.digest !== meant && { trial: { ...trial, meant } }),
+    ...(run !== undefined && change.digest !== digestOfNoRows && { run }),
+  };
+};
+
+const nextSources = (stored: Answer | undefined, result: QueryResult): readonly Source[] => {
+  const { asOfMs, rows, earlierRows = [], runOf, isCompact = false } = result;
   const rowsByNode = byNode(rows);
   const earlierRowsByNode = byNode(earlierRows);
   const storedByNode = new Map(stored?.sources.map((source) => [source.name, source]));
-  const allNodes = new Set([...rowsByNode.keys(), ...storedByNode.keys()]);
-  // In the first answer, the time of the change is unknown.
-  const atMs = stored === undefined ? 0 : asOfMs;
   const changed = new Map<string, Source>();
-  for (const name of allNodes) {
+  for (const name of new Set([...rowsByNode.keys(), ...storedByNode.keys()])) {
     const before = earlierRowsByNode.get(name) ?? [];
     const after = rowsByNode.get(name) ?? [];
-    const storedDigest = storedByNode.get(name)?.digest ?? digestOfNoRows;
+    const old = storedByNode.get(name);
     const digest = digestOf(after);
-    if (digest === storedDigest) continue;
+    if (digest === (old?.digest ?? digestOfNoRows)) continue;
+    const producer = runOf?.(name, old, true) ?? {};
+    // In the first answer, the time of a change is unknown, unless it is a trial.
+    const atMs = stored === undefined && producer.trial === undefined ? 0 : asOfMs;
+    const source = changedSource({ name, digest, atMs }, old, producer);
     // The change can be described only if the earlier rows are those from which the stored digest was computed.
-    const text = digestOf(before) === storedDigest ? changeText(before, after) : undefined;
-    changed.set(name, { name, digest, previous: storedDigest, atMs, ...(text !== undefined && { text }) });
+    const text = digestOf(before) === source.previous ? changeText(before, after) : undefined;
+    changed.set(name, text === undefined ? source : { ...source, text });
   }
-  if (changed.size === 0) return { asOfMs, isCollection, sources: stored?.sources ?? [] };
-  const unchanged = [...storedByNode.values()].filter(({ name }) => !changed.has(name));
-  return { asOfMs, isCollection, sources: withoutOldDetails([...changed.values(), ...unchanged]) };
+  const unchanged = [...storedByNode.values()]
+    .filter(({ name }) => !changed.has(name))
+    .map((source) =>
+      runOf !== undefined && (source.trial ?? source.run) !== undefined
+        ? withProducerRun(source, runOf(source.name, source, false))
+        : source,
+    );
+  if (changed.size === 0 && unchanged.every((source) => source === storedByNode.get(source.name)))
+    return stored?.sources ?? [];
+  return withoutOldDetails(
+    [...changed.values(), ...unchanged],
+    isCompact ? Infinity : asOfMs - detailsKeptMs,
+  );
+};
+
+/** Builds the next answer. If no source has changed, its `sources` is the stored array itself, so callers can compare by identity. */
+export const nextAnswer = (stored: Answer | undefined, result: QueryResult): Answer => {
+  const { asOfMs, isCollection, types, rows } = result;
+  const anonymousRows = rows.filter(({ node }) => node === '').length;
+  const duplicates = duplicatesIn(rows);
+  return {
+    asOfMs,
+    isCollection,
+    sources: nextSources(stored, result),
+    ...(types !== undefined && { types }),
+    ...(anonymousRows > 0 && { anonymousRows }),
+    ...(duplicates.length > 0 && { duplicates }),
+  };
 };

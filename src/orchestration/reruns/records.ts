@@ -92,7 +92,12 @@ export interface Source {
   /** When the run or deactivation that made the change was first noticed. It is the same in all answers that this run has changed. */
   readonly sinceMs?: number;
   /** Present while `digest` comes from a run that nobody meant for production. `meant` is the digest from the last run that was. */
-  readonly trial?: { readonly kind: 'noop' | 'environment'; readonly meant: number };
+  readonly trial?: {
+    readonly kind: 'noop' | 'environment';
+    readonly meant: number;
+    /** If the rows do not name the nodes that made the trial: those nodes, and when the trial ends even without their next run. */
+    readonly by?: { readonly nodes: readonly string[]; readonly untilMs: number };
+  };
   /** Present until PuppetDB has the report of a successful run with these rows. */
   readonly run?: 'running' | 'failed';
 }
@@ -212,7 +217,13 @@ export const readAnswer = recordReader<Answer>(
         atMs: whole,
         text: optional(text),
         sinceMs: optional(whole),
-        trial: optional(object({ kind: oneOf(['noop', 'environment']), meant: whole })),
+        trial: optional(
+          object({
+            kind: oneOf(['noop', 'environment']),
+            meant: whole,
+            by: optional(object({ nodes: list(text), untilMs: whole })),
+          }),
+        ),
         run: optional(oneOf(['running', 'failed'])),
       }),
     ),

@@ -21,6 +21,9 @@ export const rerunQuestionKey = (id: string): string => `reruns/questions/${id}`
 export const rerunAnswerKey = (id: string): string => `reruns/answers/${id}`;
 /** PuppetDB's nodes. It is among the answers, so that the service needs no further permission. No question has this id. */
 export const rerunPuppetDbNodesKey = rerunAnswerKey('nodes');
+/** Only PuppetDB services read these two: each node's usual environment, and which service is in the best health. */
+export const rerunEnvironmentsKey = rerunAnswerKey('environments');
+export const rerunServicesKey = rerunAnswerKey('services');
 
 /** Pauses the reruns of one node, or without a node, of the whole site. */
 export const rerunPauseKey = (node?: string): string =>
@@ -49,5 +52,6 @@ export const parseRerunKey = (key: string): ParsedRerunKey | undefined => {
   if (folder === 'paused') return { kind: 'pause', node: name };
   if (folder === 'questions') return { kind: 'question', id: name };
   if (key === rerunPuppetDbNodesKey) return { kind: 'puppetdb_nodes' };
+  if (key === rerunEnvironmentsKey || key === rerunServicesKey) return undefined;
   return folder === 'answers' ? { kind: 'answer', id: name } : undefined;
 };

@@ -31,8 +31,10 @@ rescue Puppet::ParseError
   nil
 end
 digests = request['answers'].map do |answer|
-  question = PuppetX::Futurestore::Question.query('nodes {}', nil, nil)
+  question = PuppetX::Futurestore::Question.query('nodes {}', [])
   question.answered(200, answer['body'].b)
   question.digest(answer['id'], answer['secret'])
 end
-puts JSON.generate(keySets: key_sets, digests: digests)
+labels = request['filters'].map { |filter| PuppetX::Futurestore::Question.collection('Member', filter).label } +
+         request['stacks'].map { |stack| PuppetX::Futurestore::Question.query('nodes {}', stack).label }
+puts JSON.generate(keySets: key_sets, digests: digests, labels: labels)

@@ -20,7 +20,7 @@ module PuppetX
       # Puppet::Util::Puppetdb
       module Queries
         def query_puppetdb(query, *)
-          Observer.asking(-> { Question.query(query, *Puppet::Pops::PuppetStack.top_of_stack.values_at(0, 1)) }) { super }
+          Observer.asking(-> { Question.query(query, Puppet::Pops::PuppetStack.stacktrace, Observer.main_manifest_functions) }) { super }
         end
       end
 
@@ -93,6 +93,18 @@ module PuppetX
         def exception_logged
           compilation = Thread.current[:futurestore_compilation]
           safely { finish(compilation, complete: false) if compilation && Compilation.current.nil? }
+        end
+
+        # @return [Array<Array(String, Range)>] the file and lines of each function that the main manifest defines
+        def main_manifest_functions
+          return [] unless (compilation = Compilation.current)
+
+          code = compilation.compiler.environment.known_resource_types.find_hostclass('')&.code
+          files = code.is_a?(Puppet::Parser::AST::BlockExpression) ? code.children : [code]
+          programs = files.grep(Puppet::Parser::AST::PopsBridge::Program).map(&:program_model)
+          programs.flat_map(&:definitions).grep(Puppet::Pops::Model::FunctionDefinition).map do |function|
+            [function.file, function.line..function.locator.line_for_offset(function.offset + function.length - 1)]
+          end
         end
 
         def safely

@@ -3,6 +3,7 @@
 require 'digest'
 require 'json'
 require_relative 'inputs'
+require_relative 'question_labels'
 
 module PuppetX
   module Futurestore
@@ -14,12 +15,12 @@ module PuppetX
       SHA256_BLOCK_BYTES = 64
 
       def self.collection(type, filter)
-        new({ 'type' => type, 'filter' => filter }, "#{type} <<| |>>")
+        new({ 'type' => type, 'filter' => filter }, QuestionLabels.collection(type, filter))
       end
 
-      def self.query(query, file, line)
-        place = " at #{file.sub(%r{\A.*?/environments/[^/]+/}, '')}:#{line}" if file
-        new({ 'query' => query }, "puppetdb_query()#{place}")
+      # @see QuestionLabels.query
+      def self.query(query, stack, functions = [])
+        new({ 'query' => query }, QuestionLabels.query(stack, functions))
       end
 
       # @return [String] JSON. It may contain a secret

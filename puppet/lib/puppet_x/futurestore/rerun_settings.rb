@@ -77,7 +77,7 @@ module PuppetX
         check(%w[puppetdb_url], 'a URL such as https://puppetdb.example.com:8081') { |url| WORD.match?(url.to_s) && url.to_s.start_with?('http') }
         check(%w[puppetdb_options], "a list such as ['--recheck', '1m']") { |words| words.is_a?(Array) && words.map(&:to_s).all?(WORD) }
         # Without --nodes, selectors would start to match nodes that have no relay. A later --nodes overrides this one.
-        ['--nodes', 'none.invalid', '--url', @entry['puppetdb_url'] || configured_url, *@entry['puppetdb_options']].map(&:to_s)
+        ['--nodes', 'none.invalid', *puppetdb_urls.flat_map { |url| ['--url', url] }, *@entry['puppetdb_options']].map(&:to_s)
       end
 
       private
@@ -111,9 +111,13 @@ module PuppetX
         @entry.slice(*names).each { |name, value| raise ArgumentError, "#{name} must be #{expected}, not #{value.inspect}" unless yield(value) }
       end
 
-      def configured_url
+      # @return [Array] in the order in which the compilers try them
+      def puppetdb_urls
+        return [] if @entry.fetch('puppetdb_options', []).any? { |word| word.to_s.match?(/\A--url(=|\z)/) }
+        return [@entry['puppetdb_url']] if @entry.key?('puppetdb_url')
+
         require 'puppet/util/puppetdb'
-        Puppet::Util::Puppetdb.config.server_urls.first
+        Puppet::Util::Puppetdb.config.server_urls
       end
     end
   end
