@@ -265,23 +265,24 @@ ssl-ca-cert = ${tls.ca}
     };
     const about = { certname, environment: 'production', producer_timestamp: now, producer: 'puppet' };
     const values = { os: { family: 'RedHat', name: 'Rocky', release: { full: '9.4', major: '9' } } };
-    await this.#command('replace_facts&version=5', { ...about, values });
-    await this.#command('store_report&version=8', report);
+    await this.command('replace_facts&version=5', { ...about, values });
+    await this.command('store_report&version=8', report);
   }
 
   /** What `puppet node deactivate` does. */
   async deactivate(certname: string): Promise<void> {
     const content = { certname, producer_timestamp: new Date().toISOString() };
-    await this.#command('deactivate_node&version=3', content);
+    await this.command('deactivate_node&version=3', content);
   }
 
-  async #command(
+  /** Resolves when PuppetDB has stored it. */
+  async command(
     name: string,
-    content: { readonly certname: string; readonly values?: object },
+    content: { readonly certname: string; readonly [field: string]: unknown },
   ): Promise<void> {
     const command = `command=${name}&certname=${content.certname}&secondsToWaitForCompletion=60`;
-    const { status } = await this.#ask('POST', `/pdb/cmd/v1?${command}`, JSON.stringify(content));
-    if (status !== 200) throw new Error(`PuppetDB did not take ${name}: HTTP status ${status}`);
+    const { status, text } = await this.#ask('POST', `/pdb/cmd/v1?${command}`, JSON.stringify(content));
+    if (status !== 200) throw new Error(`PuppetDB did not take ${name}: HTTP status ${status}, ${text}`);
   }
 
   async close(): Promise<void> {
