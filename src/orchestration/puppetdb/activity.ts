@@ -1,6 +1,6 @@
 /** Follows PuppetDB's nodes: lists those that have run or left, reads them, and finds the questions that their differences can affect. */
 import { PuppetDbError } from './connection.ts';
-import { NodeListing, timeOf, type ListingNeeds } from './node-listing.ts';
+import { NodeListing, timeOf, type Listing, type ListingNeeds } from './node-listing.ts';
 import { NodeReader } from './node-reader.ts';
 import { hasChanged, needsReportTime, nextNodeRuns, type NodeRuns } from './node-runs.ts';
 import type { Likelihood, NodeDifference, QuestionFilter } from './question-filter.ts';
@@ -52,6 +52,7 @@ export class ActivityPoll<Question> {
   readonly departures = new Map<string, number>();
   /** The deactivated and expired nodes, the most recent first. Undefined before the first poll. */
   inactive: readonly string[] | undefined;
+  #inactiveChecksum: string | undefined;
   readonly #filter: QuestionFilter<Question>;
   readonly #listing: NodeListing;
   readonly #reader: NodeReader<Question>;
@@ -109,7 +110,7 @@ export class ActivityPoll<Question> {
     }
     if (listing.inactive !== undefined) changes.push(...this.#removeUnlisted(listing.rows, nowMs));
     for (const sweep of this.#sweeps) this.#applyStaged(sweep, new Set(changes.map(({ node }) => node)));
-    const hasInactiveChanged = this.#updateInactive(listing.inactive, changes) && !isFirst;
+    const hasInactiveChanged = this.#updateInactive(listing) && !isFirst;
     return { changes, hasInactiveChanged, isCounted: listing.isCounted };
   }
 
@@ -183,17 +184,11 @@ export class ActivityPoll<Question> {
       });
   }
 
-  /** Returns whether the list has changed. Otherwise it stays the same array. */
-  #updateInactive(listed: readonly string[] | undefined, changes: readonly NodeChange<Question>[]): boolean {
-    const old = this.inactive;
-    const hasJoins = changes.some(({ before }) => before === undefined);
-    const next = listed ?? (hasJoins ? old?.filter((node) => !this.nodes.has(node)) : old);
-    if (
-      next === old ||
-      (next?.length === old?.length && next?.every((node, at) => node === old?.[at]) === true)
-    )
-      return false;
-    this.inactive = next;
+  /** Returns whether a full listing has found a change among them. */
+  #updateInactive({ inactive, inactiveChecksum }: Listing): boolean {
+    this.inactive = inactive ?? this.inactive?.filter((node) => !this.nodes.has(node));
+    if (inactiveChecksum === undefined || inactiveChecksum === this.#inactiveChecksum) return false;
+    this.#inactiveChecksum = inactiveChecksum;
     return true;
   }
 }

@@ -1,4 +1,5 @@
 /** Lists the nodes that may have changed in PuppetDB. Usually these are only the recently active ones. */
+import { createHash } from 'node:crypto';
 import { isAmong, namesMax, pollRows, type Row, type SendRequest } from './question-queries.ts';
 
 export interface Listing {
@@ -6,6 +7,8 @@ export interface Listing {
   readonly rows: ReadonlyMap<string, Row>;
   /** Present if all nodes were listed: the deactivated and expired ones, the most recent first. */
   readonly inactive?: readonly string[];
+  /** Of their rows, which also change, such as when a node is deactivated again. */
+  readonly inactiveChecksum?: string;
   /** No node has left unnoticed. */
   readonly isCounted: boolean;
 }
@@ -104,7 +107,11 @@ export class NodeListing {
       .filter(({ sinceMs }) => sinceMs > 0)
       .sort((one, other) => other.sinceMs - one.sinceMs || (one.name < other.name ? -1 : 1))
       .map(({ name }) => name);
-    for (const name of inactive) all.delete(name);
-    return { rows: all, inactive, isCounted: true };
+    const hash = createHash('sha256');
+    for (const name of inactive) {
+      hash.update(JSON.stringify(all.get(name)));
+      all.delete(name);
+    }
+    return { rows: all, inactive, inactiveChecksum: hash.digest('base64'), isCounted: true };
   }
 }
