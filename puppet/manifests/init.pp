@@ -59,6 +59,8 @@ class futurestore (
   Enum['present', 'absent'] $ensure = 'present',
   Optional[Boolean] $supported = undef,
 ) {
+  futurestore::cache_manifests()
+
   $is_supported = $supported ? {
     undef   => $facts.get('futurestore.installed') =~ NotUndef or futurestore::is_supported($facts['os']),
     default => $supported,

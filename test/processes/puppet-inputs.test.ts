@@ -1,7 +1,7 @@
 /** What compilations read and record for reruns, with Puppet's real compiler, a relay and a server. */
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { cpSync, existsSync, utimesSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { join } from 'node:path';
 import { text as bodyOf } from 'node:stream/consumers';
@@ -387,7 +387,7 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       for (const [knownMs, waitMsMax] of [
         [0, 10_000],
         [4_000, 6_000],
-        [60_000, 100],
+        [60_000, 0],
       ] as const)
         for (const [call, options] of [
           ["futurestore::lookup('shared/x')", {}],
@@ -395,9 +395,9 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
         ] as const) {
           outageMs = knownMs;
           expect(await evaluate(call, options)).toContain('the servers are not responding');
-          const longest = Math.max(...waits.splice(0));
+          const longest = Math.max(0, ...waits.splice(0));
           expect(longest).toBeLessThanOrEqual(waitMsMax);
-          expect(longest).toBeGreaterThan(waitMsMax / 10);
+          expect(longest).toBeGreaterThanOrEqual(waitMsMax / 10);
         }
     });
 
@@ -450,6 +450,30 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       hiera: { 'shop::web::b': 'hiera', 'shop::web::c': 'hiera' },
     });
     expect(parametersOf(compiled, 'result')?.['message']).toEqual(['order', false, 'hiera', 'classifier']);
+  });
+
+  test("the module's manifests are parsed once, and again when they change", async () => {
+    const module = join(site.directory, 'changing-module');
+    cpSync('puppet', module, { recursive: true });
+    const fresh = new RubyCompiler(site.directory, relay.socket, module);
+    onTestFinished(() => fresh.close());
+    const file = join(module, 'manifests', 'probe.pp');
+    // With the same time and size.
+    const deploy = (message: string): void => {
+      writeFileSync(file, `class futurestore::probe { notify { 'result': message => '${message}' } }`);
+      utimesSync(file, 1, 1);
+    };
+    const compile = async (): Promise<readonly unknown[]> => {
+      const compiled = await fresh.compile('include futurestore\ninclude futurestore::probe');
+      return [parametersOf(compiled, 'result')?.['message'], compiled.parsed.includes('probe.pp')];
+    };
+    deploy('one');
+    expect([await compile(), await compile()]).toEqual([
+      ['one', true],
+      ['one', false],
+    ]);
+    deploy('two');
+    expect(await compile()).toEqual(['two', true]);
   });
 
   describe('Hiera', () => {

@@ -34,6 +34,8 @@ export interface Compiled {
   readonly error?: string;
   readonly warnings: readonly string[];
   readonly unsaved: number;
+  /** The base names of the manifests that Puppet has parsed for this catalog. */
+  readonly parsed: readonly string[];
 }
 
 export const nodeFacts = {

@@ -42,6 +42,8 @@ rescue Puppet::Error => e
   { error: e.message }
 end
 
+parsed = []
+Puppet::Pops::Parser::Parser.prepend(Module.new { define_method(:parse_file) { |file| super(file).tap { parsed << File.basename(file) } } })
 logs = []
 Puppet::Util::Log.newdestination(Puppet::Test::LogCollector.new(logs))
 $stdout.sync = true
@@ -51,6 +53,6 @@ $stdin.set_encoding('UTF-8').each_line do |line|
   result = compile(request)
   drafts = Thread.list.select { |thread| thread.name == 'futurestore-draft' }
   drafts.each(&:join) unless request['leaveDraft']
-  puts JSON.generate(result.merge(unsaved: drafts.count(&:alive?), warnings: logs.map(&:message).grep(/\AFuturestore/)))
-  logs.clear
+  puts JSON.generate(result.merge(parsed: parsed, unsaved: drafts.count(&:alive?), warnings: logs.map(&:message).grep(/\AFuturestore/)))
+  [logs, parsed].each(&:clear)
 end
