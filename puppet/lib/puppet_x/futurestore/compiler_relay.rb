@@ -9,7 +9,7 @@ module PuppetX
     # election, but not for an outage that has already lasted longer.
     class CompilerRelay < Relay
       RESTART_MS = 5_000
-      # The relay still reports its own reason, or answers from its cache.
+      # Enough for an answer from the relay's cache.
       ASK_MS_MIN = 100
 
       @stopped = {}
@@ -20,38 +20,42 @@ module PuppetX
       end
 
       def future(key, cached: true)
-        reading { |timeout_ms| super(key, cached: cached, timeout_ms: timeout_ms) }
+        reading(cached: cached) { |timeout_ms| super(key, cached: cached, timeout_ms: timeout_ms) }
       end
 
       def lookup(body)
-        reading { |timeout_ms| super(body, timeout_ms: timeout_ms) }
+        reading(cached: false) { |timeout_ms| super(body, timeout_ms: timeout_ms) }
       end
 
       private
 
-      def reading
+      def reading(cached:)
         patience_ms = CompilerRelay.stopped[socket] ? 0 : RESTART_MS
         patiently(Durations.now_ms + patience_ms) do
-          timeout_ms = (ASK_MS - outage_ms).clamp(ASK_MS_MIN, ASK_MS)
+          lasted_ms, reason = outage
           CompilerRelay.stopped[socket] = false
-          yield timeout_ms
+          raise Failure.new("the servers are not responding: #{reason}", code: 'UNAVAILABLE') if lasted_ms >= ASK_MS && !cached
+
+          yield((ASK_MS - lasted_ms).clamp(ASK_MS_MIN, ASK_MS))
         end
       rescue RelayUnreachable
         CompilerRelay.stopped[socket] = true
         raise
       end
 
-      # @return [Integer] for how long no server has answered the relay
-      def outage_ms
+      # @return [Array(Integer, String)] for how many milliseconds no server has answered the relay, and why
+      def outage
         # The relay may need seconds to find out.
         asked = Time.now
-        connected, since = status.values_at('connected', 'since')
-        connected == false && since ? ((Time.now - [Time.iso8601(since), asked].min) * 1000).round : 0
+        connected, since, error = status.values_at('connected', 'since', 'last_error')
+        return [0] if connected || since.nil? || error.to_h['code'] == 'UNAUTHENTICATED'
+
+        [((Time.now - [Time.iso8601(since), asked].min) * 1000).round, error.to_h['message'] || "no connection since #{since}"]
       rescue RelayUnreachable
         raise
       rescue Failure
-        # The read itself reports it.
-        0
+        # The read itself reports it, as it does a refusal.
+        [0]
       end
     end
   end
