@@ -39,6 +39,11 @@ export const report = (results: readonly Result[], overhead: Overhead | undefine
   const delayLabel = `From the producer's report in PuppetDB to each rerun, including the merge delay of ${seconds(mergeDelayMs)}`;
   const rows = [
     ...(delays.length > 0 ? [[delayLabel, delays.join(', ')]] : []),
+    ...results.flatMap(({ stagingMs }) =>
+      stagingMs === undefined
+        ? []
+        : [['Staging: the second application server waits for the first', seconds(stagingMs)]],
+    ),
     ...(overhead === undefined ? [] : overheadRows(overhead)),
   ];
   return [

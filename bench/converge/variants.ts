@@ -12,6 +12,8 @@ export interface Result extends Measurement {
   readonly idleMs?: number;
   /** For each consumer: from PuppetDB receiving its producers' last report to the start of its rerun. */
   readonly rerunDelaysMs?: readonly number[];
+  /** What staging costs: how much later the last consumer of a tier is rerun than its first, summed over the tiers. */
+  readonly stagingMs?: number;
 }
 
 const runIntervalMs = 30 * 60_000;
@@ -80,12 +82,15 @@ const areAllCurrent = async (site: LoopbackSite): Promise<boolean> => {
   return status.nodes.every((node) => node.status === 'current');
 };
 
+const lastLaunchMs = (site: LoopbackSite, node: string): number =>
+  Number(linesOf(launchLog(site, node)).at(-1));
+
 const rerunDelayMs = async (site: LoopbackSite, node: string): Promise<number> => {
   const reports = await site.puppetDb.query(
     `reports[receive_time] { certname in ${JSON.stringify(producersOf(node))} }`,
   );
   const receivedAtMs = Math.max(...reports.map((report) => Date.parse(String(report['receive_time']))));
-  const delayMs = Number(linesOf(launchLog(site, node)).at(-1)) - receivedAtMs;
+  const delayMs = lastLaunchMs(site, node) - receivedAtMs;
   if (!Number.isFinite(delayMs)) throw new Error(`${node} was not rerun, or its producers sent no report`);
   return delayMs;
 };
@@ -103,9 +108,17 @@ const reruns = async (site: LoopbackSite): Promise<Result> => {
   }
   const consumers = nodes.filter((node) => producersOf(node).length > 0);
   const rerunDelaysMs = await Promise.all(consumers.map((node) => rerunDelayMs(site, node)));
+  const stagingMs = tiers
+    .map((tier) =>
+      tier.nodes.filter((node) => consumers.includes(node)).map((node) => lastLaunchMs(site, node)),
+    )
+    .reduce(
+      (sum, launches) => sum + (launches.length === 0 ? 0 : Math.max(...launches) - Math.min(...launches)),
+      0,
+    );
   await command(site, 'delete', 'reruns/settings');
   await site.stopPuppetDbService();
-  return { label: 'Exported resources with reruns', ...trial.measure(), rerunDelaysMs };
+  return { label: 'Exported resources with reruns', ...trial.measure(), rerunDelaysMs, stagingMs };
 };
 
 export const variants: Readonly<Record<string, (site: LoopbackSite) => Promise<Result>>> = {

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { notificationOfEvent } from '../../src/console/notifications/run-events.ts';
 import type { RunEvent } from '../../src/protocol/events/index.ts';
 import { ModelSite } from '../orchestration/reruns/support/model-site.ts';
+import { names, pool } from '../orchestration/reruns/support/sites.ts';
 import { FakeCluster } from './runs/support.ts';
 import { runCommand } from './support/command.ts';
 
@@ -46,6 +47,27 @@ test('reruns shows who uses what from whom, and who is out of date', async () =>
     mode: 'on',
     nodes: [{ node: 'lb', status: 'current' }],
   });
+});
+
+test('on a large site, reruns starts with what needs attention, and lists inputs only for named nodes', async () => {
+  const site = pool(5, 2);
+  for (const node of names('app', 120)) site.add(node, { reads: ['shared/version'] });
+  site.pass(30);
+  site.put('shared/version', {});
+  site.deactivate(...names('web', 5));
+  site.pass(30);
+  const fake = new FakeCluster({});
+  for (const [key, future] of site.futures) fake.futures.set(key, future);
+  expect(await printed(fake, 'reruns')).toMatchInlineSnapshot(`
+    "NODES                             STATUS  DETAIL
+    lb1, lb2                          held    web1 no longer exports Member[web1], web2 no longer exports Member[web2], web3 no longer exports Member[web3], and 2 more; Member <<| |>> has 0 of its 5 producers left: if that is intended, run futurestore reruns resume
+    app1, app10, app100 and 117 more  held    admin published shared/version, but that is left to regular Puppet runs: it affects more nodes than consumers_max (100)
+
+    Reruns are on. Nodes that are up to date: 0 of 122.
+    To see who uses what, name nodes: futurestore reruns 'lb*'
+    "
+  `);
+  expect((await printed(fake, 'reruns app*')).match(/shared\/version +changed/g)).toHaveLength(120);
 });
 
 test('reruns says if they are off, or their settings are invalid', async () => {

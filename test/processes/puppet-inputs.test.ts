@@ -150,6 +150,7 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
           key: `reruns/drafts/lb/${catalog?.catalog_uuid}`,
           complete: true,
           follow_up: false,
+          environment: 'production',
           inputs: [
             { label: 'puppetdb_query() at manifests/site.pp:2' },
             { label: "Notify <<| tag == 'web' |>>" },
@@ -207,6 +208,25 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
         inputs: [{ label: expect.stringContaining('site.pp:1') }],
       });
       expect(later).not.toHaveProperty('missed_queries');
+    });
+
+    test.each([
+      [
+        "notify { 'web1': }\nNotify <<| |>>",
+        'A duplicate resource was found while collecting exported resources, with the type and title Notify[web1]',
+      ],
+      [
+        "notify { 'a': }\nnotify { 'a': message => 'hunter2' }",
+        'Duplicate declaration: Notify[a] is already declared (manifests/site.pp:3)',
+      ],
+      [
+        "define member(Enum['a'] $mode) {}\nmember { 'm': mode => 'hunter2' }",
+        "Member[m]: parameter 'mode' has an invalid value (manifests/site.pp:3)",
+      ],
+      ["fail('the password is hunter2')", 'Error while evaluating a Function Call (manifests/site.pp:2)'],
+    ])('the draft of %j has the error, without any value', async (code, error) => {
+      await compiler.compile(`include futurestore\n${code}`, { ...on, puppetDb });
+      expect(await takeDrafts()).toMatchObject([{ error: `the catalog failed to compile: ${error}` }]);
     });
 
     test('an outage of PuppetDB is an input, and an invalid query is not', async () => {

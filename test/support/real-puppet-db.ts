@@ -92,6 +92,8 @@ export class RealPuppetDb {
   readonly tls: TlsFiles;
   readonly #directories: readonly string[];
   readonly #children: ChildProcess[] = [];
+  /** The options with which PostgreSQL's tools reach the database. */
+  #address: readonly string[] = [];
 
   private constructor(port: number, tls: TlsFiles, directories: readonly string[]) {
     this.url = new URL(`https://localhost:${port}`);
@@ -180,6 +182,7 @@ ssl-ca-cert = ${tls.ca}
     const flags = settings.flatMap((setting) => ['-c', setting]);
     this.#spawn('/dev/null', join(binaries, 'postgres'), ['-D', data, '-p', `${port}`, ...flags], options);
     const address = ['-h', '127.0.0.1', '-p', `${port}`, '-U', 'puppetdb'];
+    this.#address = address;
     const isDone = (program: string, args: readonly string[]): Promise<boolean> =>
       execute(join(binaries, program), [...address, ...args]).then(
         () => true,
@@ -267,6 +270,16 @@ ssl-ca-cert = ${tls.ca}
     const values = { os: { family: 'RedHat', name: 'Rocky', release: { full: '9.4', major: '9' } } };
     await this.command('replace_facts&version=5', { ...about, values });
     await this.command('store_report&version=8', report);
+  }
+
+  /** As if it had been rebuilt without its data. */
+  async empty(): Promise<void> {
+    await execute(join(postgresBinaries() ?? '', 'psql'), [
+      ...this.#address,
+      '-c',
+      'truncate certnames cascade',
+      'puppetdb',
+    ]);
   }
 
   /** What `puppet node deactivate` does. */

@@ -20,7 +20,10 @@ import { UsageError } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 import { withOperations } from '../runs/with-operations.ts';
 
-const producersShown = 3;
+const namesShown = 3;
+/** A longer report is reduced to the nodes that are not up to date, in at most `groupsShown` rows. */
+const fullReportRowsMax = 100;
+const groupsShown = 40;
 
 const headings = {
   on: 'Reruns are on',
@@ -28,9 +31,8 @@ const headings = {
   off: 'Reruns are off: set futurestore::reruns in Hiera to turn them on',
 };
 
-const producersText = (producers: readonly string[], count: number): string =>
-  producers.slice(0, producersShown).join(', ') +
-  (count > producersShown ? ` and ${count - producersShown} more` : '');
+const namesText = (names: readonly string[], count: number): string =>
+  names.slice(0, namesShown).join(', ') + (count > namesShown ? ` and ${count - namesShown} more` : '');
 
 /** For example: 'Reruns are on. Nodes that are up to date: 38 of 40. Paused: web1.' */
 const summaryLine = ({ mode, pausedBy, nodes }: RerunReport): string => {
@@ -45,13 +47,52 @@ const summaryLine = ({ mode, pausedBy, nodes }: RerunReport): string => {
   return sentences.join(' ');
 };
 
-const writeReport = ({ stdout }: CommandEnvironment, report: RerunReport): void => {
+type NodeReport = RerunReport['nodes'][number];
+
+/** Held nodes that need a person come first, and nodes that are about to be up to date last. */
+const urgencyOf = ({ needsAttention, status }: NodeReport): number =>
+  needsAttention ? 0 : { held: 1, waiting: 2, running: 3, current: 4 }[status];
+
+const detailOf = ({ reason, detail }: NodeReport): string =>
+  reason === undefined ? detail : `${reason}; ${detail}`;
+
+/** One row for all nodes with the same code, or for each different problem among those that need attention. */
+const groupedRows = (nodes: readonly NodeReport[]): readonly (readonly string[])[] => {
+  const groups = new Map<string, [NodeReport, ...NodeReport[]]>();
+  for (const node of nodes.toSorted((one, other) => urgencyOf(one) - urgencyOf(other))) {
+    const key = node.needsAttention ? detailOf(node) : node.code;
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [node]);
+    else group.push(node);
+  }
+  return [...groups.values()].map((group) => {
+    const [first] = group;
+    const names = group.slice(0, namesShown).map(({ node }) => node);
+    const isUniform = group.every((node) => detailOf(node) === detailOf(first));
+    const example = isUniform ? '' : `for example, ${first.node}: `;
+    return [namesText(names, group.length), first.status, example + detailOf(first)];
+  });
+};
+
+/** `isSelection`: the user has named nodes, and so wants all of their rows. */
+const writeReport = ({ stdout }: CommandEnvironment, report: RerunReport, isSelection: boolean): void => {
   const { nodes } = report;
   const writeTable = (columns: readonly string[], rows: readonly (readonly string[])[]): void => {
     if (rows.length === 0) return;
     new Table(stdout, columns).write(rows.map((row) => row.map((cell) => escapeForTerminal(cell))));
     stdout.write('\n');
   };
+  const notUpToDate = nodes.filter(({ status }) => status !== 'current');
+  const rowCount = nodes.reduce((count, { inputs }) => count + inputs.length, notUpToDate.length);
+  if (rowCount > fullReportRowsMax && !isSelection) {
+    const rows = groupedRows(notUpToDate);
+    writeTable(['NODES', 'STATUS', 'DETAIL'], rows.slice(0, groupsShown));
+    const more = rows.length > groupsShown ? `${rows.length - groupsShown} more rows are not shown. ` : '';
+    stdout.write(
+      `${summaryLine(report)}\n${more}To see who uses what, name nodes: futurestore reruns 'lb*'\n`,
+    );
+    return;
+  }
   writeTable(
     ['NODE', 'USES', 'STATE', 'FROM'],
     nodes.flatMap(({ node, inputs }) =>
@@ -59,18 +100,13 @@ const writeReport = ({ stdout }: CommandEnvironment, report: RerunReport): void 
         node,
         name,
         state,
-        producersText(producers, producerCount),
+        namesText(producers, producerCount),
       ]),
     ),
   );
-  const notUpToDate = nodes.filter(({ status }) => status !== 'current');
   writeTable(
     ['NODE', 'STATUS', 'DETAIL'],
-    notUpToDate.map(({ node, status, reason, detail }) => [
-      node,
-      status,
-      reason === undefined ? detail : `${reason}; ${detail}`,
-    ]),
+    notUpToDate.map((entry) => [entry.node, entry.status, detailOf(entry)]),
   );
   stdout.write(`${summaryLine(report)}\n`);
 };
@@ -96,7 +132,7 @@ const show = async (
       throw adviceForSwitch(error, selectors);
     });
     if (options.json === true) await writeJson(environment, report);
-    else writeReport(environment, report);
+    else writeReport(environment, report, selectors.length > 0);
   });
 
 const setRerunState = async (
@@ -132,7 +168,7 @@ export const addRerunCommands = (program: Command, environment: CommandEnvironme
       setRerunState(environment, 'paused', selectors, options),
     );
   clientCommand(reruns, 'resume')
-    .description('end a pause, and retry nodes that a loop or a failure has stopped')
+    .description('end a pause, and accept the changes for which nodes are held')
     .argument('[node...]', nodesHelp)
     .action((selectors: string[], options: ClientOptions) =>
       setRerunState(environment, 'resumed', selectors, options),

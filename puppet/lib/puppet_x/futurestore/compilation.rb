@@ -1,5 +1,6 @@
 # frozen_string_literal: true
 
+require_relative 'compile_error'
 require_relative 'draft'
 require_relative 'inputs'
 require_relative 'rerun_settings'
@@ -41,24 +42,27 @@ module PuppetX
       end
 
       # @param complete [Boolean] false if the compilation has failed
-      def finish(complete:)
+      # @param error [Exception, nil] why
+      def finish(complete:, error: nil)
         return unless agent_run?
 
         # The failure may have come before `include futurestore`.
         @settings ||= @compiler.with_context_overrides { RerunSettings.lookup(@compiler.topscope) } unless complete
         return unless @settings&.observe?
 
-        draft(complete).save_in_background
+        draft(complete, error).save_in_background
       end
 
       private
 
-      def draft(complete)
+      def draft(complete, error)
         key = "reruns/drafts/#{@compiler.node.name}/#{@compiler.catalog.catalog_uuid}"
         # It holds the node's reruns, which would enforce what a cron job with --noop only reports.
         return Draft.new(key, { 'complete' => true, 'noop' => true, 'inputs' => [] }, [], nil) if fact('clientnoop').to_s == 'true'
 
         fields = { 'complete' => complete, 'follow_up' => @settings.follow_up?, 'inputs' => @inputs.to_a }
+        fields['environment'] = @compiler.environment.name.to_s
+        fields['error'] = CompileError.summary(error) if error
         fields['missed_queries'] = true if @missed_queries
         Draft.new(key, fields, @questions.values.reject(&:invalid?), @settings.secret)
       end

@@ -40,8 +40,8 @@ module PuppetX
 
       # Puppet: Compiler.compile logs every exception that ends a compilation.
       module Errors
-        def log_exception(*)
-          Observer.exception_logged
+        def log_exception(exception, *)
+          Observer.exception_logged(exception)
           super
         end
       end
@@ -90,9 +90,9 @@ module PuppetX
         end
 
         # An exception that is logged during a compilation has not ended it.
-        def exception_logged
+        def exception_logged(exception)
           compilation = Thread.current[:futurestore_compilation]
-          safely { finish(compilation, complete: false) if compilation && Compilation.current.nil? }
+          safely { finish(compilation, complete: false, error: exception) if compilation && Compilation.current.nil? }
         end
 
         # @return [Array<Array(String, Range)>] the file and lines of each function that the main manifest defines
@@ -118,8 +118,8 @@ module PuppetX
 
         private
 
-        def finish(compilation, complete:)
-          compilation&.finish(complete: complete)
+        def finish(compilation, complete:, error: nil)
+          compilation&.finish(complete: complete, error: error)
         ensure
           Thread.current[:futurestore_compilation] = nil
         end

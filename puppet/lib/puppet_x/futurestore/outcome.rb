@@ -36,7 +36,8 @@ module PuppetX
           'counts' => { 'total' => statuses.size, 'changed' => statuses.count(&:changed?), 'failed' => failed.size,
                         'skipped' => statuses.count(&:skipped?) },
           'failed' => failed.first(FAILED_MAX).map do |one|
-            { 'resource' => one.resource, 'message' => Messages.of_failure(one, run)[0, MESSAGE_MAX] }
+            { 'resource' => one.resource, 'message' => Messages.of_failure(one, run)[0, MESSAGE_MAX],
+              'refresh' => one.failed_to_restart? || nil }.compact
           end,
           'catalog' => catalog(report),
           'partial' => [Puppet[:tags], Puppet[:skip_tags]].any? { |tags| !tags.to_s.empty? },
