@@ -36,6 +36,7 @@ export interface RunResult {
 
 /** Time for open requests to end after the healing. Noticing a dead connection takes up to 45 s, and sessions may be lost. */
 const settleWithinMs = 180_000;
+const drillsWithinMs = 1_200_000;
 const convergeWithinMs = 60_000;
 const afterRestoreMs = 15_000;
 const stepMs = 200;
@@ -127,7 +128,18 @@ const phases = (world: World, healing: () => void): void => {
   if (!everyWaitIsKnown(world)) return;
   if (fleet === undefined && !passesProbes(world)) return;
   explain(world);
+  if (fleet !== undefined && !passesRerunDrills(world, fleet)) return;
   if (plan.fleet?.restore !== undefined && fleet !== undefined) restore(world, fleet, plan.fleet.restore);
+};
+
+const passesRerunDrills = (world: World, fleet: Fleet): boolean => {
+  fleet.drillReruns();
+  return until(
+    world,
+    drillsWithinMs,
+    () => fleet.unrest === undefined,
+    () => ['reruns', `after ${drillsWithinMs} ms of drills ${fleet.unrest ?? ''}`],
+  );
 };
 
 /** Plans run before and after the restore. No order may run a second time, and in the end nobody may be stuck. */

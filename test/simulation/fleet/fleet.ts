@@ -34,11 +34,11 @@ export class Fleet {
       started: (work) => {
         this.#checks.started(work);
         watcher?.started(work);
-        this.#puppetSite?.started(work);
+        this.#puppetSite?.puppet.started(work);
       },
       finished: (work) => {
         this.#checks.finished(work);
-        this.#puppetSite?.finished(work);
+        this.#puppetSite?.puppet.finished(work);
       },
     };
     const nodes = plan.nodes.map((node, at) => new FleetNode(world, at + 1, node, observer));
@@ -68,7 +68,7 @@ export class Fleet {
       for (const command of commands) overtakenSessions.applied(command, entry.timeMs, nowMs);
     for (const change of entry.changes) {
       for (const producers of this.#producers) producers.applied(change);
-      this.#puppetSite?.applied(change);
+      this.#puppetSite?.puppet.applied(change);
       if (change.kind !== 'future' || change.future.state !== 'pending') continue;
       const claiming = /^nodes\/([^/]+)\/orders\/[^~]+\/result$/.exec(change.key)?.[1];
       if (claiming !== undefined) this.#faults.claimed(claiming);
@@ -86,6 +86,11 @@ export class Fleet {
     this.#requestedRuns?.rest();
     this.#puppetSite?.rest();
     for (const programs of [...this.#ordinaryRuns, ...this.#producers]) programs.quiet = true;
+  }
+
+  /** Provokes the brakes of reruns, if the scenario has reruns. */
+  drillReruns(): void {
+    this.#puppetSite?.drill(() => this.#faults.replaceLeader(500));
   }
 
   /** Plans and programs start again, without faults of nodes. */

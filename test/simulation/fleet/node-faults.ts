@@ -82,6 +82,14 @@ export class NodeFaults {
       node.troubledUntilMs = Math.max(node.troubledUntilMs, time.nowMs + fault.forMs);
   }
 
+  /** Crashes the leader, and starts it again after this time. Returns whether there was one. */
+  replaceLeader(downMs: number): boolean {
+    const leader = this.#world.leader();
+    leader?.crash({ silent: false, keepSome: true });
+    leader?.startLater(downMs);
+    return leader !== undefined;
+  }
+
   #happens({ kind, forMs }: NodeFault, node: FleetNode): boolean {
     switch (kind) {
       case 'kill_relay':
@@ -107,12 +115,8 @@ export class NodeFaults {
         this.#until(forMs, () => node.replaceDirectory(copy));
         return true;
       }
-      case 'elect': {
-        const leader = this.#world.leader();
-        leader?.crash({ silent: false, keepSome: true });
-        leader?.startLater(Math.min(forMs, 2000));
-        return leader !== undefined;
-      }
+      case 'elect':
+        return this.replaceLeader(Math.min(forMs, 2000));
       default:
         return kind satisfies never;
     }
