@@ -72,7 +72,8 @@ describe.skipIf(missing !== undefined)('a pair of balancers with reruns', () => 
   const probeUntilStopped = async (): Promise<void> => {
     while (!stopped.signal.aborted) {
       const answers = await Promise.all(balancers.map((name) => request(portOf(name))));
-      probes[answers.filter((answer) => answer !== undefined).length] += 1;
+      const serving = answers.filter((answer) => answer !== undefined).length;
+      probes[serving] = (probes[serving] ?? 0) + 1;
       await sleep(100);
     }
   };
@@ -102,7 +103,7 @@ describe.skipIf(missing !== undefined)('a pair of balancers with reruns', () => 
     options = 'maxconn 100',
     args: readonly string[] = [],
   ): Promise<void> => {
-    const { port } = backends.get(name)?.address() as AddressInfo;
+    const port = (backends.get(name)?.address() as AddressInfo | undefined)?.port;
     const env = { FACTER_port: String(port), FACTER_options: options };
     const { code, output } = await site.agents.runServed(name, {
       args: ['--no-usecacheonfailure', ...args],
@@ -164,7 +165,7 @@ describe.skipIf(missing !== undefined)('a pair of balancers with reruns', () => 
     await runWeb('web2', 'nonsense hunter2');
     await untilCodes('failed', 'bad_change');
     expect([await membersOf('lb1'), await membersOf('lb2')]).toEqual(['nobody', 'web1,web2']);
-    const [{ detail = '' } = {}] = await reports();
+    const detail = (await reports())[0]?.detail;
     expect(detail).toContain('after web2 changed Haproxy::Balancermember[web2]: Exec[restart] failed');
     expect(detail).not.toContain('hunter2');
     await runWeb('web2', 'maxconn 200');
