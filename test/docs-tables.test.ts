@@ -12,7 +12,7 @@ import { expectTables } from './support/generated-tables.ts';
 
 /** The sections of the settings page, with the top-level settings in each. */
 const sections: Readonly<Record<string, readonly string[]>> = {
-  Cluster: ['cluster', 'member', 'data', 'join'],
+  Cluster: ['cluster', 'member', 'data', 'join', 'found_with'],
   Agents: ['agents', 'policy', 'gateway', 'limits', 'stop_grace'],
   Replication: ['peers', 'election_timeout', 'heartbeat_interval', 'log_retain'],
   Monitoring: ['admin', 'log'],

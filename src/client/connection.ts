@@ -279,7 +279,7 @@ export class Connection {
       state.kind === 'moving' && state.next.kind === 'connecting' && state.next.link === link.id;
     // Requests accompany the hello only on the main attempt, and only to a configured address. An address that was learned from the
     // cluster must first show with its welcome that it still belongs to that cluster.
-    if (isMainAttempt && !this.#servers.isLearned(link.endpoint)) this.#handlers.dialed(link);
+    if (isMainAttempt && this.#servers.isTrusted(link.endpoint)) this.#handlers.dialed(link);
     else if (isMainAttempt || isParallelAttempt || isMoveAttempt) link.send(/* requests */ []);
   }
 
@@ -294,10 +294,13 @@ export class Connection {
       return;
     }
     if (frame.welcome !== undefined) {
-      const isOwnCluster = this.#servers.accept(link.endpoint, frame.welcome);
-      if (!isOwnCluster) {
-        const error = new FuturestoreError('UNAVAILABLE', `${link.endpoint} now belongs to another cluster`);
-        this.#dropLink(link.id, { verdict: 'refused', error }, normalClosure);
+      const mismatch = this.#servers.accept(link.endpoint, frame.welcome);
+      if (mismatch !== undefined) {
+        const error = new FuturestoreError('UNAVAILABLE', mismatch.message);
+        const verdict = mismatch.kind === 'other_cluster' ? 'refused' : 'retry';
+        // The code makes the server warn its operators.
+        const code = mismatch.kind === 'second_cluster' ? closeCodes.secondCluster : normalClosure;
+        this.#dropLink(link.id, { verdict, error }, code);
         return;
       }
       link.isWelcomeReceived = true;

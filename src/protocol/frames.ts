@@ -395,6 +395,11 @@ export interface Welcome {
   readonly limits: ProtocolLimits;
   /** The addresses of all servers for agents. */
   readonly endpoints: readonly string[];
+  /**
+   * Random, and fixed when the cluster is founded or restored, so it tells clusters with the same id apart. Since level 12. Absent: the
+   * server has no data yet, or an older version founded the cluster.
+   */
+  readonly foundingId?: string;
   /** The server's own level. Since level 5. Absent: the server is older. */
   readonly level?: number;
   /** The policy variables of the client's identity. Since level 6. */
@@ -457,6 +462,8 @@ export const closeCodes = {
   inDoubt: 4013,
   slowConsumer: 4029,
   tooManyConnections: 4031,
+  /** From a client: it knows another cluster with this server's cluster id. */
+  secondCluster: 4040,
   protocolError: 4500,
   unauthenticated: 4501,
   revoked: 4503,

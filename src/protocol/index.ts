@@ -48,6 +48,7 @@ export {
   levelNeeded,
   levelSubprotocol,
   protocolLevel,
+  foundingIdLevel,
   streamsLevel,
 } from './levels.ts';
 export { StreamPacer } from './stream-pacer.ts';

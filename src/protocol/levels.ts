@@ -18,8 +18,11 @@ import type { RequestBody } from './frames.ts';
  * Level 9: streams.
  * Level 10: the request `rights_of`.
  * Level 11: `fileDocument` of the access state.
+ * Level 12: Welcome.foundingId.
  */
-export const protocolLevel = 11;
+export const protocolLevel = 12;
+
+export const foundingIdLevel = 12;
 
 export const streamsLevel = 9;
 

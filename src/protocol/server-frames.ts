@@ -113,6 +113,7 @@ export function welcomeToMessage(welcome: Welcome): WelcomeMessage {
       operationsPerWriteMax: numberToSend(serverLimits.operationsPerWriteMax),
     },
     endpoints: [...endpoints],
+    ...(welcome.foundingId !== undefined && { foundingId: welcome.foundingId }),
     ...(level !== undefined && { level: numberToSend(level) }),
     ...(variables !== undefined && {
       variables: Object.entries(variables).map(([name, value]) => ({ name, value })),
@@ -260,6 +261,7 @@ function welcomeFromMessage(message: WelcomeMessage): Welcome {
     principal: message.principal ?? '',
     limits: limitsFromMessage(message.limits),
     endpoints: message.endpoints ?? [],
+    ...(isFieldSet(message.foundingId) && message.foundingId !== '' && { foundingId: message.foundingId }),
     ...(level !== 0 && { level }),
     ...(variables.length > 0 && { variables: Object.fromEntries(variables) }),
   };

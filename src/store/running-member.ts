@@ -11,6 +11,7 @@ import { createTlsTransport } from './peers/index.ts';
 import type { PeerCertificates, TlsTransport } from './peers/index.ts';
 import { nodeEnvironment, startServer } from './server/index.ts';
 import type {
+  FoundWith,
   Gateway,
   GatewayPort,
   Logger,
@@ -39,6 +40,7 @@ export interface MemberSettings {
   readonly members: readonly MemberAddresses[];
   /** The one of `members` that this server is. */
   readonly self: MemberAddresses;
+  readonly foundWith: FoundWith;
   readonly dataDirectory: string;
   readonly agents: {
     readonly listen: HostAndPort;
@@ -65,7 +67,7 @@ export interface MemberSettings {
 
 export interface StartMemberOptions extends Pick<
   StartServerOptions,
-  'version' | 'join' | 'onFatal' | 'onRemoved' | 'onData' | 'onClientAhead' | 'warnings' | 'backupAtMs'
+  'version' | 'join' | 'onFatal' | 'onRemoved' | 'onData' | 'onOtherHistory' | 'warnings' | 'backupAtMs'
 > {
   readonly settings: MemberSettings;
   /** The content of the files that the settings name. */
@@ -102,6 +104,8 @@ export interface RunningMember {
   /** Adds a counter to the metrics of the server. Returns the function that counts. */
   addCounter(name: string, help: string): () => void;
   addGauge(gauge: AddedGauge): void;
+  /** The settings now list these members. This server's own entry must be unchanged. */
+  replaceMembers(members: MemberSettings['members']): void;
   /** The listener for agents. Exposed so that its certificates, CAs and revocation lists can be replaced. */
   readonly gateway: AgentGateway;
   /** The connections to other servers. Exposed so that their certificates can be replaced. */
@@ -156,6 +160,7 @@ class MemberParts {
       attachGateway: (extraGateway) => server.attachGateway(extraGateway),
       addCounter: (name, help) => this.#metrics.addCounter(name, help),
       addGauge: (gauge) => this.#metrics.addGauge(gauge),
+      replaceMembers: (members) => server.listChanged(members.map(descriptionOf)),
       gateway,
       transport: requireStarted(this.#transport),
       stop: (graceMs) => this.stop(graceMs),
@@ -184,6 +189,7 @@ class MemberParts {
       self: descriptionOf(self),
       members: members.map(descriptionOf),
       ...(join !== undefined && { join }),
+      foundWith: settings.foundWith,
       version,
       electionTimeoutMs,
       heartbeatIntervalMs,
@@ -196,7 +202,7 @@ class MemberParts {
       ...(onData && { onData }),
       ...(warnings && { warnings }),
       ...(backupAtMs && { backupAtMs }),
-      onClientAhead: this.#options.onClientAhead,
+      onOtherHistory: this.#options.onOtherHistory,
       filePolicies: files.policies.document,
       // Checks whether this server can use new policies. Until the cluster has its own, those of the policy file are in force.
       tryPolicies: (trial, inForce = files.policies.document, report) => {

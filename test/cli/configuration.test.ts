@@ -67,6 +67,7 @@ describe('server.yaml', () => {
       },
       dataDirectory: '/etc/futurestore/server-1/data',
       join: false,
+      foundWith: 'majority',
       agents: {
         listen: { host: '127.0.0.1', port: 7421 },
         cert: '/etc/futurestore/server-1/server.pem',
@@ -251,6 +252,7 @@ describe('server --print-settings', () => {
       'member',
       'data',
       'join',
+      'found_with',
       'agents.listen',
       'agents.cert',
       'agents.key',

@@ -65,6 +65,36 @@ test.each([
   expect(client.state.kind === 'connected').toBe(count === 1);
 });
 
+// Promise: one-cluster
+test.each([
+  ['refuses a second founding of its cluster', { foundingId: 'second' }, /second cluster/],
+  ['does not stay with an empty server, which could found one', { revision: 0 }, /not joined/],
+  ['follows a restore, which has a new id', { clusterId: 'f'.repeat(32), foundingId: 'second' }, undefined],
+  ['accepts a server that an older version has left without the founding id', { revision: 7 }, undefined],
+])('a client %s', async (_what, other, problem) => {
+  const world = new World();
+  const [first, second] = [world.server(a), world.server(b)];
+  first.welcome = { ...welcome, level: 12, foundingId: 'first' };
+  second.welcome = { ...welcome, level: 12, ...other };
+  second.failure = down;
+  const errors: string[] = [];
+  const client = world.client({
+    endpoints: [a, b],
+    onStateChange: (state) => void (state.kind === 'waiting' && errors.push(state.lastError.message)),
+  });
+  await world.advance(5000);
+  second.failure = undefined;
+  first.failure = down;
+  first.connection.end(1006, '');
+  await world.advance(60_000);
+  expect(client.state.kind === 'connected').toBe(problem === undefined);
+  if (problem === undefined) return;
+  expect(errors.join()).toMatch(problem);
+  first.failure = undefined;
+  await world.advance(60_000);
+  expect(client.state).toMatchObject({ kind: 'connected', endpoint: a });
+});
+
 test('the file is for one list of endpoints and one CA, and a damaged one is ignored', () => {
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-servers-'));
   const memory = (endpoints: readonly string[], ca = 'ca'): ServerMemory =>

@@ -511,6 +511,7 @@ const welcome = record(
   },
   {
     level: whole(1, 2 ** 32 - 1),
+    foundingId: fc.constant('0123456789abcdef'),
     variables: fc.dictionary(text, text, { minKeys: 1, maxKeys: 3, noNullPrototype: true }),
   },
 );

@@ -17,6 +17,7 @@ import type { Operator, Wish } from './operator.ts';
 import type { PeerNetwork } from './peer-network.ts';
 import type { Fault, Plan, Target } from './plan.ts';
 import { crashMany, onServer } from './server-faults.ts';
+import type { ServerLists } from './server-lists.ts';
 import type { Counts } from './statistics.ts';
 import type { Trace } from './trace.ts';
 
@@ -32,6 +33,7 @@ export interface FaultWorld {
   readonly operator: Operator;
   readonly accessOperator: AccessOperator;
   readonly copies: Copies;
+  readonly lists: ServerLists;
   readonly leader: () => number | undefined;
   /** The present members, learners included. */
   readonly members: () => readonly number[];
@@ -111,6 +113,7 @@ export class Faults {
       if (isLost || this.#knowsNobody(machine)) this.#takeAway(machine);
       else machine.start();
     }
+    this.#world.lists.heal();
     this.#startForgotten();
     if (plan.replacesLost === true) this.#world.operator.cleanUp();
     for (const agent of agents) {
@@ -213,6 +216,8 @@ export class Faults {
       case 'drain_server':
       case 'rebalance':
         return this.#change(fault);
+      case 'change_list':
+        return this.#world.lists.change(fault);
       case 'bad_network':
         return worsenNetwork(this.#networkWorld, fault);
       case 'reconnect_storm':

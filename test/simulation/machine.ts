@@ -113,6 +113,8 @@ export class Machine {
   starts = 0;
   /** Whether the server has been up at least once. From then on its disk says which members there are. */
   begun = false;
+  /** The members in its configuration file, once a fault has changed them. */
+  listed: readonly MemberDescription[] | undefined;
   /** How often a snapshot from the leader replaced its state. */
   installs = 0;
   /** A graceful stop is under way. */
@@ -189,8 +191,9 @@ export class Machine {
     const server = await startServer({
       clusterId,
       self,
-      members: [...world.fileOf(this).filter(({ id }) => id !== self.id), self],
+      members: this.listed ?? [...world.fileOf(this).filter(({ id }) => id !== self.id), self],
       join,
+      foundWith: plan.foundWith ?? 'majority',
       version: 'simulation',
       electionTimeoutMs: plan.electionTimeoutMs,
       heartbeatIntervalMs: plan.heartbeatIntervalMs,
@@ -228,7 +231,9 @@ export class Machine {
           presence: {
             incarnation,
             diskId,
-            status: status(),
+            get status() {
+              return status();
+            },
             lineage,
             introduction: { name: self.name, address: self.peersAddress },
           },
@@ -254,6 +259,8 @@ export class Machine {
     }
     this.#process = { life, server, gateway, diskId, incarnation: announced };
     this.begun = true;
+    // The file may have changed while the server started.
+    if (this.listed !== undefined) server.listChanged(this.listed);
     world.trace.say(`server ${this.id} is up`);
     world.started(this, this.#process);
   }

@@ -156,6 +156,13 @@ export type Fault = { readonly atMs: number } &
         readonly how: 'new' | 'same_name' | 'in_place';
         readonly startAfterMs: number;
       }
+    /** The machine at `place` gets a new list of servers, and is set up if it is new. An id is a position in the list. */
+    | {
+        readonly kind: 'change_list';
+        readonly place: number;
+        readonly places: readonly number[];
+        readonly restarts: boolean;
+      }
     | Ambush
     /** Leadership goes to the target, or to any other member if `anyone`. */
     | { readonly kind: 'transfer_leader'; readonly target: Target; readonly anyone: boolean }
@@ -292,6 +299,7 @@ export interface FleetPlan {
 export type StoreTheme =
   | 'absent-subscribers'
   | 'answers-after-restart'
+  | 'changing-lists'
   | 'deposed-while-writing'
   | 'diverging-logs'
   | 'lost-acknowledgements'
@@ -341,6 +349,8 @@ export interface Plan {
   readonly encodesPeers?: boolean;
   /** Whether the configuration files of the servers are kept up to date. Otherwise each keeps the file of its first start. */
   readonly filesFollow?: boolean;
+  /** The servers' setting. Default: 'majority'. */
+  readonly foundWith?: 'all';
   /** Whether servers whose disks are lost are replaced after the healing. Otherwise they stay away. */
   readonly replacesLost?: boolean;
   readonly agentsLatencyMs: number;

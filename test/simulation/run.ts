@@ -297,6 +297,8 @@ const unfinishedChange = (world: World): string | undefined => {
     if (wanted === 'voter') return `member ${member} does not vote`;
     if (!learners.some((id) => id === member)) return `member ${member} is not there`;
   }
+  const nonVoter = world.lists.expectedVoters.find((id) => !voters.some((voter) => voter === id));
+  if (nonVoter !== undefined) return `server ${nonVoter} is in every list, but does not vote`;
   const untold = machines.find(({ id, on }) => on && !world.members.includes(id));
   if (untold !== undefined) return `server ${untold.id} has not been told that it was removed`;
   return operator.problem(configuration);

@@ -72,7 +72,14 @@ const forMs = (random: Random, context: Context): number =>
 
 type Drawn = Exclude<
   FaultKind,
-  'ambush' | 'apply_policies' | 'revoke' | 'restore' | 'drain_server' | 'rebalance' | 'copy_agent'
+  | 'ambush'
+  | 'apply_policies'
+  | 'revoke'
+  | 'restore'
+  | 'drain_server'
+  | 'rebalance'
+  | 'copy_agent'
+  | 'change_list'
 >;
 
 const draws: { readonly [Kind in Drawn]: Draw } = {

@@ -4,6 +4,7 @@
  */
 import type { Fault, Plan, ServerPlan, StoreTheme, Target } from './plan.ts';
 import { Random, weighted } from './random.ts';
+import { placesMax } from './server-lists.ts';
 
 type Theme = (plan: Plan, random: Random) => Plan;
 
@@ -489,6 +490,46 @@ const pausedLeader: Theme = (plan, random) => {
   return { ...base, faults };
 };
 
+// ---- the servers' lists grow, shrink and change order, one machine at a time, also while the first server is down ----
+
+const changingLists: Theme = (plan, random) => {
+  const count = random.pick([1, 1, 3]);
+  const base = {
+    ...plan,
+    durationMs: 25_000,
+    servers: withServers(plan, count, count),
+    foundWith: 'all',
+  } as const;
+  const upTo = (last: number): number[] => Array.from({ length: last }, (_, at) => at + 1);
+  const shuffled = (places: readonly number[]): number[] =>
+    places
+      .map((place) => ({ place, rank: random.next() }))
+      .sort((one, other) => one.rank - other.rank)
+      .map(({ place }) => place);
+  // These would need the operator, whose ids are not positions.
+  const isKept = ({ kind }: Fault): boolean => !/_member$|_disk$|^flip_bit$/.test(kind);
+  const faults = plan.faults.filter(isKept);
+  // The first list may change before the cluster is founded.
+  for (
+    let atMs = random.pick([5, 3000, 3000]);
+    atMs < base.durationMs;
+    atMs += Math.round(random.between(4000, 9000))
+  ) {
+    const all = upTo(random.pick([count, count + 1, count + 2, count + 2, placesMax]));
+    const places = random.chance(0.25) ? [...upTo(count), ...shuffled(all.slice(count))] : all;
+    if (random.chance(0.5)) {
+      const downMs = Math.round(random.between(2000, 9000));
+      faults.push({ atMs, kind: 'crash', target: 1, downMs, silent: random.chance(0.5), keepSome: true });
+    }
+    for (const place of places) {
+      const runAtMs = atMs + Math.round(random.exponential(800));
+      if (random.chance(0.9))
+        faults.push({ atMs: runAtMs, kind: 'change_list', place, places, restarts: random.chance(0.3) });
+    }
+  }
+  return { ...base, faults: sorted(faults) };
+};
+
 interface NamedTheme {
   readonly name: StoreTheme;
   readonly apply: Theme;
@@ -497,7 +538,8 @@ interface NamedTheme {
 const themes: readonly (readonly [theme: NamedTheme | undefined, weight: number])[] = [
   [{ name: 'lost-session-opening', apply: lostSessionOpening }, 5],
   // A new theme goes beside this line and takes its weight from it, so that all other seeds keep their themes.
-  [undefined, 14],
+  [{ name: 'changing-lists', apply: changingLists }, 4],
+  [undefined, 10],
   [{ name: 'lost-sessions', apply: lostSessions }, 1],
   [{ name: 'paused-leader', apply: pausedLeader }, 1],
   [{ name: 'diverging-logs', apply: divergingLogs }, 2],

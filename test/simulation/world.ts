@@ -39,6 +39,7 @@ import { PeerNetwork } from './peer-network.ts';
 import type { Plan } from './plan.ts';
 import { hold, type ProgramWorld } from './programs.ts';
 import { Random } from './random.ts';
+import { placesMax, ServerLists } from './server-lists.ts';
 import { Counts, type Statistics } from './statistics.ts';
 import { Trace } from './trace.ts';
 import { Transfers } from './transfers.ts';
@@ -66,7 +67,8 @@ const describePlace = (place: number): Omit<MachineMember, 'id' | 'join'> => ({
 /** Clients know the address of every server that will ever exist, as if somebody kept their profiles up to date. */
 const endpointsOf = ({ servers, faults }: Plan): string[] => {
   const later = faults.filter(({ kind }) => kind === 'add_member' || kind === 'replace_member').length;
-  return Array.from({ length: servers.length + later }, (_, at) => AgentNetwork.endpointOf(at + 1));
+  const count = faults.some(({ kind }) => kind === 'change_list') ? placesMax : servers.length + later;
+  return Array.from({ length: count }, (_, at) => AgentNetwork.endpointOf(at + 1));
 };
 
 /** One server that exists and one that does not, as in a profile that nobody keeps up to date. */
@@ -101,6 +103,7 @@ export class World {
   readonly turnTakers: TurnTakers;
   readonly transfers: Transfers;
   readonly faults: Faults;
+  readonly lists: ServerLists;
   readonly operator: Operator;
   readonly accessOperator: AccessOperator;
   failure: Failure | undefined;
@@ -229,7 +232,14 @@ export class World {
     this.transfers = new Transfers(programs, this.state.access);
     this.#programs = programs;
     this.copies = new Copies({ time, trace, network: this.agentNetwork, endpoints, random, fail });
+    this.lists = new ServerLists({
+      machines: this.#machines,
+      firstServers: plan.servers.length,
+      describe: describePlace,
+      addMachine: (member) => this.#addMachine(member),
+    });
     this.faults = new Faults({
+      lists: this.lists,
       plan,
       time,
       trace,

@@ -5,6 +5,7 @@ import { basename } from 'node:path';
 import type { Member } from '../../protocol/index.ts';
 import type { CommandClient } from '../command/environment.ts';
 import { relayProfilePath } from '../command/profile-places.ts';
+import { isWrittenByPuppet } from '../configuration/server-configuration.ts';
 
 type Addresses = Pick<Member, 'peersAddress' | 'agentsUrl'>;
 
@@ -25,7 +26,7 @@ const defaultClusterId = createHash('sha256').update('futurestore futurestore').
 /** How the servers were set up, judging by a profile. Only a profile that Puppet has written shows this. */
 const readServerSetup = (profile: string): 'with_puppet' | 'without_puppet' | 'unknown' => {
   const text = readFileSync(profile, 'utf8');
-  if (!text.startsWith('# Puppet writes this file.')) return 'unknown';
+  if (!isWrittenByPuppet(text)) return 'unknown';
   // The module writes this line if `futurestore::ca` is set in Hiera, which means that Puppet manages only the relays.
   return /^ca: servers\.pem$/m.test(text) ? 'without_puppet' : 'with_puppet';
 };

@@ -75,9 +75,15 @@ export const serverSettings = v.object(
     join: v.pipe(
       v.optional(yesOrNo(), false),
       v.description(
-        'Set for a server that was added to a running cluster. With an empty data directory, it then waits for data from the other servers instead of bootstrapping a cluster.',
+        'The server never founds a cluster, and only member add and member promote make it a member and a voter.',
       ),
       perServer(),
+    ),
+    found_with: v.pipe(
+      v.optional(choice(['auto', 'all', 'majority']), 'auto'),
+      v.description(
+        'How many of cluster.members must be running to found a cluster: all, or a majority if the others do not answer within 5s. auto: all if the Puppet module wrote the file, else majority.',
+      ),
     ),
     agents: v.object(
       {

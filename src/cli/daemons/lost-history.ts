@@ -1,7 +1,6 @@
 /**
  * Detects data loss: a server that starts empty, although its cluster existed before. Local marker files normally show this, but a
- * reinstallation removes them along with the data. So the evidence here comes from elsewhere: backups, and revisions that clients have
- * seen.
+ * reinstallation removes them along with the data. So the evidence here comes from elsewhere: backups, and what clients remember.
  */
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
@@ -52,12 +51,12 @@ export class DataLossDetector {
     );
   }
 
-  /** Called when a client has seen a later revision than the cluster has. Only warns, so that no client can stop the servers. */
-  clientIsAhead(seenRevision: number, revision: number): void {
+  /** Called when a client knows data that the cluster lacks. Only warns, so that no client can stop the servers. */
+  clientKnowsMore(evidence: string): void {
     if (!this.#startedEmpty || this.warnings.length > 0) return;
     const problem =
-      `this server started empty, and a client had already seen revision ${seenRevision} when the cluster was at ${revision}: ` +
-      `${restoreAdvice}, or restart this server to accept the loss`;
+      `this server started empty, and a client ${evidence}: ` +
+      `${restoreAdvice}, or restart this server and its clients to accept the loss`;
     this.warnings.push(`the cluster has lost its data: ${problem}`);
     this.#logger.error({ problem }, 'the cluster has lost its data');
   }

@@ -18,6 +18,7 @@ import { writeHasDataMarkers, refuseIfDataIsMissing } from './data-marks.ts';
 import { createLogger, removedText } from './logger.ts';
 import type { LogOptions } from './logger.ts';
 import { DataLossDetector } from './lost-history.ts';
+import { MemberListReload } from './member-list-reload.ts';
 import { orchestrateInThreads } from './orchestrator-threads.ts';
 import { packageVersion } from '../package-version.ts';
 import { readServerConfiguration, readServerFiles } from './server-files.ts';
@@ -58,18 +59,24 @@ const logOptionsOf = ({ logLevel, self }: ServerConfiguration): LogOptions => ({
   server: self.name,
 });
 
-/** Polls the certificate files, and reloads them on SIGHUP. Returns a function that stops the polling. */
+/** Polls the certificate files and the list of members, and reloads them on SIGHUP. Returns a function that stops the polling. */
 const startReloading = (
-  { gateway, transport }: RunningMember,
+  member: RunningMember,
   configuration: ServerConfiguration,
   logger: Logger,
   onHangup: ServeOptions['onHangup'],
 ): (() => void) => {
+  const { gateway, transport } = member;
   const now = (): number => Date.now();
+  const members = new MemberListReload(configuration, member, logger);
   const reload = new CertificateReload({ configuration, gateway, transport, files: fileReader, logger, now });
-  const timer = setInterval(() => void reload.poll(), filePollMs);
+  const timer = setInterval(() => {
+    members.poll();
+    void reload.poll();
+  }, filePollMs);
   onHangup?.(() => {
     logger.info({}, 'SIGHUP: reloading certificates and revocation lists');
+    members.reload();
     void reload.reloadAll();
   });
   return () => clearInterval(timer);
@@ -221,7 +228,7 @@ export const serve = async (
       credentials: () => serverWarnings.credentials,
       startGatewayThread: (gateway) => startGatewayThread({ gateway, log: logOptionsOf(configuration) }),
       onData: () => writeHasDataMarkers(configuration),
-      onClientAhead: (seenRevision, revision) => dataLoss.clientIsAhead(seenRevision, revision),
+      onOtherHistory: (evidence) => dataLoss.clientKnowsMore(evidence),
       onLoaded: collectGarbageOfLoading,
       onRemoved: () => removedFromCluster.abort(),
       onFatal: fatalErrors.handle,

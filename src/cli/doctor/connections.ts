@@ -10,6 +10,7 @@ import { errorMessage } from '../../lib/values/index.ts';
 import { formatHostAndPort, type Welcome } from '../../protocol/index.ts';
 import { hostOf } from '../configuration/check/host-names.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { checkOneCluster } from './one-cluster.ts';
 import { failed, findingOfError, ok, unknown, type Finding } from './findings.ts';
 
 export interface Connection {
@@ -87,8 +88,12 @@ export const dial = async (
     );
     const [connection, ...others] = results.flatMap((result) => result.connection ?? []);
     await Promise.all(others.map(({ client }) => client.close()));
+    const greetings = profile.endpoints.flatMap((endpoint, at) => {
+      const welcome = results[at]?.connection?.server;
+      return welcome === undefined ? [] : [{ endpoint, welcome }];
+    });
     return {
-      findings: results.flatMap(({ findings }) => findings),
+      findings: [...results.flatMap(({ findings }) => findings), ...checkOneCluster(greetings)],
       connection,
       endpoints: profile.endpoints,
     };

@@ -3,6 +3,7 @@ import type { Message } from '../raft/index.ts';
 import type { PeerBatch } from './types.ts';
 import {
   backupsSince,
+  foundingSince,
   policyChecksSince,
   unansweredHeartbeatsSince,
   waitsSince,
@@ -37,7 +38,20 @@ export const batchForVersion = (original: PeerBatch, version: number): PeerBatch
     batch = rest;
   }
   if (version < unansweredHeartbeatsSince) batch = { ...batch, raft: batch.raft.map(requiringAnswer) };
-  return batch;
+  return version < foundingSince ? withoutFounding(batch) : batch;
+};
+
+const withoutFounding = (original: PeerBatch): PeerBatch => {
+  const batch = { ...original, raft: original.raft.map(withoutFounders) };
+  if (batch.status === undefined) return batch;
+  const { listed: _listed, ...status } = batch.status;
+  return { ...batch, status };
+};
+
+const withoutFounders = (message: Message): Message => {
+  if (message.kind !== 'append_request' || message.founders === undefined) return message;
+  const { founders: _founders, ...rest } = message;
+  return rest;
 };
 
 /** In older versions, every heartbeat is answered. */

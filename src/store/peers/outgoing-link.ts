@@ -256,6 +256,7 @@ export class OutgoingLink {
     clearTimeout(this.#connectTimer);
     clearInterval(this.#pingTimer);
     const wasUp = this.#up;
+    const wasVerified = this.#socket?.authorized === true;
     this.#socket = undefined;
     this.#up = false;
     // Reconnect quickly only if the link has lasted. Otherwise back off: two servers may be closing each other's links in a loop.
@@ -266,7 +267,10 @@ export class OutgoingLink {
       this.#logFailure('the connection was closed');
       if (!this.#suppressDisconnected) this.#events.disconnected(this.#peer.id);
     } else if (!withError) {
-      this.#logFailure('the peer closed the connection without a reason: it may not know this server yet');
+      const reason = 'the peer closed the connection without a reason: it may not know this server yet';
+      this.#logFailure(reason);
+      // Only the peer itself can complete the TLS handshake, unlike a proxy in front of a stopped one.
+      if (wasVerified && !this.#closed) this.#events.refused(this.#peer.id, { reason, removed: false });
     }
   }
 

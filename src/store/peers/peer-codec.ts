@@ -33,7 +33,8 @@ import {
   policyQuestionFromMessage,
   policyQuestionToMessage,
 } from './policy-messages.ts';
-import { asWhole, raftFromProtobuf, raftToProtobuf } from './raft-messages.ts';
+import { asWhole, memberIdsOf, raftFromProtobuf, raftToProtobuf } from './raft-messages.ts';
+import { foundingSince } from './versions.ts';
 import {
   waitsAnswerFromMessage,
   waitsAnswerToMessage,
@@ -93,6 +94,8 @@ export type PeerFrame =
       readonly removed: boolean;
       /** The refused server's disk has lost data. */
       readonly outdated?: true;
+      /** The refused server has another founding id. */
+      readonly secondCluster?: true;
     }
   /**
    * A frame without content. From the side that dialled it is a ping. From the side that listens it means that the hello or
@@ -110,8 +113,13 @@ const warningsMax = 16;
 
 // ---- encoding
 
-const statusToMessage = ({ warnings, ...status }: PeerStatus): messages.peer.PeerStatus.$Properties => ({
+const statusToMessage = ({
+  warnings,
+  listed,
+  ...status
+}: PeerStatus): messages.peer.PeerStatus.$Properties => ({
   ...status,
+  ...(listed && { listed: { ids: [...listed] } }),
   ...(warnings && {
     warnings: warnings.slice(0, warningsMax).map((warning) => warning.slice(0, textLengthMax)),
   }),
@@ -159,13 +167,14 @@ const helloToMessage = ({
     `a hello with ${lineage.length} incarnations was about to be sent, at most ${lineageMax} are accepted`,
   );
   // `founds`: the sender is starting a new cluster.
-  const { term, lastIndex, founds = false } = status;
+  const { term, lastIndex, founds = false, foundingId } = status;
   return {
     ...hello,
     run: incarnation,
     term: asWhole(term),
     lastIndex: asWhole(lastIndex),
     founds,
+    ...(foundingId !== undefined && hello.version >= foundingSince && { foundingId }),
     address,
     lineage: lineage.map(asWhole),
     // Always 1. Servers of the first release require this field.
@@ -190,8 +199,9 @@ const frameToMessage = (frame: PeerFrame): FrameProperties => {
       return { refused: { point: snapshotPointToMessage(frame.point), reason } };
     }
     case 'hello_refused': {
-      const { reason, removed, outdated = false } = frame;
-      return { helloRefused: { reason: reason.slice(0, reasonLengthMax), removed, outdated } };
+      const { removed, outdated = false, secondCluster } = frame;
+      const reason = frame.reason.slice(0, reasonLengthMax);
+      return { helloRefused: { reason, removed, outdated, ...(secondCluster && { secondCluster }) } };
     }
     case 'empty':
       return {};
@@ -294,6 +304,7 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   ...(message.wallTimeMs && { wallTimeMs: asWhole(message.wallTimeMs) }),
   ...(message.warnings.length > 0 && { warnings: warningsOf(message.warnings) }),
   ...(message.backupAtMs && { backupAtMs: asWhole(message.backupAtMs) }),
+  ...(message.listed && { listed: memberIdsOf(message.listed) }),
 });
 
 const warningsOf = (warnings: readonly string[]): readonly string[] => {
@@ -325,6 +336,7 @@ const helloFromMessage = (message: messages.peer.PeerHello): PeerHello => {
       term: asWhole(message.term),
       lastIndex: asWhole(message.lastIndex),
       ...(message.founds && { founds: true }),
+      ...(message.foundingId && { foundingId: boundedString('the founding id', message.foundingId) }),
     },
     address,
     lineage: incarnations,
@@ -420,8 +432,9 @@ const frameFromMessage = (message: DecodedFrame): PeerFrame => {
   }
   if (helloRefused) {
     const reason = boundedString('a reason', helloRefused.reason);
-    const { removed, outdated } = helloRefused;
-    candidates.push({ kind: 'hello_refused', reason, removed, ...(outdated && { outdated }) });
+    const { removed, outdated, secondCluster } = helloRefused;
+    const details = { ...(outdated && { outdated }), ...(secondCluster && { secondCluster }) };
+    candidates.push({ kind: 'hello_refused', reason, removed, ...details });
   }
   const [frame, another] = candidates;
   if (frame !== undefined && another !== undefined)

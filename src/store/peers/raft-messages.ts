@@ -1,7 +1,7 @@
 /** Converts Raft's messages (`Message`) to protobuf and back. Decoding throws a RangeError for anything that Raft could not have sent. */
 import type { messages } from '../../protocol/index.ts';
 import { asLogIndex, asMemberId, asTerm } from '../raft/index.ts';
-import type { Entry, EntryKind, Message, MessageBody } from '../raft/index.ts';
+import type { Entry, MemberId, EntryKind, Message, MessageBody } from '../raft/index.ts';
 import { snapshotPointFromMessage, snapshotPointToMessage } from '../disk/index.ts';
 
 type RaftProperties = messages.peer.RaftMessage.$Properties;
@@ -46,7 +46,9 @@ const bodyToProtobuf = (message: Message): RaftProperties => {
         kind: entryKindNumbers[kind],
         payload,
       }));
-      return { appendRequest: { previousIndex, previousTerm, commit, entries } };
+      const appendRequest = { previousIndex, previousTerm, commit, entries };
+      if (message.founders === undefined) return { appendRequest };
+      return { appendRequest: { ...appendRequest, founders: { ids: [...message.founders] } } };
     }
     case 'append_response': {
       const { outcome } = message;
@@ -90,6 +92,16 @@ export const raftToProtobuf = (message: Message): RaftProperties => {
   return properties;
 };
 
+/** Far more than a cluster has. */
+const memberIdsMax = 100;
+
+export const memberIdsOf = ({ ids }: messages.peer.MemberIds.$Properties): readonly MemberId[] => {
+  const members = (ids ?? []).map(asMemberId);
+  if (members.length > memberIdsMax || members.some((id, at) => id <= (members[at - 1] ?? 0)))
+    throw new RangeError(`a list must have at most ${memberIdsMax} member ids, in ascending order`);
+  return members;
+};
+
 const appendRequestOf = (body: messages.peer.AppendRequest): MessageBody => {
   const previousIndex = asLogIndex(body.previousIndex);
   const received = body.entries;
@@ -111,6 +123,7 @@ const appendRequestOf = (body: messages.peer.AppendRequest): MessageBody => {
     previousTerm: asTerm(body.previousTerm),
     commit: asLogIndex(body.commit),
     entries,
+    ...(body.founders && { founders: memberIdsOf(body.founders) }),
   };
 };
 

@@ -20,6 +20,8 @@ export interface PeerStatus {
   readonly warnings?: readonly string[];
   /** When it saved its newest scheduled snapshot, in milliseconds since 1970. */
   readonly backupAtMs?: number;
+  /** The members that it would found a cluster with: none if it has `join`. Sent from protocol version 12 on. */
+  readonly listed?: readonly number[];
 }
 
 /** Everything for one peer from one iteration of the server's loop. */
@@ -129,13 +131,15 @@ export interface PeerAddress {
   readonly address: string;
 }
 
-/** How much a server's disk held when the server started. All of it was durable. */
+/** `term` and `lastIndex` are what a server's disk held when the server started. All of it was durable. */
 export interface PeerLogStatus {
   readonly term: number;
   /** The index of the last log entry. */
   readonly lastIndex: number;
-  /** The server begins a new cluster: its log is empty, and the members are those of its configuration file. */
+  /** The server started with an empty log, and counts itself among the founders of a cluster. */
   readonly founds?: boolean;
+  /** Tells clusters with the same id apart. Sent from protocol version 12 on. */
+  readonly foundingId?: string;
 }
 
 /** What a server says about itself when it opens a link. */
@@ -160,6 +164,8 @@ export interface PeerRefusal {
   readonly removed: boolean;
   /** The peer's disk certainly lacks something that the peer has acknowledged. It will never be let in with this disk. */
   readonly outdated?: true;
+  /** The peer has another founding id. */
+  readonly secondCluster?: true;
 }
 
 /**
@@ -184,7 +190,7 @@ export interface PeerEvents {
    * version of the link.
    */
   connected(peer: MemberId, version: number): void;
-  /** The peer has refused a link of this server. The transport keeps trying. */
+  /** The peer has refused a link of this server, or has closed it without a reason. The transport keeps trying. */
   refused(peer: MemberId, refusal: PeerRefusal): void;
   disconnected(peer: MemberId): void;
   /**

@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 
 /** The version of the first release, and so the oldest that any server speaks. */
 export const peerProtocolVersionLeast = 7;
-export const peerProtocolVersion = 11;
+export const peerProtocolVersion = 12;
 
 /**
  * From this version on, a server tells its peers the time of its own clock, and the warnings for its operators, in its
@@ -49,6 +49,9 @@ export const streamsSince = 10;
 
 /** From this version on, a server knows the field `sensitive` of policy rules. */
 export const sensitiveRuleSince = 11;
+
+/** From this version on, a server reports its list of members, and its cluster's founders and founding id. */
+export const foundingSince = 12;
 
 const prefix = 'futurestore-peer/';
 

@@ -4,11 +4,13 @@
  * The base is the last compacted entry. A configuration without voters means that the server is still waiting to be added.
  */
 
+import { violated } from './assert.ts';
+import { emptyConfiguration, initialConfiguration } from './configuration.ts';
 import { decodeConfiguration } from './configuration-codec.ts';
 import type { Core } from './core.ts';
 import type { Log } from './log.ts';
-import { switchConfiguration } from './roles.ts';
-import type { Configuration, LogIndex } from './types.ts';
+import { becomeFollower, switchConfiguration } from './roles.ts';
+import type { Configuration, LogIndex, MemberId } from './types.ts';
 
 /** The configuration in force once `index` is applied. `base` is the configuration at the log's base. */
 const configurationUpTo = (log: Log, base: Configuration, index: LogIndex): Configuration => {
@@ -37,6 +39,14 @@ export const adoptFirstConfiguration = (core: Core): void => {
   if (baseConfiguration.voters.length > 0) return;
   if (log.configurationsBetween(log.baseIndex, log.applied).length > 0) return;
   switchConfiguration(core, presentConfiguration(log, baseConfiguration));
+};
+
+/** A campaign under the earlier voters ends. A snapshot that is being installed brings its own configuration. */
+export const setFounders = (core: Core, founders: readonly MemberId[]): void => {
+  if (core.log.last > 0) violated(`the founders changed although the log has ${core.log.last} entries`);
+  if (core.role !== 'follower') becomeFollower(core, core.term, undefined);
+  core.baseConfiguration = founders.length === 0 ? emptyConfiguration : initialConfiguration(founders);
+  switchConfiguration(core, core.baseConfiguration);
 };
 
 /** Throws a RangeError for an index that is compacted already or not applied yet. */

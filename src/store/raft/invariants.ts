@@ -148,6 +148,8 @@ const checkConfigurationChange = (previous: InvariantView, now: InvariantView): 
   const before = previous.configuration;
   const after = now.configuration;
   if (before === after || describeConfiguration(before) === describeConfiguration(after)) return;
+  // The founders may change while the log is empty.
+  if (previous.lastIndex === 0) return;
   const change = `"${describeConfiguration(before)}" became "${describeConfiguration(after)}"`;
   if (previous.applied === now.applied) violated(`${change} although nothing was applied`);
   // With several entries, or a snapshot, several changes may have been applied.

@@ -5,7 +5,7 @@
 
 import { violated } from './assert.ts';
 import { checkConfiguration } from './configuration.ts';
-import { compactTo, configurationAt, presentConfiguration } from './configuration-history.ts';
+import { compactTo, configurationAt, presentConfiguration, setFounders } from './configuration-history.ts';
 import { Core, type PendingSnapshot } from './core.ts';
 import {
   campaign,
@@ -239,6 +239,8 @@ export class Raft {
         return this.#tick();
       case 'campaign':
         return campaign(core);
+      case 'found':
+        return setFounders(core, input.founders);
       case 'message':
         return this.#receive(input.message);
       case 'propose':

@@ -74,7 +74,14 @@ const sendAppend = (core: Core, peer: Progress, withEntries: boolean): boolean =
   }
   const entries = withEntries ? log.slice(peer.next, log.last, settings.appendBytesMax) : noEntries;
   const lastSent = asLogIndex(previousIndex + entries.length);
-  core.send(peer.id, { kind: 'append_request', previousIndex, previousTerm, commit: log.commit, entries });
+  const append = {
+    kind: 'append_request',
+    previousIndex,
+    previousTerm,
+    commit: log.commit,
+    entries,
+  } as const;
+  core.send(peer.id, previousIndex === 0 ? { ...append, founders: core.baseConfiguration.voters } : append);
   const commitSent = asLogIndex(Math.min(log.commit, lastSent));
   if (commitSent > peer.commitSent) peer.commitSent = commitSent;
   if (peer.state === 'probe') {

@@ -89,6 +89,8 @@ export type MessageBody =
       readonly commit: LogIndex;
       /** The entries that follow `previousIndex`, without a gap. */
       readonly entries: readonly Entry[];
+      /** With the log's first entry: the voters before it, which no entry names. Empty if the leader joined later. For the `found` input. */
+      readonly founders?: readonly MemberId[];
     }
   | {
       readonly kind: 'append_response';
@@ -141,6 +143,8 @@ export type Input =
   | { readonly kind: 'tick' }
   /** Campaign now, whatever the timer says. */
   | { readonly kind: 'campaign' }
+  /** Sets the voters at index 0 of an empty log; with none, the member only follows. The caller saves them with the first entry. */
+  | { readonly kind: 'found'; readonly founders: readonly MemberId[] }
   | { readonly kind: 'message'; readonly message: Message }
   /** A leader appends the proposals in order. Any other member drops (and reports) them. */
   | { readonly kind: 'propose'; readonly proposals: readonly Proposal[] }

@@ -17,6 +17,8 @@ import { Commands } from './requests/commands.ts';
 import { CompactionPolicy } from './state/compaction.ts';
 import { Drain } from './agents/drain.ts';
 import { DiskWriter, type Written } from './state/disk-writer.ts';
+import { Founding } from './members/founding.ts';
+import { Growth } from './members/growth.ts';
 import { Gateways } from './requests/gateways.ts';
 import { Housekeeping } from './state/housekeeping.ts';
 import { knownOlderMemberProblem } from './members/known-versions.ts';
@@ -79,6 +81,10 @@ export class Components {
   readonly reads = new Reads();
   readonly peerStatuses = new PeerStatuses();
   readonly membership: Membership;
+  /** Decides whether an empty server founds a cluster. */
+  readonly founding: Founding;
+  /** On the leader, adds the servers that the configuration file lists. */
+  readonly growth: Growth;
   /** The leader's periodic tasks, such as proposing expiries. */
   readonly housekeeping: Housekeeping;
   readonly compaction: CompactionPolicy;
@@ -119,6 +125,13 @@ export class Components {
     this.outgoing = this.#createOutgoing();
     this.commands = this.#createCommands();
     this.membership = this.#createMembership();
+    this.founding = this.#createFounding();
+    this.growth = new Growth({
+      membership: this.membership,
+      statuses: this.peerStatuses,
+      commands: this.commands,
+      store: () => this.state.store,
+    });
     this.housekeeping = this.#createHousekeeping();
     this.compaction = new CompactionPolicy(options.logRetainBytes);
     this.#countRecoveredEntries();
@@ -194,6 +207,23 @@ export class Components {
       unapplied: recovered.entries.filter(({ index }) => index > recovered.applied.index),
       onRemoved: (reason) => onRemoved?.(reason),
       onOutdated: (reason) => this.outdatedDisk.markAndStop(reason),
+    });
+  }
+
+  #createFounding(): Founding {
+    const { self, join = false, foundWith = 'majority', environment, logger } = this.#options;
+    return new Founding({
+      self,
+      listed: () => this.membership.directory.listed,
+      join,
+      foundWith,
+      raft: this.#parts.raft,
+      store: () => this.state.store,
+      environment,
+      logger,
+      peerRecords: this.#parts.storage.recovered.peerRecords,
+      savePeerRecord: (write) => this.writer.addPeerWrites([write]),
+      onFoundersChanged: () => this.membership.configurationReplaced(),
     });
   }
 
@@ -375,6 +405,8 @@ export class Components {
       raft: this.#parts.raft,
       store: () => this.state.store,
       membership: this.membership,
+      founding: this.founding,
+      growth: this.growth,
       statuses: this.peerStatuses,
       gateways: () => this.gateways,
       commands: this.commands,
@@ -414,7 +446,7 @@ export class Components {
         store,
         filePolicies: this.#options.filePolicies,
       }),
-      onClientAhead: this.#options.onClientAhead,
+      onOtherHistory: this.#options.onOtherHistory,
       policyChecks: this.policyChecks,
       leadership,
       agentsRequests: this.agentsRequests,

@@ -30,6 +30,7 @@ export {
   type RestoredFutures,
   type RestoreOptions,
 } from './state/restore.ts';
+export type { FoundWith } from './members/founding.ts';
 export type { MemberDescription } from './members/member-directory.ts';
 export type { ServerOptions, ServerStatus } from './options.ts';
 export { Server } from './server.ts';

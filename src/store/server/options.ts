@@ -5,6 +5,7 @@ import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import type { Storage } from '../disk/index.ts';
 import type { Store, StoreOptions } from '../state/index.ts';
 import type { Environment, Logger, ServerMetrics, ServerObserver } from './environment.ts';
+import type { FoundWith } from './members/founding.ts';
 import type { MemberDescription } from './members/member-directory.ts';
 import type { AgentAdmission } from './port.ts';
 
@@ -13,9 +14,13 @@ export interface ServerOptions {
   readonly self: MemberDescription;
   /**
    * The members in the configuration file, including this server. A new cluster begins with these members. After that, the
-   * log decides which servers are members, and the file is used only for their addresses.
+   * log decides which servers are members. The file has their addresses, and the servers that a leader is to add.
    */
   readonly members: readonly MemberDescription[];
+  /** The server never founds a cluster, and leaves its addition and promotion to the operator. */
+  readonly join?: boolean;
+  /** Default: 'majority'. */
+  readonly foundWith?: FoundWith;
   readonly version: string;
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
@@ -48,8 +53,8 @@ export interface ServerOptions {
   ) => void;
   /** The content of the policy file, which `acl_get` returns until policies are applied. */
   readonly filePolicies?: PolicyDocument;
-  /** Called when a client resumes a subscription at a revision that the cluster has not reached, as after a loss of all data. */
-  readonly onClientAhead?: ((seenRevision: number, revision: number) => void) | undefined;
+  /** Called when a client knows data that this cluster lacks, as after a loss of all disks. `evidence` says what the client did. */
+  readonly onOtherHistory?: ((evidence: string) => void) | undefined;
   /** Called once, as soon as the server's state holds anything that could be lost. */
   readonly onData?: () => void;
   /** Called once, when the cluster has removed this server. The process should be stopped. */

@@ -94,6 +94,8 @@ export type GatewayNotice =
   /** The connection accepts the streams that are addressed to `node`. If `node` is undefined, it has stopped accepting streams. */
   | { readonly kind: 'listening'; readonly connection: ConnectionId; readonly node: string | undefined }
   | StreamMessage
+  /** The client has left, because it knows another cluster with this one's id. */
+  | { readonly kind: 'knows_other_cluster'; readonly connection: ConnectionId }
   /** The connection is closed, with all its requests and subscriptions. The grace period of `session` starts. */
   | { readonly kind: 'closed'; readonly connection: ConnectionId; readonly session: string | undefined };
 
@@ -246,6 +248,8 @@ export interface LocalStatus {
 export interface ServerIdentity {
   readonly clusterId: string;
   readonly epoch: number;
+  /** See `Welcome.foundingId`. */
+  readonly foundingId?: string | undefined;
   readonly serverId: number;
   readonly serverName: string;
   /** The agents' addresses of all servers. */

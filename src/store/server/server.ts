@@ -9,6 +9,7 @@ import assert from 'node:assert/strict';
 import type {
   PeerBatch,
   PeerEvents,
+  PeerLogStatus,
   PeerPresence,
   PeerRefusal,
   PeerTransport,
@@ -121,7 +122,7 @@ export class Server {
 
   /** Starts the transport and the loop. */
   async start(): Promise<void> {
-    const { outdatedDisk, state, commands, membership } = this.#parts;
+    const { outdatedDisk, state, commands, membership, founding } = this.#parts;
     const { diskId } = this.#storage.recovered;
     const incarnation = this.#incarnation;
     const member = this.#options.self.id;
@@ -129,6 +130,7 @@ export class Server {
     outdatedDisk.check(state.store.announcedIncarnationOf(member));
     if (this.#lifecycle !== 'running') return;
     commands.submit({ kind: 'server_started', member, incarnation, diskId });
+    founding.decide();
     await this.#transport.start(this.#peerEvents());
     // A single server need not wait for an election timeout.
     if (membership.isAlone) this.#raft.step({ kind: 'campaign' });
@@ -151,17 +153,33 @@ export class Server {
     if (this.#parts.drain.isDraining) reasons.push('the server is drained: it accepts no agents');
     if (this.#raftState.leader === undefined)
       reasons.push('no leader is known: a majority of the members may be unreachable');
+    const { waitingFor } = this.#parts.founding;
+    if (waitingFor !== undefined) reasons.push(waitingFor);
     if (!this.#parts.state.caughtUp)
       reasons.push('the server is still catching up with the log after starting');
     return { ready: reasons.length === 0, reasons };
   }
 
   /**
-   * Why a peer must not take part: it was removed, or its disk lacks votes or entries that it has acknowledged. undefined if
-   * the peer may take part.
+   * Why a peer must not take part: it belongs to a second cluster, it was removed, or its disk lacks votes or entries that it has
+   * acknowledged. undefined if the peer may take part.
    */
   refusePeer(member: number, presence: PeerPresence): PeerRefusal | undefined {
-    return this.#parts.membership.admitOrRefuse(member, presence);
+    return this.#parts.founding.refusalOf(presence) ?? this.#parts.membership.admitOrRefuse(member, presence);
+  }
+
+  /** What peers are told about the founding of this server's cluster, when it opens a link. */
+  get origin(): Pick<PeerLogStatus, 'founds' | 'foundingId'> {
+    return this.#parts.founding.origin;
+  }
+
+  /** The configuration file now lists these members, including this server. */
+  listChanged(members: ServerOptions['members']): void {
+    if (this.#lifecycle !== 'running') return;
+    this.#guard(() => {
+      this.#parts.membership.listChanged(members);
+      this.#parts.founding.listChanged();
+    });
   }
 
   /** Exposes internals to the simulation, which only reads them, and only between events. */
@@ -314,6 +332,7 @@ export class Server {
     const hasLeader = this.#raftState.leader !== undefined;
     parts.snapshotViews.tick(nowMs, hasLeader);
     parts.membership.tick(nowMs);
+    parts.founding.tick(nowMs);
     if (this.#raftState.role === 'leader') this.#tickAsLeader(nowMs);
     const areCommandsOverdue = parts.state.takeResendDue(nowMs);
     if (areCommandsOverdue) parts.commands.sendAgain();
@@ -342,6 +361,7 @@ export class Server {
     if (this.#parts.clock.isGuess) this.#correctClock(nowMs);
     housekeeping.reportLostServers(state.store, nowMs);
     housekeeping.renewTicketKeys(state.store.ticketKeys, this.#parts.clusterMs());
+    if (state.caughtUp) this.#parts.growth.tick();
   }
 
   /** After a restart of all servers, cluster time may be a guess from clocks that disagreed. Moves it forward if most clocks are ahead. */
@@ -371,12 +391,13 @@ export class Server {
   // ---- input from peers ----
 
   #peerEvents(): PeerEvents {
-    const { membership, commands, snapshots, outgoing, description, streams } = this.#parts;
+    const { membership, founding, commands, snapshots, outgoing, description, streams } = this.#parts;
     return {
       received: (from, incarnation, batch) => this.#guard(() => this.#onPeerBatch(from, incarnation, batch)),
       connected: (peer, version) =>
         this.#guard(() => {
           membership.connected(peer, version);
+          founding.connected(peer);
           // Send the status at once, because the peer may have been restarted and has to learn cluster time before it can be elected.
           outgoing.sendStatus([peer], description.statusForPeers());
           if (peer === this.#raftState.leader) {
@@ -384,9 +405,14 @@ export class Server {
             this.#wakeAndScheduleIteration();
           }
         }),
-      refused: (_peer, refusal) => this.#guard(() => membership.refused(refusal)),
+      refused: (peer, refusal) =>
+        this.#guard(() => {
+          founding.refused(peer, refusal);
+          membership.refused(refusal);
+        }),
       disconnected: (peer) => {
         membership.disconnected(peer);
+        this.#guard(() => founding.disconnected(peer));
         this.#guard(() => streams.peerLost(peer));
         // Commands in transit may be lost. Queue them again now, so that newer commands cannot overtake them on the next link.
         if (peer === this.#raftState.leader) commands.sendAgain();
@@ -400,7 +426,7 @@ export class Server {
   }
 
   #onPeerBatch(from: MemberId, incarnation: number, batch: PeerBatch): void {
-    const { housekeeping, membership, peerStatuses, clock, commands } = this.#parts;
+    const { housekeeping, membership, founding, peerStatuses, clock, commands } = this.#parts;
     if (this.#lifecycle === 'stopped') return;
     const nowMs = this.#options.environment.monotonicMs();
     this.#deliverElapsedTicks();
@@ -409,11 +435,12 @@ export class Server {
     if (batch.status) {
       const wallMs = this.#options.environment.wallMs();
       peerStatuses.recordReport(from, batch.status, nowMs, this.#raft.status().commit, wallMs);
+      founding.heard(from, batch.status);
     }
     // Update the clock before raft gets the messages: a vote may make this server the leader.
     clock.onPeerTime(from, batch, from === this.#raftState.leader);
     for (const message of batch.raft)
-      if (membership.mayPassToRaft(message)) this.#raft.step({ kind: 'message', message });
+      if (founding.prepareFor(message)) this.#raft.step({ kind: 'message', message });
     // Commands that were forwarded in another term are ignored. Their server sends them again to the current leader.
     const isLeaderOfForwardTerm =
       this.#raftState.role === 'leader' && batch.forwardTerm === this.#raftState.term;
@@ -565,6 +592,8 @@ export class Server {
       this.#parts.compaction.logReplaced();
     }
     this.#parts.writer.addPersist(persist);
+    // The founders are saved with the first entry, because they can change until then.
+    if (persist.entries[0]?.index === 1) this.#parts.writer.addCompaction(this.#parts.founding.logBase);
   }
 
   /** Sends the messages that waited for this write, and reports it to raft. */
@@ -574,7 +603,7 @@ export class Server {
     if (installedSnapshot) this.#parts.state.snapshotInstalled(installedSnapshot);
     if (sequence !== undefined) this.#raft.step({ kind: 'persisted', sequence });
     // Membership is updated after that step, because only then does Raft use the snapshot's configuration.
-    if (installedSnapshot) this.#parts.membership.snapshotInstalled();
+    if (installedSnapshot) this.#parts.membership.configurationReplaced();
     if (compactedTo && compactedTo.index >= this.#raft.status().firstIndex) {
       this.#raft.step({ kind: 'compact', index: compactedTo.index });
     }

@@ -1,5 +1,5 @@
 /**
- * Starts a server from its disk, or bootstraps an empty disk.
+ * Starts a server from its disk, or initializes an empty disk.
  *
  * Each start is a new incarnation of the server. Its lineage lists the earlier ones on this disk, so that peers can detect an old copy.
  */
@@ -34,11 +34,6 @@ export interface StartServerOptions extends ServerOptions {
     status: () => PeerLogStatus,
     lineage: readonly number[],
   ) => PeerTransport;
-  /**
-   * With an empty disk, the server begins no cluster, but waits until the cluster of the configured members adds it. It has no
-   * effect if the disk has data.
-   */
-  readonly join?: boolean;
   readonly store?: Omit<StoreOptions, 'clusterId'>;
   /** Limits of raft. By default raft uses its own, except for `applyBytesMax`. */
   readonly raft?: {
@@ -67,7 +62,12 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
     loading.report(() => ({ records: loaded }));
   }
   store.finishLoad();
-  const snapshot = recovered.snapshot ?? (await bootstrap(options));
+  const stored = recovered.snapshot ?? (await initialize(options));
+  // A server without a log has no voters until it has asked its peers (members/founding.ts).
+  const hasLog = stored.index > 0 || recovered.entries.length > 0;
+  const snapshot = hasLog ? stored : { ...stored, configuration: emptyConfiguration };
+  // A server that was first started with `join` keeps waiting, even if it is restarted without that flag.
+  const join = options.join === true || (!hasLog && stored.configuration.voters.length === 0);
   const raft = createRaft(options, snapshot);
 
   const incarnation = makeIncarnation(recovered.starts, environment);
@@ -82,9 +82,13 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
     started.server === undefined
       ? { reason: 'this server is still starting', removed: false }
       : started.server.refusePeer(member, presence);
-  const status = logStatusAtStart(storage, snapshot);
-  const transport = options.transport(acceptPeer, incarnation, () => status, lineage);
-  const server = new Server(options, { storage, transport, raft, incarnation, lineage, store, storeOptions });
+  const atStart = logStatusAtStart(storage, snapshot);
+  const status = (): PeerLogStatus => ({ ...atStart, ...started.server?.origin });
+  const transport = options.transport(acceptPeer, incarnation, status, lineage);
+  const server = new Server(
+    { ...options, join },
+    { storage, transport, raft, incarnation, lineage, store, storeOptions },
+  );
   started.server = server;
   // Raft holds the recovered entries now, so the storage can drop its references to them.
   storage.forgetEntries();
@@ -117,16 +121,11 @@ const createRaft = (options: StartServerOptions, snapshot: SnapshotPoint): Raft 
 const logStatusAtStart = ({ recovered }: Storage, snapshot: SnapshotPoint): PeerLogStatus => {
   const term = recovered.hardState?.term ?? 0;
   const lastIndex = recovered.entries.at(-1)?.index ?? snapshot.index;
-  // A server that joins an existing cluster also has no log, but it knows no voters yet.
-  const isFoundingCluster = lastIndex === 0 && snapshot.configuration.voters.length > 0;
-  return isFoundingCluster ? { term, lastIndex, founds: true } : { term, lastIndex };
+  return { term, lastIndex };
 };
 
-/**
- * Initializes an empty disk. The members of the configuration file become the first configuration, which is written at once: later
- * changes of the file must not change who votes. A server that joins a cluster begins without members, and learns them from the log.
- */
-const bootstrap = async ({ storage, members, join = false }: StartServerOptions): Promise<SnapshotPoint> => {
+/** Records `join` as an empty configuration. Other voters matter only to an older version, after a rollback: the first entry replaces them. */
+const initialize = async ({ storage, members, join = false }: StartServerOptions): Promise<SnapshotPoint> => {
   const configuration = join ? emptyConfiguration : initialConfiguration(members.map(({ id }) => id));
   const point: SnapshotPoint = { index: asLogIndex(0), term: asTerm(0), configuration };
   await storage.write({ entries: [], stateWrites: [], compactTo: point, sync: true });

@@ -134,6 +134,11 @@ export class Store {
     return this.#tables.ticketKeys.current;
   }
 
+  /** Random, and fixed for the life of the cluster. Undefined until its first entries are applied, or if an older version founded it. */
+  get foundingId(): string | undefined {
+    return this.ticketKeys?.foundingId;
+  }
+
   // ---- applying the log ----
 
   /** `index` must be higher than that of every entry applied so far, including those that led to the loaded state. */

@@ -35,6 +35,7 @@ export class ConfigurationChecks {
   last: Configuration | undefined;
   /** The configuration in the files of the first servers. */
   #founding: Configuration | undefined;
+  #isFounded = false;
   /** The committed configurations, in the order of the log. */
   readonly #committed: { readonly index: number; readonly configuration: Configuration }[] = [];
   /** All configurations that were written to a log, by the place of their entry. */
@@ -49,6 +50,18 @@ export class ConfigurationChecks {
     if (configuration.voters.length === 0) return;
     this.#founding ??= configuration;
     this.last ??= configuration;
+  }
+
+  /** A server writes the first entry of its log, and with it the founders. A server that has joined later has none. */
+  beganLog(member: number, founders: Configuration): void {
+    if (founders.voters.length === 0) return;
+    if (!this.#isFounded) [this.#founding, this.last, this.#isFounded] = [founders, founders, true];
+    const first = describe(this.#founding ?? founders);
+    if (describe(founders) !== first)
+      violated(
+        'one cluster',
+        `member ${member} is a founder of ${describe(founders)}, but ${first} was founded`,
+      );
   }
 
   written(place: number, payload: Uint8Array): void {
@@ -94,7 +107,9 @@ export class ConfigurationChecks {
   }
 
   /** A server must use the last configuration that it has applied, also after a restart or a snapshot. */
-  counts({ id, applied, configuration }: InvariantView): void {
+  counts({ id, applied, lastIndex, configuration }: InvariantView): void {
+    // Without a log, a server's voters are only a proposal.
+    if (lastIndex === 0) return;
     const due = this.#committed.findLast(({ index }) => index <= applied)?.configuration;
     // A server that waits to be added has no members in its configuration.
     if (due === undefined && configuration.voters.length === 0) return;

@@ -211,7 +211,8 @@ export class ConsensusChecks {
     for (const entry of batch.entries) this.#append(member, log, entry);
     if (batch.compactTo !== undefined) {
       const { index, term, configuration } = batch.compactTo;
-      if (index === 0) this.#history.bootstrapped(configuration);
+      if (index === 0 && batch.entries.length > 0) this.#history.beganLog(member, configuration);
+      else if (index === 0) this.#history.bootstrapped(configuration);
       log.beginAt(index, term);
     }
     const { term, vote } = batch.hardState ?? log.handed;

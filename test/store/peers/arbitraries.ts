@@ -138,6 +138,8 @@ const draining = fc.constantFrom(
   { draining: true as const },
   { wallTimeMs: 1_800_000_000_000, warnings: ['a certificate ends', 'the clock is wrong'] },
   { backupAtMs: 1_800_000_000_000 },
+  { listed: [] },
+  { listed: [1, 2, 7] },
 );
 
 const number = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });

@@ -120,19 +120,16 @@ describe('an added server', () => {
     expect(cluster.server(others[0]).status().keys).toBeGreaterThan(5);
   });
 
-  test('is refused with an explanation if it was started without --join and has begun its own cluster', async () => {
+  test('waits with an explanation if it was started without --join, and can then be added', async () => {
     const cluster = await started(3);
     await cluster.start(4, { file: [1, 2, 3, 4] });
-    await cluster.time.run(5000);
-    expect(cluster.network.refusals.at(-1)).toMatch(
-      /member 4 is not a known member, and has started its own cluster: add it, and start it with --join/,
-    );
+    await cluster.time.run(6000);
+    expect(cluster.status(4).warnings?.join()).toContain('futurestore member add server-4');
     expect(cluster.server(4).status().leader).toBeUndefined();
     await expectServing(cluster, 1);
     expect(cluster.fatal).toEqual([]);
-    cluster.crash(4);
-    cluster.disks.delete(4);
-    await cluster.grow(1, 4);
+    await cluster.add(1, 4);
+    await cluster.settled(1);
     await expectServing(cluster, 4);
   });
 

@@ -41,7 +41,7 @@ describe('keys for TLS session tickets', () => {
       randomBytes: (count) => new Uint8Array(count).fill(commands.length),
     });
     const madeAtMs = 1_000_000;
-    const present = { number: 4, keys: new Uint8Array(48), madeAtMs };
+    const present = { number: 4, keys: new Uint8Array(48), madeAtMs, foundingId: undefined };
     housekeeping.renewTicketKeys(present, madeAtMs + 12 * hourMs - 1);
     expect(commands).toEqual([]);
     housekeeping.renewTicketKeys(present, madeAtMs + 12 * hourMs);

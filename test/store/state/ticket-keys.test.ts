@@ -13,7 +13,7 @@ describe('keys for TLS session tickets', () => {
     expect(cluster.store.ticketKeys).toBeUndefined();
     cluster.one(replace(1));
     cluster.one(replace(1, keysOf(9)));
-    expect(cluster.store.ticketKeys).toEqual({ number: 1, keys: keysOf(1), madeAtMs: startMs });
+    expect(cluster.store.ticketKeys).toMatchObject({ number: 1, keys: keysOf(1), madeAtMs: startMs });
     cluster.one(replace(2));
     expect(cluster.store.ticketKeys?.keys).toEqual(keysOf(2));
   });

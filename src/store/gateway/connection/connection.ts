@@ -523,6 +523,8 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#audit.ended();
     if (this.greeted) {
       this.#setup.metrics.connectionClosed(code);
+      if (code === closeCodes.secondCluster)
+        this.#owner.notify({ kind: 'knows_other_cluster', connection: this.id });
       this.#owner.notify({ kind: 'closed', connection: this.id, session: this.#requests.sessionToDetach });
     } else if (!this.#identityRefusal.wasRefused) {
       // It ended before its hello was accepted, and has not been counted as refused for another reason.

@@ -1,5 +1,5 @@
 /** The first message to an agent: which server this is, which principal the agent is, and its limits. */
-import { limits as protocolLimits, protocolLevel } from '../../../protocol/index.ts';
+import { foundingIdLevel, limits as protocolLimits, protocolLevel } from '../../../protocol/index.ts';
 import type { Welcome } from '../../../protocol/index.ts';
 import type { LocalStatus } from '../../server/index.ts';
 import type { Authentication } from '../identity/authentication.ts';
@@ -20,7 +20,7 @@ export const welcomeOf = (
 ): Welcome => {
   // The values that policies substitute into this client's key patterns.
   const variables = clientIdentity?.principal.variables;
-  const { clusterId, epoch, serverId, serverName, endpoints } = serverIdentity;
+  const { clusterId, epoch, foundingId, serverId, serverName, endpoints } = serverIdentity;
   return {
     clusterId,
     epoch,
@@ -39,5 +39,6 @@ export const welcomeOf = (
     // A level is a protocol version. Older clients would close the connection if they got these fields.
     ...(clientLevel >= firstLevelWithServerLevel && { level: protocolLevel }),
     ...(clientLevel >= firstLevelWithVariables && variables !== undefined && { variables }),
+    ...(clientLevel >= foundingIdLevel && foundingId !== undefined && { foundingId }),
   };
 };

@@ -313,6 +313,14 @@ export class PeerMemory {
       if (isGone(member)) this.#unappliedStarts.delete(member);
   }
 
+  /** Forgets the member if it has acknowledged nothing, and now has another disk than the remembered one. */
+  forgetUnusedDisk(member: number, diskId: Uint8Array): void {
+    const remembered = this.#peers.get(member);
+    if (remembered === undefined || Buffer.from(remembered.diskId).equals(diskId)) return;
+    const { term, applied } = acknowledgedByAllIncarnations(remembered);
+    if (term === 0 && applied === 0) this.forget(member);
+  }
+
   forget(member: number): void {
     if (this.#peers.delete(member)) this.#unwritten.set(member, 'both');
   }

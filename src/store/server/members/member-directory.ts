@@ -27,9 +27,10 @@ const provisionalMax = 8;
 const sortedIds = (ids: Iterable<number>): readonly number[] => [...ids].sort((a, b) => a - b);
 
 export class MemberDirectory {
-  readonly #fromFile: ReadonlyMap<number, MemberDescription>;
+  #listed: readonly MemberDescription[] = [];
+  #fromFile: ReadonlyMap<number, MemberDescription> = new Map();
   /** Includes removed members, since one of them may still lead for a while. */
-  readonly #fromFileOrLog: Map<number, MemberDescription>;
+  readonly #fromFileOrLog = new Map<number, MemberDescription>();
   /**
    * Servers that have introduced themselves, but that neither the file nor the applied log names. They may be members that
    * were added while this server was down, and one of them may now be the leader.
@@ -42,8 +43,25 @@ export class MemberDirectory {
   #current: readonly MemberDescription[] = [];
 
   constructor(file: readonly MemberDescription[]) {
+    this.replaceFile(file);
+  }
+
+  /** Call `update` afterwards. A member that the file no longer lists keeps its addresses. */
+  replaceFile(file: readonly MemberDescription[]): void {
+    for (const { id } of this.#listed) if (!this.has(id)) this.#fromFileOrLog.delete(id);
+    this.#listed = file.toSorted((a, b) => a.id - b.id);
     this.#fromFile = new Map(file.map((member) => [member.id, member]));
-    this.#fromFileOrLog = new Map(this.#fromFile);
+    for (const member of file) this.#fromFileOrLog.set(member.id, member);
+  }
+
+  /** The members in the file, sorted by id. */
+  get listed(): readonly MemberDescription[] {
+    return this.#listed;
+  }
+
+  /** The servers in the file that have never been members, sorted by id. */
+  get listedNewcomers(): readonly MemberDescription[] {
+    return this.#listed.filter(({ id }) => id > this.#highestId);
   }
 
   /** `records` are the log's records of added and removed members. `lastAssignedId` is the greatest id that the log has given out. */
@@ -118,7 +136,7 @@ export class MemberDirectory {
   peers(self: number, leader: number | undefined): readonly PeerAddress[] {
     const ids = new Set([...this.#memberIds, ...this.#provisional.keys()]);
     // Add the file's servers that the log does not mention yet. Ids up to `#highestId` are either members or removed.
-    for (const id of this.#fromFile.keys()) if (id > this.#highestId) ids.add(id);
+    for (const { id } of this.listedNewcomers) ids.add(id);
     if (leader !== undefined) ids.add(leader);
     ids.delete(self);
     return sortedIds(ids)

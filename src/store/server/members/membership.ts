@@ -14,7 +14,6 @@ import {
   type Dropped,
   type Entry,
   type MemberId,
-  type Message,
   type Raft,
   type RaftStatus,
   type SoftState,
@@ -183,10 +182,14 @@ export class Membership {
 
   /** Returns undefined if the peer is admitted. */
   admitOrRefuse(member: number, presence: PeerPresence): PeerRefusal | undefined {
-    if (!this.#expectedPeers.has(member)) {
-      const refusal = this.#admitOrRefuseUnexpected(member, presence);
+    if (!this.#directory.has(member)) {
+      const refusal = this.#admitOrRefuseNonMember(member, presence);
       if (refusal !== undefined) return refusal;
     }
+    if (!this.#expectedPeers.has(member) && !this.#tryAcceptProvisionally(member, presence))
+      return { reason: `member ${member} is not a known member: add it first`, removed: false };
+    // A server that only waited to be added may return with a new data directory.
+    if (!this.#directory.has(member)) this.#memory.forgetUnusedDisk(member, presence.diskId);
     // The peer's disk must still have everything that it has acknowledged.
     const lastStartInLog = this.#options.store().announcedIncarnationOf(member);
     const diskRefusal = this.#memory.admitOrRefuse(member, lastStartInLog, presence);
@@ -195,19 +198,18 @@ export class Membership {
     return { reason, removed: false, ...(outdated && { outdated }) };
   }
 
-  #admitOrRefuseUnexpected(member: number, presence: PeerPresence): PeerRefusal | undefined {
-    if (this.#directory.isGone(member)) return this.#refusalOfRemoved(member);
-    // Once this server has joined, it knows its cluster's founders. Any other server that founds a cluster belongs to a different one.
-    const foundsOtherCluster =
-      presence.status.founds === true && this.#hasJoined && !this.#directory.has(member);
-    if (foundsOtherCluster) {
+  #admitOrRefuseNonMember(member: number, presence: PeerPresence): PeerRefusal | undefined {
+    // A removed leader is expected until there is a new one.
+    if (this.#directory.isGone(member))
+      return this.#expectedPeers.has(member) ? undefined : this.#refusalOfRemoved(member);
+    // Once this server has joined, it knows its cluster's founders. Any other founder is of a different one, which may have no id yet.
+    if (presence.status.founds === true && this.#hasJoined) {
       const reason =
         `member ${member} is not a known member, and has started its own cluster: ` +
         'add it, and start it with --join on an empty data directory';
       return { reason, removed: false };
     }
-    if (this.#tryAcceptProvisionally(member, presence)) return undefined;
-    return { reason: `member ${member} is not a known member: add it first`, removed: false };
+    return undefined;
   }
 
   /**
@@ -233,7 +235,9 @@ export class Membership {
     // A removed member keeps its record until the removal is complete.
     const isLeaving = store().members.some((record) => record.member === member);
     // `removed` makes the peer stop for good. Withhold it until the change is settled, since an election may still need the peer.
-    const removed = !isLeaving && raft.status().changeSettled;
+    const { changeSettled, lastIndex } = raft.status();
+    // A server without a log knows only its file.
+    const removed = !isLeaving && changeSettled && lastIndex > 0;
     return {
       reason: `member ${member} ${removed ? 'has been' : 'is being'} removed from the cluster`,
       removed,
@@ -296,16 +300,6 @@ export class Membership {
     return this.#memory.takeWrites();
   }
 
-  /**
-   * Whether raft may see this message. Until this server has joined, its log is empty, so raft would vote for any candidate. But a cluster
-   * that adds servers has a log, so a candidate without one was wiped, and must not get that vote.
-   */
-  mayPassToRaft(message: Message): boolean {
-    const isVoteRequest = message.kind === 'vote_request' || message.kind === 'pre_vote_request';
-    const isFromEmptyCandidate = isVoteRequest && message.lastIndex === 0;
-    return this.#hasJoined || !isFromEmptyCandidate;
-  }
-
   isReachable(member: number): boolean {
     if (member === this.#options.self) return true;
     const heardMs = this.#heardMs.get(member);
@@ -344,10 +338,16 @@ export class Membership {
     this.#lastRefresh = undefined;
   }
 
-  /** A snapshot has become the state. */
-  snapshotInstalled(): void {
+  /** A snapshot has become the state, or an empty server has other founders. */
+  configurationReplaced(): void {
     this.configurationChanged();
     this.refresh();
+  }
+
+  /** The configuration file lists other members. */
+  listChanged(members: readonly MemberDescription[]): void {
+    this.#directory.replaceFile(members);
+    this.#updateLinks();
   }
 
   /** Adapts the links to the records, the configuration and the leader. Returns false if none of them has changed. */

@@ -38,6 +38,12 @@ export class PeerStatuses {
     return this.#reports.get(member)?.lag;
   }
 
+  /** The members that it would found a cluster with. Undefined if it has never reported, and empty if its version does not say. */
+  listOf(member: number): readonly number[] | undefined {
+    const status = this.#reports.get(member)?.status;
+    return status && (status.listed ?? []);
+  }
+
   /** Whether the member was draining at its last report. */
   isDraining(member: number): boolean {
     return this.#reports.get(member)?.status.draining === true;
@@ -132,6 +138,7 @@ export const ownStatus = (
     readonly wallTimeMs: number;
     readonly warnings: readonly string[];
     readonly backupAtMs?: number | undefined;
+    readonly listed: readonly number[];
   },
 ): PeerStatus => ({
   name: details.name,
@@ -142,6 +149,7 @@ export const ownStatus = (
   wallTimeMs: Math.floor(details.wallTimeMs),
   ...(details.warnings.length > 0 && { warnings: details.warnings }),
   ...(details.backupAtMs !== undefined && { backupAtMs: details.backupAtMs }),
+  listed: details.listed,
   role: roleOf(raft.role, isLearner),
   term: raft.term,
   commitIndex: raft.commit,

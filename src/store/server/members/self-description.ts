@@ -6,6 +6,8 @@ import type { Raft } from '../../raft/index.ts';
 import type { Store } from '../../state/index.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { Gateways } from '../requests/gateways.ts';
+import type { Founding } from './founding.ts';
+import type { Growth } from './growth.ts';
 import type { Membership } from './membership.ts';
 import type { ServerOptions, ServerStatus } from '../options.ts';
 import type { ServerIdentity } from '../port.ts';
@@ -17,6 +19,8 @@ export interface SelfDescriptionParts {
   readonly raft: Raft;
   readonly store: () => Store;
   readonly membership: Membership;
+  readonly founding: Founding;
+  readonly growth: Growth;
   readonly statuses: PeerStatuses;
   readonly gateways: () => Gateways;
   readonly commands: Commands;
@@ -38,6 +42,7 @@ export class SelfDescription {
     return {
       clusterId: options.clusterId,
       epoch: store().epoch,
+      foundingId: store().foundingId,
       serverId: options.self.id,
       serverName: options.self.name,
       endpoints: membership.endpoints,
@@ -46,15 +51,18 @@ export class SelfDescription {
 
   /** The status that is sent to peers. */
   statusForPeers(): PeerStatus {
-    const { options, raft, store, membership, gateways, isDraining } = this.#parts;
-    return ownStatus(raft.status(), membership.isLearner, {
+    const { options, raft, store, membership, founding, growth, gateways, isDraining } = this.#parts;
+    const raftStatus = raft.status();
+    const growthWarnings = raftStatus.role === 'leader' ? growth.warnings : [];
+    return ownStatus(raftStatus, membership.isLearner, {
       name: options.self.name,
       keys: store().keys,
       connections: gateways().connections,
       version: options.version,
       draining: isDraining(),
       wallTimeMs: options.environment.wallMs(),
-      warnings: options.warnings?.() ?? [],
+      warnings: [...founding.warnings, ...growthWarnings, ...(options.warnings?.() ?? [])],
+      listed: founding.listed,
       backupAtMs: options.backupAtMs?.(),
     });
   }

@@ -306,6 +306,10 @@ export class Commands {
     }
   }
 
+  isPending(number: number): boolean {
+    return this.#pending.has(number);
+  }
+
   get pendingCount(): number {
     return this.#pending.size;
   }

@@ -18,6 +18,7 @@ export interface GatewayStatusOptions {
 interface ReportedStatus {
   readonly revision: number;
   readonly epoch: number;
+  readonly foundingId: string | undefined;
   readonly endpoints: readonly string[];
   readonly leaderlessSinceMs: number | undefined;
   readonly leading: LocalStatus['leading'];
@@ -68,19 +69,20 @@ export class GatewayStatus {
     if (hasLeader) this.#hadLeader = true;
     const status = this.now();
     const { revision, identity, leading, cutOff } = status;
-    const { epoch, endpoints } = identity;
+    const { epoch, foundingId, endpoints } = identity;
     const leaderlessSinceMs = this.#options.leaderlessSinceMs();
     const reported = this.#reported;
     const isUnchanged =
       reported?.revision === revision &&
       reported.epoch === epoch &&
+      reported.foundingId === foundingId &&
       reported.leaderlessSinceMs === leaderlessSinceMs &&
       isSameLeadership(reported.leading, leading) &&
       reported.cutOff === cutOff &&
       reported.endpoints.length === endpoints.length &&
       reported.endpoints.every((url, index) => url === endpoints[index]);
     if (isUnchanged) return undefined;
-    this.#reported = { revision, epoch, endpoints, leaderlessSinceMs, leading, cutOff };
+    this.#reported = { revision, epoch, foundingId, endpoints, leaderlessSinceMs, leading, cutOff };
     return status;
   }
 }

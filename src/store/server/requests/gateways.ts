@@ -23,6 +23,7 @@ import type { AccessChangeRequest, AccessRequests } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
 import type { Commands } from './commands.ts';
 import { DueReads } from './due-reads.ts';
+import type { ServerOptions } from '../options.ts';
 import type { Environment, ServerMetrics } from '../environment.ts';
 import type { Leadership } from '../members/leadership.ts';
 import { protectionFailure } from './protection.ts';
@@ -77,7 +78,7 @@ export interface GatewaysOptions {
   readonly members: MemberRequests;
   readonly access: AccessRequests;
   /** Called if a client has seen a revision that this server does not have, which suggests that the cluster has lost data. */
-  readonly onClientAhead?: ((seenRevision: number, revision: number) => void) | undefined;
+  readonly onOtherHistory?: ServerOptions['onOtherHistory'];
   readonly policyChecks: PolicyChecks;
   readonly leadership: Leadership;
   /** Handles drains and rebalancing. */
@@ -312,7 +313,9 @@ export class Gateways {
         const { connection, request: requestId, patterns, within, start } = request;
         // This server's state is confirmed to be current, so no client should have seen a later revision.
         if (start.kind === 'after' && isAhead(start.position, store))
-          this.#options.onClientAhead?.(start.position.revision, store.revision);
+          this.#options.onOtherHistory?.(
+            `had already seen revision ${start.position.revision} when the cluster was at ${store.revision}`,
+          );
         feed.subscribe({ gateway, connection, request: requestId, patterns, within, start });
         this.#requests.finish(inFlight);
         return;
@@ -399,6 +402,9 @@ export class Gateways {
           break;
         case 'stream':
           streams.fromConnection(gateway, connection, notice.packet);
+          break;
+        case 'knows_other_cluster':
+          this.#options.onOtherHistory?.('refuses it, because it knows an earlier cluster with the same id');
           break;
         case 'closed':
           streams.connectionClosed(gateway, connection);

@@ -5,6 +5,7 @@ import {
   noMetrics,
   silentLogger,
   startServer,
+  type FoundWith,
   type Gateway,
   type GatewayEvent,
   type GatewayPort,
@@ -175,6 +176,7 @@ interface Running {
 export interface StartOptions {
   /** With an empty disk, the server waits until it is added. */
   readonly join?: boolean;
+  readonly foundWith?: FoundWith;
   /** The members in its configuration file. Default: the first members of the cluster, and the server itself. */
   readonly file?: readonly number[];
 }
@@ -225,7 +227,7 @@ export class ServerCluster {
     return cluster;
   }
 
-  async start(id: number, { join = false, file }: StartOptions = {}): Promise<void> {
+  async start(id: number, { join = false, foundWith = 'majority', file }: StartOptions = {}): Promise<void> {
     const disk = this.disks.get(id) ?? new MemoryDisk();
     this.disks.set(id, disk);
     const clock = this.clocks.get(id) ?? { wallOffsetMs: 0, stoppedUntilMs: 0 };
@@ -241,6 +243,7 @@ export class ServerCluster {
       self: describeMember(id),
       members: [...named].map((member) => describeMember(member)),
       join,
+      foundWith,
       version: 'test',
       electionTimeoutMs: 1000,
       heartbeatIntervalMs: 100,
@@ -263,7 +266,15 @@ export class ServerCluster {
       agentAdmission: admission,
       storage,
       transport: (acceptPeer, incarnation, status, lineage) => {
-        presence = { incarnation, diskId, status: status(), lineage, introduction: { name, address } };
+        presence = {
+          incarnation,
+          diskId,
+          get status() {
+            return status();
+          },
+          lineage,
+          introduction: { name, address },
+        };
         const takesUp = (work: () => void): void => this.time.takeUp(clock, work);
         return this.network.transport(id, { presence, acceptPeer, takesUp });
       },

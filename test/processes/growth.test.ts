@@ -1,0 +1,104 @@
+/** Real servers whose list grows from one name to three. site-growth.test.ts does the same through Puppet. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { parse, stringify } from 'yaml';
+import { shortOrLong } from '../support/length.ts';
+import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { SteadyWriter } from '../support/steady-writer.ts';
+
+interface Settings {
+  readonly cluster: { readonly members: readonly object[] };
+}
+
+let cluster: ProcessCluster;
+let members: readonly object[];
+
+const settingsOf = (id: number): Settings =>
+  parse(readFileSync(cluster.configuration(id), 'utf8')) as Settings;
+const list = (id: number, count: number, header = '# Puppet writes this file.\n'): void => {
+  const settings = settingsOf(id);
+  const listed = { ...settings, cluster: { ...settings.cluster, members: members.slice(0, count) } };
+  writeFileSync(cluster.configuration(id), header + stringify(listed));
+};
+const logs = (id: number, text: string): Promise<void> =>
+  eventually(`server ${id} logs "${text}"`, async () => cluster.log(id).includes(text));
+
+beforeEach(async () => {
+  cluster = await ProcessCluster.create({ settings: { gateway: { workers: 0 } } });
+  ({ members } = settingsOf(1).cluster);
+  list(1, 1);
+  cluster.startServer(1);
+  await cluster.ready([1]);
+});
+afterEach(() => cluster.close());
+
+/** A digit gives that server the longer list, and starts it. `x` kills the first server. */
+const orders = shortOrLong(
+  ['213', 'x321'],
+  ['123', '132', '213', '231', '312', '321', 'x231', 'x321', '12x31'],
+);
+
+// Promise: one-cluster
+test.each(orders)('one server grows to three in the order %s, and loses no write', async (order) => {
+  const client = await cluster.connect();
+  const writer = new SteadyWriter(client);
+  const firstProcess = cluster.processId(1);
+  for (const step of order) {
+    if (cluster.isRunning(1)) await writer.progress();
+    if (step === 'x') {
+      await cluster.kill(1);
+      continue;
+    }
+    const id = Number(step);
+    list(id, 3);
+    if (cluster.isRunning(id)) {
+      await logs(id, 'cluster.members was reloaded');
+      continue;
+    }
+    cluster.startServer(id);
+    await logs(id, cluster.isRunning(1) ? 'connected to a peer' : 'waiting for server-1');
+  }
+  await eventually('all three vote', async () => {
+    const { members: now, changePending } = await client
+      .members()
+      .catch(() => ({ members: [], changePending: true }));
+    return !changePending && now.filter(({ standing }) => standing === 'voter').length === 3;
+  });
+  if (!order.includes('x')) expect(cluster.processId(1)).toBe(firstProcess);
+  await writer.progress();
+  await cluster.signal(1, 'SIGTERM');
+  await writer.progress();
+  await writer.stop();
+  await writer.expectAllIn(await cluster.connect({ server: 3 }));
+});
+
+// Promise: one-cluster
+test('a second cluster that hand-written settings found is noticed by a client, status and doctor', async () => {
+  await (await cluster.connect({ server: 1 })).resolve('owner', 'first');
+  await eventually('the cluster has its founding id', async () => {
+    const probe = await cluster.connect({ server: 1 });
+    await probe.get('owner');
+    return probe.state.kind === 'connected' && probe.state.server.foundingId !== undefined;
+  });
+  const client = await cluster.connect();
+  await client.get('owner');
+  await cluster.signal(1, 'SIGTERM');
+  for (const id of [2, 3]) cluster.startServer(id);
+  await cluster.ready([2, 3]);
+  await (await cluster.connect({ server: 2 })).resolve('owner', 'second');
+  await eventually('the client reports it', async () => {
+    const { state } = client;
+    return state.kind === 'waiting' && state.lastError.message.includes('a second cluster');
+  });
+  cluster.startServer(1);
+  expect(Buffer.from((await client.get('owner', { timeoutMs: 200_000 }))?.value ?? []).toString()).toBe(
+    'first',
+  );
+  const profile = ['--profile', cluster.path('admin.yaml')];
+  await eventually('status warns', async () =>
+    (await run(['status', ...profile])).stdout.includes('a second cluster was founded with the same id'),
+  );
+  const doctor = await run(['doctor', '--config', cluster.configuration(1), ...profile]);
+  expect(doctor.stdout).toContain('server-1 and server-2 belong to two clusters');
+  expect(doctor.code).not.toBe(0);
+});
