@@ -907,6 +907,12 @@ components:
         cluster_id: { type: [string, 'null'] }
         cluster_formed:
           { type: boolean, description: Whether the relay has ever seen this cluster with a leader }
+        servers:
+          {
+            type: array,
+            items: { type: string },
+            description: The addresses that the cluster last advertised,
+          }
         principal: { type: [string, 'null'] }
         revision: { type: [integer, 'null'], description: The latest revision that the relay has seen }
         since: { type: string, format: date-time, description: When `connected` last changed }

@@ -3,8 +3,8 @@
 # The Puppet run that installs the relay can already await and publish values.
 #
 # @param servers
-#   The servers' certnames, which all nodes must be able to connect to. After you add, remove or replace a server, use a hash of
-#   certnames and the numbers from `futurestore member list`.
+#   The servers' certnames, which all nodes must be able to connect to. Append names to add servers. After you remove or replace
+#   one, use a hash of certnames and the numbers from `futurestore member list`.
 # @param cluster
 #   The cluster's name. To start again with empty disks, choose a new one.
 # @param administrators

@@ -135,16 +135,23 @@ class futurestore::server (
     ~> exec { '/bin/systemctl daemon-reload # futurestore-server': refreshonly => true }
     ~> Service['futurestore-server']
 
+    # The server reloads its list of members, so that a single server keeps running while others are added. An older version does not.
+    $content = futurestore::yaml($server_yaml)
+    $other_settings = sha256($content.regsubst(/^  members:\n(  [- ] .*\n)*/, ''))
+    $reloads = $futurestore::version in [undef, futurestore::module_version()] and !$settings.get('cluster.members')
+    $is_only_list = $reloads and $other_settings == $facts.get('futurestore.server_settings')
+
     # An invalid setting must not reach the file: the server would fail to restart.
     file { '/etc/futurestore/server.yaml':
       owner        => 'futurestore',
       group        => 'futurestore',
       mode         => '0640',
-      content      => futurestore::yaml($server_yaml),
+      content      => $content,
       validate_cmd => '/usr/bin/futurestore check-config --kind server %',
       require      => File['/etc/futurestore/server.pem', '/etc/futurestore/server.key', '/etc/futurestore/policy.yaml'],
+      notify       => $is_only_list ? { true => [], default => Service['futurestore-server'] },
     }
-    ~> service { 'futurestore-server':
+    -> service { 'futurestore-server':
       ensure => running,
       enable => true,
     }

@@ -1,6 +1,7 @@
 # @summary Restores a server that has no data, or keeps it from replacing a lost cluster with an empty one. Use the class `futurestore`.
 # @api private
 #
+# The servers ask each other before they found a cluster, so this check is for the case that none of them remembers it.
 # A failure here leaves `server.yaml` and the service unchanged. The rest of the catalog is applied, since it may mount the backups.
 #
 # @param configuration
@@ -14,6 +15,9 @@ class futurestore::server_data (
   $is_known = $known and $known['id'] == $id
   $is_down = $known and !$known['has_leader']
   $is_numbered = $futurestore::servers =~ Hash
+  # A new name beside one of the cluster's servers. It waits for that server by itself.
+  $earlier = $configuration['cluster']['members'].filter |$member| { $known and $member['agents'] in $known['servers'] }
+  $is_new = !$earlier.empty and $earlier.all |$member| { $member['id'] != $configuration['member'] }
   # Where the cluster is running, or the server has been added to it, the data comes from the other servers.
   $restores = $restore and !$is_known and !$is_numbered
 
@@ -21,7 +25,9 @@ class futurestore::server_data (
   $marker = "${state}-marks/server-${configuration['member']}-of-${id}-has-data"
   $data = $configuration['data'] ? { /\A\// => $configuration['data'], default => "${state}/${configuration['data']}" }
 
-  if $is_known and $is_down {
+  if $is_known and $is_new and !$is_numbered {
+    $problem = undef
+  } elsif $is_known and $is_down {
     $problem = @("END"/L)
       ${trusted['certname']} has no data, but the Futurestore cluster ${id} existed before, and the Puppet server reaches no leader \
       of it. The server is not started, because it could form an empty cluster. If most servers still have their data, start them. \

@@ -297,6 +297,7 @@ const statusOf = (
     cluster_id: identity?.clusterId ?? null,
     // The anchor is a reading of cluster time, which needs a leader. So it proves that the cluster has formed, even while offline.
     cluster_formed: clock.anchor !== undefined,
+    servers: uplink.servers,
     principal: identity?.principal ?? null,
     revision: connected === undefined ? null : Math.max(connected.revision, cache.revision, queue.revision),
     since: new Date(uplink.sinceWallMs).toISOString(),

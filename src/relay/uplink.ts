@@ -97,6 +97,7 @@ const sessionName = 'session';
 const anchorName = 'anchor';
 const identityName = 'identity';
 const refusedName = 'refused';
+const serversName = 'servers';
 
 export class Uplink {
   readonly #makeClient: (options: UplinkOptions) => Client;
@@ -121,6 +122,7 @@ export class Uplink {
   #sessionId: string | undefined;
   #sessionOpen = false;
   #identity: Identity | undefined;
+  #servers: readonly string[] = [];
   /** The server that the client is connected to, even if it has stopped responding. */
   #server: Connected | undefined;
   /** The servers have refused this relay's identity. This is saved on disk, and only a successful connection clears it. */
@@ -159,8 +161,14 @@ export class Uplink {
   async start(): Promise<void> {
     this.#sessionId = (await this.#stateDirectory.read(sessionName)) as string | undefined;
     this.#identity = (await this.#stateDirectory.read(identityName)) as Identity | undefined;
+    this.#servers = ((await this.#stateDirectory.read(serversName)) as string[] | undefined) ?? [];
     this.#refusedSinceLastConnection = (await this.#stateDirectory.read(refusedName)) === true;
     this.#createClient();
+  }
+
+  /** The addresses that a server with data last advertised. The Puppet module tells a new server from a reinstalled one by them. */
+  get servers(): readonly string[] {
+    return this.#servers;
   }
 
   /** Throws CONNECTION_CLOSED after `stop`. */
@@ -280,6 +288,7 @@ export class Uplink {
     this.#firstConnectedAtMs ??= this.#timers.monotonicMs();
     this.#setRefused(false);
     this.#updateIdentity(server);
+    this.#updateServers(server);
     if (isNewServer) void this.#syncClock();
   }
 
@@ -307,6 +316,14 @@ export class Uplink {
     this.#stateDirectory.remove(anchorName);
     this.#onIdentityChange();
     this.#stateDirectory.put(identityName, this.#identity);
+  }
+
+  #updateServers({ endpoints, revision, foundingId }: Connected): void {
+    // An empty server advertises only what its settings list.
+    const hasData = revision > 0 || foundingId !== undefined;
+    if (!hasData || endpoints.join() === this.#servers.join()) return;
+    this.#servers = endpoints;
+    this.#stateDirectory.put(serversName, endpoints);
   }
 
   #onSessionOpened(id: string): void {

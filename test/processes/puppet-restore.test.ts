@@ -19,6 +19,8 @@ const restoredId = idOf(`${firstId} ${sha256}`);
 const key = 'AGE-SECRET-KEY-1HUNTER2';
 const entry = (settings: unknown) => ({ 'futurestore::server::restore': settings });
 const restore = entry({ source: '/srv/backup.age', sha256, key });
+const two = { 'futurestore::servers': ['fs2', 'fs1'] };
+const urls = ['wss://fs1:7421', 'wss://fs2:7421'];
 const numbered = { 'futurestore::servers': { fs1: 4, fs2: 2 } };
 
 interface Situation {
@@ -83,6 +85,17 @@ describe.skipIf(puppetVersion === undefined)("a server's catalog", () => {
     ['an outage', { relay: lost(firstId), fact: { numbers: { [firstId]: 1 } } }, `starts ${firstId}`],
     ['all servers reinstalled', { relay: lost(firstId) }, stops],
     ['one survivor', { relay: { ...lost(firstId), connected: true } }, stops],
+    [
+      'a new name while the cluster is down',
+      { relay: { ...lost(firstId), servers: [urls[1]] }, hiera: two },
+      `starts ${firstId}`,
+    ],
+    [
+      'a reinstalled server beside another',
+      { relay: { ...lost(firstId), servers: urls }, hiera: two },
+      stops,
+    ],
+    ['only new names', { relay: { ...lost(firstId), servers: ['wss://old:7421'] }, hiera: two }, stops],
     ['a relay of 0.1.0', { relay: { cluster_id: firstId, connected: false } }, stops],
     [
       'a new name',
@@ -129,6 +142,26 @@ describe.skipIf(puppetVersion === undefined)("a server's catalog", () => {
     ['the public key', { hiera: entry({ sha256, key: 'age1abc' }) }, 'fails: .*invalid key'],
   ])('%s', async (_, situation, outcome) => {
     expect(outcomeOf(await compile(situation))).toMatch(new RegExp(`^${outcome}`));
+  });
+
+  test('restarts the server unless only the list of members changes', async () => {
+    const settingsFile = async (situation: Situation) =>
+      (await compile(situation)).catalog?.resources.find(({ title }) => title.endsWith('/server.yaml'))
+        ?.parameters;
+    const alone = String((await settingsFile({ hiera: { 'futurestore::servers': ['fs1'] } }))?.['content']);
+    const others = alone.replace(/ {2}members:.*7421\n(?=member:)/s, '');
+    const fact = { ...serving(firstId), server_settings: createHash('sha256').update(others).digest('hex') };
+    const restarts = async (more: object) => {
+      const file = await settingsFile({
+        fact,
+        hiera: { 'futurestore::servers': ['fs1', 'fs2', 'fs3'], 'futurestore::version': null, ...more },
+      });
+      expect(file?.['content']).toContain('fs3');
+      return JSON.stringify(file?.['notify'] ?? []).includes('futurestore-server');
+    };
+    expect(await restarts({})).toBe(false);
+    expect(await restarts({ 'futurestore::server::settings': { stop_grace: '9s' } })).toBe(true);
+    expect(await restarts({ 'futurestore::version': '0.1.0' })).toBe(true);
   });
 
   test('has the key only as sensitive content, and only until the restore', async () => {

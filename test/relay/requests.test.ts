@@ -203,6 +203,7 @@ describe('a local program', () => {
       connected: true,
       server: 'server-1',
       cluster_id: 'c'.repeat(32),
+      servers: [expect.stringMatching(/^wss:/)],
       principal: 'agents:web1',
       revision: 1,
       queue: { entries: 0, bytes: 0, oldest_ms: 0 },

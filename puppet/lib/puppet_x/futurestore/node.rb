@@ -1,5 +1,6 @@
 # frozen_string_literal: true
 
+require 'digest'
 require 'json'
 
 module PuppetX
@@ -10,13 +11,18 @@ module PuppetX
       # A server leaves a file here as soon as it has data. The name has its number and the id of its cluster.
       MARKS = '/var/lib/futurestore-server-marks'
       MARK = /\Aserver-(?<number>\d+)-of-(?<cluster>\h+)-has-data\z/.freeze
+      SERVER_SETTINGS = '/etc/futurestore/server.yaml'
+      # The class futurestore::server has the same pattern.
+      MEMBERS = /^  members:\n(  [- ] .*\n)*/.freeze
       RERUN_FILES = '/etc/futurestore/reruns'
       FILES = { 'certificate' => :hostcert, 'key' => :hostprivkey, 'authority' => :localcacert }.freeze
 
       # @return [Hash] `installed`: the version of the package; `puppet`: where the agent has its certificate; `numbers`: the number of
-      #   this node's server, by the id of its cluster; `puppetdb_service`: whether the module has set that up here
+      #   this node's server, by the id of its cluster; `server_settings`: the checksum of its settings without the list of members;
+      #   `puppetdb_service`: whether the module has set that up here
       def self.facts
-        { 'installed' => installed, 'puppet' => puppet, 'numbers' => numbers, 'puppetdb_service' => File.directory?(RERUN_FILES) || nil }.compact
+        { 'installed' => installed, 'puppet' => puppet, 'numbers' => numbers, 'server_settings' => server_settings,
+          'puppetdb_service' => File.directory?(RERUN_FILES) || nil }.compact
       end
 
       def self.installed
@@ -34,6 +40,13 @@ module PuppetX
         nil
       end
       private_class_method :numbers
+
+      def self.server_settings
+        Digest::SHA256.hexdigest(File.binread(SERVER_SETTINGS).sub(MEMBERS, ''))
+      rescue SystemCallError
+        nil
+      end
+      private_class_method :server_settings
 
       def self.puppet
         FILES.transform_values { |name| Puppet[name] } if Puppet.settings.app_defaults_initialized?

@@ -2,11 +2,11 @@
 
 require_relative '../../../puppet_x/futurestore/relay' unless defined?(PuppetX::Futurestore::Relay)
 
-# Returns the cluster that the compiler's relay remembers, even if all of its servers have been reinstalled: its `id`, and whether it
-# `has_leader` now. Returns undef without a relay, as on a new site.
+# Returns the cluster that the compiler's relay remembers, even if all of its servers have been reinstalled: its `id`, the addresses
+# of its `servers`, and whether it `has_leader` now. Returns undef without a relay, as on a new site.
 Puppet::Functions.create_function(:'futurestore::known_cluster') do
   dispatch :known_cluster do
-    return_type 'Optional[Struct[{ id => String, has_leader => Boolean }]]'
+    return_type 'Optional[Struct[{ id => String, servers => Array[String], has_leader => Boolean }]]'
   end
 
   def known_cluster
@@ -16,7 +16,8 @@ Puppet::Functions.create_function(:'futurestore::known_cluster') do
     # it counts only while no server answers.
     return nil unless status['cluster_id'] && status.fetch('cluster_formed', !status['connected'])
 
-    { 'id' => status['cluster_id'], 'has_leader' => leader?(relay, status['principal'].split(':', 2).last) }
+    has_leader = leader?(relay, status['principal'].split(':', 2).last)
+    { 'id' => status['cluster_id'], 'servers' => status.fetch('servers', []), 'has_leader' => has_leader }
   rescue PuppetX::Futurestore::RelayUnreachable => e
     Puppet.notice("Futurestore: cannot check whether a server without data belongs to a lost cluster: #{e.message}")
     nil
