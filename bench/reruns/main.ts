@@ -1,8 +1,9 @@
 /**
- * npm run bench:reruns: what reruns cost with 5,000 nodes of 20 inputs each. The three servers and the question service are real. Puppet
- * runs are simulated by their writes, and PuppetDB is in memory, so its own load is not measured.
+ * npm run bench:reruns [PART…]. The part `servers` is here: what reruns cost with 5,000 nodes of 20 inputs each. The three servers
+ * and the question service are real. Puppet runs are simulated by their writes, and PuppetDB is in memory, so its own load is not measured.
  */
 import { randomBytes } from 'node:crypto';
+import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   connect,
@@ -25,10 +26,13 @@ import {
   MemoryPuppetDb,
   secret,
 } from '../../test/orchestration/reruns/support/memory-puppet-db.ts';
+import { missingForPuppetDb } from '../../test/support/real-puppet-db.ts';
 import { processorSeconds, residentBytes } from '../machine.ts';
 import { registerNodes } from '../plans/register-nodes.ts';
 import { percentile } from '../statistics.ts';
 import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
+import { noticingWithOwnQuestions } from './played-puppet-db.ts';
+import { printWithRealPuppetDb } from './real-puppet-db.ts';
 
 const range = (length: number): readonly number[] => Array.from({ length }, (_, at) => at);
 
@@ -166,7 +170,7 @@ const printLatency = async (client: Client): Promise<void> => {
   );
 };
 
-for (const hasReruns of [false, true]) {
+const printServers = async (hasReruns: boolean): Promise<void> => {
   const cluster = await futurestore.start();
   const client = connect(loadProfile(cluster.profile));
   const stopped = new AbortController();
@@ -191,4 +195,30 @@ for (const hasReruns of [false, true]) {
     await client.close();
     await cluster.stop();
   }
+};
+
+const parts: Readonly<Record<string, () => Promise<void>>> = {
+  servers: () => printServers(false).then(() => printServers(true)),
+  growth: async () => {
+    console.log('A query and a collector for each node, with a played PuppetDB');
+    for (const count of [1000, 5000, 10_000]) {
+      const [delayMs, queries] = await noticingWithOwnQuestions(count);
+      print(`  ${count} nodes: catalog to answer, 99th percentile`, `${(delayMs / 1000).toFixed(1)} s`);
+      print(`  ${count} nodes: PuppetDB queries per minute`, queries.toFixed(0));
+    }
+  },
+  puppetdb: async () => {
+    const missing = missingForPuppetDb();
+    console.log(
+      `1000 nodes and 180 queries, with a real PuppetDB${missing === undefined ? '' : `: skipped, install ${missing}`}`,
+    );
+    if (missing === undefined) await printWithRealPuppetDb(print);
+  },
+};
+
+for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(parts)) {
+  const part = parts[name];
+  if (part === undefined)
+    throw new Error(`there is no part "${name}": choose from ${Object.keys(parts).join(', ')}`);
+  await part();
 }

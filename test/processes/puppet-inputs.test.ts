@@ -513,7 +513,9 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       });
       expect(
         parametersOf(compiled, '/etc/systemd/system/futurestore-puppetdb.service.d/reruns.conf')?.['content'],
-      ).toMatch(/^ExecStart=\/usr.* --nodes none.invalid --url https:\/\/localhost:8081 --recheck 1m$/m);
+      ).toMatch(
+        /^ExecStart=\/usr.* --nodes none.invalid --url https:\/\/localhost:8081 --url https:\/\/localhost:8082 --recheck 1m$/m,
+      );
       const facts = { futurestore: { ...nodeFacts.futurestore, puppetdb_service: true } };
       expect(parametersOf(await catalogOf('puppet', { facts }), '/etc/futurestore/reruns')).toMatchObject({
         ensure: 'absent',

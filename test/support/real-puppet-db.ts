@@ -206,6 +206,14 @@ ssl-ca-cert = ${tls.ca}
     return child;
   }
 
+  /** Those of PuppetDB and PostgreSQL, with its open connections. */
+  get pids(): readonly number[] {
+    return this.#children.flatMap(({ pid = 0 }) => {
+      const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
+      return [pid, ...children.map(Number)];
+    });
+  }
+
   /** The answer to a query in PQL. */
   async query(pql: string): Promise<readonly Record<string, unknown>[]> {
     const { status, text } = await this.#ask('GET', `/pdb/query/v4?query=${encodeURIComponent(pql)}`);

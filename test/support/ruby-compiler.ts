@@ -55,7 +55,7 @@ export class RubyCompiler {
     this.#directory = mkdtempSync(join(parent, 'compiler-'));
     mkdirSync(join(this.#directory, 'modules'));
     symlinkSync(module, join(this.#directory, 'modules', 'futurestore'));
-    this.write('puppetdb.conf', '[main]\nserver_urls = https://localhost:8081\n');
+    this.write('puppetdb.conf', '[main]\nserver_urls = https://localhost:8081,https://localhost:8082\n');
     this.write('futurestore.yaml', `socket: ${socket}\n`);
     this.write('environments/production/manifests/site.pp', '');
     const script = resolve('test', 'support', 'ruby', 'compiler.rb');

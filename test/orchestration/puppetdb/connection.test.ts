@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { Connection } from '../../../src/orchestration/puppetdb/connection.ts';
 import type { PuppetDbOptions } from '../../../src/orchestration/puppetdb/connection.ts';
@@ -28,6 +29,62 @@ const connected = (mock: MockPuppetDb, options: Partial<PuppetDbOptions> = {}): 
   return connection;
 };
 
+describe("the question service's requests", () => {
+  const question = { kind: 'question', query: 'nodes {}' } as const;
+  /** Responds with the status that `statusOf` returns, or not at all. */
+  const instance = async (
+    statusOf: (body: object) => number | undefined,
+  ): Promise<{ url: URL; bodies: object[] }> => {
+    const [mock, bodies] = [await mocked(), [] as object[]];
+    mock.trouble = (request, response) =>
+      void json(request).then((body) => {
+        bodies.push(body as object);
+        const status = statusOf(body as object);
+        if (status !== undefined)
+          response.writeHead(status).end(status === 400 ? "Unsupported query parameter 'timeout'" : '[]');
+      });
+    return { url: mock.url, bodies };
+  };
+  const clientOf = (first: { url: URL }, second?: { url: URL }, timeoutMs = 30_000): PuppetDb => {
+    const puppetDb = new PuppetDb({
+      url: first.url,
+      otherUrls: second ? [second.url] : [],
+      tls: () => ({}),
+      timeoutMs,
+    });
+    ends.push(() => puppetDb.close());
+    return puppetDb;
+  };
+
+  test('name their origin, and have a timeout until PuppetDB refuses it', async () => {
+    const old = await instance((body) => ('timeout' in body ? 400 : 200));
+    const puppetDb = clientOf(old);
+    for (const _ of [1, 2]) expect(await puppetDb.send(question, signal)).toEqual([]);
+    const plain = { query: 'nodes {}', origin: 'futurestore' };
+    expect(old.bodies).toEqual([{ ...plain, timeout: 30 }, plain, plain]);
+  });
+
+  test('go to the next instance while the first one fails, and report all failures', async () => {
+    const statuses = { first: 503, second: 200 };
+    const [first, second] = [await instance(() => statuses.first), await instance(() => statuses.second)];
+    const puppetDb = clientOf(first, second);
+    for (const _ of [1, 2]) await puppetDb.send(question, signal);
+    expect([first.bodies.length, second.bodies.length]).toEqual([1, 2]);
+    statuses.second = 500;
+    await expect(puppetDb.send(question, signal)).rejects.toThrow(/status 503.*; .*status 500/);
+    statuses.first = 200;
+    expect(await puppetDb.send(question, signal)).toEqual([]);
+  });
+
+  test('are not sent to the next instance if a question is slow, but if a poll is', async () => {
+    const puppetDb = clientOf(await instance(() => undefined), await instance(() => undefined), 50);
+    await expect(puppetDb.send(question, signal)).rejects.toThrow(/^[^;]*did not respond[^;]*$/);
+    await expect(puppetDb.send({ ...question, kind: 'poll' }, signal)).rejects.toThrow(
+      /did not respond.*; .*did not respond/,
+    );
+  });
+});
+
 describe('a failed request', () => {
   test.each([
     [
@@ -39,6 +96,7 @@ describe('a failed request', () => {
     [403, 'Permission denied\n', /denied access to this certificate \(HTTP status 403\): Permission denied$/],
     [404, '', /check that the URL points to PuppetDB$/],
     [500, 'x'.repeat(10_000), /HTTP status 500\): x{300}$/],
+    [200, '[{"certname":', /broke off its response: the query probably timed out$/],
     [200, '<html>', /did not respond with JSON: check that the URL points to PuppetDB$/],
   ])('reports the HTTP error: %i %s', async (status, text, message) => {
     const mock = await mocked();

@@ -7,13 +7,23 @@ import type { DraftQuestion } from '../../reruns/support/memory-puppet-db.ts';
 export const sleep = (delayMs: number): Promise<void> =>
   new Promise((resolve) => void setTimeout(resolve, delayMs));
 
+interface Time {
+  nowMs(): number;
+  sleep(delayMs: number): Promise<void>;
+}
+
 export class ServiceStore {
   /** Every write, in order. Its revision is its position plus one. */
   readonly writes: { readonly key: string; readonly text: string; readonly atMs: number }[] = [];
   readonly #revisions = new Map<string, number>();
+  readonly #time: Time;
+
+  constructor(time: Time = { nowMs: () => Date.now(), sleep }) {
+    this.#time = time;
+  }
 
   readonly client = {
-    clock: () => Promise.resolve(Date.now()),
+    clock: () => Promise.resolve(this.#time.nowMs()),
     batch: async (operations: readonly Operation[]) => {
       await Promise.resolve();
       for (const { key, preconditions } of operations) {
@@ -52,7 +62,7 @@ export class ServiceStore {
   }
 
   #put(key: string, text: string): void {
-    this.#revisions.set(key, this.writes.push({ key, text, atMs: Date.now() }));
+    this.#revisions.set(key, this.writes.push({ key, text, atMs: this.#time.nowMs() }));
   }
 
   async *#events(signal: AbortSignal): AsyncGenerator<object> {
@@ -64,7 +74,7 @@ export class ServiceStore {
     let revision = this.writes.length;
     yield* [...this.#revisions.values()].flatMap(eventOf);
     yield { kind: 'caught_up' };
-    for (; !signal.aborted; await sleep(50))
+    for (; !signal.aborted; await this.#time.sleep(50))
       while (revision < this.writes.length) yield* eventOf((revision += 1));
   }
 }

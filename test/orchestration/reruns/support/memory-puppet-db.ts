@@ -61,10 +61,10 @@ interface StoredNode {
 const isoTime = (atMs: number): string => new Date(atMs).toISOString();
 const isActive = ({ row }: StoredNode): boolean => row['deactivated'] === null && row['expired'] === null;
 
-const valueOf = (row: Row, field: unknown): unknown =>
-  String(field)
-    .split('.')
-    .reduce<unknown>((value, key) => (value as Row | undefined)?.[key], row) ?? null;
+const valueOf = (row: Row, field: unknown): unknown => {
+  const name = field as string;
+  return (name.startsWith('facts.') ? (row['facts'] as Row)[name.slice('facts.'.length)] : row[name]) ?? null;
+};
 
 const meets = (row: Row, [operator, ...operands]: Expression): boolean => {
   const [field, operand] = operands;
@@ -182,16 +182,16 @@ export class MemoryPuppetDb {
     return { ...collection, digest: sumOfDigests(digests) };
   }
 
-  /** For the question service's `send`. */
-  answer(request: PuppetDbRequest): unknown {
+  /** For the question service's `send`. `among`: the only nodes that can have rows, which saves time on a large site. */
+  answer(request: PuppetDbRequest, among?: readonly string[]): unknown {
     if (request.kind === 'poll' || request.kind === 'question') this.queries.push(request);
     if (this.isDown) throw new PuppetDbError('PuppetDB is not listening');
     if (request.kind === 'time') return this.#nowMs;
-    return request.kind === 'parse' ? parse(request.query) : this.rows(request.query);
+    return request.kind === 'parse' ? parse(request.query) : this.rows(request.query, among);
   }
 
   /** The result of a query. Reports come with the newest first, and `limit` is ignored. */
-  rows(query: unknown): readonly Row[] {
+  rows(query: unknown, among?: readonly string[]): readonly Row[] {
     const [, entity, body = ['and']] = parse(query) as readonly ['from', string, Expression?];
     const [columns, where = ['and']] = (body[0] === 'extract' ? body.slice(1) : [undefined, body]) as [
       Expression?,
@@ -199,7 +199,7 @@ export class MemoryPuppetDb {
     ];
     const isAny = JSON.stringify(where).includes('node_state');
     const rows: Row[] = [];
-    for (const node of this.#nodes.values())
+    for (const node of among?.flatMap((name) => this.#nodes.get(name) ?? []) ?? this.#nodes.values())
       if (isAny || isActive(node))
         for (const row of rowsOf(node, entity)) if (meets(row, where)) rows.push(row);
     if (columns === undefined) return rows;
