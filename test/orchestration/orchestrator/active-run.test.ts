@@ -1,6 +1,6 @@
 /** One plan run, whose writes the test answers at chosen moments. The job's pause is always over by then. */
 import { beforeEach, expect, test } from 'vitest';
-import { ActiveRun } from '../../../src/orchestration/orchestrator/runs/active-run.ts';
+import { ActiveRun, type DecisionInput } from '../../../src/orchestration/orchestrator/runs/active-run.ts';
 import { suspend } from '../../../src/orchestration/orchestrator/runtime/coroutines.ts';
 import { Driver } from '../../../src/orchestration/orchestrator/runtime/driver.ts';
 import type { WriteOutcome } from '../../../src/orchestration/orchestrator/runtime/write-outcome.ts';
@@ -26,7 +26,8 @@ const orderResult = orderResultKey(order);
 
 let run: ActiveRun;
 let writes: { readonly operations: readonly Operation[]; readonly answer: (outcome: WriteOutcome) => void }[];
-let wakeAfterMs: number | undefined;
+/** Set while the run waits for the next round of decisions. */
+let startRound: ((input: DecisionInput) => void) | undefined;
 let revision = 0;
 
 /** Without a value, the future is pending. */
@@ -39,7 +40,12 @@ const change = (key: string, value?: Uint8Array): void => {
   run.changed(part, { ...future, ...(value && { value }), contentType: '', sensitive: false }, revision);
 };
 
-const decideAt = (nowMs: number): boolean => run.decide({ nowMs, reachableSinceMs: 0 });
+const decideAt = (nowMs: number): void => {
+  const start = startRound;
+  if (start === undefined) throw new Error('the run does not ask for a decision');
+  startRound = undefined;
+  start({ nowMs, reachableSinceMs: 0 });
+};
 
 const acceptAndClaimOrder = (): void => {
   const write = writes.shift();
@@ -52,20 +58,23 @@ const acceptAndClaimOrder = (): void => {
 beforeEach(() => {
   writes = [];
   const environment = new VirtualTime().environment({ wallOffsetMs: 0, stoppedUntilMs: 0 });
+  const driver = new Driver(environment, (error) => expect.unreachable(String(error)));
   run = new ActiveRun({
-    driver: new Driver(environment, (error) => expect.unreachable(String(error))),
+    driver,
     store: {
       write: (_, operations) => suspend((answer) => writes.push({ operations, answer })),
       get: (key) => expect.unreachable(`${key} was read`),
     },
     policies: () => compilePolicies(openPolicies),
     limitRefusal: () => undefined,
-    wakeAfter: (_, delayMs) => (wakeAfterMs = delayMs),
+    nextRound: () => suspend((resume) => (startRound = resume)),
+    markClockStale: () => undefined,
     isPausing: () => false,
     turns: new TurnQueues(),
     logger: silentLogger,
   });
   change(planRunKey('release', 'r1'), writePlanRun(runOf(planOf(stepOf('web', { targets: ['web1'] })))));
+  driver.spawn(run.work(() => undefined));
   decideAt(1000);
 });
 
@@ -75,10 +84,20 @@ test('a run continues if a node reports its result just as the order times out',
   const timeout = writes.shift();
   expect(timeout?.operations).toMatchObject([{ key: orderResult }]);
   change(orderResult, writeOrderResult({ outcome: 'changed', runs: [] }));
-  decideAt(20 * minuteMs);
-  wakeAfterMs = undefined;
+  expect(startRound).toBeUndefined();
   timeout?.answer({ kind: 'conflict', failure: { code: 'ALREADY_SETTLED', message: '', operation: 0 } });
-  expect(wakeAfterMs).toBe(0);
+  expect(startRound).toBeDefined();
+});
+
+test('a run decides again only when its last write has come back through the subscription', () => {
+  const results = [
+    { key: order, revision: revision + 2, generation: 1, state: 'resolved', unchanged: false },
+  ] as const;
+  writes.shift()?.answer({ kind: 'written', result: { revision: revision + 2, results } });
+  run.observeRevision(revision + 1);
+  expect(startRound).toBeUndefined();
+  run.observeRevision(revision + 2);
+  expect(startRound).toBeDefined();
 });
 
 const refusal: WriteOutcome = { kind: 'refused', failure: { code: 'QUOTA_EXCEEDED', message: 'over quota' } };

@@ -106,7 +106,7 @@ describe('the orchestrator', () => {
     const open = orderResultKey(orderKey('web3', 'r4', 'web.1'));
     await cluster.until('the nodes work', () => cluster.nodes.futures.has(open));
     // The leader learns of the cancellation, and dies before it does anything about it.
-    const decide = vi.spyOn(ActiveRun.prototype, 'decide').mockReturnValue(false);
+    const decide = vi.spyOn(ActiveRun.prototype, 'decide').mockReturnValue({ writes: [], isLast: false });
     await cluster.write([resolveOperation(planResultKey('release', 'r4'), cancelled)]);
     await pass(100);
     decide.mockRestore();

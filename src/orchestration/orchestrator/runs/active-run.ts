@@ -1,8 +1,8 @@
 /**
  * One plan run in the leader's memory. The store has all its state.
  *
- * `changed` collects the run's futures in `records`, which parses them into facts. `decide` passes the facts to the pure plan engine, and
- * hands the resulting writes to the `RunWriter`. Before its first order, a run must fit the limits and pass a permission check.
+ * `changed` collects the run's futures in `records`, which parses them into facts. `work` is the run's loop: decide with the pure plan
+ * engine, write, and wait for a change or a deadline. Before its first order, a run must fit the limits and pass a permission check.
  */
 import assert from 'node:assert/strict';
 import { errorMessage } from '../../../lib/values/index.ts';
@@ -28,6 +28,8 @@ import type {
 } from '../../plans/index.ts';
 import type { TurnQueues } from '../../waits/index.ts';
 import { targetCountOf } from '../run-limits.ts';
+import { Signal } from '../runtime/coroutines.ts';
+import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { actorOf, missingRight } from '../runtime/rights.ts';
 import { packageDeletions } from './package-deletions.ts';
@@ -43,21 +45,34 @@ import {
   type RunWrite,
 } from './run-writes.ts';
 
-export interface RunContext extends RunWriterContext, Pick<JobContext, 'policies'> {
+export interface RunContext extends RunWriterContext, Pick<JobContext, 'driver' | 'policies'> {
   /** The queues of the turns: cluster-wide semaphores for which targets wait. */
   readonly turns: TurnQueues;
   /** Returns the reason if the limits refuse another run with this many targets. `producer` is the user who started it. */
   readonly limitRefusal: (producer: string, targets: number) => string | undefined;
-  /** Schedules the run's next `decide`, replacing the previous timer. `Infinity`: only after a change. */
-  readonly wakeAfter: (run: ActiveRun, delayMs: number) => void;
+  /** Waits for the job's next round of decisions. */
+  readonly nextRound: (run: ActiveRun) => Coroutine<DecisionInput>;
+  /** Time has passed without a change, so the next round must ask for the cluster's time. */
+  readonly markClockStale: () => void;
 }
 
-interface DecisionInput {
+export interface DecisionInput {
   readonly nowMs: number;
   /** Since when nodes could report to this leader. They get time to reconnect before their orders time out. */
   readonly reachableSinceMs: number;
   /** The disconnected nodes. Only rolling steps, which take nodes out of service a few at a time, need them. */
   readonly offline?: ReadonlySet<string> | undefined;
+}
+
+interface NextWrites {
+  readonly writes: readonly RunWrite[];
+  /** When to decide again if there is nothing to write, and nothing changes. Absent: never. */
+  readonly waitMs?: number;
+}
+
+interface RunDecision extends NextWrites {
+  /** After these writes, the run needs no further decision, and holds no turn. */
+  readonly isLast: boolean;
 }
 
 const cannotRun = (problem: string): PlanResult => ({
@@ -94,20 +109,16 @@ export class ActiveRun {
   #admittedTargetCount: number | undefined;
   #isAuthorized = false;
   #hasDeletedPackages = false;
-  #canUnload = false;
+  readonly #changes = new Signal();
+  #hasChangedSinceDecision = false;
 
   constructor(context: RunContext) {
     this.#context = context;
-    this.#writer = new RunWriter(context, this.records, (delayMs) => context.wakeAfter(this, delayMs));
+    this.#writer = new RunWriter(context, this.records);
   }
 
   get hasFinished(): boolean {
     return isSettled(this.records.result);
-  }
-
-  /** As of the last decision, nothing is left to write and no turn to release. */
-  get canUnload(): boolean {
-    return this.#canUnload;
   }
 
   /** The number of targets that count towards the limits. Undefined unless the run is admitted, in progress, and allowed to write. */
@@ -137,11 +148,13 @@ export class ActiveRun {
   }
 
   /**
-   * Notes that `records` reflects this revision, so that `decide` can tell when the run's last write has come back through the
-   * subscription. Revisions arrive out of order while the run is being loaded.
+   * Requests a decision, because something has changed at this revision. The revision shows when the run's last write has come back through
+   * the subscription. Revisions arrive out of order while the run is being loaded.
    */
   observeRevision(revision: number): void {
     this.#observedRevision = Math.max(this.#observedRevision, revision);
+    this.#hasChangedSinceDecision = true;
+    this.#changes.notify();
   }
 
   /** Records a change to one of the run's keys. `future` is undefined if the key was deleted. */
@@ -154,33 +167,43 @@ export class ActiveRun {
     }
     this.#workLeft = undefined;
     this.observeRevision(revision);
-    if (parsedKey.kind === 'result' && this.hasFinished) this.#writer.discardQueue();
   }
 
-  /** Starts the next writes. Returns false if the records do not reflect the run's last write yet; the run is woken when they do. */
-  decide(input: DecisionInput): boolean {
-    this.#canUnload = false;
-    if (this.#writer.isWriting) {
-      this.#writer.wakeWhenDone();
-      return false;
+  /** Runs until nothing is left to do. `unload` is called with the last decision, so that any later change loads the run afresh. */
+  *work(unload: () => void): Coroutine {
+    for (;;) {
+      const waitMs = yield* this.#decideAndWrite(unload);
+      if (waitMs === undefined) return;
+      if (waitMs > 0 && !this.#hasChangedSinceDecision) {
+        yield* this.#changes.wait(waitMs === Infinity ? undefined : waitMs);
+        if (!this.#hasChangedSinceDecision) this.#context.markClockStale();
+      }
+      // A decision from records that lack the last write would repeat it.
+      yield* this.#changes.until(() => this.#observedRevision >= this.#writer.writtenRevision);
     }
-    if (this.#observedRevision < this.#writer.writtenRevision) return false;
+  }
 
+  /** Returns how long the next decision may wait, or undefined after the last one. The decision is not kept during that wait. */
+  *#decideAndWrite(unload: () => void): Coroutine<number | undefined> {
+    const input = yield* this.#context.nextRound(this);
+    this.#hasChangedSinceDecision = false;
+    const { writes, waitMs = Infinity, isLast } = this.decide(input);
+    if (isLast) unload();
+    const waitAfterWritesMs = yield* this.#writer.send(writes);
+    return isLast ? undefined : (waitAfterWritesMs ?? waitMs);
+  }
+
+  decide(input: DecisionInput): RunDecision {
     // The run's own future holds the compiled plan.
     const { run: runFuture, duplicateRuns } = this.records;
-    if (runFuture === undefined) {
-      this.#canUnload = true;
-      return true;
-    }
-    const ownWrites = this.#nextWrites(runFuture, input);
+    if (runFuture === undefined) return { writes: [], isLast: true };
+    const own = this.#nextWrites(runFuture, input);
     // Later runs of other plans with the same id would share this run's order keys, so they are failed.
     const duplicateFailures = duplicateRuns
       .filter((duplicate) => !isSettled(duplicate.result))
       .map((duplicate) => failDuplicateRun(duplicate.run));
-    const writes = [...ownWrites, ...duplicateFailures];
-    this.#canUnload = this.#hasNothingLeftToDo(runFuture, writes);
-    this.#writer.start(writes);
-    return true;
+    const writes = [...own.writes, ...duplicateFailures];
+    return { ...own, writes, isLast: this.#hasNothingLeftToDo(runFuture, writes) };
   }
 
   #hasNothingLeftToDo(runFuture: Future, writes: readonly RunWrite[]): boolean {
@@ -190,39 +213,45 @@ export class ActiveRun {
   }
 
   /** The run's next writes. Any client can write a malformed run, so errors are caught, and fail only this run. */
-  #nextWrites(runFuture: Future, input: DecisionInput): readonly RunWrite[] {
+  #nextWrites(runFuture: Future, input: DecisionInput): NextWrites {
     try {
-      if (this.#readError !== undefined) return this.#writesAfterError(runFuture, this.#readError);
+      if (this.#readError !== undefined)
+        return { writes: this.#writesAfterError(runFuture, this.#readError) };
       const { facts, problem: parseProblem } = this.records;
       if (facts !== undefined) return this.#advance(runFuture, facts, input);
       if (parseProblem !== undefined && !this.hasFinished)
-        return [resultWrite(runFuture, cannotRun(parseProblem))];
-      return [];
+        return { writes: [resultWrite(runFuture, cannotRun(parseProblem))] };
+      return { writes: [] };
     } catch (error) {
-      return this.#writesAfterError(runFuture, error);
+      return { writes: this.#writesAfterError(runFuture, error) };
     }
   }
 
   /** Returns the writes for the engine's next decision. The engine also decides for a finished run, which may have to clean up. */
-  #advance(runFuture: Future, facts: RunFacts, input: DecisionInput): readonly RunWrite[] {
+  #advance(runFuture: Future, facts: RunFacts, input: DecisionInput): NextWrites {
+    const failure = (cause: string): NextWrites => ({
+      writes: [resultWrite(runFuture, failedResult(facts, cause))],
+    });
     if (this.hasFinished) {
       this.#deletePackages(runFuture, facts);
     } else {
       const overLimit = this.#checkLimitsOnce(runFuture, facts);
-      if (overLimit !== undefined)
-        return [resultWrite(runFuture, failedResult(facts, `the run was refused: ${overLimit}`))];
+      if (overLimit !== undefined) return failure(`the run was refused: ${overLimit}`);
     }
 
-    const decision = this.#askEngineAndSetTimer(facts, input);
+    const decision = this.#askEngine(facts, input);
     if (this.#continuesAfter(decision)) {
       const denial = this.#checkPermissionsOnce(runFuture, facts);
-      if (denial !== undefined) return [resultWrite(runFuture, failedResult(facts, denial))];
+      if (denial !== undefined) return failure(denial);
     }
-    return [...this.#questionWrites(facts, decision), ...decisionWrites(runFuture, facts, decision)];
+    return {
+      writes: [...this.#questionWrites(facts, decision), ...decisionWrites(runFuture, facts, decision)],
+      waitMs: Math.max(1, (decision.wakeAtMs ?? Infinity) - input.nowMs),
+    };
   }
 
-  #askEngineAndSetTimer(facts: RunFacts, { nowMs, reachableSinceMs, offline }: DecisionInput): Decision {
-    const { turns, wakeAfter } = this.#context;
+  #askEngine(facts: RunFacts, { nowMs, reachableSinceMs, offline }: DecisionInput): Decision {
+    const { turns } = this.#context;
     const decision = engineDecide({ ...facts, turns, offline }, nowMs, reachableSinceMs);
     const { wakeAtMs = Infinity, result, orders, asking: approvalSteps = [] } = decision;
     if (this.#continuesAfter(decision)) {
@@ -231,7 +260,6 @@ export class ActiveRun {
       assert(orders.length + approvalSteps.length === 0, 'a finished run would issue an order or a question');
     }
     if (this.hasFinished) assert(result === undefined, 'a run would get a second result');
-    wakeAfter(this, Math.max(1, wakeAtMs - nowMs));
     return decision;
   }
 

@@ -27,7 +27,7 @@ interface RunLoaderOptions extends Pick<JobContext, 'driver' | 'store'> {
   readonly createRun: () => ActiveRun;
   /** While this is true, runs that have not started stay in the queue. Call `continueLoading` when it may have become false. */
   readonly mustDelayNewRuns: () => boolean;
-  readonly onLoaded: (run: ActiveRun) => void;
+  readonly onLoaded: (id: string, run: ActiveRun) => void;
 }
 
 interface Loading {
@@ -211,7 +211,7 @@ export class RunLoader {
       const run = yield* this.#load(id);
       assert(!this.#runs.has(id), `run ${id} would be in memory twice`);
       this.#runs.set(id, run);
-      this.#options.onLoaded(run);
+      this.#options.onLoaded(id, run);
     }
     this.#progress.notify();
   }

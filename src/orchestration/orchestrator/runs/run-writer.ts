@@ -1,12 +1,11 @@
 /**
  * Sends the writes of one decision, one at a time, and handles their failures. A decision is what the plan engine wants done next for a
- * run, given the run's futures (`records`). To wake the run is to request a new decision.
+ * run, given the run's futures (`records`).
  *
  * Each write has a kind: `orders` issues orders, `order_results` cancels them or times them out, `turn` ends the use of a turn, `result`
  * finishes the run, `duplicate` fails another run with the same id, and `notice` announces an approval step. Writes have the permissions of
  * the user who started the run, so any of them can be refused.
  */
-import assert from 'node:assert/strict';
 import { limits } from '../../../protocol/index.ts';
 import type { Future, Operation, Preconditions, WriteResult } from '../../../protocol/index.ts';
 import {
@@ -34,7 +33,7 @@ const abandonedAfterMs = 24 * 3600 * 1000;
 /** Stands for the revision of a key that does not exist. */
 const absentRevision = 0;
 
-export interface RunWriterContext extends Pick<JobContext, 'driver' | 'logger'> {
+export interface RunWriterContext extends Pick<JobContext, 'logger'> {
   readonly store: Pick<StoreClient, 'get' | 'write'>;
   /** Whether the runs job is in its pause between two rounds of decisions, so that no new decision is possible yet. */
   readonly isPausing: () => boolean;
@@ -43,27 +42,15 @@ export interface RunWriterContext extends Pick<JobContext, 'driver' | 'logger'> 
 export class RunWriter {
   readonly #context: RunWriterContext;
   readonly #records: RunRecords;
-  /** Schedules the run's next decision. */
-  readonly #wakeAfter: (delayMs: number) => void;
-  #queue: RunWrite[] = [];
-  #isWriting = false;
-  #isDecisionRequested = false;
-  /** Set once the queue holds the cleanup after a refused write. A new decision would replace it with the same refused write. */
-  #mustFinishQueue = false;
   #writtenRevision = 0;
   /** The revision that the run's pending result must still have. */
   #expectedResultRevision = absentRevision;
   #mayWriteNotices = true;
   #wasBlocked = false;
 
-  constructor(context: RunWriterContext, records: RunRecords, wakeAfter: (delayMs: number) => void) {
+  constructor(context: RunWriterContext, records: RunRecords) {
     this.#context = context;
     this.#records = records;
-    this.#wakeAfter = wakeAfter;
-  }
-
-  get isWriting(): boolean {
-    return this.#isWriting;
   }
 
   /** The revision of the last write that changed something. */
@@ -76,55 +63,64 @@ export class RunWriter {
     return this.#wasBlocked;
   }
 
-  /** The writes must have been decided from the current records. */
-  start(writes: readonly RunWrite[]): void {
-    assert(!this.#isWriting, 'a run would write two decisions at once');
-    this.#queue = this.#mayWriteNotices ? [...writes] : writes.filter(({ kind }) => kind !== 'notice');
-    this.#expectedResultRevision = this.#records.result?.revision ?? absentRevision;
-    this.#isDecisionRequested = false;
-    this.#mustFinishQueue = false;
-    if (this.#queue.length > 0) this.#context.driver.spawn(this.#writeQueue());
+  /**
+   * Sends the writes, which must have been decided from the current records. Returns how long the next decision may wait if nothing
+   * changes, or undefined if there was nothing to send.
+   */
+  *send(decided: readonly RunWrite[]): Coroutine<number | undefined> {
+    const writes = decided.filter(({ kind }) => kind !== 'notice' || this.#mayWriteNotices);
+    if (writes.length === 0) return undefined;
+    const { result } = this.#records;
+    this.#expectedResultRevision = result?.revision ?? absentRevision;
+    const hasRunFinishedSince = (): boolean =>
+      this.#records.result !== result && isSettled(this.#records.result);
+    // The writes get outdated, so they are used only until the job's pause ends and a new decision can replace them.
+    return yield* this.#sendWhile(writes, () => this.#context.isPausing() && !hasRunFinishedSince());
   }
 
-  /** Requests a new decision directly after the writes, even if they fail. */
-  wakeWhenDone(): void {
-    this.#isDecisionRequested = true;
+  /** Always sends the first write. Returns the delay of the next decision. */
+  *#sendWhile(writes: readonly RunWrite[], shouldContinue: () => boolean): Coroutine<number> {
+    let delayMs = 0;
+    for (const [index, write] of writes.entries()) {
+      if (index > 0 && !shouldContinue()) return 0;
+      const outcome = yield* this.#write(write);
+      if (outcome === undefined) continue;
+      if (write.kind === 'order_results' && outcome.failure.code === 'PERMISSION_DENIED') {
+        yield* this.#stopOrdersAsNodes(write);
+        delayMs = retryRefusedMs;
+      } else if (write.kind === 'notice' && outcome.kind === 'refused') {
+        // The run works without notices, so stop trying.
+        this.#mayWriteNotices = false;
+      } else if (outcome.kind === 'refused') {
+        return yield* this.#cleanUpAfterRefusal(write, outcome.failure.message);
+      } else if (write.kind === 'duplicate' && outcome.kind === 'conflict') {
+        // The duplicate run already has a result.
+        delayMs ||= retryMs;
+      } else {
+        return retryMs;
+      }
+    }
+    return delayMs;
   }
 
-  discardQueue(): void {
-    this.#queue = [];
-  }
-
-  *#writeQueue(): Coroutine {
-    this.#isWriting = true;
-    let didLastWriteSucceed: boolean;
-    do {
-      didLastWriteSucceed = yield* this.#writeNext();
-    } while (this.#shouldKeepWriting());
-    this.#isWriting = false;
-    const hasStoppedEarly = this.#queue.length > 0;
-    if (didLastWriteSucceed || hasStoppedEarly || this.#isDecisionRequested) this.#wakeAfter(0);
-  }
-
-  #shouldKeepWriting(): boolean {
-    if (this.#queue.length === 0) return false;
-    if (this.#mustFinishQueue) return true;
-    // The queued writes may be outdated by now, so they are used only until the job's pause ends and a new decision can replace them.
-    return this.#context.isPausing();
-  }
-
-  /** Returns whether the write succeeded. */
-  *#writeNext(): Coroutine<boolean> {
-    const write = this.#queue.shift();
+  /** Returns the failure, if any. */
+  *#write(write: RunWrite): Coroutine<FailedWrite | undefined> {
     const { run } = this.#records;
-    if (write === undefined || run === undefined) return false;
+    if (run === undefined) return undefined;
     const outcome = yield* this.#context.store.write(
       write.actor ?? actorOf(run),
       this.#guardedOperations(run, write),
     );
-    if (outcome.kind === 'written') this.#recordRevisions(write, outcome.result);
-    else yield* this.#handleFailure(write, outcome);
-    return outcome.kind === 'written';
+    if (outcome.kind === 'written') {
+      this.#recordRevisions(write, outcome.result);
+      return undefined;
+    }
+    const { operation: failedIndex } = outcome.failure;
+    if (write.kind !== 'order_results' || outcome.kind !== 'conflict' || failedIndex === undefined)
+      return outcome;
+    // One node has written to its order's result first. The other orders must still be ended.
+    const operations = write.operations.toSpliced(failedIndex, 1);
+    return operations.length === 0 ? outcome : yield* this.#write({ ...write, operations });
   }
 
   /**
@@ -158,36 +154,8 @@ export class RunWriter {
     if (kind === 'orders') this.#expectedResultRevision = results[0]?.revision ?? absentRevision;
   }
 
-  *#handleFailure(write: RunWrite, outcome: FailedWrite): Coroutine {
-    const { code, message, operation: failedIndex } = outcome.failure;
-    const isConflict = outcome.kind === 'conflict';
-    const isRefused = outcome.kind === 'refused';
-    // The duplicate run already has a result.
-    if (write.kind === 'duplicate' && isConflict) return;
-    if (write.kind === 'order_results' && isConflict && failedIndex !== undefined) {
-      // One node has written to its order's result first.
-      this.#retryWithout(write, failedIndex);
-    } else if (write.kind === 'order_results' && code === 'PERMISSION_DENIED') {
-      yield* this.#stopOrdersAsNodes(write);
-    } else if (write.kind === 'notice' && isRefused) {
-      // The run works without notices, so stop trying.
-      this.#mayWriteNotices = false;
-    } else if (isRefused) {
-      this.#handleRefusal(write, message);
-    } else {
-      this.discardQueue();
-      this.#wakeAfter(retryMs);
-    }
-  }
-
-  #retryWithout(write: RunWrite, operationIndex: number): void {
-    const operations = write.operations.toSpliced(operationIndex, 1);
-    if (operations.length > 0) this.#queue.unshift({ ...write, operations });
-  }
-
   /** The run's user has lost permission. The orders must still stop, so their results are written with their nodes' permissions. */
   *#stopOrdersAsNodes({ operations }: RunWrite): Coroutine {
-    this.#wakeAfter(retryRefusedMs);
     const ownOrderResults = operations.filter(({ key }) => this.#isResultOfOwnOrder(key));
     yield* writeAsNodes(this.#context.store, ownOrderResults);
   }
@@ -200,25 +168,21 @@ export class RunWriter {
     return orderFuture?.producer === orchestratorName;
   }
 
-  /** Replaces the queue with the cleanup after a refused write. */
-  #handleRefusal({ kind }: RunWrite, problem: string): void {
+  /** Returns the delay of the next decision. The cleanup is sent whole, because a new decision would only repeat the refused write. */
+  *#cleanUpAfterRefusal({ kind }: RunWrite, problem: string): Coroutine<number> {
     const { facts, run, result, orders } = this.#records;
-    this.#mustFinishQueue = true;
     const isInProgress = run !== undefined && facts !== undefined && !isSettled(result);
-    if (kind === 'orders' && isInProgress) {
-      // Refused orders fail the run.
-      this.#queue = [resultWrite(run, failedResult(facts, problem))];
-      return;
-    }
-    // If the run's result is refused, the run has to stay open, but its nodes can still be stopped.
-    if (kind === 'result') this.#queue = [...cancelOpenOrders(orders, problem)];
-    else this.discardQueue();
-    this.#wakeAfter(retryRefusedMs);
+    // Refused orders fail the run.
+    if (kind === 'orders' && isInProgress)
+      return yield* this.#sendWhile([resultWrite(run, failedResult(facts, problem))], () => true);
     if (!this.#wasBlocked)
       this.#context.logger.warn(
         { key: run?.key, producer: run?.producer },
         `could not finish a run: ${problem}`,
       );
     this.#wasBlocked = true;
+    // If the run's result is refused, the run has to stay open, but its nodes can still be stopped.
+    const cancellations = kind === 'result' ? cancelOpenOrders(orders, problem) : [];
+    return (yield* this.#sendWhile(cancellations, () => true)) || retryRefusedMs;
   }
 }

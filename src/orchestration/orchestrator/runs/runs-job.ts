@@ -1,8 +1,8 @@
 /**
  * Follows all plan runs, and lets each one decide its next step after a change or a timeout.
  *
- * `changed` passes each change to the `RunLoader`, and marks the affected runs as due. `#decideWhileDue` then lets all due runs decide,
- * and pauses. The `RunCleaner` deletes finished runs in the background.
+ * `changed` passes each change to the `RunLoader`, which wakes the affected runs. Each run has its own loop, and they decide in
+ * rounds: `#decideWhileDue` lets all due runs decide, and pauses. The `RunCleaner` deletes finished runs in the background.
  *
  * The loader has an index of all runs, and keeps those that need decisions in memory.
  *
@@ -20,12 +20,11 @@ import {
 } from '../../plans/index.ts';
 import { connectionsPattern, offlineNodes, TurnQueues } from '../../waits/index.ts';
 import { limitRefusal } from '../run-limits.ts';
-import { nextTick, sleep } from '../runtime/coroutines.ts';
+import { nextTick, sleep, suspend } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { actorOf, type Actor } from '../runtime/rights.ts';
-import type { Timer } from '../server-port.ts';
-import { ActiveRun, type RunContext } from './active-run.ts';
+import { ActiveRun, type DecisionInput, type RunContext } from './active-run.ts';
 import { writeAsNodes } from './node-writes.ts';
 import { RunCleaner } from './run-cleaner.ts';
 import { RunClock } from './run-clock.ts';
@@ -64,9 +63,8 @@ export class RunsJob implements Job {
   readonly #loader: RunLoader;
   readonly #cleaner: RunCleaner;
   readonly #turns = new TurnQueues();
-  /** The runs that need a decision. */
-  readonly #dueRuns = new Set<ActiveRun>();
-  readonly #wakeTimers = new Map<ActiveRun, Timer>();
+  /** The runs that wait for the next round, and how to resume each. */
+  readonly #dueRuns = new Map<ActiveRun, (input: DecisionInput) => void>();
   #isPausing = false;
 
   constructor(context: JobContext, onRunsChanged: () => void) {
@@ -77,16 +75,17 @@ export class RunsJob implements Job {
       ...context,
       turns: this.#turns,
       limitRefusal: (producer, targets) => this.#limitRefusal(producer, targets),
-      wakeAfter: (run, delayMs) => this.#wakeAfter(run, delayMs),
+      nextRound: (run) => this.#nextRound(run),
+      markClockStale: () => this.#clock.markStale(),
       isPausing: () => this.#isPausing,
     };
     this.#loader = new RunLoader({
       ...context,
       createRun: () => new ActiveRun(runContext),
       mustDelayNewRuns: () => this.#cleaner.isBehind,
-      onLoaded: (run) => {
+      onLoaded: (id, run) => {
         this.#clock.markStale();
-        this.#wakeNow(run);
+        context.driver.spawn(run.work(() => this.#unload(id)));
         onRunsChanged();
       },
     });
@@ -118,19 +117,15 @@ export class RunsJob implements Job {
         continue;
       }
       const loadedRun = this.#loader.changed(parsedKey, change);
-      if (loadedRun !== undefined) {
-        this.#dueRuns.add(loadedRun);
-      } else if (parsedKey.kind === 'result' && futureAfter(change) !== undefined) {
-        // A run can finish without ever being loaded, for example if a schedule writes it together with its failure.
+      // A run can finish without ever being loaded, for example if a schedule writes it together with its failure.
+      if (loadedRun === undefined && parsedKey.kind === 'result' && futureAfter(change) !== undefined)
         this.#cleaner.runFinished();
-      }
     }
     for (const [turn, update] of turnUpdates) this.#wakeRunsOfTurn(turn, update);
     // The loader lists the store while changes keep arriving. It uses a listing only once the subscription has caught up with it.
     this.#loader.subscriptionReached(revision);
     // `caughtUp` is true only once, when the subscription has started.
     if (caughtUp) this.#context.driver.spawn(this.#takeOver());
-    this.#decideSoon();
     this.#onRunsChanged();
   }
 
@@ -157,8 +152,11 @@ export class RunsJob implements Job {
     yield* this.#cleaner.cleanPeriodically();
   }
 
-  #decideSoon(): void {
-    this.#context.driver.spawnUnlessRunning('decide', this.#decideWhileDue());
+  #nextRound(run: ActiveRun): Coroutine<DecisionInput> {
+    return suspend((resume, driver) => {
+      this.#dueRuns.set(run, resume);
+      driver.spawnUnlessRunning('decide', this.#decideWhileDue());
+    });
   }
 
   *#decideWhileDue(): Coroutine {
@@ -168,60 +166,29 @@ export class RunsJob implements Job {
       yield* this.#clock.refreshIfStale();
       // A rolling step works on a few nodes at a time, and stops if too many are offline. No subscription reports lost connections, so they
       // are listed each time.
-      const needsOfflineNodes = [...this.#dueRuns].some((run) => run.isRolling);
+      const needsOfflineNodes = [...this.#dueRuns.keys()].some((run) => run.isRolling);
       const offline = needsOfflineNodes ? offlineNodes(yield* store.list(connectionsPattern)) : undefined;
       const startMs = monotonicMs();
-      const hasAnyDecided = this.#decideDueRuns(offline);
-      if (!hasAnyDecided) continue;
+      this.#decideDueRuns(offline);
       this.#isPausing = true;
       yield* sleep(Math.max(pauseMsMin, pauseFactor * (monotonicMs() - startMs)));
       this.#isPausing = false;
     }
   }
 
-  /** Returns false if no run could decide, because each was still waiting for its last write. */
-  #decideDueRuns(offline: ReadonlySet<string> | undefined): boolean {
-    const due = [...this.#dueRuns];
+  /** Each run decides, and sends its first write, before this returns. */
+  #decideDueRuns(offline: ReadonlySet<string> | undefined): void {
+    const due = [...this.#dueRuns.values()];
     this.#dueRuns.clear();
     const { nowMs } = this.#clock;
     // The time since which nodes have been able to reach this leader. They get time to reconnect before their orders time out.
     const reachableSinceMs = this.#clock.updateReachableSince(nowMs);
-    const decided = due.map((run) => run.decide({ nowMs, reachableSinceMs, offline }));
-    for (const [id, run] of this.#loader.runs) if (run.canUnload) this.#unload(id, run);
-    return decided.includes(true);
+    for (const resume of due) resume({ nowMs, reachableSinceMs, offline });
   }
 
-  #unload(id: string, run: ActiveRun): void {
+  #unload(id: string): void {
     this.#loader.unload(id);
-    this.#cancelWakeTimer(run);
-    this.#dueRuns.delete(run);
     this.#cleaner.runFinished();
-  }
-
-  /** Schedules the run's next decision, and replaces its timer. With a delay of `Infinity`, only a change wakes the run. */
-  #wakeAfter(run: ActiveRun, delayMs: number): void {
-    if (delayMs === 0) {
-      this.#wakeNow(run);
-      return;
-    }
-    this.#cancelWakeTimer(run);
-    if (delayMs === Infinity) return;
-    const timer = this.#context.driver.setTimer(delayMs, () => {
-      this.#clock.markStale();
-      this.#wakeNow(run);
-    });
-    this.#wakeTimers.set(run, timer);
-  }
-
-  #wakeNow(run: ActiveRun): void {
-    this.#cancelWakeTimer(run);
-    this.#dueRuns.add(run);
-    this.#decideSoon();
-  }
-
-  #cancelWakeTimer(run: ActiveRun): void {
-    this.#wakeTimers.get(run)?.cancel();
-    this.#wakeTimers.delete(run);
   }
 
   /** Why `producer` may not start a run with this many targets now, or undefined if the limits allow it. */
@@ -263,7 +230,6 @@ export class RunsJob implements Job {
       // After a write, a run does not decide until it has seen that write's revision. If the write changed only this turn's keys, the run
       // learns of the revision here.
       run.observeRevision(lastRevision);
-      this.#dueRuns.add(run);
     }
   }
 
