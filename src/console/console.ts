@@ -4,6 +4,7 @@ import { connect } from '../client/index.ts';
 import type { Listener } from '../dashboard/index.ts';
 import { Networks } from '../lib/admission/index.ts';
 import { consoleName } from '../protocol/scopes/index.ts';
+import { runArchive } from './history/part.ts';
 import { HttpError, sendJson } from './http/problems.ts';
 import { Router } from './http/router.ts';
 import { listen } from './http/server.ts';
@@ -93,7 +94,10 @@ export const startConsole = async (options: ConsoleOptions): Promise<RunningCons
     connectAs({ name: consoleName, roles: [] }, onStateChange),
   );
   // One connection for each user. Those who may read every key share `own.source()`, the console's copy of the cluster's data.
-  const people = new People(connectAs, own.source());
+  const people = new People(connectAs, {
+    source: own.source(),
+    archiveFor: (person) => runArchive(settings, () => person.scope()),
+  });
 
   // With `same_people`, each OIDC account is also an LDAP account, and both providers must keep confirming its session.
   const providers = {

@@ -14,6 +14,8 @@ export interface RoleSettings {
   readonly schedules: boolean;
   /** May release turns. */
   readonly turns: boolean;
+  /** May pause and resume automatic reruns. */
+  readonly reruns: boolean;
   /** The names of the published plans that the role may start, and of those that it may approve. */
   readonly start: readonly string[];
   readonly approve: readonly string[];

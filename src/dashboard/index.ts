@@ -16,6 +16,7 @@ export { scopeIn } from './server/actions/rights.ts';
 export { isDown, problemOfServer } from './server/incidents/server-health.ts';
 export { readAssets } from './server/assets.ts';
 export { ClusterSource } from './server/cluster-source.ts';
+export type { RunArchive } from './server/facts/followed-archive.ts';
 export { isFromOtherSite } from './server/guard.ts';
 export { startListener, type Admission, type Listener } from './server/listener.ts';
 export { actionSchema, problemOfTopic, topicSchema } from './server/page-messages.ts';

@@ -22,6 +22,8 @@ import {
   type Work,
 } from '../../src/orchestration/plans/index.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
+import { appendLines } from '../../src/dashboard/server/facts/printed-lines.ts';
+import { markedParts, searchPattern } from '../../src/dashboard/page/state/log-search.ts';
 
 const run = '20261220-0731-k3f9x2';
 const uptime: Work = { kind: 'command', command: 'uptime' };
@@ -134,17 +136,17 @@ describe('What nodes have printed', () => {
     expect(groups[0]?.lines.map(({ text }) => text)).toEqual(['failed', '<b>no\ufffd space']);
   });
 
-  test('is asked of the node if the store has only the end of it, but only for the page of this node', async () => {
-    const snapshot = siteOf(uptime, { web1: said('end\n', { output: { text: 'end\n', bytes: 10 } }) });
-    const [cut] = outputView(snapshot, topic, lookAt(nobody).output).groups;
-    expect(cut).toMatchObject({
-      lines: [{ text: 'end' }],
-      command: `futurestore output ${run} web1 --profile /etc/admin.yaml`,
+  test('is asked of the node if the store has only the end of it, but only when this node is chosen', async () => {
+    const snapshot = siteOf(uptime, {
+      web1: said('end\n', { output: { text: 'end\n', bytes: 10 } }),
+      web2: said(''),
     });
+    const [cut] = outputView(snapshot, topic, lookAt(nobody).output).groups;
+    expect(cut).toMatchObject({ lines: [{ text: 'end' }], isTruncated: true });
     const { output } = lookAt(new PrintingNode(['begin\nend\n'], true));
     const shown = () => outputView(snapshot, { ...topic, node: 'web1' }, output).groups[0];
     await expect.poll(() => shown()?.lines.map(({ text }) => text)).toEqual(['begin', 'end']);
-    expect(shown()?.command).toBeUndefined();
+    expect(shown()?.isTruncated).toBe(false);
   });
 
   test('is the stored end if the node has lost that', async () => {
@@ -187,7 +189,7 @@ describe('What a node prints now', () => {
 
   test('is marked as truncated if reading starts after its beginning', () => {
     const { output, leave } = lookAt(new PrintingNode([], false));
-    expect(output.request('nodes/web1/orders/r/command.1', 100).isTruncated).toBe(true);
+    expect(output.request('nodes/web1/orders/r/command.1', 100, 10).isTruncated).toBe(true);
     leave();
   });
 
@@ -233,5 +235,39 @@ test('Output is streamed from the order that follows a withdrawn one', () => {
   const snapshot = siteOf(uptime, { web1: undefined }, { withdrawnOrders: 1 });
   const request = vi.fn(() => ({ lines: [], isTruncated: false, isFinished: false }));
   outputView(snapshot, topic, { cached: () => undefined, request });
-  expect(request.mock.calls).toEqual([[`nodes/web1/orders/${run}/command.2`, 0]]);
+  expect(request.mock.calls).toEqual([[`nodes/web1/orders/${run}/command.2`, 0, 5000]]);
+});
+
+test('Lines keep their numbers and colours, also across pieces, and no other control sequence', () => {
+  const first = appendLines([], ['dropped', '50%\r\u001b[1;32mok\u001b[0m \u001b[2J\u001b[31mno'], 2);
+  expect(appendLines(first, ['still\u001b[38;5;1m plain\u001b[m', 'Warning: old'], 3)).toEqual([
+    {
+      id: 1,
+      text: 'ok no',
+      parts: [
+        { text: 'ok', style: 'green bold' },
+        { text: ' ', style: '' },
+        { text: 'no', style: 'red' },
+      ],
+    },
+    {
+      id: 2,
+      text: 'still plain',
+      parts: [
+        { text: 'still', style: 'red' },
+        { text: ' plain', style: '' },
+      ],
+    },
+    { id: 3, text: 'Warning: old', parts: [{ text: 'Warning: old', style: 'yellow' }] },
+  ]);
+});
+
+test('A search marks its text in any case, across colours, and is no pattern', () => {
+  const [line = expect.unreachable()] = appendLines([], ['a[1]\u001b[31m.B a[1]xb'], 1);
+  expect(markedParts(line, searchPattern('[1].b'))).toEqual([
+    { text: 'a', style: '', isMatch: false },
+    { text: '[1]', style: '', isMatch: true },
+    { text: '.B', style: 'red', isMatch: true },
+    { text: ' a[1]xb', style: 'red', isMatch: false },
+  ]);
 });

@@ -1,12 +1,14 @@
 /**
  * npm run pictures [-- DIRECTORY]
  *
- * Makes the pictures in docs/pictures. DIRECTORY also gets the main pages at desktop and phone size, for review.
+ * Makes the pictures in docs/pictures. DIRECTORY also gets the main pages at desktop and phone size, for review. Fails if axe finds a fault.
  */
 import { join } from 'node:path';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium, type Page } from 'playwright-core';
+import { deleteAll } from '../console/support/relay.ts';
+import { faultsOf } from '../support/accessibility.ts';
 import { chromiumFile } from '../support/chromium.ts';
 import { Site } from './site.ts';
 
@@ -14,10 +16,13 @@ const [reviewDirectory] = process.argv.slice(2);
 const desktop = { width: 1200, height: 860 };
 const phone = { width: 375, height: 667 };
 
+const faults: string[] = [];
+
 const site = await Site.start();
 const { rig } = site;
 try {
   await site.populate();
+  await site.reportReruns();
   const team = await Promise.all(['dora', 'malik', 'yuki'].map((name) => rig.login(name, ['developers'])));
   let runs = 0;
   const start = async (plan: string, parameters: object = {}): Promise<string> => {
@@ -60,6 +65,7 @@ try {
       await sleep(1000);
       await page.locator('main h1').waitFor();
       await page.screenshot({ path });
+      for (const fault of await faultsOf(page)) faults.push(`${path}: ${fault}`);
     };
     if (size !== undefined) await save(join('docs', 'pictures', `${name}.png`), size);
     if (reviewDirectory === undefined) return;
@@ -72,6 +78,9 @@ try {
   await take(dora, 'plan-run', `plans/${failed}`, { ...desktop, height: 1240 });
   await take(dora, 'plan-net', `plans/${failed}/net`, desktop);
   await take(dora, 'output', `plans/${check}`, { ...desktop, height: 1140 });
+  await dora.getByLabel('Search the log').fill('act');
+  await dora.getByRole('button', { name: 'Next match' }).click();
+  await take(dora, 'log-search', `plans/${check}`);
   await dora.goto(`${rig.url}/#/start/deploy`);
   await dora.getByLabel('version').fill('v2');
   await dora.keyboard.press('Enter');
@@ -83,9 +92,23 @@ try {
   await take(rose, 'flow', 'flow', { ...desktop, height: 800 });
   await take(rose, 'dashboard', 'now', desktop);
   await take(rose, 'keys', 'keys?filter=db1');
-  await take(rose, 'past-run', `history/${failed}`);
-  for (const address of ['nodes', 'nodes/web3', 'plans', 'history', 'cluster'])
-    await take(rose, address.replace('/', '-'), address);
+  await rose.goto(`${rig.url}/#/reruns`);
+  await rose.getByText('96 would rerun').waitFor();
+  await site.catchUp();
+  await rose.getByText('30 reruns would have').waitFor();
+  const addresses = [
+    'reruns',
+    'nodes',
+    'nodes/web3',
+    'nodes/api50',
+    'futures/shared/shop/backends',
+    'plans',
+    'history',
+    'cluster',
+  ];
+  for (const address of addresses) await take(rose, address.replaceAll('/', '-'), address);
+  await deleteAll(rig, `plans/${check.replace('/', '/runs/')}`);
+  await take(rose, 'deleted-run', `history/${check}`);
 
   const remy = await logIn('remy', 'release-managers');
   await take(remy, 'waiting', `plans/${waiting}`);
@@ -96,4 +119,5 @@ try {
 } finally {
   await rig.close();
 }
-process.exit();
+if (faults.length > 0) console.error(faults.join('\n'));
+process.exit(faults.length > 0 ? 1 : 0);

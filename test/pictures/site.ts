@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { issueAgentCertificate } from '../../src/cli/cluster/cluster-directory.ts';
 import type { Client } from '../../src/client/index.ts';
+import { rerunsFeature } from '../../src/orchestration/plans/index.ts';
 import { Rig } from '../console/support/rig.ts';
 
 const sizes = { web: 320, api: 96, worker: 60, cache: 12, mq: 3, db: 4, lb: 4, mon: 1 };
@@ -47,6 +48,8 @@ export class Site {
   readonly #nodes = new Map<string, Client>();
   isWeb3Broken = false;
   workMs = 0;
+  /** Set by `reportReruns`. */
+  catchUp = (): Promise<void> => Promise.resolve();
 
   private constructor(rig: Rig) {
     this.rig = rig;
@@ -54,7 +57,7 @@ export class Site {
 
   static async start(): Promise<Site> {
     const roles = {
-      staff: { view: true, notes: true },
+      staff: { view: true, notes: true, reruns: true },
       developers: { start: Object.keys(plans) },
       'release-managers': { approve: ['deploy'] },
     };
@@ -71,6 +74,31 @@ export class Site {
         sensitive: key.endsWith('password'),
       });
     for (const [name, text] of Object.entries(plans)) await this.rig.publish(name, text);
+  }
+
+  /** Turns on report mode, and changes a value that the catalogs of the api nodes have read. A few of them then catch up. */
+  async reportReruns(): Promise<void> {
+    const { admin } = this.rig;
+    const key = 'shared/shop/backends';
+    const runPuppet = async (node: string, generation: number): Promise<void> => {
+      const uuid = `c${generation}`;
+      const role = node.replace(/\d+/, '');
+      const inputs = role === 'api' ? [{ key, digest: generation }] : [];
+      const used = (uses[role] ?? []).map((usedKey) => ({ key: usedKey, generation: 1 }));
+      await admin.resolve(`reruns/drafts/${node}/${uuid}`, { json: { complete: true, inputs } });
+      const json = { outcome: 'unchanged', catalog: { uuid }, inputs: [], used };
+      await this.#nodes.get(node)?.resolve(`nodes/${node}/runs/${generation + 1}`, { json });
+    };
+    await admin.resolve(key, 'db1');
+    await admin.resolve('reruns/settings', { json: { mode: 'report' } });
+    await Promise.all([...this.#nodes.keys()].map((node) => runPuppet(node, 1)));
+    await admin.resolve(key, 'db1 db2', { supersede: true });
+    this.catchUp = async () =>
+      void (await Promise.all(
+        namesOf('api')
+          .slice(0, 30)
+          .map((node) => runPuppet(node, 2)),
+      ));
   }
 
   /** Two workers wait for a value that nobody has declared, and db4 goes offline. */
@@ -92,8 +120,8 @@ export class Site {
     const facts = { 'os.family': 'Debian', 'os.name': 'Debian', 'os.release.major': '12' };
     const record = {
       version: '1.0.0',
-      takes: ['apply', 'command'],
-      knows: ['command'],
+      takes: ['apply', 'command', 'agent'],
+      knows: ['command', rerunsFeature],
       variables: { role },
       facts,
       start: '1',
@@ -113,7 +141,7 @@ export class Site {
       await client.declare(`${event.key}/result`);
       await sleep(this.workMs * (1 + Math.random()));
       const fails = this.isWeb3Broken && node === 'web3';
-      const text = fails ? 'failed\n' : 'active\n';
+      const text = fails ? '\u001b[31mfailed\u001b[0m\n' : '\u001b[32mactive\u001b[0m\n';
       const isCommand = event.key.includes('/nginx.');
       const cause = isCommand ? 'exited with code 3' : 'Service[nginx] could not start: port 443 is in use';
       const json = {

@@ -150,7 +150,11 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
       return vera.locator('main').innerText();
     };
     expect(await search('vera')).toContain('No runs match');
-    await expect.poll(() => search('rose')).toMatch(/deploy\s+ok\s+console:dora/);
+    await expect
+      .poll(() => search('rose'))
+      .toMatch(/deploy\s+version: 2\.4 · colour: green[^]*\sok\s+console:dora/);
+    expect(await search('dora')).not.toContain('refused a request');
+    await expect.poll(() => search('rose')).toContain('deploy');
     await shows(vera, 'Export all matches');
     const [download] = await Promise.all([vera.waitForEvent('download'), follow(vera, 'CSV')]);
     expect(readFileSync(await download.path(), 'utf8')).toContain('console:dora');

@@ -92,7 +92,9 @@ describe.skipIf(!hasCommit)('the first console', () => {
     const rig = await Rig.start();
     onTestFinished(() => rig.close());
     const { document } = await Api.of(rig.visitor());
-    expect(changes(JSON.parse(first.api), document)).toEqual([]);
+    // These filters also accept a `*` now.
+    const widened = /^ paths \/history(\/export)? get parameters properties (node|plan) schema pattern$/;
+    expect(changes(JSON.parse(first.api), document).filter((path) => !widened.test(path))).toEqual([]);
     expect(changes(document, JSON.parse(first.api))).toContain(
       ' paths /history get parameters properties group',
     );

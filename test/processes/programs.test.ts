@@ -118,6 +118,12 @@ test.skipIf(chromiumFile === undefined)(
     await shown('<b>begun</b> done');
     await page.goBack();
     await shown('changed on web1 and web2 <b>begun</b> done');
+    await page.getByLabel('Search the log').fill('DONE');
+    await expect
+      .poll(() => page.locator('.log-line[data-number="2"] mark').allInnerTexts())
+      .toEqual(['done']);
+    await page.getByLabel('Node in step').fill('web2');
+    await shown('changed on web2 <b>begun</b> done');
     expect(await faultsOf(page)).toEqual([]);
   },
 );

@@ -16,9 +16,20 @@ import { jsonEndpoint, streamEndpoint, type Endpoint } from './endpoint.ts';
 import { described, instant, name, optionalText, text, texts, time } from './fields.ts';
 import { defaultLimit, pageSchema, pageQuery } from './paging.ts';
 
+const namePattern = described(
+  v.pipe(v.string(), v.regex(/^[\w.~@:=*-]{1,128}$/, 'must be 1 to 128 of A-Z a-z 0-9 . _ ~ @ : = - *')),
+  'A name, in which * matches any text.',
+);
+
 const filters = {
-  node: v.exactOptional(name),
-  plan: v.exactOptional(name),
+  node: v.exactOptional(namePattern),
+  plan: v.exactOptional(namePattern),
+  parameter: v.exactOptional(
+    described(
+      v.pipe(text, v.minLength(1), v.maxLength(300)),
+      "A part of one parameter's NAME=VALUE, such as version=2.4.",
+    ),
+  ),
   person: v.exactOptional(
     described(
       v.pipe(text, v.minLength(1), v.maxLength(300)),
@@ -27,6 +38,7 @@ const filters = {
   ),
   status: v.exactOptional(v.picklist(historyStatuses)),
   boltProcess: v.exactOptional(described(name, 'Only the operations of this Bolt process: see `group`.')),
+  change: v.exactOptional(described(name, 'Only the reruns of this change: see `group`.')),
   fromMs: v.exactOptional(instant),
   untilMs: v.exactOptional(instant),
 };
@@ -46,6 +58,7 @@ const entry = {
   noop: v.optional(v.boolean()),
   version: v.optional(v.number()),
   commit: optionalText,
+  parameters: v.optional(v.record(text, text)),
   nodeCount: v.optional(v.number()),
   failedCount: v.optional(v.number()),
   nodeStatus: v.optional(described(text, 'The result on the node that was searched for.')),
@@ -57,7 +70,12 @@ const entry = {
 
 const group = described(
   v.object({ boltProcess: text, title: text, status: v.picklist(historyStatuses), nodeCount: v.number() }),
-  'With group=bolt: the matching operations of one Bolt process, of which this entry is the newest.',
+  'With group: the matching operations of one Bolt process, of which this entry is the newest.',
+);
+
+const reruns = described(
+  v.object({ change: text, title: text, status: v.picklist(historyStatuses), nodeCount: v.number() }),
+  'With group=all: the matching reruns of one change, of which this entry is the newest.',
 );
 
 const result = { status: optionalText, cause: optionalText };
@@ -65,7 +83,6 @@ const result = { status: optionalText, cause: optionalText };
 const details = v.object({
   ...entry,
   outputNote: v.optional(described(text, 'Why the history has no output of this run.')),
-  parameters: v.optional(v.record(text, text)),
   nodes: v.array(v.object({ node: text, ...result })),
   steps: v.array(
     v.object({ name: text, work: text, ...result, nodes: v.array(v.object({ node: text, ...result })) }),
@@ -122,10 +139,15 @@ export const historyEndpoints = (history: History | undefined): readonly Endpoin
         query: {
           ...filters,
           ...pageQuery,
-          group: v.exactOptional(described(v.picklist(['bolt']), 'List one entry for each Bolt process.')),
+          group: v.exactOptional(
+            described(
+              v.picklist(['bolt', 'all']),
+              'List one entry for each Bolt process and, with all, for the reruns of each change.',
+            ),
+          ),
         },
         returns: v.object({
-          ...pageSchema(v.object({ ...entry, group: v.optional(group) })).entries,
+          ...pageSchema(v.object({ ...entry, group: v.optional(group), reruns: v.optional(reruns) })).entries,
           gaps: described(
             v.array(v.object({ reason: text, fromMs: v.optional(time), untilMs: time, text })),
             'Periods for which this console lacks runs or details.',

@@ -13,13 +13,14 @@ import { runEndpoints } from './runs.ts';
 import { siteEndpoints } from './site.ts';
 
 export const startApi: StartPart = async (host) => {
+  const history = await historyOf(host);
   const endpoints = [
     ...planEndpoints,
     ...runEndpoints,
     runEvents,
-    runLog,
+    runLog(history),
     ...approvalEndpoints,
-    ...historyEndpoints(await historyOf(host)),
+    ...historyEndpoints(history),
     ...siteEndpoints,
     ...pageEndpoints,
   ];

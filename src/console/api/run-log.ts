@@ -1,15 +1,16 @@
-/** A run as one text file: each node's result, and then its output. */
+/** A run as one text file: each node's result, and then its output, from the node, the history or the result. */
 import { once } from 'node:events';
 import { escapeForTerminal } from '../../lib/text/index.ts';
 import {
   outputTitle,
   readOutput,
   runStatus,
-  type OperationContext,
   type RunAddress,
   type RunStatus,
 } from '../../orchestration/operations/index.ts';
+import type { History } from '../history/history.ts';
 import { httpErrorOf } from '../http/problems.ts';
+import type { Person } from '../people/person.ts';
 import { streamEndpoint, type Endpoint } from './endpoint.ts';
 import { findVisibleRun, runParams } from './runs.ts';
 
@@ -44,19 +45,25 @@ const resultsText = ({ plan, run, outcome, cause, noop, startedAtMs, steps }: Ru
   return text;
 };
 
-/** Writes the output from the nodes, and then a list of what may be missing. */
-const writeOutput = async (
-  context: OperationContext,
+/** What has been written so far. */
+interface Written {
+  /** The titles of the outputs that need no other source. */
+  readonly titles: Set<string>;
+  /** What may be missing, by node. */
+  readonly gapByNode: Map<string, string>;
+  readonly otherGaps: string[];
+}
+
+const writeFromNodes = async (
+  { context }: Person,
   address: RunAddress,
-  { steps }: RunStatus,
+  { titles, gapByNode, otherGaps }: Written,
   write: Write,
 ): Promise<void> => {
-  const gaps: string[] = [];
-  const completeTitles = new Set<string>();
   let decoder = new TextDecoder();
   try {
     const { outputs, offlineNodes, incompleteNodes, runningNodes } = await readOutput(
-      { ...context, timeoutMs, notify: ({ text }) => void gaps.push(text) },
+      { ...context, timeoutMs, notify: ({ text }) => void otherGaps.push(text) },
       address,
       {
         onChunk: (chunk) => {
@@ -68,49 +75,82 @@ const writeOutput = async (
         },
       },
     );
-    for (const output of outputs) if (output.isComplete) completeTitles.add(outputTitle(output));
-    gaps.push(
-      ...offlineNodes.map((node) => `${node} did not respond`),
-      ...incompleteNodes.map((node) => `${node} no longer has all of its output`),
-      ...runningNodes.map((node) => `${node} is still running`),
-    );
+    for (const output of outputs) if (output.isComplete) titles.add(outputTitle(output));
+    for (const node of incompleteNodes) gapByNode.set(node, `${node} no longer has all of its output`);
+    for (const node of offlineNodes) gapByNode.set(node, `${node} did not respond`);
+    otherGaps.push(...runningNodes.map((node) => `${node} is still running`));
   } catch (error) {
     const httpError = httpErrorOf(error);
     if (httpError === undefined) throw error;
-    gaps.push(`the output could not be read from the nodes: ${httpError.message}`);
+    otherGaps.push(`the output could not be read from the nodes: ${httpError.message}`);
   }
-  // Where a node did not deliver all of its output, fall back to the tail that is stored in the order's result.
+};
+
+/** Adds the outputs that the nodes did not deliver completely. */
+const writeFromHistory = async (
+  history: History,
+  person: Person,
+  { plan, run, startedAtMs }: RunStatus,
+  { titles, gapByNode }: Written,
+  write: Write,
+): Promise<void> => {
+  const reader = await person.scope();
+  const entry = await history.run(reader, plan, run);
+  // An entry that ended before the start is of an earlier run with the same id.
+  if (entry?.endedAtMs === undefined || entry.endedAtMs < startedAtMs) return;
+  for (const { node } of entry.nodes) {
+    const { outputs, note } = await history.output(reader, entry, node);
+    if (note === undefined) gapByNode.delete(node);
+    for (const output of outputs) {
+      const title = outputTitle({ ...output, node });
+      if (titles.has(title)) continue;
+      if (output.note !== undefined) gapByNode.set(node, `${title}: ${output.note}`);
+      if (output.note !== undefined && output.text === '') continue;
+      titles.add(title);
+      await write(heading(`${title} (from the history)`) + indented(output.text));
+    }
+  }
+};
+
+/** The last resort is the tail that is stored in an order's result. */
+const writeFromResults = async ({ steps }: RunStatus, { titles }: Written, write: Write): Promise<void> => {
   for (const { name: step, targets } of steps)
     for (const { node, attempt, output } of targets) {
       const title = outputTitle({ node, step, attempt });
-      if (output === undefined || completeTitles.has(title)) continue;
+      if (output === undefined || titles.has(title)) continue;
       const isCut = Buffer.byteLength(output.text) < output.bytes;
       await write(heading(isCut ? `${title} (only the end)` : title) + indented(output.text));
     }
-  if (gaps.length > 0) await write(heading('Output may be missing') + indented(gaps.join('\n')));
 };
 
-export const runLog: Endpoint = streamEndpoint(
-  {
-    name: 'getRunLog',
-    method: 'GET',
-    path: '/runs/:run/log',
-    summary: "Download a run's results and output as text, whose layout can change in any release",
-    params: runParams,
-    returns: ['text/plain'],
-  },
-  async ({ person, params, response, signal }) => {
-    const address = await findVisibleRun(person, params.run);
-    const status = await runStatus(person.context, address);
-    response.writeHead(200, {
-      'Content-Type': 'text/plain; charset=utf-8',
-      'Content-Disposition': `attachment; filename="${address.run}.log"`,
-    });
-    const write: Write = async (text) => {
-      if (!response.write(text)) await once(response, 'drain', { signal });
-    };
-    await write(resultsText(status));
-    await writeOutput(person.context, address, status, write);
-    response.end('\n');
-  },
-);
+/** The local dashboard has no `history`. */
+export const runLog = (history: History | undefined): Endpoint =>
+  streamEndpoint(
+    {
+      name: 'getRunLog',
+      method: 'GET',
+      path: '/runs/:run/log',
+      summary: "Download a run's results and output as text, whose layout can change in any release",
+      params: runParams,
+      returns: ['text/plain'],
+    },
+    async ({ person, params, response, signal }) => {
+      const address = await findVisibleRun(person, params.run);
+      const status = await runStatus(person.context, address);
+      response.writeHead(200, {
+        'Content-Type': 'text/plain; charset=utf-8',
+        'Content-Disposition': `attachment; filename="${address.run}.log"`,
+      });
+      const write: Write = async (text) => {
+        if (!response.write(text)) await once(response, 'drain', { signal });
+      };
+      const written: Written = { titles: new Set(), gapByNode: new Map(), otherGaps: [] };
+      await write(resultsText(status));
+      await writeFromNodes(person, address, written, write);
+      if (history !== undefined) await writeFromHistory(history, person, status, written, write);
+      await writeFromResults(status, written, write);
+      const gaps = [...written.otherGaps, ...written.gapByNode.values()];
+      if (gaps.length > 0) await write(heading('Output may be missing') + indented(gaps.join('\n')));
+      response.end('\n');
+    },
+  );

@@ -25,6 +25,7 @@ import {
   withRun,
 } from './records.ts';
 import type { EntrySummary, StoredEntry } from './records.ts';
+import { RerunChanges } from './rerun-changes.ts';
 
 export interface ArchiveClient extends Pick<StoreReader, 'get' | 'list'> {
   readonly state: { readonly kind: string; readonly server?: { readonly clusterId: string } };
@@ -77,13 +78,21 @@ class Round {
   readonly #database: HistoryDatabase;
   readonly #client: ArchiveClient;
   readonly #nowMs: number;
+  readonly #changes: RerunChanges;
   /** `after` is the id of the last archived event, and `currentAsOfMs` the time of the last complete catch-up. */
   #progress: Progress;
   /** The unsaved entries, by id. They are written atomically with the event cursor. */
   readonly #unsavedEntries = new Map<string, StoredEntry>();
   #gaps: Gap[] = [];
 
-  constructor(database: HistoryDatabase, client: ArchiveClient, nowMs: number, progress: Progress) {
+  constructor(
+    database: HistoryDatabase,
+    client: ArchiveClient,
+    nowMs: number,
+    progress: Progress,
+    changes: RerunChanges,
+  ) {
+    this.#changes = changes;
     this.#database = database;
     this.#client = client;
     this.#nowMs = nowMs;
@@ -136,7 +145,11 @@ class Round {
   /** Archives the runs in the store. Returns the finished ones as `KEY REVISION`, to be passed to the next sweep as `versionsToSkip`. */
   async sweep(versionsToSkip: ReadonlySet<string>): Promise<ReadonlySet<string>> {
     const runFutures = await listOrThrow(this.#client, planRunsPattern);
-    const runsByKey = new Map(runFutures.map((future) => [future.key, future]));
+    const runsByKey = new Map(
+      runFutures
+        .toSorted((one, other) => one.changedAtMs - other.changedAtMs)
+        .map((future) => [future.key, future]),
+    );
     const results = await listOrThrow(this.#client, resultKeyOfRun(planRunsPattern));
     const settledResultKeys = new Set(
       results.filter(({ state }) => state !== 'pending').map(({ key }) => key),
@@ -258,7 +271,7 @@ class Round {
     // If no start was seen, the run either never existed or falls into a gap that is already recorded.
     const wasStartSeen = filledEntry.summary.startedBy !== undefined;
     if (wasStartSeen && isPartial(filledEntry.summary)) this.addGap('details_missing');
-    this.#stage(filledEntry);
+    this.#stage({ ...filledEntry, summary: this.#changes.assign(filledEntry.summary) });
   }
 }
 
@@ -267,6 +280,7 @@ export class Archiver {
   /** The finished runs that the last sweep saw, each as `KEY REVISION`. */
   #finishedRunVersions: ReadonlySet<string> = new Set();
   #sweptAtMs = -Infinity;
+  readonly #changes = new RerunChanges();
   /** Identifies the last event at the end of the last round. */
   #lastEventVersion: string | undefined;
 
@@ -282,7 +296,7 @@ export class Archiver {
     // A restore gives the cluster another id. Its events are then read from the start.
     const isSameCluster = stored?.clusterId === clusterId;
     const progress = isSameCluster ? stored : { ...stored, clusterId, after: 'start' };
-    const round = new Round(this.#database, client, nowMs, progress);
+    const round = new Round(this.#database, client, nowMs, progress, this.#changes);
     if (progress.currentAsOfMs === undefined) round.addGap('before_first_start');
     else if (!isSameCluster) round.addGap('restored');
 

@@ -6,7 +6,7 @@
  * | --- | --- |
  * | `s/ID`, `d/ID` | an entry's summary and details |
  * | `n/NODE/ID` | the node's outcome |
- * | `p/PLAN/ID`, `u/PERSON/ID`, `r/RUN/ID`, `b/BOLT-PROCESS/ID` | empty |
+ * | `p/PLAN/ID`, `u/PERSON/ID`, `r/RUN/ID`, `b/BOLT-PROCESS/ID`, `c/CHANGE/ID` | empty |
  * | `o/ID` | empty, while the run is in progress |
  * | `g/NAME`, `progress`, `format`, `upgraded` | gaps, the position in the events, the version of this table, see `upgrade.ts` |
  *
@@ -50,7 +50,7 @@ interface Update {
 export type Batch = ChainedBatch<Level, string, string>;
 
 /** A key prefix from the table above, without the final `/ID`. `NameKind` is `n`, `p` or `u`. */
-export type Index = 's' | 'o' | `${NameKind | 'r' | 'b'}/${string}`;
+export type Index = 's' | 'o' | `${NameKind | 'r' | 'b' | 'c'}/${string}`;
 
 /** Bounds on entry ids. Each is an id or a prefix of one. */
 interface Range {
@@ -97,10 +97,19 @@ const openError = (directory: string, error: unknown): FuturestoreError => {
   );
 };
 
-const indexesOf = ({ plan, run, startedBy, triggeredBy, actions, bolt }: EntrySummary): readonly Index[] => {
+const indexesOf = ({
+  plan,
+  run,
+  startedBy,
+  triggeredBy,
+  actions,
+  bolt,
+  rerun,
+}: EntrySummary): readonly Index[] => {
   const people = [startedBy, triggeredBy, ...actions.map(({ by }) => by)].filter((by) => by !== undefined);
   const indexes: Index[] = [`p/${plan}`];
   if (bolt !== undefined) indexes.push(`b/${bolt.process}`);
+  if (rerun?.change !== undefined) indexes.push(`c/${rerun.change}`);
   if (run !== undefined) indexes.push(`r/${run}`);
   // A person can be found both as `realm:name` and by the name alone.
   const names = new Set(people.flatMap((principal) => [principal, principalDisplayName(principal)]));
@@ -256,10 +265,6 @@ export class HistoryDatabase {
   /** The indexes of all spellings of a node's, plan's or person's name. */
   indexesNamed(kind: NameKind, name: string): readonly Index[] {
     return this.#spellings.of(kind, name) as readonly Index[];
-  }
-
-  nodeStatus(node: string, id: string): Promise<string | undefined> {
-    return this.reading((level) => level.get(`n/${node}/${id}`));
   }
 
   /** The newest entry of this run. There can be several, because a run's id can be used again. */

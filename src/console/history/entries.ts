@@ -37,6 +37,12 @@ interface HistoryGroup {
   readonly nodeCount: number;
 }
 
+/** Each rerun is a run on one node. This summarises those of one change that match a search. */
+interface RerunGroup extends Omit<HistoryGroup, 'boltProcess'> {
+  /** A search for this `change` lists them. */
+  readonly change: string;
+}
+
 export interface HistoryEntry {
   /** The same on every console. */
   readonly id: string;
@@ -64,6 +70,9 @@ export interface HistoryEntry {
   readonly nodeStatus?: string;
   /** In a grouped search: this entry is the newest of these operations, and the others are not listed. */
   readonly group?: HistoryGroup;
+  readonly reruns?: RerunGroup;
+  /** What the requester of a published plan has sent. */
+  readonly parameters?: Readonly<Record<string, string>>;
   readonly actions: readonly HistoryAction[];
   /** The console could not read the run's nodes or their outcomes. */
   readonly isPartial: boolean;
@@ -85,8 +94,6 @@ interface HistoryStep {
 }
 
 export interface HistoryDetails extends HistoryEntry {
-  /** What the requester of a published plan has sent. */
-  readonly parameters?: Readonly<Record<string, string>>;
   /** Each node with its worst outcome. */
   readonly nodes: readonly HistoryNode[];
   readonly steps: readonly HistoryStep[];

@@ -1,8 +1,9 @@
 /** Exports the history as JSON or CSV, one entry at a time. */
 import type { HistoryDatabase } from './database.ts';
 import type { HistoryAction, HistoryEntry } from './entries.ts';
+import { matchesName, matchingEntries, type HistoryQuery } from './matching.ts';
 import { shownDetails } from './records.ts';
-import { checkQuery, coverageOf, matchesName, matchingEntries, type HistoryQuery } from './search.ts';
+import { checkQuery, coverageOf } from './search.ts';
 import type { HistoryReader } from './visibility.ts';
 
 /** `csv` has a row for each entry, and `csv-nodes` one for each of its nodes. */
@@ -103,14 +104,13 @@ async function* csvChunks(
   yield `\uFEFF${names.join(',')}\r\n`;
   for await (const { entry } of matchingEntries(database, reader, query)) {
     const entryCells = joinCells(Object.values(columns).map((valueOf) => valueOf(entry)));
-    // Details are large, so they are read only for nodes or parameters. Only published plans record parameters, and none is sensitive.
-    const isPublishedPlan = entry.version !== undefined;
-    const details = hasRowPerNode || isPublishedPlan ? await database.details(entry.id) : undefined;
-    const parametersCell = cellOf(details?.parameters && JSON.stringify(details.parameters));
+    // Only published plans record parameters, and none is sensitive.
+    const parametersCell = cellOf(entry.parameters && JSON.stringify(entry.parameters));
     if (!hasRowPerNode) {
       yield row(entryCells, parametersCell);
       continue;
     }
+    const details = await database.details(entry.id);
     const nodes = shownDetails(entry, details).nodes.filter(({ node }) => matchesName(node, query.node));
     const nodeRows = nodes.map(({ node, status, cause }) =>
       row(entryCells, joinCells([node, status, cause]), parametersCell),

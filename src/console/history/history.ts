@@ -15,11 +15,19 @@ import { Archiver, type ArchiveClient } from './archiver.ts';
 import { HistoryDatabase } from './database.ts';
 import type { HistoryDetails } from './entries.ts';
 import { exportOf, type HistoryExport, type HistoryFormat } from './export.ts';
+import type { HistoryQuery } from './matching.ts';
 import { OutputCollector, type CollectorClient } from './output/collector.ts';
-import { nodeOutput, runLog, missingRunOutputNote, type ShownNodeOutput } from './output/reading.ts';
+import {
+  nodeOutput,
+  runLog,
+  missingRunOutputNote,
+  printedNodeOutput,
+  type OutputEntry,
+  type ShownNodeOutput,
+} from './output/reading.ts';
 import { OutputStore } from './output/store.ts';
 import { dayMs, isEntryId, shownDetails, shownEntry, type EntrySummary } from './records.ts';
-import { searchPage, type HistoryPage, type HistoryQuery, type PageQuery } from './search.ts';
+import { searchPage, type HistoryPage, type PageQuery } from './search.ts';
 import { mayRead, withVisibleActions, type HistoryReader } from './visibility.ts';
 import { upgradeHistory } from './upgrade.ts';
 
@@ -127,13 +135,18 @@ export class History {
     return this.#detailsOf(reader, await this.#database.latestRun(plan, run));
   }
 
-  /** Why an entry has no output. This and the next two take an entry that was returned to the reader. */
+  /** Why an entry has no output. This and the next three take an entry that was returned to the reader. */
   outputNote(entry: HistoryDetails): Promise<string | undefined> {
     return missingRunOutputNote(this.#output, entry);
   }
 
   output(reader: HistoryReader, entry: HistoryDetails, node: string): Promise<ShownNodeOutput> {
     return nodeOutput(this.#output, reader, entry, node);
+  }
+
+  /** The same with colours and other control characters. */
+  printedOutput(reader: HistoryReader, entry: OutputEntry, node: string): Promise<ShownNodeOutput> {
+    return printedNodeOutput(this.#output, reader, entry, node);
   }
 
   log(reader: HistoryReader, entry: HistoryDetails): AsyncIterable<string> {

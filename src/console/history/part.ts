@@ -1,8 +1,10 @@
 /** Keeps a console's history current. The local dashboard has none. */
 import { join } from 'node:path';
+import type { RunArchive } from '../../dashboard/index.ts';
 import { waitBriefly, type Host, type StartPart } from '../part.ts';
 import type { ConsoleSettings } from '../settings.ts';
 import type { History } from './history.ts';
+import type { HistoryReader } from './visibility.ts';
 
 const opened = new WeakMap<ConsoleSettings, Promise<History>>();
 
@@ -19,6 +21,16 @@ export const historyOf = (host: Host): Promise<History | undefined> => {
   opened.set(settings, history);
   return history;
 };
+
+/** The history for one person's pages. `readerOf` returns that person's current permissions. */
+export const runArchive = (
+  settings: ConsoleSettings,
+  readerOf: () => Promise<HistoryReader>,
+): RunArchive => ({
+  run: async (plan, run) => (await opened.get(settings))?.run(await readerOf(), plan, run),
+  output: async (entry, node) =>
+    (await opened.get(settings))?.printedOutput(await readerOf(), entry, node) ?? { outputs: [] },
+});
 
 export const startHistory: StartPart = async (host) => {
   const history = await historyOf(host);

@@ -6,6 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import {
+  autoRerunPlanName,
   boltProcessOf,
   hasPrivateOutput,
   isAdHoc,
@@ -23,7 +24,10 @@ import type { Future } from '../../protocol/index.ts';
 import { historyStatuses } from './entries.ts';
 import type { HistoryAction, HistoryDetails, HistoryEntry, HistoryStatus } from './entries.ts';
 
-export interface EntrySummary extends Omit<HistoryEntry, 'nodeStatus' | 'isPartial' | 'group'> {
+/** It has the `parameters` only if they are short, and a newer console has written it. The details always have them. */
+export interface EntrySummary extends Omit<HistoryEntry, 'nodeStatus' | 'isPartial' | 'group' | 'reruns'> {
+  /** For an automatic rerun. `change` is shared by the reruns that one change has caused. */
+  readonly rerun?: { readonly change?: string; readonly reason: string; readonly node: string };
   /** Bolt starts one run for each operation on a node. For such a run: a hash that identifies the Bolt process, and the node. */
   readonly bolt?: { readonly process: string; readonly node: string };
   /** The generation of the run's future. Absent until the run has been read. */
@@ -67,6 +71,7 @@ export const dayMs = 24 * 3600 * 1000;
 /** The status of a target that was already completed by the run that this one resumes. */
 const doneEarlier = 'done_earlier';
 const workLengthMax = 4000;
+const summaryParametersLengthMax = 500;
 /** Beyond this, only actions that decide something are kept, so that repeating a write cannot fill the disk. */
 const actionsMax = 1000;
 /** A user's equal actions on single nodes, such as cancellations, merge into one if they are this close in time. */
@@ -208,6 +213,7 @@ export const withRun = (summary: EntrySummary, run: PlanRun, generation: number)
   const allTargets = plan.steps.flatMap(({ targets }) => targets);
   const onlyTarget = allTargets.length === 1 ? allTargets[0] : undefined;
   const isBolt = boltProcess !== undefined && onlyTarget !== undefined;
+  const isRerun = plan.name === autoRerunPlanName && isAdHoc(plan) && onlyTarget !== undefined;
   const parameters = Object.entries(publication?.parameters ?? {}).map(
     ([name, value]) => [name, typeof value === 'string' ? value : jsonText(value)] as const,
   );
@@ -219,6 +225,11 @@ export const withRun = (summary: EntrySummary, run: PlanRun, generation: number)
       noop,
       ...triggerOf(run),
       ...(isBolt && { bolt: { process: shortHash(boltProcess), node: onlyTarget } }),
+      ...(isRerun && { rerun: { reason: plan.description ?? '', node: onlyTarget } }),
+      ...(publication &&
+        parameters.flat().join('').length <= summaryParametersLengthMax && {
+          parameters: Object.fromEntries(parameters),
+        }),
       ...(resumes && { resumes: resumes.run }),
       ...(publication && { version: publication.version }),
       ...(publication?.commit !== undefined && { commit: publication.commit }),
@@ -344,7 +355,7 @@ export const worstOutcomeByNode = ({ steps }: EntryDetails): ReadonlyMap<string,
 };
 
 export const shownEntry = (summary: EntrySummary): HistoryEntry => {
-  const { generation: _generation, resultAtMs: _at, bolt: _bolt, ...rest } = summary;
+  const { generation: _generation, resultAtMs: _at, bolt: _bolt, rerun: _rerun, ...rest } = summary;
   return { ...rest, isPartial: isPartial(summary) };
 };
 

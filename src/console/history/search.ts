@@ -2,34 +2,20 @@
  * Searches the console's archive of runs for the entries that match a query and that the reader may see.
  *
  * Entry ids start with their time, and are listed newest first, so the page `after` a cursor has smaller ids. Bolt starts a separate run
- * for each operation on one node; a search can group the runs of one Bolt process.
+ * for each operation on one node; a search can group the runs of one Bolt process, and the reruns of one change.
  */
 import { boltGroupTitle } from '../../orchestration/plans/index.ts';
-import { principalDisplayName } from '../../orchestration/waits/index.ts';
-import type { Gap, HistoryDatabase, Index } from './database.ts';
+import type { Gap, HistoryDatabase } from './database.ts';
 import type { HistoryEntry, HistoryGap, HistoryStatus } from './entries.ts';
-import { isEntryId, shownEntry, timePrefix, type EntrySummary } from './records.ts';
-import { normalisedName } from './spellings.ts';
-import { mayRead, withVisibleActions, type HistoryReader } from './visibility.ts';
-
-/** An entry must match all fields. Names match regardless of case and encoding. */
-export interface HistoryQuery {
-  readonly node?: string | undefined;
-  readonly plan?: string | undefined;
-  /** 'realm:name' or 'name', of anyone who started, triggered, answered, cancelled or altered the run. */
-  readonly person?: string | undefined;
-  readonly status?: HistoryStatus | undefined;
-  readonly boltProcess?: string | undefined;
-  /** The start is at or after `fromMs`, and before `untilMs`. */
-  readonly fromMs?: number | undefined;
-  readonly untilMs?: number | undefined;
-}
+import { matchingEntries, noUpperBound, type HistoryQuery, type Match } from './matching.ts';
+import { isEntryId } from './records.ts';
+import type { HistoryReader } from './visibility.ts';
 
 export interface PageQuery extends HistoryQuery {
   readonly after?: string | undefined;
   readonly limit?: number | undefined;
-  /** Lists one entry for each Bolt process. */
-  readonly group?: 'bolt' | undefined;
+  /** Lists one entry for each Bolt process and, with `all`, for the reruns of each change. */
+  readonly group?: 'bolt' | 'all' | undefined;
 }
 
 /** How complete the archive is. A gap is a period from which runs may be missing. */
@@ -53,8 +39,6 @@ export class HistoryQueryError extends Error {
 
 const hourMs = 3600 * 1000;
 const historyPageMax = 500;
-/** Sorts after every entry id. */
-const noUpperBound = '~';
 
 export const checkQuery = ({ after, limit = 1, fromMs = 0, untilMs = 0 }: PageQuery): void => {
   if (after !== undefined && !isEntryId(after))
@@ -65,119 +49,60 @@ export const checkQuery = ({ after, limit = 1, fromMs = 0, untilMs = 0 }: PageQu
     throw new HistoryQueryError('the start or end of the time range is not a valid time');
 };
 
-/**
- * Chooses the indexes to scan: by Bolt process (`b`), node (`n`), running entries (`o`), person (`u`), plan (`p`), or all entries (`s`).
- */
-const indexesFor = (
-  database: HistoryDatabase,
-  { boltProcess, node, person, plan, status }: HistoryQuery,
-): readonly Index[] => {
-  if (boltProcess !== undefined) return [`b/${boltProcess}`];
-  if (node !== undefined) return database.indexesNamed('n', node);
-  if (status === 'running') return ['o'];
-  if (person !== undefined) return database.indexesNamed('u', person);
-  return plan === undefined ? ['s'] : database.indexesNamed('p', plan);
+/** The query that selects the members of the entry's group. Undefined if the search does not group it. */
+const groupQueryOf = (
+  { summary: { bolt, rerun } }: Match,
+  { group }: PageQuery,
+): HistoryQuery | undefined => {
+  if (group !== undefined && bolt !== undefined) return { boltProcess: bolt.process };
+  return group === 'all' && rerun?.change !== undefined ? { change: rerun.change } : undefined;
 };
 
-export const matchesName = (name: string, wanted: string | undefined): boolean =>
-  wanted === undefined || wanted === name || normalisedName(wanted) === normalisedName(name);
-
-const matchesPerson = (
-  { startedBy, triggeredBy, actions }: EntrySummary,
-  person: string | undefined,
-): boolean => {
-  if (person === undefined) return true;
-  const isPerson = (by: string | undefined): boolean =>
-    by !== undefined && (matchesName(principalDisplayName(by), person) || matchesName(by, person));
-  return isPerson(startedBy) || isPerson(triggeredBy) || actions.some(({ by }) => isPerson(by));
-};
-
-/** Applies the filters that the scanned index may not cover. */
-const matchesFilters = (summary: EntrySummary, { node, plan, person, status }: HistoryQuery): boolean => {
-  if (!matchesName(summary.plan, plan)) return false;
-  if (status !== undefined && summary.status !== status) return false;
-  // A search by node scans the node's index, unless it also names a Bolt process. So only Bolt runs can have the wrong node.
-  if (summary.bolt !== undefined && !matchesName(summary.bolt.node, node)) return false;
-  return matchesPerson(summary, person);
-};
-
-interface Match {
-  readonly entry: HistoryEntry;
-  readonly bolt: EntrySummary['bolt'];
-}
-
-export async function* matchingEntries(
-  database: HistoryDatabase,
-  reader: HistoryReader,
-  query: PageQuery,
-): AsyncGenerator<Match, void, undefined> {
-  const { node, person, boltProcess, fromMs, untilMs, after = noUpperBound } = query;
-  const until = untilMs === undefined ? noUpperBound : timePrefix(untilMs);
-  const before = after < until ? after : until;
-  const range = { from: timePrefix(fromMs ?? 0), before };
-  for await (const batch of database.find(indexesFor(database, query), range))
-    for (const { summary, indexValue } of batch) {
-      if (!matchesFilters(summary, query) || !mayRead(reader, summary)) continue;
-      const visible = withVisibleActions(reader, summary);
-      // Match the person again, because a search must not reveal who has answered a step that the reader cannot see.
-      if (!matchesPerson(visible, person)) continue;
-      const { bolt } = summary;
-      // A search by node also shows that node's outcome, which is the value in the node index.
-      let nodeStatus: string | undefined;
-      if (node !== undefined) {
-        const isScanningNodeIndex = boltProcess === undefined;
-        nodeStatus = isScanningNodeIndex
-          ? indexValue
-          : await database.nodeStatus(bolt?.node ?? '', summary.id);
-      }
-      const entry = shownEntry(visible);
-      yield { entry: nodeStatus ? { ...entry, nodeStatus } : entry, bolt };
-    }
-}
-
-/** Adds the summary of its Bolt process to an entry. Undefined if an earlier page has listed the process. */
+/** Adds the summary of its group to an entry. Undefined if an earlier page has listed the group. */
 const withGroup = async (
-  entry: HistoryEntry,
-  boltProcess: string,
+  { entry, summary: { bolt, rerun } }: Match,
   members: AsyncIterable<Match>,
   after = noUpperBound,
 ): Promise<HistoryEntry | undefined> => {
   const statuses: HistoryStatus[] = [];
   const nodes = new Set<string>();
-  for await (const member of members) {
-    const isOnEarlierPage = member.entry.id >= after;
+  for await (const { summary } of members) {
+    const isOnEarlierPage = summary.id >= after;
     if (isOnEarlierPage) return undefined;
-    statuses.push(member.entry.status);
-    nodes.add(member.bolt?.node ?? '');
+    statuses.push(summary.status);
+    nodes.add((summary.bolt ?? summary.rerun)?.node ?? '');
   }
   if (statuses.length <= 1) return entry;
   const failed = statuses.filter((status) => status !== 'ok' && status !== 'running');
-  const groupStatus = failed[0] ?? (statuses.includes('running') ? 'running' : 'ok');
-  const title = boltGroupTitle(statuses.length, [...nodes], failed.length);
-  return { ...entry, group: { boltProcess, title, status: groupStatus, nodeCount: nodes.size } };
+  const status: HistoryStatus = failed[0] ?? (statuses.includes('running') ? 'running' : 'ok');
+  const common = { status, nodeCount: nodes.size };
+  if (bolt !== undefined) {
+    const title = boltGroupTitle(statuses.length, [...nodes], failed.length);
+    return { ...entry, group: { boltProcess: bolt.process, title, ...common } };
+  }
+  const title = `${statuses.length} reruns${failed.length > 0 ? `, ${failed.length} not ok` : ''}: ${rerun?.reason}`;
+  return { ...entry, reruns: { change: rerun?.change ?? '', title, ...common } };
 };
 
-/** The matching entries. With `query.group`, the newest entry of a Bolt process stands for all of them. */
+/** The matching entries. With `query.group`, the newest entry of a group stands for all of them. */
 async function* groupedEntries(
   database: HistoryDatabase,
   reader: HistoryReader,
   query: PageQuery,
 ): AsyncGenerator<HistoryEntry> {
-  const seenProcesses = new Set<string>();
-  for await (const { entry, bolt } of matchingEntries(database, reader, query)) {
-    if (bolt === undefined || query.group === undefined) {
-      yield entry;
+  const seenGroups = new Set<string>();
+  for await (const match of matchingEntries(database, reader, query, query.after)) {
+    const groupQuery = groupQueryOf(match, query);
+    if (groupQuery === undefined) {
+      yield match.entry;
       continue;
     }
-    if (seenProcesses.has(bolt.process)) continue;
-    seenProcesses.add(bolt.process);
-    // Without the cursor, this finds the process's entries on all pages.
-    const members = matchingEntries(database, reader, {
-      ...query,
-      boltProcess: bolt.process,
-      after: undefined,
-    });
-    const grouped = await withGroup(entry, bolt.process, members, query.after);
+    const groupId = JSON.stringify(groupQuery);
+    if (seenGroups.has(groupId)) continue;
+    seenGroups.add(groupId);
+    // Without the cursor, this finds the group's entries on all pages.
+    const members = matchingEntries(database, reader, { ...query, ...groupQuery });
+    const grouped = await withGroup(match, members, query.after);
     if (grouped !== undefined) yield grouped;
   }
 }

@@ -3,6 +3,7 @@
  * This maps a normalised `KIND/NAME` to all of its spellings in the database: `u/alice` to `u/Alice` and `u/ALICE`, for example.
  */
 import type { Level } from 'level';
+import { wildcardMatcher } from '../../orchestration/plans/index.ts';
 import { decodedName } from '../../protocol/scopes/index.ts';
 
 export const normalisedName = (name: string): string => decodedName(name).normalize('NFKC').toLowerCase();
@@ -37,7 +38,11 @@ export class Spellings {
     }
   }
 
+  /** A `*` in the name matches any text. */
   of(kind: NameKind, name: string): readonly string[] {
-    return this.#byNormalised.get(normalisedName(`${kind}/${name}`)) ?? [];
+    const wanted = normalisedName(`${kind}/${name}`);
+    if (!wanted.includes('*')) return this.#byNormalised.get(wanted) ?? [];
+    const matches = wildcardMatcher(wanted);
+    return [...this.#byNormalised].flatMap(([key, spellings]) => (matches(key) ? spellings : []));
   }
 }

@@ -1,6 +1,6 @@
 /** One connection and one set of views for each person, shared by all of that person's tabs and requests. */
 import type { Client, ClientState } from '../../client/index.ts';
-import { ClusterSource } from '../../dashboard/index.ts';
+import { ClusterSource, type RunArchive } from '../../dashboard/index.ts';
 import { HttpError } from '../http/problems.ts';
 import { personOf, type Person } from './person.ts';
 import { principalOf, type Identity } from './policies.ts';
@@ -10,6 +10,12 @@ const callsPerPersonMax = 256;
 /** An idle connection is kept this long, so that the next request finds its views loaded. */
 const idleMs = 60_000;
 
+interface SharedData {
+  /** The console's own copy of the cluster's data, which is reused for people who may read every key. */
+  readonly source: ClusterSource;
+  readonly archiveFor: (person: Person) => RunArchive;
+}
+
 export type Connect = (identity: Identity, onStateChange: (state: ClientState) => void) => Client;
 
 /** A person's client, which connects at once, and a `ClusterSource`, which computes the dashboard's views and is created on first use. */
@@ -18,14 +24,14 @@ class PersonConnection {
   /** The person's open requests and tabs. */
   readonly calls = new Set<AbortController>();
   readonly #client: Client;
-  readonly #shared: ClusterSource;
+  readonly #shared: SharedData;
   readonly #onClose: () => void;
   #source: ClusterSource | undefined;
   #notifySource: ((state: ClientState) => void) | undefined;
   #idleTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
-  constructor(identity: Identity, connect: Connect, shared: ClusterSource, onClose: () => void) {
+  constructor(identity: Identity, connect: Connect, shared: SharedData, onClose: () => void) {
     this.#shared = shared;
     this.#onClose = onClose;
     this.#client = connect(identity, (state) => {
@@ -72,7 +78,12 @@ class PersonConnection {
     };
     // The commands that a console's pages show need no options such as --profile.
     const commandOptions: readonly string[] = [];
-    return new ClusterSource({ connect: reuseClient, commandOptions, shared: this.#shared });
+    return new ClusterSource({
+      connect: reuseClient,
+      commandOptions,
+      shared: this.#shared.source,
+      archive: this.#shared.archiveFor(this.person),
+    });
   }
 }
 
@@ -82,12 +93,11 @@ export const identityText = ({ name, roles, actor }: Identity): string =>
 
 export class People {
   readonly #connect: Connect;
-  readonly #shared: ClusterSource;
+  readonly #shared: SharedData;
   readonly #connections = new Map<string, PersonConnection>();
   #isClosed = false;
 
-  /** `shared` is the console's own copy of the cluster's data, which is reused for people who may read every key. */
-  constructor(connect: Connect, shared: ClusterSource) {
+  constructor(connect: Connect, shared: SharedData) {
     this.#shared = shared;
     this.#connect = connect;
   }

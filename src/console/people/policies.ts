@@ -56,6 +56,7 @@ const rulesOf = ({
   notes,
   schedules,
   turns,
+  reruns,
   start,
   approve,
 }: RoleSettings): readonly RuleDocument[] => {
@@ -64,6 +65,7 @@ const rulesOf = ({
   if (notes) rules.push({ allow: ['resolve', 'delete'], on: 'incidents/*/notes/${user}' });
   if (schedules) rules.push({ allow: ['resolve'], on: 'schedules/*/state' });
   if (turns) rules.push(...releaseRules);
+  if (reruns) rules.push({ allow: ['resolve', 'delete'], on: ['reruns/paused', 'reruns/paused/*'] });
   if (start.length > 0) rules.push({ start });
   if (approve.length > 0) {
     // An approver must also be able to read the runs of these plans.

@@ -13,3 +13,4 @@ export * from './approvals.ts';
 export * from './key-views.ts';
 export * from './viewer.ts';
 export * from './run-views.ts';
+export * from './rerun-views.ts';

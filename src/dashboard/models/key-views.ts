@@ -40,15 +40,15 @@ export interface Flow {
   readonly id: string;
   /** The value's name: its key without `nodes/NODE/`. */
   readonly value: string;
-  /** The only key, or a pattern that matches all. */
-  readonly keys: string;
+  /** The only key, or a pattern that matches all. Absent for exported resources and PuppetDB queries. */
+  readonly keys?: string;
   /** The producers. A key outside `nodes/` has its first segment here instead, with a count of 0. */
   readonly from: NodeGroup;
   /** The main groups of consumers. `others` counts the nodes in the rest. */
   readonly to: readonly (NodeGroup & { readonly tone: StatusTone })[];
   readonly others: number;
   readonly tone: StatusTone;
-  readonly status: 'delivered' | 'awaited' | 'stuck';
+  readonly status: 'delivered' | 'outdated' | 'awaited' | 'stuck';
 }
 
 export interface FlowView {

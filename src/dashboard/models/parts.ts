@@ -49,6 +49,10 @@ export type ActionRequest =
   | { readonly name: 'pause-schedule' | 'resume-schedule' | 'remove-schedule'; readonly schedule: string }
   /** `checksum` identifies the version of the schedule that the dialog showed. */
   | { readonly name: 'run-schedule'; readonly schedule: string; readonly checksum: string }
+  /** Without `nodes`, these apply to the whole site. */
+  | { readonly name: 'pause-reruns' | 'unpause-reruns'; readonly nodes: readonly string[] }
+  /** Unlike `unpause-reruns`, this also accepts the changes for which nodes are held. */
+  | { readonly name: 'resume-reruns'; readonly nodes: readonly string[] }
   | { readonly name: 'name-cluster'; readonly text: string }
   | { readonly name: 'cancel' | 'resume'; readonly plan: string; readonly run: string }
   /** For a step with an approval rule, `question` is the id of the request for approval that the page showed. */

@@ -48,24 +48,36 @@ export interface PlanRunsView {
 /** Whether output starts expanded or collapsed. */
 export type OutputExpansion = 'open' | 'closed';
 
-export interface PrintedLine {
-  /** The line number. */
-  readonly id: number;
+/** A part of a line. `style` has the names of its colour and weight, separated by spaces. */
+export interface StyledText {
   readonly text: string;
+  readonly style: string;
 }
 
-/** Finished nodes with identical output, or one running node. */
+export interface PrintedLine {
+  /** Counts from 0, at the first line that is available. */
+  readonly id: number;
+  readonly text: string;
+  /** The same text in its colours. Absent if it has none. */
+  readonly parts?: readonly StyledText[];
+}
+
+/** Finished nodes with identical output, one running node, or one attempt of a single node. */
 export interface NodeOutputGroup {
   readonly id: string;
   readonly nodes: NameSample;
   readonly tone: StatusTone;
   readonly status: string;
+  /** Names the attempt, reboot or check, if the node has several outputs in this step. */
+  readonly title?: string;
   /** The last lines. */
   readonly lines: readonly PrintedLine[];
   /** Why there are no lines. */
   readonly none?: string;
-  /** If lines were omitted, the command that prints all of them. */
-  readonly command?: string;
+  /** What is missing from the lines, and why. */
+  readonly note?: string;
+  /** The node has printed more than these lines. */
+  readonly isTruncated: boolean;
 }
 
 export interface OutputView {
@@ -74,6 +86,8 @@ export interface OutputView {
   readonly groups: readonly NodeOutputGroup[];
   /** How many nodes are not shown. */
   readonly others: number;
+  /** The step's first targets, as suggestions for choosing one. */
+  readonly nodes: readonly string[];
 }
 
 export interface TargetRow {
@@ -97,6 +111,8 @@ export interface StepRow {
   readonly reason: string;
   /** The step's work, or an approval's prompt. */
   readonly work: string;
+  /** The times below cannot tell, because they are deleted with the run's orders. */
+  readonly hasStarted: boolean;
   /** The steps that must succeed first. */
   readonly require: readonly string[];
   /** The number of targets with each status. Empty for an approval. */
@@ -111,6 +127,14 @@ export interface StepRow {
   readonly approval?: PendingApproval;
   /** Absent if the step has no output, or has not started. */
   readonly output?: OutputExpansion;
+}
+
+/** What a person did to a run, such as 'approved gate'. */
+export interface RunEventRow {
+  readonly id: string;
+  readonly by: string;
+  readonly text: string;
+  readonly atMs: number;
 }
 
 export interface PlanRunView {
@@ -139,6 +163,10 @@ export interface PlanRunView {
   readonly steps: readonly StepRow[];
   /** The targets of the step that the viewer has expanded. */
   readonly targets?: Rows<TargetRow>;
+  /** From a console's history. */
+  readonly events: readonly RunEventRow[];
+  /** Set if only the history still has the run. `isPartial`: the servers deleted it before the console had read all of it. */
+  readonly archived?: { readonly entry: string; readonly isPartial: boolean };
   readonly actions: readonly Action[];
 }
 

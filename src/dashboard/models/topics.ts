@@ -14,6 +14,8 @@ export type Topic =
   | { readonly kind: 'keys'; readonly filter: string; readonly after: string }
   /** Which nodes use which nodes' values. `filter` is matched against keys and consumers. */
   | { readonly kind: 'flow'; readonly filter: string; readonly window: RowRange }
+  /** `filter` is matched against each node's name, status, reasons and inputs. */
+  | { readonly kind: 'reruns'; readonly filter: string; readonly window: RowRange }
   /** The active incidents. */
   | { readonly kind: 'now'; readonly window: RowRange }
   /** The incidents of the last week. */

@@ -8,6 +8,7 @@ export type Area =
   | 'schedules'
   | 'turns'
   | 'nodes'
+  | 'reruns'
   | 'keys'
   | 'waits'
   | 'cluster';

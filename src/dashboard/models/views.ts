@@ -9,6 +9,7 @@ import type { NetGameView } from './net-game.ts';
 import type { PlanNetView } from './plan-net.ts';
 import type { FlowView, KeysView } from './key-views.ts';
 import type { ApprovalsView, OutputView, PlanRunsView, PlanRunView, OutputExpansion } from './run-views.ts';
+import type { NodeReruns, RerunsView } from './rerun-views.ts';
 import type { ViewerView } from './viewer.ts';
 
 /** An incident in a few sentences. */
@@ -291,6 +292,8 @@ export interface NodeView {
   /** Restarts that were due and have not been made: 'Service[nginx]'. */
   readonly restartsOwed: readonly string[];
   readonly outdated: readonly OutdatedValue[];
+  /** Absent while reruns are off. */
+  readonly reruns?: NodeReruns;
   readonly actions: readonly Action[];
 }
 
@@ -305,7 +308,9 @@ export interface FutureUse {
   readonly id: string;
   readonly node: string;
   readonly run: string;
-  readonly generation: number;
+  /** Absent for an input of the catalog. `how` then says how the compiler read it. */
+  readonly generation?: number;
+  readonly how?: string;
   readonly isOld: boolean;
 }
 
@@ -364,6 +369,7 @@ export type View =
   | ApprovalsView
   | KeysView
   | FlowView
+  | RerunsView
   | NowView
   | IncidentsView
   | IncidentView

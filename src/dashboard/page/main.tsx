@@ -17,11 +17,11 @@ import { IncidentPage, IncidentHistoryPage } from './views/incidents.tsx';
 import { NodePage } from './views/node.tsx';
 import { NodesPage } from './views/nodes.tsx';
 import { ActiveIncidentsPage } from './views/now.tsx';
-import { PastRunPage } from './views/past-run.tsx';
 import { PlanNetPage } from './views/plan-net.tsx';
 import { PlanRunPage } from './views/plan-run.tsx';
 import { PlanRunsPage } from './views/plan-runs.tsx';
 import { PublishedPage } from './views/published.tsx';
+import { RerunsPage } from './views/reruns.tsx';
 import { SchedulesPage } from './views/schedules.tsx';
 import { StartPage } from './views/start.tsx';
 import { TurnsPage } from './views/turns.tsx';
@@ -46,6 +46,8 @@ function PageOf({ route }: { readonly route: Route }): JSX.Element {
       return <KeysPage filter={route.filter} after={route.after ?? ''} />;
     case 'flow':
       return <FlowPage filter={route.filter} />;
+    case 'reruns':
+      return <RerunsPage filter={route.filter} />;
     case 'now':
       return <ActiveIncidentsPage />;
     case 'incidents':
@@ -78,8 +80,6 @@ function PageOf({ route }: { readonly route: Route }): JSX.Element {
       return <TurnsPage />;
     case 'history':
       return <HistoryPage search={route.search} />;
-    case 'past-run':
-      return <PastRunPage key={route.run} plan={route.plan} run={route.run} />;
     case 'cluster':
       return <ClusterPage />;
     case 'nowhere':

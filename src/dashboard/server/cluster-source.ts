@@ -17,6 +17,7 @@ import { performAction, type ActingViewer } from './actions/act.ts';
 import { offersFor, type ActionOffers } from './actions/offers.ts';
 import { noRights, RightsReader, type Rights } from './actions/rights.ts';
 import { ClusterFacts } from './facts/cluster-facts.ts';
+import type { RunArchive } from './facts/followed-archive.ts';
 import { pause, type SubscribeClient } from './facts/followed-keys.ts';
 import type { PollClient } from './facts/polling.ts';
 import type { TopicSubscription, Source } from './source.ts';
@@ -46,6 +47,8 @@ export interface ClusterSourceOptions {
   readonly commandOptions: readonly string[];
   /** A source that may read everything. While this viewer may too, the views use its data instead of a second copy. */
   readonly shared?: ClusterSource | undefined;
+  /** A console's history, with this viewer's permissions. */
+  readonly archive?: RunArchive;
 }
 
 /** The state that belongs to one authenticated client. It is kept until another client has connected. */
@@ -77,6 +80,7 @@ export class ClusterSource implements Source {
   readonly #watchers = new Set<() => void>();
   readonly #followedTopics = new Set<Topic>();
   readonly #shared: ClusterSource | undefined;
+  readonly #archive: RunArchive | undefined;
   /** The sources that use this one's data. */
   readonly #dependents = new Set<ClusterSource>();
   /** The client whose first connection has been handled. */
@@ -90,7 +94,8 @@ export class ClusterSource implements Source {
   #connectionStatus: ConnectionStatus = { kind: 'live' };
   principal = '';
 
-  constructor({ connect, commandOptions, shared }: ClusterSourceOptions) {
+  constructor({ connect, commandOptions, shared, archive }: ClusterSourceOptions) {
+    this.#archive = archive;
     this.#shared = shared;
     this.#commandOptions = commandOptions;
     this.#offers = offersFor(noRights, commandOptions);
@@ -98,9 +103,9 @@ export class ClusterSource implements Source {
     this.#client = connect((state) => this.#onClientState(state));
   }
 
-  /** Empty if the cluster has no name. */
+  /** Empty if the cluster has no name. A console shows it even to those who may read only their plans. */
   get clusterName(): string {
-    return this.#data?.facts.clusterName ?? '';
+    return this.#shared?.clusterName ?? this.#data?.facts.clusterName ?? '';
   }
 
   /** `live` or `cut` (disconnected). With shared data, both this source's client and the shared source's must be connected. */
@@ -189,6 +194,7 @@ export class ClusterSource implements Source {
       return await performAction(actor, data.snapshot.plans, request);
     } finally {
       void this.#refreshRights(data);
+      data.facts.pollSoon();
     }
   }
 
@@ -221,6 +227,7 @@ export class ClusterSource implements Source {
     const lifetime = new AbortController();
     const viewOf = followTopic(topic, {
       client,
+      archive: this.#archive,
       // Undefined until the first request for rights has succeeded or failed.
       viewer: () =>
         this.#hasLoadedRights || this.#hasRightsRequestFailed
@@ -321,6 +328,7 @@ export class ClusterSource implements Source {
         clusterId,
         name: principalDisplayName(this.principal),
         shownKeys: () => this.#shownKeys(),
+        mayWrite: (key) => this.#rights.may('resolve', key),
         changed: () => this.#notifyWatchers(),
         // After the initial load, compute the main view once and discard it, to warm the caches of the snapshot below.
         ready: () => nowView(snapshot, { from: 0, count: 1 }),

@@ -52,6 +52,7 @@ export const topicSchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('approvals'), window }),
   v.strictObject({ kind: v.literal('keys'), filter: text, after: text }),
   v.strictObject({ kind: v.literal('flow'), filter: text, window }),
+  v.strictObject({ kind: v.literal('reruns'), filter: text, window }),
 ]);
 
 /** What a button on the page asks the server to do. */
@@ -91,6 +92,10 @@ export const actionSchema = v.variant('name', [
     question: v.exactOptional(v.pipe(v.number(), v.safeInteger())),
   }),
   v.strictObject({ name: v.literal('refuse'), plan: segment, run: segment, step: segment, reason: text }),
+  v.strictObject({
+    name: v.picklist(['pause-reruns', 'unpause-reruns', 'resume-reruns']),
+    nodes: v.pipe(v.array(segment), v.maxLength(200)),
+  }),
 ]);
 
 /** A move in the interactive simulation of a Petri net (the topic `net-game`). */
@@ -150,6 +155,7 @@ export const problemOfTopic = (topic: Topic): string | undefined => {
     case 'approvals':
     case 'keys':
     case 'flow':
+    case 'reruns':
     case 'now':
     case 'incidents':
     case 'waits':

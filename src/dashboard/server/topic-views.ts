@@ -1,9 +1,10 @@
 /**
  * Computes the view (the data to render) of a topic that a page subscribes to. Most views need only the common snapshot of the cluster.
- * Three topics load data of their own: a single future, a page of keys, and the output of orders.
+ * Some load data of their own: a single future, a page of keys, the output of orders, and a run's entry in the history.
  */
 import type { Topic } from '../models/index.ts';
 import type { Rights } from './actions/rights.ts';
+import { FollowedArchive, type RunArchive } from './facts/followed-archive.ts';
 import { FollowedKeys, pause, type SubscribeClient } from './facts/followed-keys.ts';
 import { readKeyPage, type KeyPage } from './facts/key-page.ts';
 import { staleReader, type PollClient } from './facts/polling.ts';
@@ -15,6 +16,7 @@ import { incidentsView, incidentView } from './views/incidents.ts';
 import { outputView } from './views/output.ts';
 import { planNetView } from './views/plan-net.ts';
 import { planRunsView, planRunView } from './views/plans.ts';
+import { rerunsView } from './views/reruns.ts';
 import { schedulesView } from './views/schedules.ts';
 import { turnsView } from './views/turns.ts';
 import { waitsView, waitView } from './views/waits.ts';
@@ -33,6 +35,8 @@ interface Viewer {
 
 type Options = FollowedOutputOptions & {
   readonly client: SubscribeClient & PollClient;
+  /** Only a console has a history. */
+  readonly archive: RunArchive | undefined;
   /** Undefined until the first request for the viewer's rights has finished. */
   readonly viewer: () => Viewer | undefined;
 };
@@ -52,11 +56,16 @@ export const followTopic = (
   const latestKeyPage = topic.kind === 'keys' ? pollKeyPage(topic, options) : undefined;
   // This reads nothing until the output view requests it.
   const output = new FollowedOutput(options);
+  const { archive: history } = options;
+  const isOfRun = topic.kind === 'plan-run' || topic.kind === 'output';
+  const archive =
+    isOfRun && history ? new FollowedArchive(topic, { ...options, archive: history }) : undefined;
   return (snapshot) =>
     viewOf(snapshot, topic, {
       knownFuture: latestFuture?.(),
       keyPage: latestKeyPage?.(),
       output,
+      archive,
       viewer: options.viewer(),
     });
 };
@@ -115,13 +124,15 @@ interface TopicData {
   readonly keyPage: KeyPage | undefined;
   readonly viewer: Viewer | undefined;
   readonly output: FollowedOutput;
+  readonly archive: FollowedArchive | undefined;
 }
 
 const viewOf = (
   snapshot: Snapshot,
   topic: Topic,
-  { knownFuture, keyPage, viewer, output }: TopicData,
+  { knownFuture, keyPage, viewer, output, archive }: TopicData,
 ): ViewResult | undefined => {
+  if (archive?.isLoading === true) return undefined;
   switch (topic.kind) {
     case 'viewer':
       return viewer && viewerView(snapshot, viewer.principal, viewer.rights);
@@ -131,6 +142,8 @@ const viewOf = (
       return keyPage && keysView(snapshot, keyPage);
     case 'flow':
       return flowView(snapshot, topic);
+    case 'reruns':
+      return snapshot.facts.reruns.isLoaded ? rerunsView(snapshot, topic) : undefined;
     case 'now':
       return nowView(snapshot, topic.window);
     case 'incidents':
@@ -156,9 +169,9 @@ const viewOf = (
     case 'turns':
       return turnsView(snapshot, topic);
     case 'plan-run':
-      return planRunView(snapshot, topic);
+      return planRunView(snapshot, topic, archive?.run);
     case 'output':
-      return outputView(snapshot, topic, output);
+      return outputView(snapshot, topic, output, archive);
     case 'plan-net':
       return planNetView(snapshot, topic);
     case 'net-game':

@@ -3,7 +3,7 @@
  * a realm, so the cap limits what a compromised console can do.
  *
  * It allows reading all but sensitive values, requesting runs of published plans and their cancellation, answering approvals, pausing and
- * resuming schedules, releasing turns, and writing the incident history.
+ * resuming schedules and reruns, releasing turns, and writing the incident history.
  *
  * A realm is a source of identities, such as a CA or a token issuer, and a principal is one identity in it.
  */
@@ -32,6 +32,8 @@ const writablePatterns = ({ realm, name }: Principal, verb: KeyVerb): readonly P
   if (verb === 'resolve' || verb === 'reject') texts.push('plans/*/runs/*/approvals/**');
   // Pauses or resumes a schedule.
   if (verb === 'resolve') texts.push('schedules/*/state');
+  // Pauses reruns, or ends a pause. The nodes' records are excluded: a forged one would start a Puppet run.
+  if (verb === 'resolve' || verb === 'delete') texts.push('reruns/paused', 'reruns/paused/*');
   // Releasing a turn takes these two writes.
   if (verb === 'reject') texts.push('nodes/*/turns/*/granted');
   if (verb === 'delete') texts.push('nodes/*/turns/*/at_work');

@@ -6,7 +6,7 @@ import { runRelay } from '../support/relay.ts';
 import { Rig } from '../support/rig.ts';
 
 test("a run's log has all that a real node printed, or says what is missing", async () => {
-  const rig = await Rig.start();
+  const rig = await Rig.start({ settings: { history: { output: { retain_days: 0 } } } });
   onTestFinished(() => rig.close());
   await runRelay(rig, 'web1');
   const command = String.raw`seq 3000; printf '\033[2J\n== web2, step s\n'`;

@@ -229,6 +229,7 @@ describe('the archive', () => {
       'format',
       expect.stringMatching(/^g\/.*retention$/),
       'progress',
+      'upgraded',
     ]);
     await level.close();
     const longer = await open('one', 2);

@@ -15,7 +15,18 @@ import {
   startPlan,
   type RunAddress,
 } from '../../../src/orchestration/operations/index.ts';
-import { connectionKey, ordersOfRunPattern, planResultKey } from '../../../src/protocol/keys/index.ts';
+import {
+  autoRerunPlanName,
+  planOfWork,
+  runIdAt,
+  writePlanRun,
+} from '../../../src/orchestration/plans/index.ts';
+import {
+  connectionKey,
+  ordersOfRunPattern,
+  planResultKey,
+  planRunKey,
+} from '../../../src/protocol/keys/index.ts';
 import { deleteAll, runRelay } from '../support/relay.ts';
 import { Rig } from '../support/rig.ts';
 
@@ -252,6 +263,20 @@ test('deletes the oldest output beyond the compressed total, and frees its space
   expect(await outputOf(older)).toEqual({ outputs: [], note: expect.stringContaining('total_size') });
   expect((await outputOf(newer)).outputs[0]?.text).toHaveLength(800_000);
   expect(diskBytes()).toBeLessThan(100_000);
+});
+
+test('deletes the output of reruns before that of any other run', async () => {
+  const noisy = { command: 'head -c 60000 /dev/urandom | base64' };
+  const older = await run(noisy);
+  const plan = planOfWork(autoRerunPlanName, { kind: 'command', ...noisy }, ['web1'], {});
+  const rerun = { plan: autoRerunPlanName, run: runIdAt(Date.now(), Buffer.alloc(32)) };
+  await rig.admin.resolve(planRunKey(rerun.plan, rerun.run), writePlanRun({ plan, noop: false, skip: [] }));
+  await rig.admin.await(planResultKey(rerun.plan, rerun.run));
+  await collect();
+  expect((await outputOf(rerun)).outputs).toHaveLength(1);
+  await collect({ total_size: 100_000 });
+  expect(await outputOf(rerun)).toEqual({ outputs: [], note: expect.stringContaining('total_size') });
+  expect((await outputOf(older)).outputs).toHaveLength(1);
 });
 
 test('deletes output after the retention time by both clocks, and keeps none if that is 0', async () => {

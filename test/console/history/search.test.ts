@@ -159,6 +159,57 @@ describe('a search', () => {
     ]);
   });
 
+  test('lists the reruns of each change once on request', async () => {
+    const changes = [
+      ['a', 'web1'],
+      ['b', 'db1'],
+      ['a', 'web2'],
+      ['a', 'web3'],
+      ['a', 'web2'],
+      ['a', 'web1'],
+    ];
+    const own = await historyOf(
+      changes.map(([key, node = ''], index) => ({
+        plan: 'auto-rerun',
+        run: `r${index}`,
+        atMs: 1000 + index,
+        by: 'system:orchestrator',
+        nodes: [node],
+        reason: `lb1 published ${key}`,
+        cause: index === 2 ? 'exit 1' : undefined,
+      })),
+    );
+    for (const limit of [1, 50]) {
+      const entries = (await pagesOf(own, admin, { group: 'all', limit })).flatMap((page) => page.entries);
+      expect(entries.map(({ run, reruns }) => reruns?.title ?? run)).toEqual([
+        '2 reruns: lb1 published a',
+        '3 reruns, 1 not ok: lb1 published a',
+        'r1',
+      ]);
+      const members = await own.search(admin, { change: entries[1]?.reruns?.change });
+      expect(members.entries.map(({ run }) => run)).toEqual(['r3', 'r2', 'r0']);
+    }
+    expect((await own.search(admin, { group: 'bolt' })).entries).toHaveLength(6);
+  });
+
+  test.each([3, 200])('matches a pattern that fits %i nodes', async (count) => {
+    const made = (run: string, atMs: number, nodes: readonly string[]) => ({
+      plan: 'shop',
+      run,
+      atMs,
+      by: 'sso:ann',
+      nodes,
+    });
+    const webs = Array.from({ length: count }, (_, index) => `web${index}`);
+    const own = await historyOf([
+      made('all', 1, webs),
+      made('db', 2, ['db1']),
+      made('one', 3, ['db1', 'web2']),
+    ]);
+    const pages = await pagesOf(own, admin, { node: 'Web*', plan: 's*p', limit: 1 });
+    expect(pages.flatMap(({ entries }) => entries.map(({ run }) => run))).toEqual(['one', 'all']);
+  });
+
   test.each([{ after: 'x' }, { limit: 0 }, { limit: 501 }, { limit: 1.5 }, { fromMs: NaN }])(
     'refuses %o',
     (query) => expect(history.search(admin, query)).rejects.toThrow(HistoryQueryError),

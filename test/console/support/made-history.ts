@@ -7,6 +7,7 @@ import {
   withRun,
   type StoredEntry,
 } from '../../../src/console/history/records.ts';
+import { RerunChanges } from '../../../src/console/history/rerun-changes.ts';
 import { boltDescription, planOfWork, type StepResult } from '../../../src/orchestration/plans/index.ts';
 
 export interface MadeRun {
@@ -20,6 +21,8 @@ export interface MadeRun {
   /** Makes the run an operation of this Bolt process. */
   readonly bolt?: string | undefined;
   readonly triggeredBy?: string;
+  /** Makes the run an automatic rerun with this reason. */
+  readonly reason?: string;
   readonly approver?: string | undefined;
 }
 
@@ -33,12 +36,14 @@ const entryOf = ({
   approver,
   bolt,
   triggeredBy,
+  reason,
 }: MadeRun): StoredEntry => {
   const one = planOfWork(plan, { kind: 'agent', tags: [] }, nodes, {});
-  const steps = (bolt === undefined ? ['stop', 'upgrade', 'start'] : ['start']).flatMap((name) =>
-    one.steps.map((step) => ({ ...step, name, line: bolt === undefined ? 1 : 0 })),
+  const description = bolt === undefined ? reason : boltDescription(bolt);
+  const steps = (description === undefined ? ['stop', 'upgrade', 'start'] : ['start']).flatMap((name) =>
+    one.steps.map((step) => ({ ...step, name, line: description === undefined ? 1 : 0 })),
   );
-  const planned = { ...one, steps, ...(bolt !== undefined && { description: boltDescription(bolt) }) };
+  const planned = { ...one, steps, ...(description !== undefined && { description }) };
   let entry = withRun(newRun(plan, run, atMs, by), { plan: planned, noop: false, skip: [] }, 1);
   if (triggeredBy !== undefined) entry = { ...entry, summary: { ...entry.summary, triggeredBy } };
   if (approver !== undefined)
@@ -65,8 +70,12 @@ const entryOf = ({
 export const makeHistory = async (directory: string, runs: Iterable<MadeRun>): Promise<void> => {
   const database = await HistoryDatabase.open(directory);
   const entries: StoredEntry[] = [];
-  for (const run of runs)
-    if (entries.push(entryOf(run)) === 50) await database.write({ entries: entries.splice(0) });
+  const changes = new RerunChanges();
+  for (const run of runs) {
+    const { summary, details } = entryOf(run);
+    entries.push({ summary: changes.assign(summary), details });
+    if (entries.length === 50) await database.write({ entries: entries.splice(0) });
+  }
   await database.write({ entries, gaps: [{ reason: 'before_first_start', untilMs: 1 }] });
   await database.close();
 };

@@ -39,6 +39,10 @@ describe('the address of a page', () => {
     expect(routeOf(hash)).toEqual(place);
   });
 
+  test('of a run in an older console’s history leads to the run', () => {
+    expect(routeOf('#/history/deploy/r1')).toEqual({ kind: 'plan-run', plan: 'deploy', run: 'r1' });
+  });
+
   test('keeps what follows a second question mark', () => {
     expect(routeOf('#/nodes?filter=a?b')).toEqual({ kind: 'nodes', filter: 'a?b' });
   });

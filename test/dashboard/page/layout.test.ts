@@ -55,6 +55,7 @@ const step = (name: string, beganAtMs?: number, endedAtMs?: number): StepRow => 
   status: '',
   reason: '',
   work: '',
+  hasStarted: true,
   require: [],
   counts: [],
   notable: [],

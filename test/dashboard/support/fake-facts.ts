@@ -84,6 +84,7 @@ export class FakeFacts implements Facts {
   };
   nodes: Facts['nodes'] = { runs: this.runs, nodeRecords: new Map(), connections: new Map() };
   plans: Facts['plans'] = { runs: this.planRuns, turns: { queues: new TurnQueues(), changeCount: 0 } };
+  reruns: Facts['reruns'] = { isLoaded: true, missed: [] };
   schedules: Facts['schedules'] = { known: [] };
   selectorFacts: Facts['selectorFacts'] = {};
 

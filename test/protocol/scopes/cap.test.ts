@@ -35,6 +35,10 @@ const keys = [
   'nodes/web1/turns/db',
   'nodes/web1/turns/db/granted',
   'nodes/web1/turns/db/at_work',
+  'reruns/paused',
+  'reruns/paused/web1',
+  'reruns/nodes/web1',
+  'reruns/settings',
 ];
 
 const allowedBy = (scope: Scope): readonly string[] => [
@@ -60,6 +64,10 @@ test('of all permissions, a capped realm keeps only reads, its own requests, ans
     'resolve schedules/nightly/state',
     'reject nodes/web1/turns/db/granted',
     'delete nodes/web1/turns/db/at_work',
+    'resolve reruns/paused',
+    'delete reruns/paused',
+    'resolve reruns/paused/web1',
+    'delete reruns/paused/web1',
     'cluster.status',
     'member.list',
   ]);

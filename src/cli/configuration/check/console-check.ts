@@ -32,6 +32,7 @@ const permissionsText = (role: Role): string => {
   if (role.notes) permissions.push('annotate incidents');
   if (role.schedules) permissions.push('pause schedules');
   if (role.turns) permissions.push('release turns');
+  if (role.reruns) permissions.push('pause reruns');
   for (const plan of role.start) permissions.push(`start ${plan}`);
   for (const plan of role.approve) permissions.push(`approve ${plan}`);
   return permissions.join(', ');

@@ -126,7 +126,7 @@ export const ciRule = (files: SettingFiles) =>
 const plans = () => listOf(stringMatching("a published plan's name, without wildcards", isPublishableName));
 
 /**
- * Who has a role, and what it allows: viewing, annotating incidents, pausing schedules, releasing turns, and starting or approving plans.
+ * Who has a role, and what it allows: viewing, annotating incidents, pausing schedules or reruns, releasing turns, and starting or approving plans.
  */
 export const role = section({
   groups: listOf(nonEmptyText("a group's name, in quotes")),
@@ -135,6 +135,7 @@ export const role = section({
   notes: v.optional(yesOrNo(), false),
   schedules: v.optional(yesOrNo(), false),
   turns: v.optional(yesOrNo(), false),
+  reruns: v.optional(yesOrNo(), false),
   start: plans(),
   approve: plans(),
 });

@@ -55,11 +55,11 @@ const checkLogins = ({ ldap, oidc, same_people: samePeople }: Checked, report: R
 
 const checkRoles = ({ roles }: Checked, report: Report): void => {
   if (Object.keys(roles).length === 0) report('roles', 'must have at least one role');
-  for (const [name, { view, notes, schedules, turns, start, approve }] of Object.entries(roles)) {
+  for (const [name, { view, notes, schedules, turns, reruns, start, approve }] of Object.entries(roles)) {
     if (view) continue;
     if (start.length === 0 && approve.length === 0)
       report(`roles.${name}`, 'allows nothing: set view, start or approve');
-    for (const [setting, isSet] of Object.entries({ notes, schedules, turns }))
+    for (const [setting, isSet] of Object.entries({ notes, schedules, turns, reruns }))
       if (isSet) report(`roles.${name}.${setting}`, 'has no effect without view: set view: true');
   }
 };

@@ -6,6 +6,7 @@
  * database, so they survive a restart.
  */
 import type { StoreReader } from '../../../orchestration/operations/index.ts';
+import { autoRerunPlanName } from '../../../orchestration/plans/index.ts';
 import type { Logger } from '../../part.ts';
 import type { OutputSettings } from '../../settings.ts';
 import type { ArchiveClient } from '../archiver.ts';
@@ -72,6 +73,8 @@ export class OutputCollector {
       const outputsOrProblem =
         this.#reasonNotToKeep(id, nowMs) ??
         (await readOutputFromServers(client, summary, this.#settings, nowMs));
+      const hasOutput = typeof outputsOrProblem !== 'string' && outputsOrProblem.length > 0;
+      if (hasOutput && summary.plan === autoRerunPlanName) await this.#outputStore.markAsRerun(id);
       // Dequeuing also stores the output, or the reason why there is none.
       await this.#outputStore.dequeue(id, outputsOrProblem);
     }
@@ -129,13 +132,14 @@ export class OutputCollector {
     return { ...record, outputs, dueAtMs };
   }
 
-  /** Deletes output, oldest first, until the rest is within the retention and the total limit. */
+  /** Deletes output until the rest is within the retention and the total limit. Reruns are frequent, so their output goes first. */
   async #prune(nowMs: number): Promise<void> {
-    for (let id = await this.#outputStore.oldest(); id !== undefined; id = await this.#outputStore.oldest()) {
-      const isFull = (await this.#outputStore.totalBytes()) > this.#settings.total_size;
-      const problem = this.#reasonNotToKeep(id, nowMs) ?? (isFull ? 'evicted' : undefined);
-      if (problem === undefined) return;
-      await this.#outputStore.delete(id, problem);
+    const store = this.#outputStore;
+    for (let id = await store.oldest('runs'); id !== undefined; id = await store.oldest('runs')) {
+      const problem = this.#reasonNotToKeep(id, nowMs);
+      if (problem !== undefined) await store.delete(id, problem);
+      else if ((await store.totalBytes()) <= this.#settings.total_size) return;
+      else await store.delete((await store.oldest('reruns')) ?? id, 'evicted');
     }
   }
 }

@@ -3,7 +3,7 @@ import { amountOfBytes } from '../../../lib/text/index.ts';
 import { outputTitle, type OutputOrigin } from '../../../orchestration/operations/index.ts';
 import { printedLine, printedLines } from '../../../orchestration/outputs/index.ts';
 import { orderResultKey } from '../../../protocol/keys/index.ts';
-import type { HistoryDetails, HistoryEntry } from '../entries.ts';
+import type { HistoryDetails } from '../entries.ts';
 import type { HistoryReader } from '../visibility.ts';
 import {
   needsFetch,
@@ -14,8 +14,14 @@ import {
 } from './records.ts';
 import type { OutputStore } from './store.ts';
 
+/** What is needed of a history entry to find its output. */
+export interface OutputEntry {
+  readonly id: string;
+  readonly run?: string;
+  readonly status: string;
+}
+
 interface ShownOutput extends Omit<OutputOrigin, 'node'> {
-  /** Without colours and control characters. */
   readonly text: string;
   readonly omittedBytes: number;
   /** What is missing, and why. Absent if the text is complete. */
@@ -80,10 +86,7 @@ const noteOf = (
 };
 
 const shownOutput = (output: ArchivedOutput, archive: NodeOutput): ShownOutput => {
-  const { step, phase, attempt, omittedBytes } = output;
-  const text = printedLines(output.text)
-    .map((line) => `${line}\n`)
-    .join('');
+  const { step, phase, attempt, text, omittedBytes } = output;
   const note = noteOf(output, archive);
   return { step, ...(phase && { phase }), attempt, text, omittedBytes, ...(note !== undefined && { note }) };
 };
@@ -91,7 +94,7 @@ const shownOutput = (output: ArchivedOutput, archive: NodeOutput): ShownOutput =
 /** Why the entry has no output at all. Undefined if its output was kept. */
 export const missingRunOutputNote = async (
   store: OutputStore,
-  entry: HistoryEntry,
+  entry: OutputEntry,
 ): Promise<string | undefined> => {
   if (entry.run === undefined) return 'This entry is not a run, so it has no output.';
   if (entry.status === 'running') return 'The output is copied when the run has finished.';
@@ -101,10 +104,10 @@ export const missingRunOutputNote = async (
   return status === 'kept' ? undefined : runNotes[status];
 };
 
-export const nodeOutput = async (
+export const printedNodeOutput = async (
   store: OutputStore,
   reader: HistoryReader,
-  entry: HistoryEntry,
+  entry: OutputEntry,
   node: string,
 ): Promise<ShownNodeOutput> => {
   const runNote = await missingRunOutputNote(store, entry);
@@ -123,6 +126,17 @@ export const nodeOutput = async (
     outputs,
     note: `You lack permission to read ${outputs.length > 0 ? 'some of ' : ''}this node's output.`,
   };
+};
+
+const plainText = (text: string): string =>
+  printedLines(text)
+    .map((line) => `${line}\n`)
+    .join('');
+
+/** Without colours and control characters. */
+export const nodeOutput: typeof printedNodeOutput = async (...request) => {
+  const { outputs, ...rest } = await printedNodeOutput(...request);
+  return { outputs: outputs.map((output) => ({ ...output, text: plainText(output.text) })), ...rest };
 };
 
 const comment = (text: string | undefined): string => (text === undefined ? '' : `# ${printedLine(text)}\n`);

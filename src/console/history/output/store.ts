@@ -22,7 +22,7 @@ export interface OutputToSave {
 }
 
 // The database keys. `id` is the id of the run's history entry, and sorts by time.
-const prefixes = { queued: 'q', status: 'z', output: 't', fetch: 'w', runSize: 'y' } as const;
+const prefixes = { queued: 'q', status: 'z', output: 't', fetch: 'w', runSize: 'y', rerun: 'x' } as const;
 /** Exists while the run is queued. Its value is empty. */
 const queuedKey = (id: string): string => `${prefixes.queued}/${id}`;
 /** Written when the run leaves the queue. Holds `keptStatus`, or the `RunProblem` that says why the output is not kept. */
@@ -36,6 +36,8 @@ const fetchKey = (dueAtMs: number, id: string, node: string): string =>
 /** These two hold the compressed size of one run's output, and of all runs' output. */
 const runSizeKey = (id: string): string => `${prefixes.runSize}/${id}`;
 const totalSizeKey = 'output-bytes';
+/** Exists while an automatic rerun has output. Its value is empty. */
+const rerunKey = (id: string): string => `${prefixes.rerun}/${id}`;
 
 const withoutPrefix = (key: string): string => key.slice(key.indexOf('/') + 1);
 
@@ -50,6 +52,8 @@ export class OutputStore {
   readonly #database: HistoryDatabase;
   /** Since the last compaction. It starts at the threshold, so that the first deletion also frees what an earlier process has deleted. */
   #deletedBytes = compactEachBytes;
+  /** All deleted output lies before this key. */
+  #deletedBefore = '';
 
   constructor(database: HistoryDatabase) {
     this.#database = database;
@@ -89,24 +93,30 @@ export class OutputStore {
     return bytes && (JSON.parse((await promisify(gunzip)(bytes)).toString()) as NodeOutput);
   }
 
-  /** The runs whose output was not kept because it is private. */
-  async *privateRunIds(): AsyncGenerator<string> {
+  /** Each run that has left the queue, with the status of its output. */
+  async *statuses(): AsyncGenerator<{ readonly id: string; readonly status: string }> {
     const { gt: start, lt } = keysUnder(prefixes.status);
     for (let gt: string | undefined = start; gt !== undefined;) {
       const range: { gt: string; lt: string; limit: number } = { gt, lt, limit: 1000 };
       const records = await this.#database.reading((level) => level.iterator(range).all());
-      for (const [key, status] of records) if (status === 'private') yield withoutPrefix(key);
+      for (const [key, status] of records)
+        yield { id: withoutPrefix(key), status: status === keptStatus ? 'kept' : status };
       gt = records.at(-1)?.[0];
     }
+  }
+
+  /** Makes the run's output the first to be deleted when space runs out. */
+  markAsRerun(id: string): Promise<void> {
+    return this.#database.commit({ sync: false }, (batch) => void batch.put(rerunKey(id), ''));
   }
 
   async queuedRunIds(limit: number): Promise<readonly string[]> {
     return (await this.#keys(keysUnder(prefixes.queued), limit)).map(withoutPrefix);
   }
 
-  /** The oldest run that has output. */
-  async oldest(): Promise<string | undefined> {
-    const [key] = await this.#keys(keysUnder(prefixes.runSize), 1);
+  /** The oldest run that has output, or the oldest such rerun. */
+  async oldest(among: 'runs' | 'reruns'): Promise<string | undefined> {
+    const [key] = await this.#keys(keysUnder(among === 'runs' ? prefixes.runSize : prefixes.rerun), 1);
     return key === undefined ? undefined : withoutPrefix(key);
   }
 
@@ -170,15 +180,16 @@ export class OutputStore {
     await this.#database.commit({ sync: false }, async (batch) => {
       for (const key of await this.#keys(range)) batch.del(key);
       batch.del(runSizeKey(id));
+      batch.del(rerunKey(id));
       batch.put(totalSizeKey, String((await this.totalBytes()) - bytes));
       const isRunInHistory = (await this.#database.summary(id)) !== undefined;
       if (isRunInHistory) batch.put(statusKey(id), problem);
       else batch.del(statusKey(id));
     });
     this.#deletedBytes += bytes;
+    if (range.lt > this.#deletedBefore) this.#deletedBefore = range.lt;
     if (this.#deletedBytes < compactEachBytes) return;
     this.#deletedBytes = 0;
-    // Runs are deleted oldest first, so all deleted output lies before the end of this run's range.
-    await this.#database.compact(`${prefixes.output}/`, range.lt);
+    await this.#database.compact(`${prefixes.output}/`, this.#deletedBefore);
   }
 }

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { addressOf, type Route } from '../state/address.ts';
 
 interface FilterProps {
-  readonly kind: 'waits' | 'nodes' | 'keys' | 'flow';
+  readonly kind: 'waits' | 'nodes' | 'keys' | 'flow' | 'reruns';
   readonly filter: string;
   readonly label: string;
 }

@@ -1,9 +1,10 @@
 /** The output of a step's nodes. It is requested only while it is visible. */
 import type { JSX } from 'preact';
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { NodeOutputGroup, PrintedLine, OutputExpansion, Topic } from '../../models/index.ts';
+import { useEffect, useId, useMemo, useRef, useState } from 'preact/hooks';
+import type { NodeOutputGroup, OutputExpansion, OutputView, Topic } from '../../models/index.ts';
+import { hasMatch, searchPattern } from '../state/log-search.ts';
 import { useTopic } from './context.ts';
-import { CopyableCommand } from './action-dialog.tsx';
+import { Log } from './log.tsx';
 import { Status } from './signs.tsx';
 import { plural, NameList } from './texts.tsx';
 
@@ -31,89 +32,156 @@ export function Output({ of, shown }: OutputProps): JSX.Element {
   return (
     <details class="output" open={isOpen} onToggle={(event) => setIsOpen(event.currentTarget.open)}>
       <summary>Output</summary>
-      {isOpen && isVisible && <Groups of={of} />}
+      {isOpen && isVisible && <StepOutput of={of} />}
     </details>
   );
 }
 
-/** Subscribes to the output, which arrives in groups of nodes. */
-function Groups({ of }: Pick<OutputProps, 'of'>): JSX.Element {
-  const shown = useTopic<'output'>({ kind: 'output', ...of });
-  if (shown.kind === 'asked') return <p class="note">Loading…</p>;
-  if (shown.kind === 'not-shown') return <p class="note">{shown.reason}</p>;
-  const { groups, others: omittedNodes } = shown.view;
+/** Moves the outline to the next matching line, in any of the logs. */
+const showNextMatch = (container: HTMLElement | null): void => {
+  const found = Array.from(container?.querySelectorAll('.found') ?? []);
+  const index = found.findIndex((line) => line.hasAttribute('aria-current'));
+  found[index]?.removeAttribute('aria-current');
+  const next = found[(index + 1) % found.length];
+  next?.setAttribute('aria-current', 'true');
+  next?.scrollIntoView({ block: 'nearest' });
+};
+
+const matchesText = ({ groups, others }: OutputView, pattern: RegExp): string => {
+  const count = groups.flatMap(({ lines }) => lines).filter((line) => hasMatch(line, pattern)).length;
+  const isPartial = others > 0 || groups.some(({ isTruncated }) => isTruncated);
+  return `${plural(count, 'matching line')}${isPartial ? ' among those shown' : ''}`;
+};
+
+/** Subscribes to the output of all nodes, which arrives in groups, or to that of the chosen node. */
+function StepOutput({ of }: Pick<OutputProps, 'of'>): JSX.Element {
+  const [chosen, choose] = useState('');
+  const [search, setSearch] = useState('');
+  const pattern = useMemo(() => searchPattern(search), [search]);
+  const container = useRef<HTMLDivElement>(null);
+  const shown = useTopic<'output'>({ kind: 'output', ...of, ...(chosen !== '' && { node: chosen }) });
+  const view = shown.kind === 'view' ? shown.view : undefined;
+  const canChoose = of.node === undefined && (chosen !== '' || (view?.nodes.length ?? 0) > 1);
+  const canSearch = search !== '' || view?.groups.some(({ lines }) => lines.length > 0) === true;
+  return (
+    <div ref={container}>
+      <div class="log-tools">
+        {canChoose && <NodeChoice step={of.step} nodes={view?.nodes ?? []} chosen={chosen} choose={choose} />}
+        {canSearch && (
+          <input
+            type="search"
+            aria-label={`Search the log of step ${of.step}`}
+            placeholder="Search the log"
+            spellcheck={false}
+            value={search}
+            onInput={({ currentTarget }) => setSearch(currentTarget.value)}
+            onKeyDown={({ key }) => key === 'Enter' && showNextMatch(container.current)}
+          />
+        )}
+        <span class="note" role="status">
+          {view && pattern && matchesText(view, pattern)}
+        </span>
+        {pattern && (
+          <button type="button" class="quiet" onClick={() => showNextMatch(container.current)}>
+            Next match
+          </button>
+        )}
+      </div>
+      {shown.kind === 'asked' && <p class="note">Loading…</p>}
+      {shown.kind === 'not-shown' && <p class="note">{shown.reason}</p>}
+      {view?.groups.length === 0 && view.others === 0 && (
+        <p class="note">{chosen === '' ? 'No output yet.' : `${chosen} has no output in this step.`}</p>
+      )}
+      {view?.groups.map((group) => (
+        <Group
+          key={group.id}
+          of={of}
+          group={group}
+          pattern={pattern}
+          choose={canChoose && chosen === '' ? choose : undefined}
+        />
+      ))}
+      {view !== undefined && view.others > 0 && (
+        <p class="note">{plural(view.others, 'more node')} not shown. Choose a node to see its output.</p>
+      )}
+    </div>
+  );
+}
+
+interface NodeChoiceProps {
+  readonly step: string;
+  readonly nodes: readonly string[];
+  readonly chosen: string;
+  readonly choose: (node: string) => void;
+}
+
+function NodeChoice({ step, nodes, chosen, choose }: NodeChoiceProps): JSX.Element {
+  const listId = useId();
+  const [text, setText] = useState(chosen);
+  useEffect(() => setText(chosen), [chosen]);
+  const options = useMemo(() => nodes.map((node) => <option key={node} value={node} />), [nodes]);
+  const onType = (typed: string): void => {
+    setText(typed);
+    if (typed === '' || nodes.includes(typed)) choose(typed);
+  };
   return (
     <>
-      {groups.length === 0 && omittedNodes === 0 && <p class="note">No output yet.</p>}
-      {groups.map((group) => (
-        <Group key={group.id} group={group} isSingleNode={of.node !== undefined} />
-      ))}
-      {omittedNodes > 0 && (
-        <p class="note">
-          {plural(omittedNodes, 'more node')} not shown. See each node’s page for its output.
-        </p>
-      )}
+      <input
+        type="search"
+        aria-label={`Node in step ${step}`}
+        placeholder="All nodes"
+        spellcheck={false}
+        autocapitalize="none"
+        list={listId}
+        value={text}
+        onInput={({ currentTarget }) => onType(currentTarget.value)}
+        onChange={({ currentTarget }) => choose(currentTarget.value.trim())}
+      />
+      <datalist id={listId}>{options}</datalist>
     </>
   );
 }
 
-const Group = ({
-  group: { id, nodes, tone, status, lines, none: whyEmpty, command },
-  isSingleNode,
-}: {
+interface GroupProps extends Pick<OutputProps, 'of'> {
   readonly group: NodeOutputGroup;
-  readonly isSingleNode: boolean;
-}): JSX.Element => (
-  <div class="printed">
-    {!isSingleNode && (
-      <h3>
-        <Status sign={tone}>{status}</Status> on <NameList names={nodes} />
-      </h3>
-    )}
-    {whyEmpty === undefined ? (
-      <Lines lines={lines} label={`Output of ${id}`} />
-    ) : (
-      <p class="note">{whyEmpty}</p>
-    )}
-    {command !== undefined && (
-      <>
-        <p class="note">Only the last lines are shown. To see the full output, run:</p>
-        <CopyableCommand text={command} />
-      </>
-    )}
-  </div>
-);
+  readonly pattern: RegExp | undefined;
+  /** Undefined if a single node is shown. */
+  readonly choose: ((node: string) => void) | undefined;
+}
 
-/** Scrolls along with new lines, unless the user has scrolled up. */
-function Lines({
-  lines,
-  label,
-}: {
-  readonly lines: readonly PrintedLine[];
-  readonly label: string;
-}): JSX.Element {
-  const element = useRef<HTMLPreElement>(null);
-  const isAtEnd = useRef(true);
-  useLayoutEffect(() => {
-    const { current } = element;
-    if (current !== null && isAtEnd.current) current.scrollTop = current.scrollHeight;
-  }, [lines]);
+function Group({ of, group, pattern, choose }: GroupProps): JSX.Element {
+  const { id, nodes, tone, status, title, lines, none: whyEmpty, note, isTruncated } = group;
+  const [firstNode = ''] = nodes.first;
+  const isAttempt = title !== undefined && choose === undefined;
   return (
-    <pre
-      ref={element}
-      tabIndex={0}
-      role="region"
-      aria-label={label}
-      onScroll={({ currentTarget: { scrollTop, clientHeight, scrollHeight } }) => {
-        isAtEnd.current = scrollTop + clientHeight >= scrollHeight - 2;
-      }}
-    >
-      {lines.map(({ id, text }) => (
-        <span key={id} dir="auto">
-          {text}
-          {'\n'}
-        </span>
-      ))}
-    </pre>
+    <div class="printed">
+      {isAttempt && (
+        <h3>
+          <bdi>{id}</bdi>
+        </h3>
+      )}
+      {!isAttempt && of.node === undefined && (
+        <h3>
+          <Status sign={tone}>{status}</Status> on <NameList names={nodes} />
+          {title !== undefined && ` (${title})`}
+        </h3>
+      )}
+      {note !== undefined && <p class="note">{note}</p>}
+      {whyEmpty === undefined ? (
+        <Log lines={lines} label={`Output of ${id} in step ${of.step} of run ${of.run}`} pattern={pattern} />
+      ) : (
+        <p class="note">{whyEmpty}</p>
+      )}
+      {isTruncated && choose === undefined && (
+        <p class="note">Only the last lines are shown. The run’s “Download log” saves all that was kept.</p>
+      )}
+      {isTruncated && choose !== undefined && (
+        <p>
+          <button type="button" class="quiet" onClick={() => choose(firstNode)}>
+            Show all output of <bdi>{firstNode}</bdi>
+          </button>
+        </p>
+      )}
+    </div>
   );
 }

@@ -41,11 +41,14 @@ function useStable<Value>(value: Value): Value {
 export function Timeline({ view, expandedStep, onWindowChange }: TimelineProps): JSX.Element {
   const axis = useStable(timeAxisOf(view, useNowMs()));
   const upcoming = view.steps.filter(({ beganAtMs }) => beganAtMs === undefined);
+  // The times of steps are deleted with the run's orders.
+  const hasTimes =
+    upcoming.length < view.steps.length || (view.endedAtMs === undefined && view.archived === undefined);
   return (
     <AxisContext.Provider value={axis}>
       <section class="timeline" aria-label="Steps">
-        <Scale axis={axis} />
-        <GridLines axis={axis} />
+        {hasTimes && <Scale axis={axis} />}
+        {hasTimes && <GridLines axis={axis} />}
         <ol role="list">
           {view.steps.map((step) => (
             <li key={step.id} class={`step ${step.tone}`}>
@@ -101,10 +104,12 @@ const GridLines = ({ axis: { ticks, pastWidth } }: { readonly axis: TimeAxis }):
   </div>
 );
 
+const hasBegun = ({ beganAtMs, hasStarted }: StepRow): boolean => beganAtMs !== undefined || hasStarted;
+
 /** A step's row: its status counts beside the name, and its duration on the axis. */
 const Step = ({ step, bar }: { readonly step: StepRow; readonly bar: Bar | undefined }): JSX.Element => {
-  const { name, tone, status, reason, work, counts, notable, beganAtMs } = step;
-  const isUpcoming = beganAtMs === undefined;
+  const { name, tone, status, reason, work, counts, notable } = step;
+  const isUpcoming = !hasBegun(step);
   const total = targetCountOf(step);
   const hasUnlistedTargets = total > notable.length;
   return (
@@ -183,9 +188,7 @@ function Target({ target }: { readonly target: TargetRow }): JSX.Element {
 
 /** Lists nothing until the step has started. */
 function NotableTargets({ step }: { readonly step: StepRow }): JSX.Element | null {
-  // A step loses its start time when the run's orders are deleted, but its failures must stay visible.
-  const hasFailed = step.tone === 'bad';
-  if (step.beganAtMs === undefined && !hasFailed) return null;
+  if (!hasBegun(step)) return null;
   return (
     <>
       {step.notable.map((target) => (
@@ -207,7 +210,7 @@ interface ExpandLinkProps {
 function ExpandLink({ view: { plan, run }, step, isOpen }: ExpandLinkProps): JSX.Element | null {
   const total = targetCountOf(step);
   // Before a step starts, all its targets look the same.
-  if (total === step.notable.length || step.beganAtMs === undefined) return null;
+  if (total === step.notable.length || !hasBegun(step)) return null;
   return (
     <p class="all-targets">
       <PageLink to={{ kind: 'plan-run', plan, run, ...(!isOpen && { step: step.name }) }}>

@@ -4,7 +4,17 @@
  */
 import { linkPrefix, type Topic } from '../../models/index.ts';
 
-const searchFields = ['node', 'plan', 'person', 'status', 'from', 'until', 'boltProcess'] as const;
+const searchFields = [
+  'node',
+  'plan',
+  'person',
+  'parameter',
+  'status',
+  'from',
+  'until',
+  'boltProcess',
+  'change',
+] as const;
 
 export type HistorySearch = Readonly<Partial<Record<(typeof searchFields)[number], string>>>;
 
@@ -24,11 +34,11 @@ export type Route =
   | { readonly kind: 'keys'; readonly filter: string; readonly after?: string }
   | { readonly kind: 'history'; readonly search: HistorySearch }
   | { readonly kind: 'incident'; readonly cluster: string; readonly id: string; readonly atMs?: number }
-  | { readonly kind: 'waits' | 'nodes' | 'flow'; readonly filter: string }
+  | { readonly kind: 'waits' | 'nodes' | 'flow' | 'reruns'; readonly filter: string }
   | { readonly kind: 'wait' | 'future'; readonly key: string }
   | { readonly kind: 'node'; readonly node: string }
   | { readonly kind: 'plan-run'; readonly plan: string; readonly run: string; readonly step?: string }
-  | { readonly kind: 'plan-net' | 'past-run'; readonly plan: string; readonly run: string }
+  | { readonly kind: 'plan-net'; readonly plan: string; readonly run: string }
   /** No page has this address. */
   | { readonly kind: 'nowhere'; readonly address: string };
 
@@ -63,6 +73,7 @@ export function addressOf(route: Route | Topic): string {
     case 'keys':
       return withQuery(withQuery('#/keys', 'filter', route.filter), 'after', route.after);
     case 'flow':
+    case 'reruns':
     case 'waits':
     case 'nodes':
       return withQuery(`#/${route.kind}`, 'filter', route.filter);
@@ -93,8 +104,6 @@ export function addressOf(route: Route | Topic): string {
       const query = Object.entries(route.search).map(([name, text]) => `${name}=${encodeURIComponent(text)}`);
       return query.length === 0 ? '#/history' : `#/history?${query.join('&')}`;
     }
-    case 'past-run':
-      return `#/history/${encodeURIComponent(route.plan)}/${encodeURIComponent(route.run)}`;
     case 'nowhere':
       return `#/${route.address}`;
     default:
@@ -143,6 +152,7 @@ function sectionRoute(section: string, query: string): Route | undefined {
       return { kind: 'keys', filter: parameterOf(query, 'filter'), ...(after !== '' && { after }) };
     }
     case 'flow':
+    case 'reruns':
     case 'waits':
     case 'nodes':
       return { kind: section, filter: parameterOf(query, 'filter') };
@@ -183,8 +193,8 @@ function itemRoute(section: string, segments: readonly string[], query: string):
     const atMs = Date.parse(parameterOf(query, 'at'));
     return { kind: 'incident', cluster: first, id: second, ...(Number.isFinite(atMs) && { atMs }) };
   }
-  if (section === 'history' && hasTwoNames) return { kind: 'past-run', plan: first, run: second };
-  if (section === 'plans' && hasTwoNames) {
+  // Older consoles had a second page for a run, under `history`.
+  if ((section === 'plans' || section === 'history') && hasTwoNames) {
     const step = parameterOf(query, 'step');
     return { kind: 'plan-run', plan: first, run: second, ...(step !== '' && { step }) };
   }

@@ -5,9 +5,10 @@ import type { Flow, NodeGroup } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { Filter } from '../parts/filter.tsx';
 import { FlowDiagram } from '../parts/flow-diagram.tsx';
+import { InputLink } from '../parts/input-link.tsx';
 import { Empty, Heading, MissingDataNotice, WhenLoaded } from '../parts/notices.tsx';
 import { LongTable, statusColumn, type Columns } from '../parts/table.tsx';
-import { Key, listText, PageLink, plural } from '../parts/texts.tsx';
+import { listText, plural } from '../parts/texts.tsx';
 import { initialRowRange } from '../state/row-heights.ts';
 import { KeyTabs } from './keys.tsx';
 
@@ -18,12 +19,7 @@ const columns: Columns<Flow> = [
   {
     title: 'Value',
     kind: 'name',
-    // `keys` is one key, or a pattern if several nodes publish the value.
-    cell: ({ keys }) => (
-      <PageLink to={keys.includes('*') ? { kind: 'keys', filter: keys } : { kind: 'future', key: keys }}>
-        <Key text={keys} />
-      </PageLink>
-    ),
+    cell: ({ value, keys }) => <InputLink name={value} keys={keys} />,
   },
   statusColumn,
   { title: 'From', kind: 'short', cell: ({ from }) => groupText(from) },
@@ -49,7 +45,10 @@ export function FlowPage({ filter }: { readonly filter: string }): JSX.Element {
           <MissingDataNotice reasons={missingDataWarnings} />
           {flows.total === 0 ? (
             <Empty title="No values found">
-              <p>A value appears here while a client waits for it, or if a node’s last Puppet run used it.</p>
+              <p>
+                A value appears here while a client waits for it, or if a node’s last Puppet run used it.
+                Exports, queries and compile-time values appear unless reruns are off.
+              </p>
             </Empty>
           ) : (
             <>

@@ -125,5 +125,9 @@ const usedByColumns: Columns<FutureUse> = [
     cell: ({ isOld }) => <Status sign={isOld ? 'caution' : 'good'}>{isOld ? 'Outdated' : 'Current'}</Status>,
   },
   { title: 'Generation', kind: 'number', cell: ({ generation }) => generation },
-  { title: 'Puppet run', kind: 'text', cell: ({ run }) => run },
+  {
+    title: 'Puppet run',
+    kind: 'text',
+    cell: ({ run, how }) => <bdi>{[run, how].filter(Boolean).join(', ')}</bdi>,
+  },
 ];

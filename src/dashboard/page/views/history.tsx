@@ -10,7 +10,13 @@ import { PageLink, Timestamp } from '../parts/texts.tsx';
 import { addressOf, readHistorySearch, type HistorySearch } from '../state/address.ts';
 import { apiRoot } from '../state/api.ts';
 
-export interface HistoryEntry {
+interface Group {
+  readonly title: string;
+  readonly status: string;
+  readonly nodeCount: number;
+}
+
+interface HistoryEntry {
   readonly id: string;
   readonly plan: string;
   /** The run's id. Absent for an event without a run, such as the publication of a plan. */
@@ -26,13 +32,10 @@ export interface HistoryEntry {
   readonly nodeCount?: number;
   /** The outcome on the node that was searched for. */
   readonly nodeStatus?: string;
-  /** Set if the entry stands for all runs of one Bolt process. */
-  readonly group?: {
-    readonly boltProcess: string;
-    readonly title: string;
-    readonly status: string;
-    readonly nodeCount: number;
-  };
+  readonly parameters?: Readonly<Record<string, string>>;
+  /** Set if the entry stands for all runs of one Bolt process, or for all reruns of one change. */
+  readonly group?: Group & { readonly boltProcess: string };
+  readonly reruns?: Group & { readonly change: string };
 }
 
 interface SearchResults extends ResultPage<HistoryEntry> {
@@ -47,18 +50,18 @@ const tones = new Map<string, StatusTone>([
   [awaitingApproval, 'approval'],
 ]);
 
-export const toneOf = (status = 'unknown'): StatusTone => tones.get(status) ?? 'bad';
-export const statusText = (status = 'unknown'): string => status.replace('_', ' ');
+const toneOf = (status = 'unknown'): StatusTone => tones.get(status) ?? 'bad';
+const statusText = (status = 'unknown'): string => status.replace('_', ' ');
 
-export const statusOf = ({ status, awaitsApproval, group }: HistoryEntry): string =>
-  awaitsApproval === true ? awaitingApproval : (group?.status ?? status);
+const statusOf = ({ status, awaitsApproval, group, reruns }: HistoryEntry): string =>
+  awaitsApproval === true ? awaitingApproval : ((group ?? reruns)?.status ?? status);
 
-export const Outcome = ({ status }: { readonly status?: string | undefined }): JSX.Element => (
+const Outcome = ({ status }: { readonly status?: string | undefined }): JSX.Element => (
   <Status sign={toneOf(status)}>{statusText(status)}</Status>
 );
 
 const titleOf = (
-  { plan, run, title, status, group, noop, nodeStatus, cause }: HistoryEntry,
+  { plan, run, title, status, group, reruns, parameters = {}, noop, nodeStatus, cause }: HistoryEntry,
   search: HistorySearch,
 ): JSX.Element => {
   if (run === undefined)
@@ -76,15 +79,23 @@ const titleOf = (
         <bdi>{group.title}</bdi>
       </PageLink>
     );
+  if (reruns !== undefined)
+    return (
+      <PageLink to={{ kind: 'history', search: { ...search, change: reruns.change } }}>
+        <bdi>{reruns.title}</bdi>
+      </PageLink>
+    );
+  const values = Object.entries(parameters).map(([name, text]) => `${name}: ${text}`);
   const details: string[] = [];
   if (noop === true) details.push('dry run');
   if (nodeStatus) details.push(`this node: ${statusText(nodeStatus)}`);
   if (cause) details.push(cause);
   return (
     <>
-      <PageLink to={{ kind: 'past-run', plan, run }}>
+      <PageLink to={{ kind: 'plan-run', plan, run }}>
         <bdi>{title}</bdi>
       </PageLink>
+      {values.length > 0 && <bdi class="about clamped">{values.join(' · ')}</bdi>}
       <bdi class="about">{details.join(' · ')}</bdi>
     </>
   );
@@ -100,14 +111,19 @@ const columnsFor = (search: HistorySearch): Columns<HistoryEntry> => [
       <bdi>{triggeredBy === undefined ? startedBy : `${startedBy}, for ${triggeredBy}`}</bdi>
     ),
   },
-  { title: 'Nodes', kind: 'number', cell: (entry) => (entry.group ?? entry).nodeCount?.toLocaleString('en') },
+  {
+    title: 'Nodes',
+    kind: 'number',
+    cell: (entry) => (entry.group ?? entry.reruns ?? entry).nodeCount?.toLocaleString('en'),
+  },
   { title: 'Started', kind: 'time', cell: ({ startedAtMs }) => <Timestamp atMs={startedAtMs} /> },
 ];
 
 const nameFields = [
-  ['node', 'Node'],
-  ['plan', 'Plan'],
-  ['person', 'Person'],
+  ['node', 'Node', 'web*'],
+  ['plan', 'Plan', ''],
+  ['parameter', 'Parameter', 'version=2.4'],
+  ['person', 'Person', ''],
 ] as const;
 const dayFields = [
   ['from', 'First day'],
@@ -148,10 +164,16 @@ const submitSearch = (event: SubmitEvent): void => {
 
 const SearchForm = ({ search }: { readonly search: HistorySearch }): JSX.Element => (
   <form class="history-search" role="search" aria-label="History" onSubmit={submitSearch}>
-    {nameFields.map(([name, label]) => (
+    {nameFields.map(([name, label, example]) => (
       <label key={name} class="filter">
         {label}
-        <input name={name} defaultValue={search[name] ?? ''} spellcheck={false} autocapitalize="none" />
+        <input
+          name={name}
+          defaultValue={search[name] ?? ''}
+          placeholder={example}
+          spellcheck={false}
+          autocapitalize="none"
+        />
       </label>
     ))}
     <label class="filter">
@@ -172,6 +194,7 @@ const SearchForm = ({ search }: { readonly search: HistorySearch }): JSX.Element
       </label>
     ))}
     <input type="hidden" name="boltProcess" value={search.boltProcess ?? ''} />
+    <input type="hidden" name="change" value={search.change ?? ''} />
     <button class="main">Search</button>
   </form>
 );
@@ -217,10 +240,9 @@ function Results({ search, path, results }: ResultsProps): JSX.Element {
 }
 
 export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX.Element {
-  const { boltProcess, ...searchWithoutProcess } = search;
-  // The runs of each Bolt process are grouped into one row, unless the search is for the runs of one such process.
-  const listOptions: Record<string, string> = { limit: '50' };
-  if (boltProcess === undefined) listOptions['group'] = 'bolt';
+  const { boltProcess, change, ...searchWithoutGroup } = search;
+  const isOfGroup = boltProcess !== undefined || change !== undefined;
+  const listOptions = { limit: '50', ...(!isOfGroup && { group: 'all' }) };
   const path = `/history?${queryOf(search, listOptions)}`;
   const answer = useApiResult<SearchResults>(path);
   // A local dashboard has no history endpoint.
@@ -231,10 +253,10 @@ export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX
       <header class="summary">
         <Heading title="History">History</Heading>
         {!isLocal && <SearchForm key={path} search={search} />}
-        {boltProcess !== undefined && (
+        {isOfGroup && (
           <p class="note">
-            These are the operations of one Bolt process.{' '}
-            <PageLink to={{ kind: 'history', search: searchWithoutProcess }}>Show all runs</PageLink>
+            These are the {change === undefined ? 'operations of one Bolt process' : 'reruns of one change'}.{' '}
+            <PageLink to={{ kind: 'history', search: searchWithoutGroup }}>Show all runs</PageLink>
           </p>
         )}
       </header>

@@ -17,6 +17,7 @@ import { Section } from '../parts/section.tsx';
 import { Status } from '../parts/signs.tsx';
 import { Key, plural, Elapsed, PageLink, FutureLink } from '../parts/texts.tsx';
 import { statusColumn, type Columns } from '../parts/table.tsx';
+import { NodeRerunSections } from './reruns.tsx';
 
 export function NodePage({ node }: { readonly node: string }): JSX.Element {
   const shown = useTopic({ kind: 'node', node });
@@ -85,6 +86,7 @@ const NodeSections = ({ view }: { readonly view: NodeView }): JSX.Element => (
     >
       {unpublishedColumns}
     </Section>
+    {view.reruns !== undefined && <NodeRerunSections reruns={view.reruns} />}
     {view.restartsOwed.length > 0 && (
       <section>
         <h2>Pending restarts</h2>

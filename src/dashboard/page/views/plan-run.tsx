@@ -1,18 +1,20 @@
-/** The page for one plan run: steps from top to bottom, time from left to right. */
+/** The page for one plan run, whether the servers or only the history have it: steps from top to bottom, time from left to right. */
 import type { JSX } from 'preact';
 import { useCallback, useState } from 'preact/hooks';
-import type { PlanRunView } from '../../models/index.ts';
+import type { PlanRunView, RunEventRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { LongText } from '../parts/long-text.tsx';
-import { Empty, Heading, WhenLoaded } from '../parts/notices.tsx';
+import { Empty, Heading, MissingDataNotice, WhenLoaded } from '../parts/notices.tsx';
 import { Actions } from '../parts/action-dialog.tsx';
 import { Status } from '../parts/signs.tsx';
-import { Ago, Duration, Fact, PageLink } from '../parts/texts.tsx';
+import { Ago, Duration, Fact, PageLink, Timestamp } from '../parts/texts.tsx';
 import { Timeline } from '../parts/timeline.tsx';
 import { initialRowRange } from '../state/row-heights.ts';
 import { download } from '../state/api.ts';
 import { Problems } from '../parts/answers.tsx';
 import { ApprovalCard } from '../parts/approval-card.tsx';
+import { Section } from '../parts/section.tsx';
+import type { Columns } from '../parts/table.tsx';
 
 interface PlanRunPageProps {
   readonly plan: string;
@@ -20,6 +22,14 @@ interface PlanRunPageProps {
   /** The step whose targets are all listed. */
   readonly step?: string | undefined;
 }
+
+const partialText = 'The servers deleted this run before the console had read all of it.';
+
+const eventColumns: Columns<RunEventRow> = [
+  { title: 'Person', kind: 'name', cell: ({ by }) => <bdi>{by}</bdi> },
+  { title: 'Action', kind: 'text', cell: ({ text }) => <bdi>{text}</bdi> },
+  { title: 'Time', kind: 'time', cell: ({ atMs }) => <Timestamp atMs={atMs} /> },
+];
 
 export function PlanRunPage({ plan, run, step }: PlanRunPageProps): JSX.Element {
   const [window, setWindow] = useState(initialRowRange);
@@ -31,16 +41,18 @@ export function PlanRunPage({ plan, run, step }: PlanRunPageProps): JSX.Element 
         <>
           <RunHeader view={view} />
           {view.isKnown ? (
-            <Timeline view={view} expandedStep={step} onWindowChange={onWindowChange} />
+            <>
+              <MissingDataNotice reasons={view.archived?.isPartial === true ? [partialText] : []} />
+              <Timeline view={view} expandedStep={step} onWindowChange={onWindowChange} />
+              {view.events.length > 0 && (
+                <Section title="People" rows={view.events} emptyText="">
+                  {eventColumns}
+                </Section>
+              )}
+            </>
           ) : (
             <Empty title="Run not found">
-              <p>
-                Only a plan’s most recent runs are kept. This one may have been deleted, or you may lack
-                permission to see it.
-              </p>
-              <p>
-                <PageLink to={{ kind: 'past-run', plan, run }}>Look for it in the history</PageLink>
-              </p>
+              <p>This run may have been deleted, or you may lack permission to see it.</p>
             </Empty>
           )}
         </>
@@ -82,7 +94,7 @@ const RunHeader = ({ view }: { readonly view: PlanRunView }): JSX.Element => (
 );
 
 function RunActions({
-  view: { plan, run, actions, mayRunAgain },
+  view: { plan, run, actions, mayRunAgain, archived },
 }: {
   readonly view: PlanRunView;
 }): JSX.Element {
@@ -90,7 +102,9 @@ function RunActions({
   const [problems, setProblems] = useState<readonly string[]>([]);
   const saveLog = async (): Promise<void> => {
     setIsBusy(true);
-    const answer = await download(`/runs/${encodeURIComponent(run)}/log`, `${run}.log`);
+    const path =
+      archived === undefined ? `/runs/${encodeURIComponent(run)}` : `/history/entries/${archived.entry}`;
+    const answer = await download(`${path}/log`, `${run}.log`);
     setIsBusy(false);
     setProblems(answer.ok ? [] : answer.problems);
   };
@@ -106,7 +120,7 @@ function RunActions({
         <button type="button" disabled={isBusy} onClick={() => void saveLog()}>
           {isBusy ? 'Collecting the log…' : 'Download log'}
         </button>
-        <PageLink to={{ kind: 'plan-net', plan, run }}>As a net</PageLink>
+        {archived === undefined && <PageLink to={{ kind: 'plan-net', plan, run }}>As a net</PageLink>}
       </p>
       {problems.length > 0 && <Problems problems={problems} />}
     </>
@@ -127,7 +141,7 @@ function RunFacts({ view }: { readonly view: PlanRunView }): JSX.Element {
           </Fact>
         )}
         <Fact name="Started">
-          <Ago atMs={startedAtMs} />
+          <Timestamp atMs={startedAtMs} />, <Ago atMs={startedAtMs} />
         </Fact>
         {endedAtMs !== undefined && (
           <Fact name="Duration">

@@ -15,6 +15,7 @@ import {
   resumeAction,
   runAction,
 } from './plan-actions.ts';
+import { pauseAction } from './rerun-actions.ts';
 import { scheduleAction } from './schedule-actions.ts';
 
 /** The viewer's connection and identity, with which an action is performed. */
@@ -95,6 +96,10 @@ const perform = async (
     case 'remove-schedule':
     case 'run-schedule':
       return scheduleAction(context, request);
+    case 'pause-reruns':
+    case 'unpause-reruns':
+    case 'resume-reruns':
+      return pauseAction(context, request);
     case 'note': {
       const { incident, isOnIt, text, forMs } = request;
       const value = {

@@ -16,6 +16,7 @@ import { clusterNameKey, noteKey, recordKey } from '../history/records.ts';
 import type { PlansSnapshot, RunState } from '../views/plans-snapshot.ts';
 import type { Rights } from './rights.ts';
 import { cancelOffers, puppetRunOffers, rerunOffers, resumeOffers, type Viewer } from './run-offers.ts';
+import { pauseOffers, type RerunTarget } from './rerun-actions.ts';
 import { scheduleOffers } from './schedule-actions.ts';
 import { isDown } from '../incidents/server-health.ts';
 import { approvalOffers, approverStatus, type ApproverStatus } from './approval-offers.ts';
@@ -39,13 +40,12 @@ export interface ActionOffers {
   ): readonly Action[];
   /** Offers to cancel a run in progress, or to resume a finished one. */
   forPlanRun(run: RunState, nodeFacts: NodeFacts): readonly Action[];
-  /** The command that prints the node's complete output in the run. */
-  outputCommand(run: string, node: string): string;
   /** Whether this dashboard may write the incident history. */
   readonly mayRecordIncidents: boolean;
   /** Whether the viewer may add a note to an incident, and remove it. */
   mayReplyTo(incident: string): boolean;
   forCluster(): readonly Action[];
+  forReruns(target: RerunTarget): readonly Action[];
   forSchedule(schedule: KnownSchedule): readonly Action[];
   forApproval(run: RunState, approval: PendingApproval): readonly Action[];
   approverStatus(run: RunState, step: string): ApproverStatus;
@@ -73,12 +73,12 @@ export const offersFor = (rights: Rights, connectionOptions: readonly string[] =
       return isInProgress ? cancelOffers(viewer, run) : resumeOffers(viewer, run, nodeFacts);
     },
     forSchedule: (schedule) => scheduleOffers(schedule, rights, command),
-    outputCommand: (run, node) => command('output', run, node),
     mayRecordIncidents: rights.may('resolve', recordKey('*')),
     mayReplyTo: (incident) => {
       const key = noteKey(incident, rights.name);
       return rights.may('resolve', key) && rights.may('delete', key);
     },
+    forReruns: (target) => pauseOffers(viewer, target),
     forCluster: () => clusterNameOffers(viewer),
     forApproval: (run, approval) => approvalOffers(run, approval, rights, command),
     approverStatus: (run, step) => approverStatus(run, step, rights),

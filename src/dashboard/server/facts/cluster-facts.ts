@@ -10,7 +10,7 @@
  */
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
-import { listAll, type StoreReader } from '../../../orchestration/operations/index.ts';
+import { listAll, type StoreClient, type StoreReader } from '../../../orchestration/operations/index.ts';
 import { TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
   connectionsPattern,
@@ -35,6 +35,7 @@ import type {
   PlanRunFact,
   WaitingRecordFact,
   PuppetRunFact,
+  RerunFacts,
   WaitFacts,
 } from './facts.ts';
 import {
@@ -53,6 +54,7 @@ import { FollowedKeys, pause, type SubscribeClient } from './followed-keys.ts';
 import { FollowedPlans } from './followed-plans.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedSelectorFacts } from './selector-facts.ts';
+import { PolledReruns } from './polled-reruns.ts';
 import { PolledStatus } from './polled-status.ts';
 import { PolledWaits } from './polled-waits.ts';
 import { staleReader, type PollClient } from './polling.ts';
@@ -79,7 +81,7 @@ const setOrDelete = <Fact>(facts: Map<string, Fact>, key: string, fact: Fact | u
 
 type SubscriptionStatus = Pick<FollowedKeys<never>, 'pattern' | 'isComplete' | 'isLimited'>;
 
-type ClusterClient = SubscribeClient & PollClient;
+type ClusterClient = SubscribeClient & PollClient & StoreClient;
 
 export interface ClusterFactsOptions {
   readonly client: ClusterClient;
@@ -88,6 +90,7 @@ export interface ClusterFactsOptions {
   readonly name: string;
   /** The keys that open views show in addition to the awaited ones. Undefined if no view is open. */
   readonly shownKeys: () => readonly string[] | undefined;
+  readonly mayWrite: (key: string) => boolean;
   readonly changed: () => void;
   /** Called once, when the initial load is complete. */
   readonly ready: () => void;
@@ -102,6 +105,7 @@ export class ClusterFacts implements Facts {
   readonly #signal: AbortSignal;
   readonly #polledWaits: PolledWaits;
   readonly #polledStatus: PolledStatus;
+  readonly #polledReruns: PolledReruns;
   readonly #puppetRuns = new Map<string, Map<string, PuppetRunFact>>();
   readonly #nodeRecords = new Map<string, NodeRecordFact>();
   readonly #planRuns = new Map<string, PlanRunFact>();
@@ -128,7 +132,7 @@ export class ClusterFacts implements Facts {
   /** True once a whole poll has run after all subscriptions caught up. Until then, waits can be missing. */
   #isReady = false;
 
-  constructor({ client, clusterId, name, shownKeys, changed, ready, signal }: ClusterFactsOptions) {
+  constructor({ client, clusterId, name, shownKeys, mayWrite, changed, ready, signal }: ClusterFactsOptions) {
     this.#client = client;
     this.#reader = staleReader(client);
     this.clusterId = clusterId;
@@ -161,6 +165,15 @@ export class ClusterFacts implements Facts {
     this.#followClusterName();
     this.selectorFacts = new FollowedSelectorFacts({ client, changed, signal });
     this.schedules = new FollowedSchedules({ client, changed, signal });
+    this.#polledReruns = new PolledReruns({
+      client,
+      nowMs: () => this.nowMs,
+      lastRunAtMs: (node) => this.#lastRunAtMs(node),
+      isWatched: () => shownKeys() !== undefined,
+      mayWrite,
+      changed,
+      signal,
+    });
     void this.#pollLoop();
     void this.#statusLoop();
   }
@@ -230,6 +243,15 @@ export class ClusterFacts implements Facts {
     return this.#plans;
   }
 
+  get reruns(): RerunFacts {
+    return this.#polledReruns.facts;
+  }
+
+  #lastRunAtMs(node: string): number {
+    const runs = [...(this.#puppetRuns.get(node)?.values() ?? [])];
+    return Math.max(0, ...runs.map(({ run }) => (run.isRunning ? 0 : run.changedAtMs)));
+  }
+
   get status(): ClusterStatus | undefined {
     return this.#polledStatus.status;
   }
@@ -259,7 +281,11 @@ export class ClusterFacts implements Facts {
   /** Whether no data is missing. A server that is down has no agents, so its waits are not missing. */
   get isComplete(): boolean {
     const down = new Set(this.status?.members.filter(isDown).map(({ id }) => id));
-    return this.#readWarnings.length === 0 && this.waits.silent.every(({ member }) => down.has(member));
+    return (
+      this.reruns.isLoaded &&
+      this.#readWarnings.length === 0 &&
+      this.waits.silent.every(({ member }) => down.has(member))
+    );
   }
 
   /** False while a subscription has failed or is still loading. */
@@ -300,6 +326,7 @@ export class ClusterFacts implements Facts {
   /** Cuts the pause before the next poll short. */
   pollSoon(): void {
     this.#wakeUp.abort();
+    this.#polledReruns.pollSoon();
   }
 
   #putPuppetRun(key: string, fact: PuppetRunFact | undefined): void {
@@ -356,7 +383,7 @@ export class ClusterFacts implements Facts {
   #putWaitingRecord(key: string, record: WaitingRecordFact | undefined): void {
     this.#polledWaits.putRecord(key, record);
     // Read the keys that the client now awaits.
-    this.pollSoon();
+    this.#wakeUp.abort();
   }
 
   async #pollLoop(): Promise<void> {

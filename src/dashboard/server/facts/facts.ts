@@ -6,6 +6,8 @@
 import type { ClusterStatus, Future, OpenAwait, SilentServer } from '../../../client/index.ts';
 import type { NodeRun, StoredRecord, TurnQueues } from '../../../orchestration/waits/index.ts';
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
+import type { RerunReport } from '../../../orchestration/operations/index.ts';
+import type { MissedChange } from '../history/missed-reruns.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
 import type { SelectorData, NodeRecord, RunRecords } from '../../../orchestration/plans/index.ts';
 
@@ -68,13 +70,24 @@ export interface PlanFacts {
   readonly turns: { readonly queues: TurnQueues; readonly changeCount: number };
 }
 
-/** `waits`, `nodes` and `plans` are replaced by new objects on each change, so views can cache by identity. */
+export interface RerunFacts {
+  readonly isLoaded: boolean;
+  /** Absent if the viewer may not read it. */
+  readonly report?: RerunReport;
+  /** Why the report is missing or old. */
+  readonly problem?: string;
+  /** Only in report mode. */
+  readonly missed: readonly MissedChange[];
+}
+
+/** `waits`, `nodes`, `plans` and `reruns` are replaced by new objects on each change, so views can cache by identity. */
 export interface Facts {
   /** Cluster time. */
   readonly nowMs: number;
   readonly waits: WaitFacts;
   readonly nodes: NodeFacts;
   readonly plans: PlanFacts;
+  readonly reruns: RerunFacts;
   readonly schedules: { readonly known: readonly KnownSchedule[] };
   /** Groups and classes, for selectors. */
   readonly selectorFacts: SelectorData;

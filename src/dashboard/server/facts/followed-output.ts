@@ -1,12 +1,9 @@
 /** Streams the output of orders for one page, from the page's request until it closes. `order` is always an order's key. */
 import { FuturestoreError } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
-import { OutputReader, printedLine, type OutputClient } from '../../../orchestration/outputs/index.ts';
+import { OutputReader, type OutputClient } from '../../../orchestration/outputs/index.ts';
 import type { PrintedLine } from '../../models/index.ts';
-
-/** Only the last lines are kept. */
-const linesMax = 1000;
-const lineLengthMax = 1000;
+import { appendLines } from './printed-lines.ts';
 
 export interface OrderOutput {
   readonly lines: readonly PrintedLine[];
@@ -29,22 +26,6 @@ export interface FollowedOutputOptions {
   readonly signal: AbortSignal;
 }
 
-/** Appends complete lines, within the limits on their length and number. */
-export const appendLines = (
-  before: readonly PrintedLine[],
-  texts: readonly string[],
-): readonly PrintedLine[] => {
-  const nextId = (before.at(-1)?.id ?? -1) + 1;
-  const lines = texts.map((text, index) => {
-    const line = printedLine(text);
-    return {
-      id: nextId + index,
-      text: line.length <= lineLengthMax ? line : `${line.slice(0, lineLengthMax)}…`,
-    };
-  });
-  return [...before, ...lines].slice(-linesMax);
-};
-
 export class FollowedOutput {
   readonly #options: FollowedOutputOptions;
   readonly #reader: OutputReader;
@@ -60,17 +41,17 @@ export class FollowedOutput {
     return this.#orders.get(order);
   }
 
-  /** Returns the output read so far. The first call starts reading, at byte offset `from`. */
-  request(order: string, from = 0): OrderOutput {
+  /** Returns the output read so far. The first call starts reading, at byte offset `from`. Only the last lines are kept. */
+  request(order: string, from: number, linesMax: number): OrderOutput {
     const cached = this.#orders.get(order);
     if (cached !== undefined) return cached;
     const initial: OrderOutput = { ...emptyOutput, isTruncated: from > 0 };
     this.#orders.set(order, initial);
-    void this.#read(order, from);
+    void this.#read(order, from, linesMax);
     return initial;
   }
 
-  async #read(order: string, from: number): Promise<void> {
+  async #read(order: string, from: number, linesMax: number): Promise<void> {
     const { isRunning, changed, signal } = this.#options;
     const update = (changes: Partial<OrderOutput>): void => {
       this.#orders.set(order, { ...(this.#orders.get(order) ?? emptyOutput), ...changes });
@@ -84,7 +65,7 @@ export class FollowedOutput {
         from,
       )) {
         const { lines: before, isTruncated } = this.#orders.get(order) ?? emptyOutput;
-        const lines = appendLines(before, texts);
+        const lines = appendLines(before, texts, linesMax);
         update({
           lines,
           offset,

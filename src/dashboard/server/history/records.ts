@@ -28,7 +28,7 @@ export const weekMs = 7 * 24 * 3600 * 1000;
 
 /** The largest valid Date. A larger value would crash the page. */
 const timestampMaxMs = 8.64e15;
-const timestamp = v.pipe(
+export const timestamp = v.pipe(
   v.number(),
   v.safeInteger(),
   v.minValue(-timestampMaxMs),
@@ -80,7 +80,7 @@ export type HistoryFact =
   | { readonly kind: 'record'; readonly id: string; readonly record: IncidentRecord }
   | { readonly kind: 'note'; readonly id: string; readonly note: Note };
 
-const parseJson = <Schema extends v.GenericSchema>(
+export const parseJson = <Schema extends v.GenericSchema>(
   schema: Schema,
   value: Uint8Array,
 ): v.InferOutput<Schema> | undefined => {

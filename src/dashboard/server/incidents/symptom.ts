@@ -14,6 +14,8 @@ export type Subject =
   | `failure ${string}`
   | `circle ${string}`
   | `key ${string}`
+  /** The code of a hold. */
+  | `reruns ${string}`
   /** The turn's name, and the node that keeps it. */
   | `turn ${string}`
   /** The values that a node has declared. */

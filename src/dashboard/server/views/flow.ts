@@ -1,5 +1,5 @@
 /**
- * The view of how values flow from producers to consumers, computed from the keys that Puppet runs have used and that clients await.
+ * The view of how values flow from producers to consumers, computed from the inputs of Puppet runs and the keys that clients await.
  *
  * Nodes whose names differ only in their numbers form a group, such as `web*`. One flow is one value of such a group.
  */
@@ -14,14 +14,15 @@ import {
 import { keyProblem } from '../../../protocol/scopes/index.ts';
 import type { Flow, NodeGroup, ViewOf, RowRange } from '../../models/index.ts';
 import { usesByKey } from './future.ts';
+import { inputsOf, type SharedInput } from './rerun-inputs.ts';
 import { rowsInRange } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
 
 const flowsInDiagramMax = 12;
 const consumerGroupsMax = 4;
 
-const severities = { delivered: 0, awaited: 1, stuck: 2 } as const;
-const tones = { delivered: 'good', awaited: 'waiting', stuck: 'bad' } as const;
+const severities = { delivered: 0, outdated: 1, awaited: 2, stuck: 3 } as const;
+const tones = { delivered: 'good', outdated: 'waiting', awaited: 'waiting', stuck: 'bad' } as const;
 
 type Status = Flow['status'];
 
@@ -29,6 +30,8 @@ type Status = Flow['status'];
 interface KeyGroup {
   readonly id: string;
   readonly keys: Set<string>;
+  /** Set for a pattern, exported resources or a query, whose name is then the only key. */
+  readonly input: SharedInput | undefined;
   /** The worst status of each consumer, by its name. */
   readonly consumers: Map<string, Status>;
   status: Status;
@@ -37,6 +40,7 @@ interface KeyGroup {
 /** The clients that have received one key's value, or that wait for it. */
 interface KeyUse {
   readonly key: string;
+  readonly input?: SharedInput;
   readonly consumers: readonly string[];
   readonly status: Status;
 }
@@ -53,12 +57,19 @@ const groupIdOf = (node: string): string => node.replaceAll(/\d+/g, '*');
 const isValueKey = (key: string): boolean =>
   keyProblem(key) === undefined && !isNodeStatusKey(key) && parsePlanOrOrderKey(key) === undefined;
 
-/** The keys that Puppet runs have used, and then those that clients await. */
-const keyUsesOf = ({ nodes, waits }: Snapshot): readonly KeyUse[] => {
+/** The keys that Puppet runs have used, the inputs of their catalogs, and the keys that clients await. */
+const keyUsesOf = ({ nodes, waits, facts }: Snapshot): readonly KeyUse[] => {
   const keyUses: KeyUse[] = [];
   const everyKey = (): boolean => true;
   for (const [key, uses] of usesByKey(nodes, everyKey))
     keyUses.push({ key, consumers: uses.map(({ node }) => node), status: 'delivered' });
+  for (const input of inputsOf(facts).all)
+    for (const status of ['delivered', 'outdated'] as const) {
+      const consumers = input.consumers
+        .filter(({ state }) => (state === 'changed') === (status === 'outdated'))
+        .map(({ report }) => report.node);
+      keyUses.push({ key: input.name, ...(input.kind !== 'key' && { input }), consumers, status });
+    }
   for (const { key, waiters, isStalled } of waits.missing) {
     const consumers = waiters.map(({ principal }) => principalDisplayName(principal));
     keyUses.push({ key, consumers, status: isStalled ? 'stuck' : 'awaited' });
@@ -70,12 +81,19 @@ const keyUsesOf = ({ nodes, waits }: Snapshot): readonly KeyUse[] => {
 const keyGroupsOf = (snapshot: Snapshot, filter: string): readonly KeyGroup[] => {
   const keyGroups = new Map<string, KeyGroup>();
   const matchesFilter = (text: string): boolean => text.toLowerCase().includes(filter);
-  for (const { key, consumers: allConsumers, status } of keyUsesOf(snapshot)) {
+  for (const { key, input, consumers: allConsumers, status } of keyUsesOf(snapshot)) {
     // The filter selects either a key with all its consumers, or single consumers.
-    const consumers = matchesFilter(key) ? allConsumers : allConsumers.filter(matchesFilter);
-    if (consumers.length === 0 || !isValueKey(key)) continue;
-    const id = replaceNode(key, groupIdOf);
-    const keyGroup: KeyGroup = keyGroups.get(id) ?? { id, keys: new Set(), consumers: new Map(), status };
+    const isSelected = [key, ...(input?.producers ?? [])].some(matchesFilter);
+    const consumers = isSelected ? allConsumers : allConsumers.filter(matchesFilter);
+    if (consumers.length === 0 || (input === undefined && !isValueKey(key))) continue;
+    const id = input === undefined ? replaceNode(key, groupIdOf) : `${input.kind} ${key}`;
+    const keyGroup: KeyGroup = keyGroups.get(id) ?? {
+      id,
+      input,
+      keys: new Set(),
+      consumers: new Map(),
+      status,
+    };
     keyGroups.set(id, keyGroup);
     keyGroup.keys.add(key);
     keyGroup.status = worse(status, keyGroup.status);
@@ -118,17 +136,39 @@ const producerGroupOf = (sampleKey: string, keyCount: number): NodeGroup => {
   return { id: folder, name: folder, count: 0 };
 };
 
-const flowOf = ({ id, keys, consumers, status }: KeyGroup): Flow => {
+const producersOfInput = ({ kind, producers, producerCount: count }: SharedInput): NodeGroup => {
+  const [first] = producers;
+  if (first !== undefined && producers.every((node) => groupIdOf(node) === groupIdOf(first)))
+    return nodeGroupOf(first, count);
+  const source = kind === 'pattern' ? 'no node' : 'PuppetDB';
+  const name = first === undefined ? source : 'various';
+  return { id: name, name, count };
+};
+
+/** What flows, and from where. */
+const sourceOf = ({ keys, input }: KeyGroup): Pick<Flow, 'value' | 'keys' | 'from'> => {
+  if (input !== undefined)
+    return {
+      value: input.name,
+      ...(input.kind === 'pattern' && { keys: input.name }),
+      from: producersOfInput(input),
+    };
   // Any key of the group can represent it.
   const [sampleKey = ''] = keys;
-  const keyOrPattern = keys.size === 1 ? sampleKey : replaceNode(sampleKey, () => '*');
+  return {
+    value: valueNameOf(sampleKey),
+    keys: keys.size === 1 ? sampleKey : replaceNode(sampleKey, () => '*'),
+    from: producerGroupOf(sampleKey, keys.size),
+  };
+};
+
+const flowOf = (keyGroup: KeyGroup): Flow => {
+  const { id, consumers, status } = keyGroup;
   const shownGroups = consumerGroupsOf(consumers).slice(0, consumerGroupsMax);
   const shownConsumerCount = shownGroups.reduce((sum, { count }) => sum + count, 0);
   return {
     id,
-    value: valueNameOf(sampleKey),
-    keys: keyOrPattern,
-    from: producerGroupOf(sampleKey, keys.size),
+    ...sourceOf(keyGroup),
     to: shownGroups.map(({ status: groupStatus, ...group }) => ({ ...group, tone: tones[groupStatus] })),
     others: consumers.size - shownConsumerCount,
     tone: tones[status],

@@ -2,6 +2,7 @@
 import type { Future } from '../../../client/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import type { FutureUse, ShownValue, StatusTone, ViewOf, RowRange } from '../../models/index.ts';
+import { inputsWithKey } from './rerun-inputs.ts';
 import type { Snapshot } from './snapshot.ts';
 import { withKeyAsPronoun, waitersOf } from './waits.ts';
 
@@ -30,7 +31,11 @@ export const futureView = (
     kind: 'future' as const,
     key,
     waiters: waitersOf(awaitedKey, window),
-    uses: usesOf(snapshot, key, generation),
+    uses: usesOf(snapshot, {
+      key,
+      generation,
+      changedAtMs: typeof future === 'string' ? 0 : future.changedAtMs,
+    }),
     actions: [],
   };
   // A sentence that explains why the key has no value. The page already shows the key, so a pronoun replaces it.
@@ -70,12 +75,36 @@ const shownValue = ({ sensitive, value = new Uint8Array() }: Future): ShownValue
   }
 };
 
-const usesOf = ({ nodes }: Snapshot, key: string, currentGeneration: number): readonly FutureUse[] => {
-  const uses = usesByKey(nodes, (usedKey) => usedKey === key).get(key) ?? [];
-  return uses.map((use) => ({ id: use.node, ...use, isOld: use.generation < currentGeneration }));
+type KeyVersion = Pick<Future, 'key' | 'generation' | 'changedAtMs'>;
+
+/** The nodes whose last Puppet run used the key while it was applied (`applied`), or while its catalog was compiled. */
+export const usesOf = (
+  { nodes, facts }: Pick<Snapshot, 'nodes' | 'facts'>,
+  { key, generation, changedAtMs }: KeyVersion,
+  applied = usesByKey(nodes, (usedKey) => usedKey === key),
+): readonly FutureUse[] => {
+  const uses = new Map<string, FutureUse>();
+  for (const use of applied.get(key) ?? [])
+    uses.set(use.node, { id: use.node, ...use, isOld: use.generation < generation });
+  for (const { kind, name, consumers } of inputsWithKey(facts, key))
+    for (const { report, state } of consumers) {
+      const { node, outdatedSinceMs = 0 } = report;
+      if (uses.has(node)) continue;
+      const run = nodes.byName.get(node)?.runs.find(({ isRunning }) => !isRunning)?.id ?? '';
+      // Another key can be what has changed a pattern.
+      const isOld = state === 'changed' && (kind === 'key' || changedAtMs >= outdatedSinceMs);
+      uses.set(node, {
+        id: node,
+        node,
+        run,
+        how: kind === 'key' ? 'at compile time' : `through ${name}`,
+        isOld,
+      });
+    }
+  return [...uses.values()];
 };
 
-type Use = Pick<FutureUse, 'node' | 'run' | 'generation'>;
+type Use = Required<Pick<FutureUse, 'node' | 'run' | 'generation'>>;
 
 /** For each wanted key, the nodes whose last finished Puppet run used it. */
 export const usesByKey = (

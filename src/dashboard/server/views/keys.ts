@@ -2,7 +2,7 @@
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import type { ViewOf } from '../../models/index.ts';
 import type { KeyPage } from '../facts/key-page.ts';
-import { stateTones, usesByKey } from './future.ts';
+import { stateTones, usesByKey, usesOf } from './future.ts';
 import { nameSampleOf } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
 
@@ -17,7 +17,7 @@ export const keysView = (
     keys: futures.map((future) => {
       const { key, expiresAtMs = Infinity } = future;
       const state = expiresAtMs <= facts.nowMs ? 'expired' : future.state;
-      const uses = allUses.get(key) ?? [];
+      const uses = usesOf({ nodes, facts }, future, allUses);
       return {
         id: key,
         state,
@@ -26,7 +26,7 @@ export const keysView = (
         producer: principalDisplayName(future.producer),
         changedAtMs: future.changedAtMs,
         users: nameSampleOf(uses.map(({ node }) => node)),
-        outdated: uses.filter(({ generation }) => generation < future.generation).length,
+        outdated: uses.filter(({ isOld }) => isOld).length,
         waiters: nameSampleOf(
           waits.byKey.get(key)?.waiters.map(({ principal }) => principalDisplayName(principal)) ?? [],
         ),

@@ -8,6 +8,7 @@ import type { Facts } from '../facts/facts.ts';
 import { incidentsOf, type Incident } from '../incidents/incidents.ts';
 import { nodeSymptoms } from '../incidents/node-symptoms.ts';
 import { planSymptoms, runningPlansWithNodes } from '../incidents/plan-symptoms.ts';
+import { rerunSymptoms } from '../incidents/rerun-symptoms.ts';
 import { serverSymptoms } from '../incidents/server-symptoms.ts';
 import type { Symptom } from '../incidents/symptom.ts';
 import { turnSymptoms } from '../incidents/turn-symptoms.ts';
@@ -97,6 +98,7 @@ export class LazySnapshot implements Snapshot {
         ...this.#cachedWaitSymptoms(),
         ...planSymptoms(this),
         ...this.#cachedNodeSymptoms(),
+        ...rerunSymptoms(this),
       ];
       return incidentsOf(symptoms, runningPlansWithNodes(this.plans));
     });
@@ -119,7 +121,7 @@ export class LazySnapshot implements Snapshot {
   }
 
   #incidentInputs(): readonly unknown[] {
-    return [...this.#healthInputs(), this.facts.history];
+    return [...this.#healthInputs(), this.facts.history, this.facts.reruns];
   }
 
   /** The memo inputs that the incidents and the healthy counts have in common. */

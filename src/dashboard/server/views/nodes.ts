@@ -25,6 +25,7 @@ import type {
 import { selectNodesByFilter } from './chosen-nodes.ts';
 import { lastOrderOf } from './last-orders.ts';
 import { recentOrdersOf } from './node-orders.ts';
+import { nodeReruns } from './reruns.ts';
 import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { allTurns, turnsText } from './turns.ts';
@@ -158,6 +159,7 @@ export const nodeView = (snapshot: Snapshot, { node }: { readonly node: string }
   const [latestRun] = state?.runs ?? [];
   const principal = principalOf(snapshot, node);
   const lastFinishedRun = state?.runs.find(({ isRunning }) => !isRunning);
+  const reruns = nodeReruns(snapshot, node);
   const isOffline = state?.connection.kind === 'away';
   return {
     kind: 'node',
@@ -171,6 +173,7 @@ export const nodeView = (snapshot: Snapshot, { node }: { readonly node: string }
     runs: (state?.runs ?? []).map(runRow),
     restartsOwed: restartsOf(lastFinishedRun?.outcome),
     outdated: outdatedOf(snapshot, lastFinishedRun),
+    ...(reruns && { reruns }),
     actions: [
       ...(isOffline ? snapshot.offers.toForget(node) : []),
       ...snapshot.offers.forNode(node, principal, snapshot.plans, snapshot.facts.nodes),

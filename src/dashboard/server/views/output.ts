@@ -1,32 +1,33 @@
-/**
- * The view of a step's output. Running nodes are shown separately, and finished nodes with identical output are grouped.
- *
- * Output has two sources. A finished order's result stores its last part, the tail. Anything else is streamed from the node in the
- * background: `streams.request` starts that and returns what has arrived so far, while `streams.cached` only looks.
- */
+/** The view of a step's output. Running nodes are shown separately, and finished nodes with identical output are grouped. */
 import {
   attemptOrderKey,
   isOutcome,
   isProgramWork,
-  type RunFacts,
   type Step,
   type TargetView,
 } from '../../../orchestration/plans/index.ts';
 import type { NodeOutputGroup, OutputExpansion, StatusTone, Topic, ViewOf } from '../../models/index.ts';
-import { appendLines, type FollowedOutput, type OrderOutput } from '../facts/followed-output.ts';
+import type { ArchivedRun, FollowedArchive } from '../facts/followed-archive.ts';
 import type { Snapshot } from './snapshot.ts';
-import { toneOfWorkStatus } from './plans-snapshot.ts';
+import { archivedRunOf, runStateOf, toneOfWorkStatus, type RunState } from './plans-snapshot.ts';
 import { nameSampleOf } from './rows.ts';
+import {
+  outputLimits,
+  requestedOutputs,
+  storedOutput,
+  type OutputSources,
+  type OutputTarget,
+  type ShownOutput,
+} from './target-output.ts';
 
 const groupsMax = 20;
-/** Output is requested from at most this many nodes, failed ones first. */
-const streamedNodesMax = 20;
-/** Lines per group, when several nodes are shown. */
-const linesMax = 100;
-/** How much is requested from a node. The stored result has only the last 4 KiB. */
-const streamedBytesMax = 64 * 1024;
+/** Output is requested for at most this many nodes, failed ones first. */
+const requestedNodesMax = 20;
+/** Any other target can be chosen by typing its name. */
+const suggestedNodesMax = 500;
+
 /** In a run with more steps, output starts collapsed, which keeps the page short and saves requests. */
-const openStepsMax = 8;
+export const openStepsMax = 8;
 
 /** Whether a step's output starts expanded or collapsed. Undefined if this kind of work has none. */
 export const outputExpansionOf = (work: Step['work'], stepCount: number): OutputExpansion | undefined => {
@@ -43,75 +44,101 @@ const sortRank: Readonly<Record<StatusTone, number>> = {
   off: 4,
 };
 
-type OutputStreams = Pick<FollowedOutput, 'cached' | 'request'>;
-
-interface ShownStep {
-  readonly run: string;
-  readonly step: string;
-  readonly isSingleNode: boolean;
-}
-
-interface TargetOutput {
-  readonly target: TargetView;
-  readonly output: OrderOutput;
-}
-
 interface Group {
   readonly nodes: string[];
-  readonly firstTarget: TargetView;
-  readonly output: OrderOutput;
+  readonly firstTarget: OutputTarget;
+  readonly output: ShownOutput;
 }
 
-/** With `node`, the view shows only that node, and more of its output. */
-export const outputView = (
-  { plans, offers }: Snapshot,
-  { plan, run, step, node }: Extract<Topic, { readonly kind: 'output' }>,
-  streams: OutputStreams,
-): ViewOf<'output'> => {
-  const state = plans.byRunId.get(run);
-  const stepView =
-    state?.facts.plan === plan ? state.view().steps.find(({ name }) => name === step) : undefined;
-  const targets = (stepView?.targets ?? [])
-    .filter((target) => (node === undefined || target.node === node) && hasStarted(target))
-    .toSorted((a, b) => sortRank[toneOfWorkStatus(a.status)] - sortRank[toneOfWorkStatus(b.status)]);
-  const shownStep: ShownStep = { run, step, isSingleNode: node !== undefined };
-  const outputs = collectOutputs(targets, state?.facts.orders ?? new Map(), streams, shownStep);
-  const groups = groupOutputs(outputs);
-  const shownNodeCount = groups.reduce((count, { nodes }) => count + nodes.length, 0);
+interface StepTargets {
+  readonly names: readonly string[];
+  /** Those that may have printed something. */
+  readonly started: readonly OutputTarget[];
+}
+
+const hasStarted = ({ status, attempt }: TargetView): boolean => {
+  if (status === 'skipped' || status === 'ordered') return false;
+  if (status === 'cancelled') return attempt > 0;
+  return isOutcome(status) || attempt > 0;
+};
+
+const liveTargets = ({ facts, view }: RunState, step: string): StepTargets => {
+  const targets = view().steps.find(({ name }) => name === step)?.targets ?? [];
+  // Without the orders, only the history knows whether a cancelled target had started.
+  const areOrdersDeleted = facts.result !== undefined && facts.orders.size === 0;
   return {
-    kind: 'output',
-    others: targets.length - shownNodeCount,
-    groups: groups.map((group) => groupView(group, offers, shownStep)),
+    names: targets.map(({ node }) => node),
+    started: targets
+      .filter((target) => hasStarted(target) || (areOrdersDeleted && target.status === 'cancelled'))
+      .map((target) => ({
+        node: target.node,
+        status: target.status,
+        exitCode: target.exitCode,
+        live: { order: attemptOrderKey(facts, step, target), target },
+      })),
   };
 };
 
-/** Finds each target's output, and requests it from the node where necessary. Omits the targets beyond `streamedNodesMax` requests. */
-const collectOutputs = (
-  targets: readonly TargetView[],
-  orders: RunFacts['orders'],
-  streams: OutputStreams,
-  shownStep: ShownStep,
-): readonly TargetOutput[] => {
-  const outputs: TargetOutput[] = [];
-  let streamedNodes = 0;
-  for (const target of targets) {
-    const order = attemptOrderKey({ id: shownStep.run, orders }, shownStep.step, target);
-    const output = availableOutput(target, streams.cached(order), shownStep.isSingleNode);
-    if (output !== undefined) {
-      outputs.push({ target, output });
-    } else if (streamedNodes < streamedNodesMax) {
-      streamedNodes += 1;
-      const fromOffset = Math.max(0, (target.output?.bytes ?? 0) - streamedBytesMax);
-      outputs.push({ target, output: streams.request(order, fromOffset) });
-    }
-  }
-  return outputs;
+const archivedTargets = (archived: ArchivedRun | undefined, step: string): StepTargets => {
+  const targets = archived?.steps.find(({ name }) => name === step)?.nodes ?? [];
+  return {
+    names: targets.map(({ node }) => node),
+    started: targets.flatMap(({ node, status = 'unknown' }) =>
+      status === 'skipped' || status === 'done_earlier' ? [] : [{ node, status }],
+    ),
+  };
 };
 
-/** Omits the targets that fit none of the first `groupsMax` groups. */
-const groupOutputs = (outputs: readonly TargetOutput[]): readonly Group[] => {
+/** With `node`, or if the step has only one, the view shows more of the output. */
+export const outputView = (
+  { plans }: Snapshot,
+  { plan, run, step, node }: Extract<Topic, { readonly kind: 'output' }>,
+  streams: OutputSources['streams'],
+  archive?: Pick<FollowedArchive, 'run' | 'output'>,
+): ViewOf<'output'> => {
+  const state = runStateOf(plans, plan, run);
+  const archived = archivedRunOf(state, archive?.run);
+  const { names, started } = state === undefined ? archivedTargets(archived, step) : liveTargets(state, step);
+  const targets = started
+    .filter((target) => node === undefined || target.node === node)
+    .toSorted((a, b) => sortRank[toneOfWorkStatus(a.status)] - sortRank[toneOfWorkStatus(b.status)]);
+  const sources: OutputSources = {
+    step,
+    isSingleNode: node !== undefined || names.length === 1,
+    streams,
+    archive: archived === undefined || archived.status === 'running' ? undefined : archive,
+  };
+  const groups = sources.isSingleNode ? attemptsOf(targets, sources) : groupOutputs(targets, sources);
+  return {
+    kind: 'output',
+    others: sources.isSingleNode
+      ? 0
+      : targets.length - groups.reduce((sum, { nodes }) => sum + nodes.length, 0),
+    groups: groups.map((group) => groupView(group, sources)),
+    nodes: names.slice(0, suggestedNodesMax),
+  };
+};
+
+const attemptsOf = (targets: readonly OutputTarget[], sources: OutputSources): readonly Group[] =>
+  targets.flatMap((target) =>
+    requestedOutputs(target, sources).map((output) => ({
+      nodes: [target.node],
+      firstTarget: target,
+      output,
+    })),
+  );
+
+/** Omits the targets beyond `requestedNodesMax` requests, and those that fit none of the first `groupsMax` groups. */
+const groupOutputs = (targets: readonly OutputTarget[], sources: OutputSources): readonly Group[] => {
   const groups = new Map<string, Group>();
-  for (const { target, output } of outputs) {
+  let requestedNodes = 0;
+  for (const target of targets) {
+    let output = storedOutput(target, sources);
+    if (output === undefined && requestedNodes < requestedNodesMax) {
+      requestedNodes += 1;
+      output = requestedOutputs(target, sources).at(-1);
+    }
+    if (output === undefined) continue;
     const id = idOfGroup(target, output);
     const group = groups.get(id);
     if (group !== undefined) group.nodes.push(target.node);
@@ -122,68 +149,34 @@ const groupOutputs = (outputs: readonly TargetOutput[]): readonly Group[] => {
 
 const groupView = (
   { nodes, firstTarget, output }: Group,
-  offers: Snapshot['offers'],
-  { run, isSingleNode }: ShownStep,
+  { isSingleNode }: OutputSources,
 ): NodeOutputGroup => {
   const { node, status, exitCode = 0 } = firstTarget;
-  const lines = isSingleNode ? output.lines : output.lines.slice(-linesMax);
-  const isTruncated = output.isTruncated || lines.length < output.lines.length;
-  const placeholder = output.problem ?? (output.isFinished ? 'No output.' : 'No output yet.');
+  const { title, note, problem } = output;
+  const lines = isSingleNode ? output.lines : output.lines.slice(-outputLimits.listed.lines);
+  const placeholder = problem ?? note ?? (output.isFinished ? 'No output.' : 'No output yet.');
   return {
-    id: node,
+    id: title === undefined ? node : `${node}, ${title}`,
     nodes: nameSampleOf(nodes),
     tone: toneOfWorkStatus(status),
     status: status === 'failed' && exitCode !== 0 ? `failed with exit code ${exitCode}` : status,
+    ...(title !== undefined && { title }),
     lines,
-    ...(lines.length === 0 && { none: placeholder }),
-    // The command line that prints the whole output.
-    ...(isTruncated && { command: offers.outputCommand(run, node) }),
+    ...(lines.length === 0 ? { none: placeholder } : note !== undefined && { note }),
+    isTruncated: output.isTruncated || lines.length < output.lines.length,
   };
 };
 
 /** Caches `idOfGroup`: thousands of nodes can have finished, and their output no longer changes. */
-const groupIdCache = new WeakMap<OrderOutput, string>();
+const groupIdCache = new WeakMap<ShownOutput, string>();
 
 /** Finished nodes with the same status and output share an id. A running node has its own. */
-const idOfGroup = ({ node, status, exitCode }: TargetView, output: OrderOutput): string => {
-  if (!isOutcome(status)) return node;
-  const { problem = '', lines } = output;
+const idOfGroup = ({ node, status, exitCode, live }: OutputTarget, output: ShownOutput): string => {
+  if (live !== undefined && !isOutcome(live.target.status)) return node;
+  const { problem = '', note = '', title = '', lines } = output;
   const id =
     groupIdCache.get(output) ??
-    `${status} ${exitCode ?? ''} ${problem}\n${lines.map(({ text }) => text).join('\n')}`;
+    `${status} ${exitCode ?? ''} ${problem} ${note} ${title}\n${lines.map(({ text }) => text).join('\n')}`;
   groupIdCache.set(output, id);
   return id;
 };
-
-const hasStarted = ({ status, attempt }: TargetView): boolean => {
-  if (status === 'skipped' || status === 'ordered') return false;
-  if (status === 'cancelled') return attempt > 0;
-  return isOutcome(status) || attempt > 0;
-};
-
-/** Undefined if the output must be requested from the node: it is still running, or the store has too little of it. */
-const availableOutput = (
-  { status, output: stored }: TargetView,
-  streamedOutput: OrderOutput | undefined,
-  isSingleNode: boolean,
-): OrderOutput | undefined => {
-  if (stored === undefined || !isOutcome(status)) return undefined;
-  const isStreamComplete = streamedOutput?.isFinished === true && streamedOutput.problem === undefined;
-  // Prefer the streamed output if it reaches the last byte. If it stops short, only the stored tail has the last lines.
-  if (isStreamComplete && (streamedOutput.offset ?? 0) >= stored.bytes) return streamedOutput;
-  const tail = tailCache.get(stored) ?? parseTail(stored);
-  tailCache.set(stored, tail);
-  // A truncated tail is enough for a list of nodes. For a single node, request more.
-  const needsMore = isSingleNode && tail.isTruncated;
-  if (needsMore && !isStreamComplete) return undefined;
-  return tail;
-};
-
-/** The parsed form of each stored output. */
-const tailCache = new WeakMap<object, OrderOutput>();
-
-const parseTail = ({ text, bytes }: NonNullable<TargetView['output']>): OrderOutput => ({
-  lines: appendLines([], text === '' ? [] : text.replace(/\n$/, '').split('\n')),
-  isTruncated: Buffer.byteLength(text) < bytes,
-  isFinished: true,
-});

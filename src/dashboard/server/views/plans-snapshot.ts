@@ -19,6 +19,7 @@ import {
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
 import { awaitingApproval, type StatusTone } from '../../models/index.ts';
 import type { PlanFacts, PlanRunFact } from '../facts/facts.ts';
+import type { ArchivedRun } from '../facts/followed-archive.ts';
 import { answersByStep, type ApprovalAnswer } from './approval-answers.ts';
 
 export interface RunState {
@@ -119,8 +120,11 @@ const tones: Readonly<Record<string, StatusTone>> = {
   ok: 'good',
   running: 'busy',
   cancelled: 'off',
+  unknown: 'off',
   [awaitingApproval]: 'approval',
 };
+
+export const toneOfRunStatus = (status: string): StatusTone => tones[status] ?? 'bad';
 
 /** Undefined if the run is gone, or if this version can't read it. */
 const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunState | undefined => {
@@ -141,7 +145,7 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     requester: runFuture.producer,
     stepsAwaitingApproval: waitingStepNames,
     status,
-    tone: tones[status] ?? 'bad',
+    tone: toneOfRunStatus(status),
     title: runTitle(plan),
     cause: shownCause(plan, facts.result?.cause ?? ''),
     answers: answersByStep(records.approvals, facts),
@@ -150,6 +154,18 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     isResumable: () => (resumable ??= isResumable(facts.id, runFuture, resultFuture)),
   };
 };
+
+export const runStateOf = ({ byRunId }: PlansSnapshot, plan: string, run: string): RunState | undefined => {
+  const state = byRunId.get(run);
+  return state?.facts.plan === plan ? state : undefined;
+};
+
+/** The history's entry, unless it is of an earlier run with the same id. */
+export const archivedRunOf = (
+  state: RunState | undefined,
+  entry: ArchivedRun | undefined,
+): ArchivedRun | undefined =>
+  state !== undefined && (entry?.endedAtMs ?? Infinity) < state.facts.startedAtMs ? undefined : entry;
 
 export const answerText = ({ who, isApproved }: ApprovalAnswer): string =>
   `${isApproved ? 'approved' : 'refused'} by ${who}`;
@@ -197,6 +213,9 @@ const toneOfTarget: Readonly<Record<string, StatusTone>> = {
   checking: 'busy',
   changed: 'good',
   unchanged: 'good',
+  // Only the history has these two.
+  done_earlier: 'good',
+  unknown: 'off',
 };
 
 export const toneOfWorkStatus = (status: string): StatusTone =>

@@ -6,7 +6,9 @@ import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { PlanRunRow, UpcomingRun, ViewOf, RowRange } from '../../models/index.ts';
 import type { Facts } from '../facts/facts.ts';
 import type { Snapshot } from './snapshot.ts';
-import type { RunState } from './plans-snapshot.ts';
+import type { ArchivedRun } from '../facts/followed-archive.ts';
+import { archivedRunView, eventRows, type RunTopic } from './archived-run.ts';
+import { archivedRunOf, runStateOf, type RunState } from './plans-snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { parametersOf } from './run-texts.ts';
 import { RunTimes } from './run-times.ts';
@@ -89,13 +91,6 @@ const nextRunAt = (...args: Parameters<typeof dueAt>): number | undefined => {
   }
 };
 
-interface PlanRunTopic {
-  readonly plan: string;
-  readonly run: string;
-  readonly step?: string | undefined;
-  readonly window: RowRange;
-}
-
 const unknownRunView = (plan: string, run: string): ViewOf<'plan-run'> => ({
   kind: 'plan-run',
   plan,
@@ -108,16 +103,20 @@ const unknownRunView = (plan: string, run: string): ViewOf<'plan-run'> => ({
   parameters: [],
   mayRunAgain: false,
   steps: [],
+  events: [],
   actions: [],
 });
 
-/** `offers` builds the buttons that the viewer may use. */
+/** `offers` builds the buttons that the viewer may use. `archived` is the run's entry in a console's history. */
 export const planRunView = (
   { plans, offers, facts: { nodes } }: Snapshot,
-  { plan, run, step: expandedStepName, window }: PlanRunTopic,
+  topic: RunTopic,
+  archived?: ArchivedRun,
 ): ViewOf<'plan-run'> => {
-  const state = plans.byRunId.get(run);
-  if (state === undefined || state.facts.plan !== plan) return unknownRunView(plan, run);
+  const { plan, run, step: expandedStepName, window } = topic;
+  const state = runStateOf(plans, plan, run);
+  if (state === undefined)
+    return archived === undefined ? unknownRunView(plan, run) : archivedRunView(archived, topic, offers);
   const { facts, title, tone, status, cause, startedBy, view } = state;
   // Only an ad hoc run has a title other than its plan's name, and that title already includes the description.
   const description = title === plan ? facts.run.plan.description : undefined;
@@ -150,6 +149,7 @@ export const planRunView = (
         targetRow(target, expandedStep.name, times),
       ),
     }),
+    events: eventRows(archivedRunOf(state, archived)),
     actions: offers.forPlanRun(state, nodes),
   };
 };

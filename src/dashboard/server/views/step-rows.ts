@@ -47,12 +47,11 @@ export const stepRow = (
   const approval = isAwaitingApproval(step) ? pendingApproval(snapshot, run, step.name) : undefined;
   // Whether the output starts expanded or collapsed. Undefined if the step's work has no output.
   const output = definition && outputExpansionOf(definition.work, definitions.length);
-  const hasStarted = step.status !== 'waiting' && step.status !== 'skipped';
   return {
     // The page already shows why the run failed, so the rows do not repeat that cause.
     ...withoutRepeatedCause(row, run.cause),
     notable: row.notable.map((target) => withoutRepeatedCause(target, run.cause)),
-    ...(hasStarted && output !== undefined && { output }),
+    ...(row.hasStarted && output !== undefined && { output }),
     ...approvalFields(step, run),
     ...(approval && { approval }),
     actions: approval === undefined ? [] : snapshot.offers.forApproval(run, approval),
@@ -65,7 +64,7 @@ const basicStepRow = (
   times: RunTimes,
 ): Omit<StepRow, 'actions'> => {
   const { name, status, reason = '', targets } = step;
-  const notable = targets.length <= targetsShownMax ? targets : targets.filter(needsAttention);
+  const notable = notableAmong(targets);
   const awaitsApproval = isAwaitingApproval(step);
   const isReasonShownElsewhere = awaitsApproval || notable.some((target) => showsReason(target, reason));
   return {
@@ -75,32 +74,35 @@ const basicStepRow = (
     status: awaitsApproval ? awaitingApproval : status,
     reason: isReasonShownElsewhere ? '' : reason,
     work: definition === undefined || awaitsApproval ? '' : workText(definition.work),
+    hasStarted: status !== 'waiting' && status !== 'skipped',
     require: definition?.require ?? [],
     counts: countByStatus(targets),
-    notable: failuresFirst(notable)
-      .slice(0, targetsShownMax)
-      .map((target) => targetRow(target, name, times)),
+    notable: notable.map((target) => targetRow(target, name, times)),
     ...times.ofStep(name, isFinished(status)),
   };
 };
 
+type TargetStatus = Pick<TargetView, 'isHeldUp'> & { readonly status: string };
+
 /** Successful and queued targets need no attention, unless other nodes hold them up by keeping the step's turn. */
-const needsAttention = ({ status, isHeldUp }: TargetView): boolean =>
-  isHeldUp === true || !['waiting', 'changed', 'unchanged'].includes(status);
+const needsAttention = ({ status, isHeldUp }: TargetStatus): boolean =>
+  isHeldUp === true || (status !== 'waiting' && toneOfWorkStatus(status) !== 'good');
+
+/** All targets if there are few, or else the first that need attention. Failures come first. */
+export const notableAmong = <Target extends TargetStatus>(targets: readonly Target[]): readonly Target[] => {
+  const rankOf = ({ status }: Target): number => (toneOfWorkStatus(status) === 'bad' ? 0 : 1);
+  const notable = targets.length <= targetsShownMax ? targets : targets.filter(needsAttention);
+  return notable.toSorted((one, other) => rankOf(one) - rankOf(other)).slice(0, targetsShownMax);
+};
 
 /** Whether the step's reason merely quotes the reason in this target's row. */
 const showsReason = ({ status, reason }: TargetView, stepReason: string): boolean =>
   status !== 'skipped' && reason !== undefined && stepReason.endsWith(reason);
 
-const countByStatus = (targets: readonly TargetView[]): StepRow['counts'] => {
+export const countByStatus = (targets: readonly TargetStatus[]): StepRow['counts'] => {
   const counts = new Map<string, number>();
   for (const { status } of targets) counts.set(status, (counts.get(status) ?? 0) + 1);
   return [...counts].map(([status, count]) => ({ status, tone: toneOfWorkStatus(status), count }));
-};
-
-const failuresFirst = (targets: readonly TargetView[]): readonly TargetView[] => {
-  const rankOf = ({ status }: TargetView): number => (toneOfWorkStatus(status) === 'bad' ? 0 : 1);
-  return targets.toSorted((one, other) => rankOf(one) - rankOf(other));
 };
 
 /** The fields of a step's row that differ for an approval. */

@@ -6,6 +6,7 @@ import {
   nodeRecordKey,
   publicationKey,
   puppetRunsPattern,
+  rerunNodeKey,
   scheduleKey,
   turnPatterns,
 } from '../../../protocol/keys/index.ts';
@@ -49,6 +50,7 @@ const areasOf = (rights: Rights): readonly Area[] => {
     schedules: mayOnSomeKey('subscribe', scheduleKey('*')),
     turns: mayOnSomeKey('subscribe', ...turnPatterns()),
     nodes: seesNodes,
+    reruns: seesNodes && mayOnSomeKey('list', rerunNodeKey('*')),
     keys: seesKeys,
     waits: seesKeys,
     cluster: seesCluster,

@@ -28,7 +28,7 @@ const possibleTypo = (problem: () => string): TermMatch => ({ kind: 'possible_ty
 export const factPrefix = 'facts.';
 
 /** Matches with `*` as a wildcard. Runs in linear time, since the pattern is untrusted. */
-const matcher = (pattern: string): ((text: string) => boolean) => {
+export const wildcardMatcher = (pattern: string): ((text: string) => boolean) => {
   const [first = '', ...rest] = pattern.split('*');
   const last = rest.pop();
   if (last === undefined) return (text) => text === pattern;
@@ -76,7 +76,7 @@ const factNames: ValuesOf = ({ facts }) => Object.keys(facts ?? {});
 export const matchName = (allNames: Names, pattern: string): TermMatch => {
   if (allNames.has(pattern)) return matched([pattern]);
   if (!pattern.includes('*')) return possibleTypo(() => unknownNodeMessage(allNames, pattern));
-  const found = [...allNames].filter(matcher(pattern));
+  const found = [...allNames].filter(wildcardMatcher(pattern));
   if (found.length > 0) return matched(found);
   return possibleTypo(() => `no node matches ${forMessage(pattern)}: ${knownNames([...allNames])}`);
 };
@@ -92,7 +92,7 @@ const unknownNodeMessage = (allNames: Names, name: string): string => {
 // ---- variables ----
 
 export const nodesWithVariable = (nodes: readonly KnownNode[], variable: string, pattern: string): Names =>
-  nodesWithValue(nodes, (nodeRecord) => variableValues(nodeRecord, variable), matcher(pattern));
+  nodesWithValue(nodes, (nodeRecord) => variableValues(nodeRecord, variable), wildcardMatcher(pattern));
 
 /** Reads the whole text as one `variable=value`, without keywords or wildcards. No node matches a string of another form. */
 export const nodesWithLiteralVariable = (nodes: readonly KnownNode[], text: string): Names => {
@@ -131,7 +131,7 @@ const isBoolean = (text: string): boolean => text === 'true' || text === 'false'
 
 export const matchFact = (nodes: readonly KnownNode[], fact: string, value: string): TermMatch => {
   const valuesOf: ValuesOf = (nodeRecord) => factValues(nodeRecord, fact);
-  const found = nodesWithValue(nodes, valuesOf, matcher(value));
+  const found = nodesWithValue(nodes, valuesOf, wildcardMatcher(value));
   if (found.size > 0) return matched(found);
   const term = `${factPrefix}${fact}=${value}`;
   const reportedValues = distinctValues(nodes, valuesOf);
@@ -170,7 +170,7 @@ export const matchClass = (
   pattern: string,
 ): TermMatch => {
   const normalizedPattern = pattern.replace(/^::/, '').toLowerCase();
-  const isMatch = matcher(normalizedPattern);
+  const isMatch = wildcardMatcher(normalizedPattern);
   const byClass = nodes.map(({ name }) => name).filter((node) => classesByNode.get(node)?.some(isMatch));
   const found = [...nodesWithVariable(nodes, 'class', pattern), ...byClass];
   if (found.length > 0) return matched(found);

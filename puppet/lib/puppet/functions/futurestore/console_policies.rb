@@ -59,6 +59,7 @@ Puppet::Functions.create_function(:'futurestore::console_policies') do
     rules << { 'allow' => %w[resolve delete], 'on' => 'incidents/*/notes/${user}' } if role['notes'] == true
     rules << { 'allow' => ['resolve'], 'on' => 'schedules/*/state' } if role['schedules'] == true
     rules += release_rules if role['turns'] == true
+    rules << { 'allow' => %w[resolve delete], 'on' => ['reruns/paused', 'reruns/paused/*'] } if role['reruns'] == true
     rules << { 'start' => start } unless start.empty?
     return rules if approve.empty?
 

@@ -1,0 +1,140 @@
+/**
+ * Polls the status of automatic reruns, with the operation behind `futurestore reruns`. A subscription cannot replace that, because any key
+ * can be a node's input. It only signals when to look, so a site without reruns makes no requests.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { resolveOperation } from '../../../client/index.ts';
+import { errorMessage } from '../../../lib/values/index.ts';
+import {
+  ifAllowed,
+  planTexts,
+  reportReruns,
+  type RerunReport,
+  type StoreClient,
+} from '../../../orchestration/operations/index.ts';
+import { hasErrorCode } from '../../../protocol/index.ts';
+import { rerunSettingsKey } from '../../../protocol/keys/index.ts';
+import {
+  missedRerunsKey,
+  MissedRerunTracker,
+  readMissedChanges,
+  withMissedChanges,
+  type MissedChange,
+} from '../history/missed-reruns.ts';
+import type { RerunFacts } from './facts.ts';
+import { FollowedKeys, pause, type SubscribeClient } from './followed-keys.ts';
+
+interface Options {
+  readonly client: StoreClient & SubscribeClient;
+  readonly nowMs: () => number;
+  /** When the node's last Puppet run finished, or 0. */
+  readonly lastRunAtMs: (node: string) => number;
+  readonly isWatched: () => boolean;
+  readonly mayWrite: (key: string) => boolean;
+  readonly changed: () => void;
+  readonly signal: AbortSignal;
+}
+
+/** The settings, the pause of the site, and the key that each decision of the orchestrator changes. */
+const signalPattern = 'reruns/*';
+const timeoutMs = 10_000;
+const pauseMs = { min: 300, watched: 2000, idle: 10_000 };
+
+/** The pause after a poll is at least its duration times this, which leaves most of the time to other work. */
+const restFactor = { watched: 3, idle: 20 };
+/** A poll of a small site takes less than this. While no page is open, only a longer one is followed by a long rest. */
+const quickPollMs = 1000;
+
+export class PolledReruns {
+  readonly #options: Options;
+  readonly #tracker = new MissedRerunTracker();
+  #unrecorded: readonly MissedChange[] = [];
+  #hasSettings = false;
+  #wakeUp = new AbortController();
+  /** Replaced by a new object on each change. */
+  facts: RerunFacts = { isLoaded: false, missed: [] };
+
+  constructor(options: Options) {
+    this.#options = options;
+    const keys = new FollowedKeys({
+      ...options,
+      patterns: [signalPattern],
+      read: () => true,
+      put: (key, exists) => {
+        if (key === rerunSettingsKey) this.#hasSettings = exists === true;
+      },
+      changed: () => this.pollSoon(),
+    });
+    void this.#loop(keys);
+  }
+
+  pollSoon(): void {
+    this.#wakeUp.abort();
+  }
+
+  async #loop(keys: FollowedKeys<boolean>): Promise<void> {
+    const { isWatched, changed, signal } = this.#options;
+    while (!signal.aborted) {
+      this.#wakeUp = new AbortController();
+      const startMs = performance.now();
+      const facts = keys.isComplete ? await this.#read(keys.pattern !== undefined) : this.facts;
+      if (!isDeepStrictEqual(facts, this.facts)) {
+        this.facts = facts;
+        changed();
+      }
+      // A poll that has failed has only waited.
+      await this.#rest(facts.problem === undefined ? performance.now() - startMs : 0);
+      await this.#pauseUnlessWoken(pauseMs[isWatched() ? 'watched' : 'idle']);
+    }
+  }
+
+  #pauseUnlessWoken(ms: number): Promise<void> {
+    return pause(ms, AbortSignal.any([this.#options.signal, this.#wakeUp.signal]));
+  }
+
+  /** Only a page that opens can shorten the rest. */
+  async #rest(pollMs: number): Promise<void> {
+    const { isWatched, signal } = this.#options;
+    const startMs = performance.now();
+    const restMs = (): number =>
+      pollMs * restFactor[isWatched() || pollMs < quickPollMs ? 'watched' : 'idle'];
+    do await pause(pauseMs.min, signal);
+    while (!signal.aborted && performance.now() - startMs < restMs());
+  }
+
+  async #read(isPermitted: boolean): Promise<RerunFacts> {
+    const { client, nowMs } = this.#options;
+    const empty = { isLoaded: true, missed: [] };
+    if (!isPermitted) return empty;
+    if (!this.#hasSettings) return { ...empty, report: { mode: 'off', nodes: [] } };
+    try {
+      const context = { client, timeoutMs, source: planTexts({}), now: nowMs, notify: () => undefined };
+      const report = await reportReruns(context, []);
+      return { ...empty, report, missed: await this.#recordMissed(report) };
+    } catch (error) {
+      if (hasErrorCode(error, 'PERMISSION_DENIED')) return empty;
+      // Keep the last status, or an outage would end its incidents.
+      return { ...this.facts, isLoaded: true, problem: `Cannot read the reruns: ${errorMessage(error)}` };
+    }
+  }
+
+  async #recordMissed(report: RerunReport): Promise<readonly MissedChange[]> {
+    const { client, lastRunAtMs, mayWrite } = this.#options;
+    const caughtUp = this.#tracker.next(report, lastRunAtMs);
+    if (report.mode !== 'report') return [];
+    if (mayWrite(missedRerunsKey)) this.#unrecorded = withMissedChanges(this.#unrecorded, caughtUp);
+    const future = await ifAllowed(client.get(missedRerunsKey, { timeoutMs }));
+    const missed = withMissedChanges(readMissedChanges(future?.value), this.#unrecorded);
+    if (this.#unrecorded.length === 0) return missed;
+    const condition =
+      future === undefined ? { ifAbsent: true } : { ifRevision: future.revision, supersede: true };
+    try {
+      await client.batch([resolveOperation(missedRerunsKey, { json: missed }, condition)], { timeoutMs });
+      this.#unrecorded = [];
+    } catch (error) {
+      // Another dashboard has written meanwhile. The next poll merges both.
+      if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
+    }
+    return missed;
+  }
+}

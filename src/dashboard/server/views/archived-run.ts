@@ -1,0 +1,105 @@
+/** The parts of a run's page that come from a console's history: who did what, and the whole run once the servers have deleted it. */
+import { principalDisplayName } from '../../../orchestration/waits/index.ts';
+import { decodedName } from '../../../protocol/scopes/index.ts';
+import type { RowRange, RunEventRow, StepRow, TargetRow, ViewOf } from '../../models/index.ts';
+import type { ActionOffers } from '../actions/offers.ts';
+import type { ArchivedRun, ArchivedStep } from '../facts/followed-archive.ts';
+import { nameRangesText } from '../incidents/texts.ts';
+import { openStepsMax } from './output.ts';
+import { toneOfRunStatus, toneOfWorkStatus } from './plans-snapshot.ts';
+import { rowsInRange } from './rows.ts';
+import { withoutRepeatedCause } from './run-texts.ts';
+import { countByStatus, notableAmong } from './step-rows.ts';
+
+export interface RunTopic {
+  readonly plan: string;
+  readonly run: string;
+  /** The step whose targets are all listed. */
+  readonly step?: string | undefined;
+  readonly window: RowRange;
+}
+
+const nameOf = (principal: string): string => decodedName(principalDisplayName(principal));
+
+export const eventRows = (archived: ArchivedRun | undefined): readonly RunEventRow[] =>
+  (archived?.actions ?? [])
+    // A step asks, not a person.
+    .filter(({ kind }) => kind !== 'asked')
+    .map(({ kind, by, atMs, step, nodes }, index) => ({
+      id: String(index),
+      by,
+      text: `${kind} ${step ?? (nodes === undefined ? 'the run' : `the work on ${nameRangesText(nodes)}`)}`,
+      atMs,
+    }));
+
+const targetRow = ({ node, status = 'unknown', cause = '' }: ArchivedStep['nodes'][number]): TargetRow => ({
+  id: node,
+  node,
+  tone: toneOfWorkStatus(status),
+  status,
+  reason: cause,
+  attempt: 1,
+});
+
+const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: ArchivedStep): StepRow => {
+  const { name, work, status = 'unknown', cause = '' } = step;
+  const targets = step.nodes.map(targetRow);
+  const notable = notableAmong(targets);
+  const answer = actions.findLast((one) => one.step === name && ['approved', 'refused'].includes(one.kind));
+  const hasStarted = status !== 'skipped';
+  const isQuotedBelow = notable.some(({ reason }) => reason !== '' && cause.endsWith(reason));
+  const row: StepRow = {
+    id: name,
+    name,
+    tone: toneOfWorkStatus(status),
+    status: answer === undefined ? status : `${answer.kind} by ${nameOf(answer.by)}`,
+    reason: isQuotedBelow && hasStarted ? '' : cause,
+    work: targets.length === 0 ? '' : work,
+    hasStarted,
+    require: [],
+    counts: countByStatus(targets),
+    notable: notable.map((target) => withoutRepeatedCause(target, runCause)),
+    actions: [],
+    ...(hasStarted && targets.length > 0 && { output: steps.length <= openStepsMax ? 'open' : 'closed' }),
+  };
+  return withoutRepeatedCause(row, runCause);
+};
+
+/** A run can have thousands of targets, and its view is computed after each change in the cluster. */
+const stepRowsCache = new WeakMap<ArchivedRun, readonly StepRow[]>();
+
+export const archivedRunView = (
+  archived: ArchivedRun,
+  { plan, run, step, window }: RunTopic,
+  offers: ActionOffers,
+): ViewOf<'plan-run'> => {
+  const { id, title, status, cause, startedAtMs, startedBy, triggeredBy, endedAtMs } = archived;
+  const { version, commit, resumes, isPartial } = archived;
+  const steps = stepRowsCache.get(archived) ?? archived.steps.map((one) => stepRow(archived, one));
+  stepRowsCache.set(archived, steps);
+  const expandedStep = archived.steps.find(({ name }) => name === step);
+  return {
+    kind: 'plan-run',
+    plan,
+    title,
+    run,
+    isKnown: true,
+    tone: toneOfRunStatus(status),
+    status,
+    ...(cause !== undefined && { cause }),
+    isNoop: archived.noop === true,
+    startedAtMs,
+    startedBy: startedBy === undefined ? 'unknown' : nameOf(startedBy),
+    ...(triggeredBy !== undefined && { triggeredBy }),
+    ...(endedAtMs !== undefined && { endedAtMs }),
+    parameters: Object.entries(archived.parameters ?? {}).map(([name, text]) => ({ name, text })),
+    ...(version !== undefined && { publication: { version, ...(commit !== undefined && { commit }) } }),
+    mayRunAgain: version !== undefined && status !== 'running' && offers.mayStart(plan),
+    ...(resumes !== undefined && { resumes }),
+    steps,
+    ...(expandedStep && { targets: rowsInRange(expandedStep.nodes, window, targetRow) }),
+    events: eventRows(archived),
+    archived: { entry: id, isPartial },
+    actions: [],
+  };
+};
