@@ -16,7 +16,7 @@ const notified = (): string => cluster.path('notified');
 const fakeSystemd = (): Record<string, string> => {
   const bin = cluster.path('bin');
   mkdirSync(bin, { recursive: true });
-  writeFileSync(`${bin}/systemd-notify`, `#!/bin/sh\necho "$@" >> ${notified()}\n`);
+  writeFileSync(`${bin}/systemd-notify`, `#!/bin/sh\necho "$@" >> ${notified()}\necho systemd 239\n`);
   chmodSync(`${bin}/systemd-notify`, 0o755);
   return { PATH: `${bin}:${process.env['PATH'] ?? ''}`, NOTIFY_SOCKET: '/run/systemd/notify' };
 };
@@ -201,8 +201,7 @@ describe('a relay process', () => {
 
   test('keeps its files to its user, tells systemd when it is ready, and ends in order', async () => {
     const child = await startRelay();
-    await eventually('systemd is told', () => Promise.resolve(existsSync(notified())));
-    expect(readFileSync(notified(), 'utf8')).toContain('--ready\n');
+    await expect.poll(() => readFileSync(notified(), 'utf8')).toContain('--ready\n');
     for (const name of readdirSync(cluster.path('relay-state')))
       expect({ name, mode: statSync(cluster.path('relay-state', name)).mode & 0o077 }).toEqual({
         name,
@@ -211,6 +210,13 @@ describe('a relay process', () => {
     expect(statSync(cluster.path('run')).mode & 0o777).toBe(0o755);
     expect(await end(child, 'SIGTERM')).toBe(0);
     expect(existsSync(socket())).toBe(false);
+  });
+
+  test('does not turn on the watchdog of a systemd that may drop its messages', async () => {
+    const child = await startRelay();
+    await expect.poll(() => readFileSync(cluster.path('relay.log'), 'utf8')).toContain('the watchdog is off');
+    expect(readFileSync(notified(), 'utf8')).not.toContain('WATCHDOG');
+    await end(child, 'SIGTERM');
   });
 
   test('serves the command, which finds it by the variable', async () => {
