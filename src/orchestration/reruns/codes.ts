@@ -15,6 +15,7 @@ export const statusOfCode = {
   staged: 'waiting',
   queued: 'waiting',
   turn: 'held',
+  plan: 'held',
   noop: 'held',
   cached: 'held',
   environment: 'held',

@@ -251,6 +251,8 @@ export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): 
     site.sweptAtMs = nowMs;
     site.revisitAll();
   }
+  // This can unsettle nodes.
+  site.planRuns.refresh();
   const statuses = rerunStatuses(site, nowMs, [...site.unsettled]);
   let wakeAtMs = Infinity;
   let oldestOutdatedSinceMs: number | undefined;

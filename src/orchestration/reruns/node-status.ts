@@ -13,6 +13,7 @@ import { headcountsOf, massLossText } from './headcounts.ts';
 import { isLooping, slowedUntilMs } from './loops.ts';
 import { isStateBehind } from './next-state.ts';
 import type { NodeState } from './node-state.ts';
+import { planHoldOf } from './plan-holds.ts';
 import { doubtfulChangeStatus, failedProducersOf, producerWaitStatus } from './producers.ts';
 import { busyUntilMs, isRerunning } from './puppet-runs.ts';
 import type { Input } from './records.ts';
@@ -109,6 +110,8 @@ const heldStatus = ({ site, node, state }: Subject, need: NeededRerun): RerunSta
   if (node.isOffline === true) return status('offline', 'its relay is offline');
   if (node.planTurns.length > 0)
     return status('turn', `a plan is using its turn ${node.planTurns.join(', ')}`);
+  const planHold = planHoldOf(site, node);
+  if (planHold !== undefined) return status('plan', planHold);
   const { rerun, run, draft } = state;
   if (rerun?.fingerprint !== need.fingerprint) return undefined;
   // A rerun was already tried for exactly these changes. It is repeated only if it never reached the node or the compiler.

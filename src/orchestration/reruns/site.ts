@@ -23,6 +23,7 @@ import {
 import type { RecordReadResult } from '../../protocol/schemas/index.ts';
 import { rerunsFeature, autoRerunPlanName, readNodeRecord } from '../plans/index.ts';
 import { readNodeState, type NodeState } from './node-state.ts';
+import { PlanRuns } from './plan-runs.ts';
 import { presentAnswer, PresentInputs, type PresentAnswer, type PresentInput } from './present-inputs.ts';
 import {
   readAnswer,
@@ -156,13 +157,16 @@ export class RerunSite {
   readonly answers = new Map<string, PresentAnswer>();
   /** A rerun is carried out as a plan run. This has those runs, their results and their orders' results, by key. */
   readonly planRecords = new Map<string, Future>();
+  /** The other plan runs. `planRunPatterns` says how to load them. */
+  readonly planRuns = new PlanRuns((name) => this.revisit(name));
 
   /** Returns whether the change can affect a decision. `nowMs` stands in for the time of a deletion. */
   apply(change: Change, nowMs: number): boolean {
     const future = change.kind === 'future' ? change.future : undefined;
     const isInput = this.inputs.applyChange(change, future, future?.changedAtMs ?? nowMs);
     const isRecord = this.#applyRecord(change.key, future);
-    return isInput || isRecord;
+    const isPlanRun = this.planRuns.apply(change.key, future);
+    return isInput || isRecord || isPlanRun;
   }
 
   /** Notes that the node's status may have changed. */

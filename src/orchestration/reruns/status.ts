@@ -54,6 +54,7 @@ export const rerunStatuses = (
   nowMs: number,
   nodes: readonly SiteNode[] = [...site.nodes.values()],
 ): ReadonlyMap<SiteNode, RerunStatus> => {
+  site.planRuns.refresh();
   const audiences = new Audiences(site, nodes);
   const slots = new Slots(site.settings.concurrency);
   const statuses = new Map<SiteNode, RerunStatus>();

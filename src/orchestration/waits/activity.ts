@@ -1,12 +1,21 @@
 /** The only place that decides whether anything is working on a missing value. */
 import type { NodeState } from './node-state.ts';
 
+/** A run has an `agent` step for a producer, but cannot reach it, because an earlier step awaits that producer's value. */
+export interface PlanHold {
+  readonly plan: string;
+  readonly run: string;
+  readonly step: string;
+  readonly blockedStep: string;
+}
+
 /** The status of the nodes that could produce a value. */
 export interface KnownNodes {
   /** Undefined for an unknown node. */
   readonly stateOf: (node: string) => NodeState | undefined;
-  /** The name of a running plan that still has work for the node. */
+  /** The name of a running plan that still has work for the node, and does not hold it. */
   readonly planFor?: (node: string) => string | undefined;
+  readonly holdOf?: (node: string) => PlanHold | undefined;
   /** The cluster's time. */
   readonly nowMs: number;
 }

@@ -44,8 +44,13 @@ const clausesOf = (diagnosis: Diagnosis, reader: DiagnosisReader): readonly stri
     }
     clauses.push(publishes + afterText(delay));
   }
-  return [...clauses, rootCauseText(diagnosis, reader)];
+  return [...clauses, rootCauseText(diagnosis, reader) + holdText(diagnosis)];
 };
+
+const holdText = ({ hold }: Diagnosis): string =>
+  hold === undefined
+    ? ''
+    : `; run ${hold.run} of the plan ${hold.plan} holds ${hold.node}, even for reruns, until step ${hold.step}, which comes after the waiting step ${hold.blockedStep}`;
 
 const publishLocationText = ({ by }: Delay): string => {
   const place = placeText(by);

@@ -6,7 +6,7 @@
 import type { Future } from '../../protocol/index.ts';
 import { nodeOfKey, parseTurnKey } from '../../protocol/keys/index.ts';
 import type { SetsWait } from '../../protocol/waiting/index.ts';
-import { activityOn, type KnownNodes, type Activity, type Worker } from './activity.ts';
+import { activityOn, type KnownNodes, type Activity, type PlanHold, type Worker } from './activity.ts';
 import { principalDisplayName } from './phrases.ts';
 import { blockingHolder, type TurnParticipant } from './turns.ts';
 import type { Delay, WaitGraph } from './wait-graph.ts';
@@ -100,6 +100,8 @@ export interface Diagnosis {
   /** The chain. Each entry explains the key that the previous entry awaits. */
   readonly delays: readonly Delay[];
   readonly rootCause: RootCause;
+  /** Set if nothing is working on the last key, because a plan holds its node. */
+  readonly hold?: PlanHold & { readonly node: string };
 }
 
 /** The current path of a depth-first search. A producer may wait for several things, so each link has alternatives. */
@@ -134,7 +136,12 @@ class Chain {
  */
 export function diagnoseKey(key: string, context: WaitContext, leastGeneration = 0): Diagnosis {
   const chain = new Chain();
-  const endingIn = (rootCause: RootCause): Diagnosis => ({ key, delays: chain.delays(), rootCause });
+  const endingIn = (rootCause: RootCause): Diagnosis => ({
+    key,
+    delays: chain.delays(),
+    rootCause,
+    ...holdBehind(rootCause, context.nodes),
+  });
   const visitedKeys = new Set<string>();
   let firstDeadlock: Diagnosis | undefined;
   let awaited: Delay['awaits'] = { kind: 'key', key, leastGeneration };
@@ -183,6 +190,13 @@ export function deadlockWaits({
   const firstOccurrence = waits.findIndex((wait) => wait.key === repeatedKey);
   return waits.slice(firstOccurrence + 1);
 }
+
+const holdBehind = (rootCause: RootCause, { holdOf }: KnownNodes): Pick<Diagnosis, 'hold'> => {
+  if (!('node' in rootCause) || rootCause.kind === 'turn' || 'worker' in rootCause) return {};
+  const { node = '' } = rootCause;
+  const hold = holdOf?.(node);
+  return hold === undefined ? {} : { hold: { ...hold, node } };
+};
 
 function rootCauseOf(key: string, leastGeneration: number, context: WaitContext): RootCause {
   const { futureOf, nodes, nearestTo } = context;

@@ -17,7 +17,7 @@ export {
   isNodeStatusKey,
   puppetRunsPattern,
 } from '../../protocol/keys/index.ts';
-export type { KnownNodes } from './activity.ts';
+export type { KnownNodes, PlanHold } from './activity.ts';
 export { deadlockText } from './deadlock-text.ts';
 export { missingKeys, urgencyOf } from './missing-keys.ts';
 export type { Cause, JudgedWaiter, MissingKey } from './missing-keys.ts';

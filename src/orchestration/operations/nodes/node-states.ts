@@ -13,13 +13,21 @@ import {
   ordersOfRunPattern,
   planRunKey,
 } from '../../../protocol/keys/index.ts';
-import { readNodeRecord, readRunFacts, workLeftOf } from '../../plans/index.ts';
-import type { NodeRecord } from '../../plans/index.ts';
+import { planView, readNodeRecord, readRunFacts, workLeftOf } from '../../plans/index.ts';
+import type { NodeRecord, WorkLeft } from '../../plans/index.ts';
 import { nodeState } from '../../waits/index.ts';
-import type { ConnectionHint, KnownNodes, NodeRun, NodeState, StoredRecord } from '../../waits/index.ts';
+import type {
+  ConnectionHint,
+  KnownNodes,
+  NodeRun,
+  NodeState,
+  PlanHold,
+  StoredRecord,
+} from '../../waits/index.ts';
 import type { StoreReader } from '../context.ts';
 import { listAll } from '../reads.ts';
 import { listRuns } from '../runs/find-run.ts';
+import { heldProducers } from '../waits/held-producers.ts';
 import { keysOfRecord } from '../waits/wait-facts.ts';
 import { puppetRunsIn } from './node-runs.ts';
 
@@ -138,23 +146,30 @@ export const readProducerActivity = async (
   names: readonly string[],
   options: Omit<NodeStatesOptions, 'outcomes'>,
 ): Promise<KnownNodes> => {
-  const { timeoutMs, nowMs } = options;
+  const { nowMs } = options;
   const [states, plans] = await Promise.all([
     Promise.all(names.map((name) => nodeStates(client, name, options))),
-    runningPlans(client, timeoutMs),
+    runningPlans(client, options),
   ]);
   return {
     stateOf: (node) => states.find((statesByNode) => statesByNode.has(node))?.get(node),
-    planFor: (node) => plans.find(({ workByNode }) => workByNode.get(node) === 'left')?.plan,
+    planFor: (node) =>
+      plans.find(({ workByNode, holds }) => workByNode.get(node) === 'left' && !holds.has(node))?.plan,
+    holdOf: (node) => plans.find(({ holds }) => holds.has(node))?.holds.get(node),
     nowMs,
   };
 };
 
-/** The plan runs in progress, each with whether a node has work `left` in it or is `done`. */
+interface RunningPlan {
+  readonly plan: string;
+  readonly workByNode: ReadonlyMap<string, WorkLeft>;
+  readonly holds: ReadonlyMap<string, PlanHold>;
+}
+
 const runningPlans = async (
   client: StoreReader,
-  timeoutMs: number,
-): Promise<readonly { readonly plan: string; readonly workByNode: ReturnType<typeof workLeftOf> }[]> => {
+  { timeoutMs, records }: Pick<NodeStatesOptions, 'timeoutMs' | 'records'>,
+): Promise<readonly RunningPlan[]> => {
   const runs = await listRuns(client, '*', { timeoutMs });
   const open = runs.filter(({ result }) => result === undefined);
   const plans = await Promise.all(
@@ -166,7 +181,9 @@ const runningPlans = async (
       );
       const futureByKey = new Map(listings.flat().map((entry) => [entry.key, entry]));
       const facts = readRunFacts(futureByKey);
-      return facts === undefined ? [] : [{ plan, workByNode: workLeftOf(facts) }];
+      if (facts === undefined) return [];
+      const view = planView(facts);
+      return [{ plan, workByNode: workLeftOf(facts, view), holds: heldProducers(facts, view, records) }];
     }),
   );
   return plans.flat();

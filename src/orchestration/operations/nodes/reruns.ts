@@ -7,7 +7,7 @@
  * Reruns stop for a node that an operator has paused, or that is on hold because its reruns loop or fail.
  */
 import { deleteOperation, resolveOperation } from '../../../client/index.ts';
-import { hasErrorCode } from '../../../protocol/index.ts';
+import { hasErrorCode, type Future } from '../../../protocol/index.ts';
 import {
   rerunNodeKey,
   parseRerunKey,
@@ -16,6 +16,9 @@ import {
 } from '../../../protocol/keys/index.ts';
 import {
   nodeReports,
+  planHoldsSinceMs,
+  planRunIndexPatterns,
+  planRunPatterns,
   readNodeState,
   readRerunSettings,
   recordWrite,
@@ -37,6 +40,21 @@ export interface RerunReport {
 }
 
 const sitePauseKey = rerunPauseKey();
+
+/** Applies the futures in the order of the patterns. */
+const loadPatterns = async (
+  { client, timeoutMs }: OperationContext,
+  site: RerunSite,
+  patterns: readonly string[],
+): Promise<void> => {
+  const listings = new Map<string, readonly Future[]>();
+  await inParallel(patterns, async (pattern) => {
+    listings.set(pattern, await listAll(client, pattern, { timeoutMs, values: true }));
+  });
+  const unusedDeletionTimeMs = 0;
+  for (const future of patterns.flatMap((pattern) => listings.get(pattern) ?? []))
+    site.apply({ kind: 'future', key: future.key, revision: future.revision, future }, unusedDeletionTimeMs);
+};
 
 /** Fills the site's key and pattern inputs with their current futures. Those that the caller may not list stay unknown. */
 const loadInputs = async ({ client, timeoutMs }: OperationContext, { inputs }: RerunSite): Promise<void> => {
@@ -74,10 +92,10 @@ export const reportReruns = async (
   // Throws if a pattern is denied, which would otherwise look like an empty list.
   await Promise.all(rerunSitePatterns.map((pattern) => client.list(pattern, { timeoutMs, limit: 1 })));
   const site = new RerunSite();
-  const futures = await listAllOfPatterns(client, rerunSitePatterns, { timeoutMs, values: true });
-  const unusedDeletionTimeMs = 0;
-  for (const future of futures)
-    site.apply({ kind: 'future', key: future.key, revision: future.revision, future }, unusedDeletionTimeMs);
+  await loadPatterns(context, site, rerunSitePatterns);
+  // Plans that the caller may not list are omitted, so their nodes are not shown as held.
+  const planRuns = await listAllOfPatterns(client, planRunIndexPatterns, { timeoutMs });
+  await loadPatterns(context, site, planRunPatterns(planRuns, planHoldsSinceMs(site)));
   await loadInputs(context, site);
   const { pausedBy } = site;
   return {

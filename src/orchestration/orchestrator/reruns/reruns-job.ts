@@ -6,7 +6,14 @@
  */
 import type { Change, Future, Operation } from '../../../protocol/index.ts';
 import { parsePlanKey, rerunSettingsKey } from '../../../protocol/keys/index.ts';
-import { decideReruns, RerunSite, rerunSitePatterns } from '../../reruns/index.ts';
+import {
+  decideReruns,
+  planHoldsSinceMs,
+  planRunIndexPatterns,
+  planRunPatterns,
+  RerunSite,
+  rerunSitePatterns,
+} from '../../reruns/index.ts';
 import type { Input, RerunStatus } from '../../reruns/index.ts';
 import { all, Signal, sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
@@ -97,10 +104,14 @@ export class RerunsJob implements Job {
   *#load(): Coroutine {
     const { store } = this.#context;
     let revision = 0;
-    yield* store.scan(rerunSitePatterns, { values: true }, (future) => {
+    const apply = (future: Future): void => {
       revision = Math.max(revision, future.revision);
       this.#apply({ kind: 'future', key: future.key, revision: future.revision, future });
-    });
+    };
+    yield* store.scan(rerunSitePatterns, { values: true }, apply);
+    const planRuns = yield* store.collect(planRunIndexPatterns, { values: false });
+    const patterns = planRunPatterns([...planRuns.values()], planHoldsSinceMs(this.#mirror));
+    yield* store.scan(patterns, { values: true }, apply);
     // Once the subscription has passed the listing, the backlog has the latest state of each key that changed meanwhile.
     yield* this.#untilRevision(revision);
     for (const change of this.#backlog?.values() ?? []) this.#apply(change);

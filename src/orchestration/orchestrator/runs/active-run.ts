@@ -13,10 +13,9 @@ import {
   decide as engineDecide,
   failedResult,
   isRolling,
-  readOrderResult,
   RunRecords,
   workLeftOf,
-  writeOrderResult,
+  withoutUnusedOutput,
 } from '../../plans/index.ts';
 import type {
   Decision,
@@ -80,21 +79,6 @@ const cannotRun = (problem: string): PlanResult => ({
   cause: `the plan cannot run: ${problem}`,
   steps: [],
 });
-
-/** Shorter results are not worth trimming. */
-const shortResultBytes = 256;
-
-const isLongOrderResult = ({ kind }: ParsedPlanOrOrderKey, { value }: Future): boolean =>
-  kind === 'order_result' && value !== undefined && value.length > shortResultBytes;
-
-/** Drops the bulky fields of an order's result, to save memory. */
-const withoutOutput = (orderResult: Future): Future => {
-  const read = orderResult.value === undefined ? undefined : readOrderResult(orderResult.value);
-  if (read?.ok !== true) return orderResult;
-  const { output: _output, data: _data, catalogs: _catalogs, ...result } = read.value;
-  // The copy does not keep a shared buffer alive.
-  return { ...orderResult, value: new Uint8Array(writeOrderResult(result)) };
-};
 
 export class ActiveRun {
   readonly records = new RunRecords();
@@ -160,8 +144,7 @@ export class ActiveRun {
   /** Records a change to one of the run's keys. `future` is undefined if the key was deleted. */
   changed(parsedKey: ParsedPlanOrOrderKey, future: Future | undefined, revision: number): void {
     try {
-      const shouldTrim = future !== undefined && isLongOrderResult(parsedKey, future) && !this.#usesOutput();
-      this.records.set(parsedKey, shouldTrim ? withoutOutput(future) : future);
+      this.records.set(parsedKey, future && withoutUnusedOutput(parsedKey, future, this.records.plan));
     } catch (error) {
       this.#readError = error;
     }
@@ -310,13 +293,6 @@ export class ActiveRun {
     const { driver, store } = this.#context;
     const deletions = packageDeletions(facts);
     if (deletions.length > 0) driver.spawn(store.write(actorOf(runFuture), deletions));
-  }
-
-  /** Whether a step reads an earlier step's output, in a condition (`only`) or as a value. True while the plan is unknown. */
-  #usesOutput(): boolean {
-    const steps = this.records.plan?.steps;
-    if (steps === undefined) return true;
-    return steps.some(({ only = [], values = [] }) => only.length > 0 || values.length > 0);
   }
 
   #isInTurnQueue({ key }: Future): boolean {

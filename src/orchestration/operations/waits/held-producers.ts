@@ -1,0 +1,75 @@
+/**
+ * Finds the producers that a plan keeps from running while one of its own nodes awaits their value.
+ *
+ * For example, a canary awaits a value of web2, whose `agent` step comes after the canary's. The plan cannot reach that step, and no rerun
+ * overtakes the plan, so nothing is working on the value.
+ */
+import { nodeOfKey } from '../../../protocol/keys/index.ts';
+import { dependenciesOf, isOutcome, runsAgent } from '../../plans/index.ts';
+import type { PlanView, RunFacts, Step } from '../../plans/index.ts';
+import type { PlanHold, StoredRecord } from '../../waits/index.ts';
+
+/** By waiting node: the nodes whose keys it awaits. */
+const awaitedNodesByWaiter = (records: readonly StoredRecord[]): ReadonlyMap<string, ReadonlySet<string>> => {
+  const awaited = new Map<string, Set<string>>();
+  for (const { key, record } of records) {
+    const waiter = nodeOfKey(key) ?? '';
+    const producers = awaited.get(waiter) ?? new Set();
+    awaited.set(waiter, producers);
+    for (const wait of record.waits)
+      if (wait.kind === 'sets') for (const one of wait.sets.flat()) producers.add(nodeOfKey(one) ?? '');
+  }
+  return awaited;
+};
+
+/** The names of the steps that depend on this one, directly or not. A step names only earlier ones. */
+const dependentsOf = (name: string, steps: readonly Step[]): ReadonlySet<string> => {
+  const dependents = new Set<string>();
+  for (const step of steps)
+    if (dependenciesOf(step).some((other) => other === name || dependents.has(other)))
+      dependents.add(step.name);
+  return dependents;
+};
+
+interface UnfinishedStep {
+  readonly step: Step;
+  readonly isWaiting: boolean;
+}
+
+const unfinishedStepsByNode = (
+  steps: readonly Step[],
+  view: PlanView,
+): ReadonlyMap<string, readonly UnfinishedStep[]> => {
+  const byNode = new Map<string, readonly UnfinishedStep[]>();
+  for (const [index, step] of steps.entries())
+    for (const { node, status } of view.steps[index]?.targets ?? [])
+      if (!isOutcome(status))
+        byNode.set(node, [...(byNode.get(node) ?? []), { step, isWaiting: status === 'waiting' }]);
+  return byNode;
+};
+
+/** By producer. `records` are the waiting records of all nodes. */
+export const heldProducers = (
+  { plan, id, run }: RunFacts,
+  view: PlanView,
+  records: readonly StoredRecord[],
+): ReadonlyMap<string, PlanHold> => {
+  const holds = new Map<string, PlanHold>();
+  const { steps } = run.plan;
+  if (records.length === 0 || !steps.some((step) => runsAgent(run, step))) return holds;
+  const unfinished = unfinishedStepsByNode(steps, view);
+  for (const [waiter, producers] of awaitedNodesByWaiter(records)) {
+    const blocked = unfinished.get(waiter)?.find(({ isWaiting }) => !isWaiting)?.step.name;
+    if (blocked === undefined) continue;
+    const later = dependentsOf(blocked, steps);
+    for (const producer of producers) {
+      const own = unfinished.get(producer) ?? [];
+      const agentStep = own.find(({ step }) => runsAgent(run, step))?.step;
+      // A node that has finished the blocked step itself can move on without the others.
+      const staysBehind = own.every(({ step, isWaiting }) => isWaiting && later.has(step.name));
+      if (agentStep !== undefined && staysBehind)
+        holds.set(producer, { plan, run: id, step: agentStep.name, blockedStep: blocked });
+    }
+  }
+  return holds;
+};
