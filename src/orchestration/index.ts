@@ -13,6 +13,7 @@ export type {
   Preview,
   PublishOptions,
   RequestOptions,
+  RerunWaitOptions,
   RunReference,
   StartOptions,
   TaskResult,

@@ -34,6 +34,7 @@ import {
   showPublication,
   startPlan,
   startPublished,
+  startRerunWait,
   stepSummary,
   taskResults,
   unlessAborted,
@@ -87,6 +88,15 @@ export type StartOptions = Omit<StartRequest, 'plan'>;
 export type PublishOptions = Omit<PublishRequest, 'plan' | 'dryRun'>;
 export type RequestOptions = Omit<StartPublishedRequest, 'plan'>;
 export type CheckOptions = Omit<CheckRequest, 'plan'>;
+
+export interface RerunWaitOptions {
+  /** Selectors of the producers. */
+  readonly from: string | readonly string[];
+  /** Selectors. Default: all nodes that use something from the producers. */
+  readonly consumers?: string | readonly string[];
+  /** Default: 30 minutes. */
+  readonly timeoutMs?: number;
+}
 
 export interface CheckResult extends CheckReport {
   readonly steps: readonly StepSummary[];
@@ -257,6 +267,13 @@ export class Orchestration {
         confirm?.(lastSteps.flatMap(({ step, startedBy }) => previewOf([step], startedBy))),
     });
     return addressOf(started);
+  }
+
+  /** Starts a run that succeeds once the consumers have applied the present state of the producers. Use `follow` for its outcome. */
+  async startRerunWait({ from, consumers = [], timeoutMs }: RerunWaitOptions): Promise<RunAddress> {
+    return addressOf(
+      await startRerunWait(this.#context, { from: listOf(from), consumers: listOf(consumers), timeoutMs }),
+    );
   }
 
   /** What the nodes have printed so far. Check `offlineNodes`: their output is missing. */

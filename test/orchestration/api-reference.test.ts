@@ -718,6 +718,30 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
         effect(askingByRule(), (run) => api.approve(run), finished).then(() => api.rerun('web1')),
     },
   },
+  startRerunWait: {
+    call: (one) => one.startRerunWait({ from: 'web3', consumers: 'missing' }),
+    results: {
+      'from, consumers, timeoutMs: are those of the step': [
+        async () =>
+          (
+            await storedRun(
+              await api.startRerunWait({ from: ['gone', 'web*'], consumers: 'web1', timeoutMs: 9000 }),
+            )
+          ).plan.steps,
+        [{ work: { producers: ['gone', 'web1'], consumers: ['web1'] }, timeoutMs: 9000 }],
+      ],
+      'fails while reruns are off': [
+        () => finished(api.startRerunWait({ from: 'web1' })),
+        { outcome: 'failed', cause: containing('reruns are off') },
+      ],
+    },
+    errors: {
+      invalid_request: [
+        () => api.startRerunWait({ from: 'missing*' }),
+        () => api.startRerunWait({ from: [] }),
+      ],
+    },
+  },
   output: {
     call: (one) => one.output(missingRun),
     results: {

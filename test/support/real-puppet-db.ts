@@ -296,6 +296,67 @@ ssl-ca-cert = ${tls.ca}
     await this.command('deactivate_node&version=3', content);
   }
 
+  /** Resolves when the command is in the queue, as Puppet's does. */
+  async submitDeactivation(certname: string): Promise<void> {
+    await this.#submit('deactivate_node&version=3', {
+      certname,
+      producer_timestamp: new Date().toISOString(),
+    });
+  }
+
+  /** Likewise. The catalog has only these exported resources. */
+  async submitCatalog(
+    certname: string,
+    uuid: string,
+    exported: readonly { readonly type: string; readonly title: string; readonly parameters: object }[],
+  ): Promise<void> {
+    const resources = exported.map((resource) => ({
+      ...resource,
+      exported: true,
+      tags: [],
+      file: 'site.pp',
+      line: 1,
+    }));
+    const catalog = {
+      certname,
+      version: '1',
+      environment: 'production',
+      transaction_uuid: uuid,
+      catalog_uuid: uuid,
+      code_id: null,
+      producer: 'puppet',
+      producer_timestamp: new Date().toISOString(),
+      edges: [],
+      resources,
+    };
+    await this.#submit('replace_catalog&version=9', catalog);
+  }
+
+  async #submit(
+    name: string,
+    content: { readonly certname: string; readonly producer_timestamp: string },
+  ): Promise<void> {
+    const { status } = await this.#ask(
+      'POST',
+      `/pdb/cmd/v1?command=${name}&certname=${content.certname}`,
+      JSON.stringify(content),
+    );
+    if (status !== 200) throw new Error(`PuppetDB did not take ${name}: HTTP status ${status}`);
+  }
+
+  /** PuppetDB answers queries, but stores no catalog or deactivation until the returned function is called. */
+  async delayQueue(): Promise<() => Promise<void>> {
+    const address = ['-h', '127.0.0.1', '-p', `${Number(this.url.port) + 1}`, '-U', 'puppetdb'];
+    const psql = spawn(join(postgresBinaries() ?? '', 'psql'), [...address, '-qAt', 'puppetdb']);
+    this.#children.push(psql);
+    psql.stdin.write("begin; lock table certnames, catalogs in exclusive mode; select 'locked';\n");
+    await once(psql.stdout, 'data');
+    return async () => {
+      psql.stdin.end('commit;\n');
+      await once(psql, 'exit');
+    };
+  }
+
   /** Resolves when PuppetDB has stored it. */
   async command(
     name: string,

@@ -37,6 +37,7 @@ export const timeoutHelp = {
   start: `the time limit for the first response (default: ${defaultTimeout})`,
   request: `the time limit for each request; the plan has its own (default: ${defaultTimeout})`,
   work: 'how long the work may take on each node, such as 30s or 5m (default: 1h; 2m for a restart of relays)',
+  reruns: 'how long to wait, such as 30s or 5m (default: 30m)',
   part: `the time limit for each part of about 256 KiB (default: ${defaultTimeout})`,
   check: `the time limit for each request of a check (default: ${defaultTimeout})`,
 } as const;

@@ -1,7 +1,8 @@
 /**
- * Runs `futurestore puppetdb` until it is interrupted. It has two services:
+ * Runs `futurestore puppetdb` until it is interrupted. It has three services:
  * - `Bridge` reports the outcomes of nodes without a relay, from their reports in PuppetDB.
  * - `QuestionService` repeats the PuppetDB queries that catalogs were compiled with, so that nodes rerun when an answer changes.
+ * - `serveQueueChecks` confirms, for waits for reruns, that PuppetDB has stored what it was sent.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,6 +14,7 @@ import {
   parsePuppetDbUrl,
   PuppetDb,
   readTlsFiles,
+  serveQueueChecks,
 } from '../../orchestration/puppetdb/index.ts';
 import type { TlsFiles } from '../../orchestration/puppetdb/index.ts';
 import { clientLogger, createLogger } from './logger.ts';
@@ -74,7 +76,7 @@ export const servePuppetDb = async (
     ...rememberedServers(),
     logger: clientLogger(logger),
   });
-  // Stops the other service if one of them fails.
+  // Stops the other services if one of them fails.
   const stopServices = new AbortController();
   try {
     const version = packageVersion();
@@ -94,7 +96,13 @@ export const servePuppetDb = async (
         sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
       });
     const stopping = AbortSignal.any([interruption, stopServices.signal]);
-    await Promise.all([bridge.run(stopping), questions?.run(stopping)]);
+    const queueChecks =
+      secret &&
+      serveQueueChecks(
+        { client, puppetDb, sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }) },
+        stopping,
+      );
+    await Promise.all([bridge.run(stopping), questions?.run(stopping), queueChecks]);
     logger.info('stopped');
   } finally {
     stopServices.abort();

@@ -19,6 +19,7 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 import { withOperations } from '../runs/with-operations.ts';
+import { addRerunWaitCommand } from './rerun-wait-command.ts';
 
 const namesShown = 3;
 /** A longer report is reduced to the nodes that are not up to date, in at most `groupsShown` rows. */
@@ -155,7 +156,7 @@ const setRerunState = async (
 export const addRerunCommands = (program: Command, environment: CommandEnvironment): void => {
   const reruns = program
     .command('reruns')
-    .description('show, pause or resume the automatic reruns of nodes whose inputs have changed')
+    .description('show, pause, resume or wait for the automatic reruns of nodes whose inputs have changed')
     .addHelpText('after', "\nTo execute a node's most recent work again now: futurestore rerun NODE");
   clientCommand(reruns, 'show', /* the kind of --timeout */ 'bounded', { isDefault: true })
     .description('show who uses what from whom, and who is out of date (the default)')
@@ -173,4 +174,5 @@ export const addRerunCommands = (program: Command, environment: CommandEnvironme
     .action((selectors: string[], options: ClientOptions) =>
       setRerunState(environment, 'resumed', selectors, options),
     );
+  addRerunWaitCommand(reruns, environment);
 };

@@ -40,6 +40,7 @@ export { nodeNamesText } from '../plans/index.ts';
 export { readInventory } from './nodes/inventory.ts';
 export type { Inventory } from './nodes/inventory.ts';
 export { listNodeRuns, listNodes, type NodeRunList } from './nodes/list-nodes.ts';
+export { startRerunWait } from './nodes/rerun-wait.ts';
 export { probeNode } from './nodes/probe.ts';
 export { rerunService } from './nodes/rerun-service.ts';
 export { checkReachable, unreachableAfterMs } from './nodes/reachable.ts';

@@ -19,7 +19,12 @@ export * from './approvals/questions.ts';
 export * from './approvals/rule.ts';
 export * from './approvals/tally.ts';
 export { boltDescription, boltGroupTitle, boltProcessOf, groupBoltRuns } from './runs/bolt-processes.ts';
-export { defaultBackWithinMs, defaultBeginWithinMs } from './runs/default-limits.ts';
+export {
+  defaultBackWithinMs,
+  defaultBeginWithinMs,
+  defaultTimeoutMs,
+  reconnectMs,
+} from './runs/default-limits.ts';
 export { agentStepsLeft, agentStepsLeftBy, runsAgent, type AgentStepsLeft } from './engine/agent-steps.ts';
 export { withoutUnusedOutput } from './engine/trimmed-results.ts';
 export { decide, type Decision, type EndedOrder, type NewOrder } from './engine/decide.ts';
@@ -27,6 +32,8 @@ export type { TurnStart, TurnMove } from './engine/turns.ts';
 export type * from './engine/facts.ts';
 export * from './engine/order-state.ts';
 export { cancelledResult, failedResult } from './engine/result.ts';
+export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
+export { producersMax, selectProducers } from './language/rerun-wait.ts';
 export { resumedRun } from './engine/resume.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
@@ -106,7 +113,7 @@ export { wildcardMatcher } from './language/selector-terms.ts';
 export { isRunId, runIdAt } from './runs/run-id.ts';
 export { runPreview, type RunPreview } from './runs/run-preview.ts';
 export { startRunWrite } from './runs/run-start.ts';
-export { autoRerunPlanName, isAutoRerunOrder, rerunsFeature } from './runs/auto-rerun.ts';
+export { autoRerunPlanName, isAutoRerunOrder, rerunsFeature, rerunWaitPlanName } from './runs/auto-rerun.ts';
 export { boltPlanName, isAdHoc, isAdHocName, runTitle, shownCause, withSelectors } from './runs/run-title.ts';
 export type * from './published/schedule.ts';
 export { taskValues, valueOfText } from './tasks/task-values.ts';

@@ -67,13 +67,22 @@ export interface ApprovalRule {
   readonly requesterMayAnswer: boolean;
 }
 
+/** Waits until the consumers have applied the present state of the producers. */
+export interface RerunWaitWork {
+  readonly kind: 'reruns';
+  readonly producers: readonly string[];
+  /** Absent: all nodes that use something from the producers. */
+  readonly consumers?: readonly string[];
+}
+
 export interface Step {
   /** Unique in the plan, and one segment of a key. A step of a sub-plan begins with the name of that step: `undo.stop`. */
   readonly name: string;
   /** The line in the plan file, for messages. */
   readonly line: number;
-  /** What each target does, or an approval. An approval step has no targets. */
-  readonly work: Work | { readonly kind: 'approve'; readonly text: string; readonly rule?: ApprovalRule };
+  /** What each target does, or an approval or a wait. Those two have no targets. */
+  readonly work:
+    Work | RerunWaitWork | { readonly kind: 'approve'; readonly text: string; readonly rule?: ApprovalRule };
   readonly targets: readonly string[];
   /**
    * Steps that must succeed first. A target that is also in the required step continues as soon as it has succeeded there itself.
@@ -120,6 +129,9 @@ export interface Step {
   /** Lets a node verify that its order comes from a signed plan. Set if a target demands a signature. */
   readonly signedPlan?: SignedStep;
 }
+
+export const isNodeWork = (work: Step['work']): work is Work =>
+  work.kind !== 'approve' && work.kind !== 'reruns';
 
 /** Whether an operator signed any of the step's work. A signature is valid for one order per node, so such work cannot be repeated. */
 export const isSigned = ({ work }: Pick<Step, 'work'>): boolean =>

@@ -20,3 +20,4 @@ export { PuppetDbError } from './connection.ts';
 export type { PuppetDbRequest } from './question-queries.ts';
 export { QuestionSecret } from './question-secret.ts';
 export { QuestionService } from './question-service.ts';
+export { serveQueueChecks } from './queue-service.ts';

@@ -1,4 +1,6 @@
 /** The queries that this module sends to PuppetDB. */
+import { isObject } from '../../lib/values/index.ts';
+import type { StoredNode } from '../reruns/index.ts';
 import {
   agentOf,
   errorOf,
@@ -85,6 +87,34 @@ export class PuppetDb {
   /** In milliseconds since 1970, by PuppetDB's clock. */
   async time(signal: AbortSignal): Promise<number> {
     return serverTimeOf((await this.#connection.ask('/pdb/meta/v1/server-time', signal)).json);
+  }
+
+  /** How many commands PuppetDB has accepted and not finished, including those that it is storing or will retry. */
+  async queueDepth(signal: AbortSignal): Promise<number> {
+    const { json } = await this.#connection.ask('/status/v1/services/puppetdb-status', signal);
+    const depth = isObject(json) && isObject(json['status']) ? json['status']['queue_depth'] : undefined;
+    if (typeof depth !== 'number')
+      throw new PuppetDbError(`PuppetDB at ${this.host} did not report its queue_depth`);
+    return depth;
+  }
+
+  /** What PuppetDB has of each node, in the order given. */
+  async storedNodes(nodes: readonly string[], signal: AbortSignal): Promise<readonly StoredNode[]> {
+    const stored = new Map<string, StoredNode>();
+    for (const named of nameConditions(nodes)) {
+      const where = ['and', named, ['=', 'node_state', 'any']];
+      const fields = ['certname', 'deactivated', 'expired'];
+      for (const [name, row] of await this.#rowsByNode({ path: '/nodes', fields, where }, signal)) {
+        const isInactive = (row.optionalText('deactivated') ?? row.optionalText('expired')) !== undefined;
+        stored.set(name, isInactive ? { name, isInactive } : { name });
+      }
+      const catalogs = { path: '/catalogs', fields: ['certname', 'catalog_uuid'], where: named };
+      for (const [name, row] of await this.#rowsByNode(catalogs, signal)) {
+        const catalog = row.optionalText('catalog_uuid');
+        if (catalog !== undefined) stored.set(name, { ...stored.get(name), name, catalog });
+      }
+    }
+    return nodes.map((name) => stored.get(name) ?? { name, isUnknown: true });
   }
 
   /** The matching nodes, with their facts. `pattern`: a name in which `*` stands for any characters. */

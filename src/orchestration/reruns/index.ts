@@ -31,3 +31,5 @@ export { nodeReports, type NodeReport } from './report.ts';
 export type { RerunStatus } from './rerun-status.ts';
 export { readRerunSettings, type RerunSettings } from './settings.ts';
 export { RerunSite, rerunSitePatterns } from './site.ts';
+export { readQueueRequest, type QueueReport, type QueueRequest, type StoredNode } from './queue-check.ts';
+export { decideWaits, type WaitsDecision } from './waits.ts';

@@ -1,5 +1,5 @@
 /**
- * The plan runs that affect reruns: those with an `agent` step, which reruns must not overtake.
+ * The plan runs that affect reruns: those with an `agent` step, which reruns must not overtake, and those that wait for reruns.
  *
  * A run in progress keeps its records, from which the plan engine derives its state. A finished one keeps only the nodes that it never
  * reached.
@@ -22,6 +22,8 @@ import {
   runsAgent,
   withoutUnusedOutput,
   type AgentStepsLeft,
+  type RerunWait,
+  type RerunWaitWork,
 } from '../plans/index.ts';
 
 export interface PlanRunEntry {
@@ -32,6 +34,15 @@ export interface PlanRunEntry {
   /** The run's result, once it has one. */
   end?: Pick<Future, 'revision' | 'changedAtMs'>;
   stepsLeft: AgentStepsLeft;
+}
+
+/** A step that is waiting for reruns now. */
+export interface OpenWait {
+  readonly work: RerunWaitWork;
+  readonly wait: RerunWait;
+  /** The futures of the wait's record, and of its run. */
+  readonly stored: Future;
+  readonly run: Future;
 }
 
 interface Entry extends PlanRunEntry {
@@ -45,7 +56,21 @@ const isSettled = (result: Future | undefined): result is Future =>
   result !== undefined && result.state !== 'pending';
 
 const affectsReruns = ({ facts }: RunRecords): boolean =>
-  facts?.run.plan.steps.some((step) => runsAgent(facts.run, step)) === true;
+  facts?.run.plan.steps.some((step) => step.work.kind === 'reruns' || runsAgent(facts.run, step)) === true;
+
+const openWaitsOf = (records: RunRecords): readonly OpenWait[] => {
+  const { facts, run } = records;
+  if (facts?.rerunWaits === undefined || run === undefined) return [];
+  return facts.run.plan.steps.flatMap(({ name, work }) => {
+    const wait = facts.rerunWaits?.get(name);
+    const stored = records.questionFutureOf(name);
+    if (work.kind !== 'reruns' || wait === undefined || stored === undefined) return [];
+    return wait.outcome === undefined ? { work, wait, stored, run } : [];
+  });
+};
+
+const namedConsumers = (waits: readonly OpenWait[]): ReadonlySet<string> =>
+  new Set(waits.flatMap(({ work }) => work.consumers ?? []));
 
 /** To load the plan runs, list these without values, and pass them to `planRunPatterns`. */
 export const planRunIndexPatterns: readonly string[] = ['plans/*/runs/*', resultKeyOfRun('plans/*/runs/*')];
@@ -70,9 +95,11 @@ export class PlanRuns {
   readonly #changed = new Set<Entry>();
   /** The entries whose `stepsLeft` is not empty. */
   readonly #withStepsLeft = new Set<Entry>();
+  readonly #waits = new Map<Entry, readonly OpenWait[]>();
+  #awaitedNodes: ReadonlySet<string> = new Set();
   readonly #onNodeChanged: (node: string) => void;
 
-  /** `onNodeChanged` is called for each node whose steps have changed, at the latest by `refresh`. */
+  /** `onNodeChanged` is called for each node whose steps or waits have changed, at the latest by `refresh`. */
   constructor(onNodeChanged: (node: string) => void) {
     this.#onNodeChanged = onNodeChanged;
   }
@@ -97,6 +124,7 @@ export class PlanRuns {
       this.#entries.delete(part.run);
       this.#changed.delete(old);
       this.#setStepsLeft(old, noSteps);
+      this.#setWaits(old, []);
     }
     const records = new RunRecords();
     records.set(part, future);
@@ -117,6 +145,7 @@ export class PlanRuns {
     }
     const { run, result } = records.facts ?? {};
     this.#changed.delete(entry);
+    this.#setWaits(entry, []);
     entry.records = undefined;
     entry.end = { revision: future.revision, changedAtMs: future.changedAtMs };
     // The reason for the hold changes even where the steps stay the same.
@@ -130,6 +159,7 @@ export class PlanRuns {
     for (const entry of this.#changed) {
       const facts = entry.records?.facts;
       this.#setStepsLeft(entry, facts === undefined ? noSteps : agentStepsLeft(facts));
+      this.#setWaits(entry, entry.records === undefined ? [] : openWaitsOf(entry.records));
     }
     this.#changed.clear();
   }
@@ -141,6 +171,25 @@ export class PlanRuns {
     else this.#withStepsLeft.delete(entry);
     for (const node of before.keys()) if (!stepsLeft.has(node)) this.#onNodeChanged(node);
     for (const [node, step] of stepsLeft) if (before.get(node) !== step) this.#onNodeChanged(node);
+  }
+
+  #setWaits(entry: Entry, waits: readonly OpenWait[]): void {
+    if (waits.length > 0) this.#waits.set(entry, waits);
+    else if (!this.#waits.delete(entry)) return;
+    const before = this.#awaitedNodes;
+    this.#awaitedNodes = namedConsumers(this.openWaits());
+    for (const node of before) if (!this.#awaitedNodes.has(node)) this.#onNodeChanged(node);
+    for (const node of this.#awaitedNodes) if (!before.has(node)) this.#onNodeChanged(node);
+  }
+
+  /** As of the last `refresh`. */
+  openWaits(): readonly OpenWait[] {
+    return [...this.#waits.values()].flat();
+  }
+
+  /** Whether an open wait names the node as a consumer. */
+  isAwaited(node: string): boolean {
+    return this.#awaitedNodes.has(node);
   }
 
   /** The runs that have an unfinished `agent` step for the node, as of the last `refresh`. */

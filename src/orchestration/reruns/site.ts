@@ -25,6 +25,7 @@ import { rerunsFeature, autoRerunPlanName, readNodeRecord } from '../plans/index
 import { readNodeState, type NodeState } from './node-state.ts';
 import { PlanRuns } from './plan-runs.ts';
 import { presentAnswer, PresentInputs, type PresentAnswer, type PresentInput } from './present-inputs.ts';
+import { readQueueReport, readQueueRequest, type QueueReport } from './queue-check.ts';
 import {
   readAnswer,
   readDraft,
@@ -158,7 +159,10 @@ export class RerunSite {
   /** A rerun is carried out as a plan run. This has those runs, their results and their orders' results, by key. */
   readonly planRecords = new Map<string, Future>();
   /** The other plan runs. `planRunPatterns` says how to load them. */
-  readonly planRuns = new PlanRuns((name) => this.revisit(name));
+  readonly planRuns = new PlanRuns((name) => this.#applyPlanRuns(name));
+  /** The last request to check PuppetDB's queue, and the last report. */
+  queueRequest: { readonly revision: number; readonly afterMs: number } | undefined;
+  queueReport: (QueueReport & Stored) | undefined;
 
   /** Returns whether the change can affect a decision. `nowMs` stands in for the time of a deletion. */
   apply(change: Change, nowMs: number): boolean {
@@ -205,6 +209,10 @@ export class RerunSite {
   }
 
   /** A node stays unsettled while its rerun is in progress, so none has to be revisited. */
+  #applyPlanRuns(name: string): void {
+    this.#ensureNode(name).isAwaited = this.planRuns.isAwaited(name);
+  }
+
   #applyPlanRecord(key: string, future: Future | undefined): void {
     if (future === undefined || future.state === 'pending') this.planRecords.delete(key);
     else this.planRecords.set(key, future);
@@ -233,6 +241,17 @@ export class RerunSite {
         if (this.activeNodeCount === undefined) this.revisitAll();
         this.activeNodeCount = nodes?.activeCount;
         this.inactiveNodes = new Set(nodes?.inactive);
+        return;
+      }
+      case 'queue_request':
+        this.queueRequest = future && {
+          revision: future.revision,
+          afterMs: recordIn(future, readQueueRequest)?.afterMs ?? 0,
+        };
+        return;
+      case 'queue_report': {
+        const report = recordIn(future, readQueueReport);
+        this.queueReport = future && report && { ...report, ...storedAt(future) };
         return;
       }
       case 'site_pause':

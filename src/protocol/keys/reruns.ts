@@ -24,6 +24,9 @@ export const rerunPuppetDbNodesKey = rerunAnswerKey('nodes');
 /** Only PuppetDB services read these two: each node's usual environment, and which service is in the best health. */
 export const rerunEnvironmentsKey = rerunAnswerKey('environments');
 export const rerunServicesKey = rerunAnswerKey('services');
+/** The request to check PuppetDB's queue, and the service's report. They are placed like a question and its answer, for the same reason. */
+export const rerunQueueRequestKey = rerunQuestionKey('queue');
+export const rerunQueueReportKey = rerunAnswerKey('queue');
 
 /** Pauses the reruns of one node, or without a node, of the whole site. */
 export const rerunPauseKey = (node?: string): string =>
@@ -31,6 +34,7 @@ export const rerunPauseKey = (node?: string): string =>
 
 export type ParsedRerunKey =
   | { readonly kind: 'settings' | 'fence' | 'puppetdb' | 'puppetdb_nodes' | 'site_pause' }
+  | { readonly kind: 'queue_request' | 'queue_report' }
   | { readonly kind: 'node' | 'pause'; readonly node: string }
   | { readonly kind: 'question' | 'answer'; readonly id: string }
   | { readonly kind: 'draft'; readonly node: string; readonly catalog: string };
@@ -50,6 +54,8 @@ export const parseRerunKey = (key: string): ParsedRerunKey | undefined => {
       : undefined;
   if (folder === 'nodes') return { kind: 'node', node: name };
   if (folder === 'paused') return { kind: 'pause', node: name };
+  if (key === rerunQueueRequestKey) return { kind: 'queue_request' };
+  if (key === rerunQueueReportKey) return { kind: 'queue_report' };
   if (folder === 'questions') return { kind: 'question', id: name };
   if (key === rerunPuppetDbNodesKey) return { kind: 'puppetdb_nodes' };
   if (key === rerunEnvironmentsKey || key === rerunServicesKey) return undefined;

@@ -18,6 +18,7 @@ const refusal: Operation = {
   kind: 'reject',
   key: approval,
   preconditions: {},
+  supersede: false,
   rejection: { code: 'REFUSED', message: 'no' },
 };
 

@@ -4,6 +4,7 @@
  */
 import {
   isOk,
+  isNodeWork,
   isParallel,
   orderResultKey,
   orderStateOf,
@@ -334,7 +335,7 @@ export class WorkChecks implements WorkObserver {
     const running = [...this.#running].filter((work) => work.node === node);
     const parallel = running.filter(({ orders: [order = ''] }) => {
       const work = this.#done.get(order)?.step.work;
-      return work !== undefined && work.kind !== 'approve' && isParallel(work);
+      return work !== undefined && isNodeWork(work) && isParallel(work);
     }).length;
     if (parallel > 1) operations.add('order beside another');
     if (parallel > parallelMax || running.length - parallel > 1)

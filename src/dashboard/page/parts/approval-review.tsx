@@ -146,7 +146,7 @@ const Steps = ({ review: { steps, terms } }: { readonly review: ApprovalReview }
         <tbody>
           {row('Work', work)}
           {stepTerms.length > 0 && row('Runs', stepTerms.join('; '))}
-          {row(targets.length === 0 ? 'If refused' : 'If it fails', ifFails)}
+          {row(targets.length === 0 && work.startsWith('ask: ') ? 'If refused' : 'If it fails', ifFails)}
           {targets.length > 0 && row(plural(targets.length, 'node'), targets.join(', '))}
         </tbody>
       </table>

@@ -86,6 +86,7 @@ export const pendingApproval = (
 const stepWorkText = (step: Step): string => {
   const { work, targets } = step;
   if (work.kind === 'approve') return `another approval: ${work.text}`;
+  if (work.kind === 'reruns') return workText(work);
   const atOnce = concurrencyOf(step);
   const concurrencyText = atOnce >= targets.length ? '' : `, ${atOnce === 1 ? 'one' : atOnce} at a time`;
   return `${workText(work)} on ${nameRangesText(targets)}${concurrencyText}`;

@@ -129,8 +129,10 @@ const laneOf = (step: Step, { status, reason = '', asks, targets }: StepView): L
     status: awaitsAnswer ? awaitingApproval : status,
     reason,
     isQuestion: isApproval,
-    // An approval step has no targets, so a single token stands for the approval itself.
-    tokens: tokensByPlace(isApproval ? [{ node: 'the approval', status }] : targets),
+    // An approval or a wait has no targets, so a single token stands for the step itself.
+    tokens: tokensByPlace(
+      step.targets.length === 0 ? [{ node: isApproval ? 'the approval' : 'the wait', status }] : targets,
+    ),
     atWorkDetail: isApproval ? '' : activitySummary(targets),
     gates: gatesOf(step),
     begins: startText(step),

@@ -1,5 +1,10 @@
 /** Short descriptions of a run's work, its parameters and its failures. */
-import { jsonText, type PlanRun, type Step } from '../../../orchestration/plans/index.ts';
+import {
+  jsonText,
+  workText as stepWorkText,
+  type PlanRun,
+  type Step,
+} from '../../../orchestration/plans/index.ts';
 import type { RunParameter } from '../../models/index.ts';
 
 export const workText = (work: Step['work']): string => {
@@ -24,6 +29,8 @@ export const workText = (work: Step['work']): string => {
       return work.name;
     case 'file':
       return `${work.action} ${work.source} to ${work.destination}`;
+    case 'reruns':
+      return stepWorkText(work);
     case 'approve':
       return `asks: ${work.text}`;
     default:

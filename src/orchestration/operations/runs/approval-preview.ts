@@ -177,7 +177,7 @@ const stepLines = ({ name, targets, work, terms, ifFails = 'unknown' }: Previewe
   const lines = [`${name}: ${work}`];
   if (!isApproval) lines.push(`  ${name} runs on: ${targets.join(', ')}`);
   if (terms.length > 0) lines.push(`  ${name} runs ${terms.join('; ')}`);
-  lines.push(`  if ${name} ${isApproval ? 'is refused' : 'fails'}: ${ifFails}`);
+  lines.push(`  if ${name} ${isApproval && work.startsWith('ask: ') ? 'is refused' : 'fails'}: ${ifFails}`);
   return lines;
 };
 

@@ -8,13 +8,14 @@ import type { Change, Future, Operation } from '../../../protocol/index.ts';
 import { parsePlanKey, rerunSettingsKey } from '../../../protocol/keys/index.ts';
 import {
   decideReruns,
+  decideWaits,
   planHoldsSinceMs,
   planRunIndexPatterns,
   planRunPatterns,
   RerunSite,
   rerunSitePatterns,
 } from '../../reruns/index.ts';
-import type { Input, RerunStatus } from '../../reruns/index.ts';
+import type { Input, RerunStatus, WaitsDecision } from '../../reruns/index.ts';
 import { all, Signal, sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
@@ -93,10 +94,14 @@ export class RerunsJob implements Job {
         nowMs,
       );
       this.#logNewStatuses(statuses);
+      const { updates, requests } = decideWaits(this.#mirror, statuses, nowMs);
       const decisionTimeMs = monotonicMs() - startMs;
       const earliestNextMs = startMs + Math.max(intervalMsMin, intervalPerDecisionTime * decisionTimeMs);
-      if (operations.length > 0) yield* this.#write(operations);
-      else if (!this.#needsDecision) yield* this.#wakeUp.wait(Math.min(wakeAtMs - nowMs, idleMsMax));
+      const writes = [operations, requests].filter(({ length }) => length > 0);
+      yield* this.#updateWaits(updates);
+      for (const write of writes) yield* this.#write(write);
+      if (writes.length === 0 && !this.#needsDecision)
+        yield* this.#wakeUp.wait(Math.min(wakeAtMs - nowMs, idleMsMax));
       yield* sleep(Math.max(0, Math.ceil(earliestNextMs - monotonicMs())));
     }
   }
@@ -138,6 +143,17 @@ export class RerunsJob implements Job {
     }
     const workerCount = Math.min(listingsAtOnce, inputs.awaitingListing.size);
     yield* all(Array.from({ length: workerCount }, listQueuedInputs));
+  }
+
+  /** Writes with the permissions of each wait's run. If those are lost, the run cannot continue anyway. */
+  *#updateWaits(updates: WaitsDecision['updates']): Coroutine {
+    for (const { run, operation } of updates) {
+      const outcome = yield* this.#context.store.write(actorOf(run), [operation]);
+      if (outcome.kind === 'refused') continue;
+      if (outcome.kind === 'written') yield* this.#untilRevision(outcome.result.revision);
+      else yield* sleep(failedWritePauseMs[outcome.kind]);
+      this.#needsDecision = true;
+    }
   }
 
   *#write(operations: readonly Operation[]): Coroutine {

@@ -4,6 +4,7 @@ import { readRerunSettings } from '../../reruns/index.ts';
 import type { JobRunner } from '../runtime/job-runner.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { RerunsJob } from './reruns-job.ts';
+import { rerunsOffJob } from './reruns-off-job.ts';
 
 type StartJob = (name: string, create: (context: JobContext) => Job) => JobRunner;
 
@@ -11,15 +12,18 @@ export const startReruns = (startJob: StartJob): Pick<JobRunner, 'deliver' | 'st
   let reruns: JobRunner | undefined;
   const settingsJob = startJob('rerun settings', ({ logger }) => ({
     patterns: [rerunSettingsKey],
-    changed: (changes) => {
+    changed: (changes, caughtUp) => {
       const last = changes.at(-1);
-      if (last === undefined) return;
-      const settings = readRerunSettings(futureAfter(last)?.value);
+      const hasNoSettings = caughtUp && reruns === undefined;
+      if (last === undefined && !hasNoSettings) return;
+      const settings = readRerunSettings(last && futureAfter(last)?.value);
       if (!settings.ok)
         logger.warn({}, `reruns are off, because ${rerunSettingsKey} is invalid: ${settings.problem}`);
       reruns?.stop();
       const isOn = settings.ok && settings.value.mode !== 'off';
-      reruns = isOn ? startJob('reruns', (context) => new RerunsJob(context)) : undefined;
+      reruns = isOn
+        ? startJob('reruns', (context) => new RerunsJob(context))
+        : startJob('reruns off', rerunsOffJob);
     },
   }));
   return {

@@ -32,7 +32,7 @@ import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { actorOf, missingRight } from '../runtime/rights.ts';
 import { packageDeletions } from './package-deletions.ts';
-import { questionWrites } from './question-writes.ts';
+import { questionWrites, rerunWaitWrites } from './question-writes.ts';
 import { isSettled } from './run-index.ts';
 import { runsInAnyQueue } from './run-turns.ts';
 import { RunWriter, type RunWriterContext } from './run-writer.ts';
@@ -228,7 +228,11 @@ export class ActiveRun {
       if (denial !== undefined) return failure(denial);
     }
     return {
-      writes: [...this.#questionWrites(facts, decision), ...decisionWrites(runFuture, facts, decision)],
+      writes: [
+        ...this.#questionWrites(facts, decision),
+        ...rerunWaitWrites(this.records, facts, decision),
+        ...decisionWrites(runFuture, facts, decision),
+      ],
       waitMs: Math.max(1, (decision.wakeAtMs ?? Infinity) - input.nowMs),
     };
   }

@@ -4,8 +4,15 @@
  * A step can have an approval rule, which says who must approve. Each answer to such a step is judged once, and added to the question.
  */
 import { questionKey } from '../../../protocol/keys/index.ts';
-import { questionWrite, approvalRuleOf, withNextAnswer } from '../../plans/index.ts';
-import type { EligibilityContext, RunFacts, RunRecords, Step, StoredQuestion } from '../../plans/index.ts';
+import { questionWrite, approvalRuleOf, rerunWaitWrite, withNextAnswer } from '../../plans/index.ts';
+import type {
+  Decision,
+  EligibilityContext,
+  RunFacts,
+  RunRecords,
+  Step,
+  StoredQuestion,
+} from '../../plans/index.ts';
 import type { RunWrite } from './run-writes.ts';
 
 interface RunAwaitingApproval {
@@ -53,4 +60,16 @@ export const questionWrites = (
     const key = questionKey(run.facts.plan, run.facts.id, step.name);
     const operations = [questionWrite(key, run.records.questionFutureOf(step.name), next)];
     return { kind: writeKindFor(step), operations };
+  });
+
+/** Starts waits for reruns, or times them out. Their records are stored like questions, and never after the run has finished. */
+export const rerunWaitWrites = (
+  records: RunRecords,
+  { plan, id }: RunFacts,
+  { rerunWaits = [] }: Decision,
+): readonly RunWrite[] =>
+  rerunWaits.map(({ step, wait }) => {
+    const record = { ...wait, runGeneration: records.run?.generation ?? 0 };
+    const operation = rerunWaitWrite(questionKey(plan, id, step), records.questionFutureOf(step), record);
+    return { kind: 'orders', operations: [operation] };
   });

@@ -18,6 +18,7 @@ import {
   type Principal,
   type Scope,
 } from '../../../protocol/scopes/index.ts';
+import { rerunNodeKey } from '../../../protocol/keys/index.ts';
 import { turnAtWorkKey, turnGrantedKey, turnKey, turnPlanKey } from '../../../protocol/waiting/index.ts';
 
 /** The identity whose permissions a write has: an author's JSON, or a node's plain 'realm:name'. */
@@ -129,6 +130,15 @@ const firstOrderRefusal = (rights: Rights, runId: string, steps: readonly Step[]
   return undefined;
 };
 
+/** A wait for reruns reports the status of its consumers, which needs the permission of `futurestore reruns`. */
+const rerunWaitRefusal = (rights: Rights, steps: readonly Step[]): string | undefined => {
+  const pattern = rerunNodeKey('*');
+  const waits = steps.some(({ work }) => work.kind === 'reruns');
+  return waits && !rights.scope.allowsPattern('list', pattern)
+    ? refusalMessage(rights, 'list', pattern)
+    : undefined;
+};
+
 /**
  * The refusal message for the first turn that the run may not take, or the first order that it may not issue. This is checked before the run
  * starts, so that it does not fail in the middle.
@@ -146,5 +156,5 @@ export const missingRight = (
   );
   // A noop run takes no turns.
   const turnRefusal = run.noop ? undefined : firstTurnRefusal(rights, steps);
-  return turnRefusal ?? firstOrderRefusal(rights, id, steps);
+  return turnRefusal ?? firstOrderRefusal(rights, id, steps) ?? rerunWaitRefusal(rights, steps);
 };

@@ -64,6 +64,10 @@ const coverageByKeyword: Readonly<Record<Keyword, Coverage>> = {
   tries: asWork,
   try_sleep: asWork,
   approve: byEngine,
+  wait_for_reruns: {
+    aspect: 'whether the consumers can be rerun',
+    isUsedBy: ({ work }) => work.kind === 'reruns',
+  },
   targets: byEngine,
   require: byEngine,
   catch_errors: byEngine,

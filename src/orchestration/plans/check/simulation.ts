@@ -9,7 +9,7 @@ import { finishedOrderState } from '../engine/order-state.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
 import { dependenciesOf } from '../engine/rules.ts';
 import { runStateOf, type RunState } from '../engine/run-state.ts';
-import type { Plan, Step, StepTurn } from '../plan.ts';
+import { isNodeWork, type Plan, type Step, type StepTurn } from '../plan.ts';
 import { simulatedStep } from './coverage.ts';
 import {
   contentionOf,
@@ -112,7 +112,7 @@ const createJobsByStep = (
   const jobsByStep = new Map<string, readonly Job[]>();
   let offset = 0;
   for (const step of steps) {
-    const nodes = step.work.kind === 'approve' ? [approvalPlaceholderNode] : step.targets;
+    const nodes = isNodeWork(step.work) ? step.targets : [approvalPlaceholderNode];
     const turn = stepsSharingTurn.has(step.name) ? step.turn : undefined;
     const jobs: Job[] = [];
     for (const node of nodes) {
@@ -266,6 +266,20 @@ export class Simulation {
           return result.outcome === 'failed' ? { refused: '' } : 'approved';
         },
       },
+      rerunWaits: {
+        get: (step) => {
+          const [waitJob] = this.jobsOf(step);
+          const result = factsOf(waitJob)?.result;
+          return (
+            result && {
+              runGeneration: 0,
+              startedAtMs: 0,
+              detail: '',
+              outcome: result.outcome === 'failed' ? 'failed' : 'ok',
+            }
+          );
+        },
+      },
     });
   }
 
@@ -275,10 +289,10 @@ export class Simulation {
     const progress: Move[] = [];
     const failures: Move[] = [];
     const due: Job[] = [];
-    for (const { step, targets, asks: pendingApproval } of state.steps) {
+    for (const { step, targets, asks: pendingApproval, awaitsReruns } of state.steps) {
       const jobs = this.jobsOf(step.name);
-      // A pending approval can be given or refused.
-      if (pendingApproval !== undefined)
+      // A pending approval can be given or refused, and a wait for reruns can succeed or fail.
+      if (pendingApproval !== undefined || awaitsReruns === true)
         for (const job of jobs) {
           progress.push(finishMove(snapshot, job, 'unchanged'));
           failures.push(finishMove(snapshot, job, 'failed'));

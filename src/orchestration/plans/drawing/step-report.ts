@@ -7,15 +7,15 @@
  * 2. The code that draws `deploy` finds that fact with `factIfAsked`, and adds the arcs that set it.
  */
 import { isOk, type Outcome } from '../orders/order.ts';
-import type { Step } from '../plan.ts';
+import { isNodeWork, type Step } from '../plan.ts';
 import type { StepEnd } from '../engine/rules.ts';
 import type { Fact, NetBuilder } from './net-builder.ts';
 
-/** An approval step has no nodes. It gets this one target, so that it can be modelled like other steps. */
+/** An approval or a wait has no nodes. It gets this one target, so that it can be modelled like other steps. */
 export const approvalPlaceholderTarget = '';
 
 export const targetsOf = ({ targets, work }: Step): readonly string[] =>
-  work.kind === 'approve' ? [approvalPlaceholderTarget] : targets;
+  isNodeWork(work) ? targets : [approvalPlaceholderTarget];
 
 /**
  * The questions about an outcome. `yes` and `no` label the answers in the drawing. For a whole step, `ok` tests the step's outcome, and the

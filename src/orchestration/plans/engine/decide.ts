@@ -14,6 +14,7 @@ import type { RunFacts } from './facts.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import { OrderBuilder, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
+import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
 import { resultOf } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
 import { failsPlan } from './rules.ts';
@@ -31,6 +32,8 @@ export interface Decision {
   readonly ordersToEnd: readonly EndedOrder[];
   /** The approval steps that wait for answers. Absent if there are none. */
   readonly asking?: readonly Step[];
+  /** The waits for reruns that start or time out. Absent if there are none. */
+  readonly rerunWaits?: readonly RerunWaitChange[];
   /** Set if the run is finished. */
   readonly result?: PlanResult;
   /** The cluster time of the next deadline: decide again then, even if no fact has changed. */
@@ -152,7 +155,13 @@ const cancellationOf = ({ outcome, cause }: PlanResult): OrderResult => ({
 const advanceRun = (facts: RunFacts, { steps }: RunState, times: DecisionTimes): Decision => {
   const { orders, wakeAtMs: nextOrderMs } = ordersToIssue(facts, steps, times.nowMs);
   const { end, wakeAtMs: nextOrderDeadlineMs } = ordersToEnd(facts, steps, times);
-  const wakeAtMs = Math.min(nextRunDeadlineMs(facts, times.nowMs), nextOrderMs, nextOrderDeadlineMs);
+  const { changes: rerunWaits, wakeAtMs: nextWaitDeadlineMs } = rerunWaitChanges(facts, steps, times.nowMs);
+  const wakeAtMs = Math.min(
+    nextRunDeadlineMs(facts, times.nowMs),
+    nextOrderMs,
+    nextOrderDeadlineMs,
+    nextWaitDeadlineMs,
+  );
   const asking = steps.filter(({ asks }) => asks !== undefined).map(({ step }) => step);
   return {
     orders,
@@ -160,6 +169,7 @@ const advanceRun = (facts: RunFacts, { steps }: RunState, times: DecisionTimes):
     turns: turnMoves(facts, steps),
     wakeAtMs,
     ...(asking.length > 0 && { asking }),
+    ...(rerunWaits.length > 0 && { rerunWaits }),
   };
 };
 

@@ -6,6 +6,7 @@ import type { Question } from '../approvals/questions.ts';
 import type { Order } from '../orders/order.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import type { OrderState } from './order-state.ts';
+import type { RerunWait } from './rerun-wait-record.ts';
 
 export interface RunFacts {
   readonly run: PlanRun;
@@ -26,6 +27,8 @@ export interface RunFacts {
   readonly approvals: ReadonlyMap<string, Approval>;
   /** By step: the answers so far to an approval that has a rule. Absent if there is no such request. */
   readonly questions?: ReadonlyMap<string, Question>;
+  /** By step: the waits for reruns that have started. Absent if there are none. */
+  readonly rerunWaits?: ReadonlyMap<string, RerunWait>;
   /** The holders and waiters of the turns that the steps use. Absent if the caller has not read them. */
   readonly turns?: Pick<TurnQueues, 'get'>;
   /** The nodes whose relays are disconnected. Only the orchestrator sets it, for steps that limit how many nodes may be down at once. */
@@ -38,6 +41,7 @@ export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'off
   readonly window?: ClosedWindow | undefined;
   readonly orders: Pick<RunFacts['orders'], 'get'>;
   readonly approvals: Pick<RunFacts['approvals'], 'get'>;
+  readonly rerunWaits?: Pick<ReadonlyMap<string, RerunWait>, 'get'>;
 }
 
 /** `closing`: the window has passed, and targets that had started are finishing. `closed`: they are done, and the rest are skipped. */

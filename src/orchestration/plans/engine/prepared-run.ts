@@ -2,7 +2,7 @@
 import { orderKey, questionKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
 import { bypassProblem } from '../approvals/rule.ts';
-import type { Plan, PlanRun, Step } from '../plan.ts';
+import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { needsOf, type Need } from './rules.ts';
 
@@ -90,7 +90,8 @@ const stepProblem = (
   for (const part of ['reboot', 'check'] as const)
     if (step[part] !== undefined && names.has(`${step.name}.${part}`))
       return `it has a ${part}, so no other step can be called ${step.name}.${part}`;
-  if (step.work.kind === 'approve') return step.targets.length > 0 ? 'an approval has no targets' : undefined;
+  if (step.work.kind === 'approve' && step.targets.length > 0) return 'an approval has no targets';
+  if (!isNodeWork(step.work)) return step.targets.length > 0 ? 'a wait has no targets' : undefined;
   if (step.targets.length === 0) return 'it has no targets';
   if (new Set(step.targets).size < step.targets.length) return 'a target is named twice';
   const invalid = step.targets.find((node) => !isSegment(node));

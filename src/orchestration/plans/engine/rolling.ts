@@ -11,7 +11,7 @@
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
 import { isOk } from '../orders/order.ts';
-import { isSigned, type Step } from '../plan.ts';
+import { isNodeWork, isSigned, type Step } from '../plan.ts';
 import { patchTask } from '../tasks/tasks.ts';
 import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
@@ -304,4 +304,4 @@ const storedProbes = (
  * replaced with the command `true`, because the probe would use up its signature. So is an approval, which no node can execute.
  */
 const reachabilityProbeWork = (step: Step): Work =>
-  step.work.kind === 'approve' || isSigned(step) ? { kind: 'command', command: 'true' } : step.work;
+  !isNodeWork(step.work) || isSigned(step) ? { kind: 'command', command: 'true' } : step.work;

@@ -8,7 +8,7 @@
  * docs/internals/orchestration.md explains how to add a keyword.
  */
 import { isOk, type Outcome } from '../orders/order.ts';
-import type { Condition, Step } from '../plan.ts';
+import { isNodeWork, type Condition, type Step } from '../plan.ts';
 import type { ClosedWindow } from './facts.ts';
 import * as words from './words.ts';
 
@@ -129,7 +129,7 @@ export const outcomeOfStep = (
   let failures = 0;
   for (const count of bad.values()) failures += count;
   // `max_failures` never overrides a refused approval.
-  const failuresTolerated = work.kind === 'approve' ? 0 : maxFailures;
+  const failuresTolerated = isNodeWork(work) ? maxFailures : 0;
   if (failures <= failuresTolerated) return hasChanged ? 'changed' : 'unchanged';
   // Targets are skipped as a consequence of other problems. If all other bad outcomes agree, such as `timed_out`, the step has that outcome.
   const causes = [...bad.keys()].filter((outcome) => outcome !== 'skipped');

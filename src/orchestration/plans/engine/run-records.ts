@@ -22,6 +22,7 @@ import type { PlanResult, PlanRun } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
+import { readRerunWait, type RerunWait } from './rerun-wait-record.ts';
 import * as words from './words.ts';
 
 /** Reads the futures below `plans/PLAN/runs/RUN` and the run's orders. Undefined if the run is missing or unreadable. */
@@ -164,7 +165,18 @@ export class RunRecords {
       ...this.#parsedResult,
       orders: this.#orders.facts,
       ...this.#approvalFacts(run, parsed.value),
+      ...this.#rerunWaitFacts(run, parsed.value),
     };
+  }
+
+  #rerunWaitFacts(run: Future, { plan }: PlanRun): Pick<RunFacts, 'rerunWaits'> {
+    const rerunWaits = new Map<string, RerunWait>();
+    for (const { name, work } of plan.steps) {
+      const future = work.kind === 'reruns' ? this.questionFutureOf(name) : undefined;
+      const wait = future && readRerunWait(future);
+      if (wait?.runGeneration === run.generation) rerunWaits.set(name, wait);
+    }
+    return rerunWaits.size > 0 ? { rerunWaits } : {};
   }
 
   /** By step: the decision of each approval that has one, and the tally of each that has a rule. */
@@ -179,6 +191,8 @@ export class RunRecords {
       if (question !== undefined) questions.set(part.step, question);
 
       const step = plan.steps.find(({ name }) => name === part.step);
+      // No user can answer a wait for reruns.
+      if (step?.work.kind === 'reruns') continue;
       const rule = step && approvalRuleOf(step);
       const tallyResult =
         rule !== undefined && question !== undefined ? approvalBy(rule, question) : undefined;

@@ -8,9 +8,10 @@
 import { approvalRuleOf } from '../approvals/rule.ts';
 import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
-import type { Condition, Step } from '../plan.ts';
+import { isNodeWork, type Condition, type Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
+import { rerunWaitProgress, type RerunWaitProgress } from './rerun-waits.ts';
 import type { Probe, UnclaimedOrder } from './rolling.ts';
 import {
   advancesPerTarget,
@@ -49,7 +50,7 @@ export interface RunState {
   readonly problem?: string;
 }
 
-export interface StepState {
+export interface StepState extends Pick<RerunWaitProgress, 'awaitsReruns'> {
   readonly step: Step;
   readonly targets: TargetStates;
   readonly hasStarted: boolean;
@@ -113,10 +114,9 @@ const stepStateOf = (
   if (inclusion.kind === 'out') return excluded(words.skippedByCondition(inclusion.condition));
   const conditionGate = inclusion.kind === 'in' ? open : waitsFor(words.waitsForStep(inclusion.step));
   const gates = new Gates(conditionGate, needs);
-  const progress =
-    step.work.kind === 'approve'
-      ? { targets: noTargets, hasQueue: false, ...approvalProgress(facts, step, step.work.text, gates.of()) }
-      : workProgress(facts, prepared, gates, (name) => earlier.get(name));
+  const progress = isNodeWork(step.work)
+    ? workProgress(facts, prepared, gates, (name) => earlier.get(name))
+    : { targets: noTargets, hasQueue: false, ...progressWithoutTargets(facts, step, gates.of()) };
   return { step, needs, isExcluded: false, mayBeExcluded: inclusion.kind === 'unknown', ...progress };
 };
 
@@ -247,13 +247,22 @@ const gateAfterTarget = (
   };
 };
 
+const progressWithoutTargets = (
+  facts: StateFacts,
+  step: Step,
+  gate: Gate,
+): Pick<StepState, 'hasStarted' | 'outcome' | 'reason' | 'asks' | 'awaitsReruns'> => {
+  if (gate.kind === 'closed') return { hasStarted: false, outcome: 'skipped', reason: gate.reason };
+  if (step.work.kind === 'approve') return approvalProgress(facts, step, step.work.text, gate);
+  return rerunWaitProgress(facts, step, gate.kind === 'waits' ? gate.reason : undefined);
+};
+
 const approvalProgress = (
   { run, approvals, questions, window }: StateFacts,
   step: Step,
   text: string,
   gate: Gate,
 ): Pick<StepState, 'hasStarted' | 'outcome' | 'reason' | 'asks'> => {
-  if (gate.kind === 'closed') return { hasStarted: false, outcome: 'skipped', reason: gate.reason };
   const approval = approvals.get(step.name);
   // Don't ask: the steps after the approval could no longer start.
   if (isBlockedByWindow(step, window) && approval === undefined) {
@@ -337,6 +346,6 @@ const targetsBeforeAdmission = (
   return { states, newTargets, withdrawn, running, failed };
 };
 
-/** Whether the step is in progress: a target is running, about to start or queued for its turn, or an approval is pending. */
-export const isInProgress = ({ targets, asks, outcome }: StepState): boolean =>
-  outcome === undefined && (asks !== undefined || targets.list.some(isActive));
+/** Whether the step is in progress: a target is running, about to start or queued for its turn, or an approval or a wait is pending. */
+export const isInProgress = ({ targets, asks, awaitsReruns, outcome }: StepState): boolean =>
+  outcome === undefined && (asks !== undefined || awaitsReruns === true || targets.list.some(isActive));

@@ -8,7 +8,7 @@
 import { orderKey } from '../../../protocol/keys/index.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import { isOk, type OrderResult, type Outcome } from '../orders/order.ts';
-import type { Step } from '../plan.ts';
+import { isNodeWork, type Step } from '../plan.ts';
 import type { TargetStatus, TargetView } from '../runs/view.ts';
 import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
@@ -128,7 +128,7 @@ export const targetStateFromOrders = (
 ): TargetState => {
   const { name, work, tries, trySleepMs, reboot, check } = step;
   // This only narrows the type of `work`: an approval step has no orders.
-  if (work.kind === 'approve') return { status: 'working', attempt: 1, runs: [] };
+  if (!isNodeWork(work)) return { status: 'working', attempt: 1, runs: [] };
   const target: Target = { facts, step, node };
   const workPhase: Phase = { kind: 'work', name, work, tries, trySleepMs };
   let state = stateOfAttempt(workPhase, latestAttempt(target, workPhase, firstOrder));

@@ -1,5 +1,5 @@
 /** The states of targets that have no order in a step: they are waiting, are about to get their first order, or finish without one. */
-import type { Step } from '../plan.ts';
+import { isNodeWork, type Step } from '../plan.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import {
   failedComparison,
@@ -47,7 +47,7 @@ export const aboutToStart = waitingState(words.aboutToBegin);
 
 /** The state of a target whose first order is due at once, under `key`. */
 export const stateWithFirstOrder = ({ work }: Step, key: string): TargetState =>
-  work.kind === 'approve' ? aboutToStart : { ...aboutToStart, next: { key, work, atMs: 0 } };
+  isNodeWork(work) ? { ...aboutToStart, next: { key, work, atMs: 0 } } : aboutToStart;
 
 /**
  * Checks the results of earlier steps that this step uses. The target finishes as `unchanged` if one of the step's `only` comparisons is
@@ -67,14 +67,14 @@ export const finalStateWithoutOrder = (
   if (mismatch !== undefined)
     return { ...unchangedState, reason: words.skippedByComparison(mismatch.comparison, mismatch.actual) };
 
-  if (step.work.kind === 'approve') return undefined;
+  if (!isNodeWork(step.work)) return undefined;
   const workOrProblem = withValues(step.work, step, earlier, node);
   return typeof workOrProblem === 'string' ? failedState(workOrProblem) : undefined;
 };
 
 /** Fills this node's values from earlier steps into the step's parameters. If that fails, it returns the step unchanged. */
 export const stepWithValues = (step: Step, earlier: EarlierTargets, node: string): Step => {
-  if (step.values === undefined || step.work.kind === 'approve') return step;
+  if (step.values === undefined || !isNodeWork(step.work)) return step;
   const workOrProblem = withValues(step.work, step, earlier, node);
   return typeof workOrProblem === 'string' ? step : { ...step, work: workOrProblem };
 };

@@ -61,6 +61,7 @@ export const failedInEarlierStep = (node: string, outcome: Outcome, step: string
 export const stepFailed = ({ name, work }: Step, outcome: Outcome, reason: string): string => {
   if (outcome === 'skipped') return `step ${name} was skipped: ${reason}`;
   if (work.kind === 'approve') return `step ${name} was ${reason}`;
+  if (work.kind === 'reruns') return `step ${name} ${verbs[outcome]}: ${reason}`;
   return `step ${name} ${reason}`;
 };
 
@@ -143,6 +144,11 @@ export const refused = (reason: string, by?: string): string => {
     ? `${verdict} without a reason`
     : `${verdict}: ${causeSentence(reason, 'failed')}`;
 };
+
+export const waitsForRerunsJob = 'waiting for the servers to check the reruns';
+export const dryRunDoesNotWait = 'a dry run does not wait for reruns';
+export const stillWaitingAfter = (timeoutMs: number, detail: string): string =>
+  `after ${duration(timeoutMs)}, it was still ${detail}`;
 
 export const skippedByOperator = "skipped at the operator's request";
 export const skippedByCondition = (condition: Condition): string => {

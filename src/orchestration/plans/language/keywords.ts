@@ -34,6 +34,7 @@ export const stepKeywords = {
   download: ['download', 'destination', 'parallel', ...onTargets],
   plan: ['plan', 'parameters', 'noop', ...common],
   approve: ['approve', ...common],
+  wait_for_reruns: ['wait_for_reruns', 'timeout', ...common],
 } as const;
 
 export type Keyword =

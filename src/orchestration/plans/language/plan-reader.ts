@@ -54,6 +54,11 @@ export interface ReaderHooks {
 }
 
 export const defaultPlanTimeoutMs = 86_400_000;
+const stepsWithoutTargets: Partial<Record<StepKind, string>> = {
+  plan: 'a sub-plan',
+  approve: 'an approval',
+  wait_for_reruns: 'a wait',
+};
 const stepsMax = 500;
 const nestingMax = 8;
 
@@ -198,8 +203,8 @@ export class PlanReader {
     const require = part.field('require')?.texts();
     // `when` has two forms: an outcome test (`smoke.failed`) decides for the whole step, and a comparison of results for each target.
     const { outcomeTests, comparisons } = readWhen(part.field('when'));
-    if (comparisons.length > 0 && (kind === 'plan' || kind === 'approve')) {
-      const what = kind === 'plan' ? 'a sub-plan' : 'an approval';
+    const what = kind && stepsWithoutTargets[kind];
+    if (comparisons.length > 0 && what !== undefined) {
       part
         .field('when')
         ?.reportProblem(`a comparison cannot be used on ${what}, only on a step with targets`);
@@ -225,6 +230,9 @@ export class PlanReader {
       files: upload && { sourceOf: (path) => upload(path, step.file) },
       nodes: this.#nodes,
       select: (targets) => this.#select(targets),
+      // The hook is for the nodes that get orders. A plan that is compiled with it does not run, so a wait keeps its selectors.
+      selectAwaited: (selectors) =>
+        this.#hooks.select === undefined ? this.#select(selectors) : { ok: true, nodes: selectors },
       timeoutMs,
       // These two return a string to report a problem.
       scriptOf: (file) => this.#sources.script?.(file, step.file) ?? `there is no file ${forMessage(file)}`,

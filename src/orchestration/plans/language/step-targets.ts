@@ -13,6 +13,14 @@ export const targetsOf = (
 ): readonly string[] | undefined => {
   const part = step.field('targets');
   if (part === undefined) return step.reportProblem('has no targets: list the nodes, such as targets: web*');
+  return selectedBy(part, select);
+};
+
+/** The nodes of a selector or a list of selectors. */
+export const selectedBy = (
+  part: YamlPart,
+  select: (selectors: readonly string[]) => SelectedNodes,
+): readonly string[] | undefined => {
   const items = part.items();
   const validSelectors = items.map(selectorOf).filter((selector) => selector !== undefined);
   if (validSelectors.length < items.length) return undefined;

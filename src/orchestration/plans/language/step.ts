@@ -18,6 +18,7 @@ import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
 import { settingsOf } from './program-settings.ts';
+import { rerunWaitWork } from './rerun-wait.ts';
 import { reportUnfitTargets, targetsOf } from './step-targets.ts';
 import { agentWork, applyWork, commandWork, rebootWork, restartWork, scriptWork, taskWork } from './work.ts';
 import type { Programs } from './work.ts';
@@ -34,9 +35,10 @@ const kinds = [
   'download',
   'plan',
   'approve',
+  'wait_for_reruns',
 ] as const;
 export type StepKind = (typeof kinds)[number];
-type NodeStepKind = Exclude<StepKind, 'plan' | 'approve'>;
+type NodeStepKind = Exclude<StepKind, 'plan' | 'approve' | 'wait_for_reruns'>;
 
 export const noExpressionsAdvice =
   "plans do not evaluate expressions: use a step's result as $step.name, or publish a future";
@@ -58,7 +60,8 @@ const transferRunAsAdvice =
 const adviceFor = (keyword: string): string | undefined =>
   Object.hasOwn(keywordAdvice, keyword) ? keywordAdvice[keyword] : undefined;
 
-const runsOnNodes = (kind: StepKind): boolean => kind !== 'plan' && kind !== 'approve';
+const runsOnNodes = (kind: StepKind): kind is NodeStepKind =>
+  kind !== 'plan' && kind !== 'approve' && kind !== 'wait_for_reruns';
 
 /** The actions that the step names. A valid step has exactly one. */
 const actionsIn = (step: YamlPart): readonly StepKind[] => {
@@ -110,6 +113,8 @@ export interface StepContext extends Omit<Programs, 'keepValue'> {
   readonly nodes: readonly KnownNode[];
   readonly files: LocalFiles | undefined;
   readonly select: (targets: readonly string[]) => SelectedNodes;
+  /** Selects the nodes of a wait for reruns, which get no orders. */
+  readonly selectAwaited: (selectors: readonly string[]) => SelectedNodes;
   /** The plan's timeout, which caps each step's. */
   readonly timeoutMs: number;
 }
@@ -127,10 +132,9 @@ export const draftOf = (
   const timeoutMsFor = (phases: Phases): number =>
     Math.min(context.timeoutMs, explicitTimeoutMs ?? defaultTimeoutMs(phases));
   const commonFields = commonFieldsOf(step);
-  const ownFields =
-    kind === 'approve'
-      ? approvalFieldsOf(step, timeoutMsFor)
-      : nodeStepFieldsOf(step, kind, context, timeoutMsFor);
+  const ownFields = runsOnNodes(kind)
+    ? nodeStepFieldsOf(step, kind, context, timeoutMsFor)
+    : fieldsWithoutTargets(step, kind, context, timeoutMsFor);
   return ownFields && { ...ownFields, ...commonFields };
 };
 
@@ -147,12 +151,14 @@ const commonFieldsOf = (step: YamlPart): CommonFields => ({
   catchErrors: step.field('catch_errors')?.flag() ?? false,
 });
 
-const approvalFieldsOf = (
+const fieldsWithoutTargets = (
   step: YamlPart,
+  kind: 'approve' | 'wait_for_reruns',
+  context: StepContext,
   timeoutMsFor: (phases: Phases) => number,
 ): OwnFields | undefined => {
-  const part = step.field('approve');
-  const work = part && approvalWork(part);
+  const part = step.field(kind);
+  const work = part && (kind === 'approve' ? approvalWork(part) : rerunWaitWork(part, context.selectAwaited));
   if (work === undefined) return undefined;
   return { work, targets: [], timeoutMs: timeoutMsFor({ work }) };
 };

@@ -2,7 +2,8 @@
 import { ruleText } from '../approvals/rule.ts';
 import { transferText } from './file-work.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
-import type { Step } from '../plan.ts';
+import { nodeNamesText } from '../nodes/unfit-nodes.ts';
+import type { RerunWaitWork, Step } from '../plan.ts';
 import type { CatalogSection, ClassSection, ProgramSettings, Work } from './work.ts';
 
 const sectionText = (section: ClassSection | CatalogSection, isDetailed: boolean): string =>
@@ -28,6 +29,9 @@ const settingsText = ({ runAs, envVars = {} }: ProgramSettings, isDetailed: bool
   return parts.length === 0 ? '' : ` (${parts.join(', ')})`;
 };
 
+const rerunWaitText = ({ producers, consumers }: RerunWaitWork): string =>
+  `wait until ${consumers === undefined ? 'all consumers' : nodeNamesText(new Set(consumers))} ${consumers?.length === 1 ? 'has' : 'have'} applied the state of ${nodeNamesText(new Set(producers))}`;
+
 /** With `isDetailed`, includes all parameters, as an approver needs them. */
 export const workText = (work: Step['work'] | Work, isDetailed = false): string => {
   switch (work.kind) {
@@ -51,6 +55,8 @@ export const workText = (work: Step['work'] | Work, isDetailed = false): string 
       return `run the task ${withParameters(work, isDetailed)}${settingsText(work, isDetailed)}`;
     case 'file':
       return transferText(work);
+    case 'reruns':
+      return rerunWaitText(work);
     case 'approve':
       return `ask: ${work.text}${work.rule === undefined ? '' : ` (${ruleText(work.rule)})`}`;
     default:

@@ -127,6 +127,7 @@ const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish'>, Rule>> = {
   catch_errors: listedOnly,
   plan: listedOnly,
   approve: mapRule({ byKey: { question: anyText }, otherKeys: fixedOnly, notAMap: anyText }),
+  wait_for_reruns: mapRule({ byKey: { from: targets, consumers: targets } }),
   apply: classes,
   agent: listedOnly,
   restart: listedOnly,

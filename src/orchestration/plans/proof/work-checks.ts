@@ -5,6 +5,7 @@
  * work: those whose values the plan's author has not all listed, such as a `String`, unlike an `Enum`. An unsafe use, such as in
  * `LD_PRELOAD`, is a fault, for which the plan is refused.
  */
+import { isNodeWork } from '../plan.ts';
 import { isList, isMap } from '../language/parts.ts';
 import type { YamlPart } from '../language/parts.ts';
 import { forMessage } from '../language/problems.ts';
@@ -209,7 +210,7 @@ const reportFaults = (part: YamlPart, work: Work, findings: ProofFindings): void
 
 /** Checks the compiled step, `draft`, and its health check. Problems are reported at `step`, its place in the plan file. */
 export const checkWork = (step: YamlPart, draft: StepDraft, findings: ProofFindings): void => {
-  if (draft.work.kind !== 'approve') reportFaults(step, draft.work, findings);
+  if (isNodeWork(draft.work)) reportFaults(step, draft.work, findings);
   if (draft.check !== undefined) reportFaults(step.field('check') ?? step, draft.check.work, findings);
   checkInputsFromResults(step, draft, findings);
 };

@@ -1,5 +1,5 @@
 /** Signed plans: a publisher signs a plan once, and each node checks its orders against it. */
-import type { Plan, Step } from '../plan.ts';
+import { isNodeWork, type Plan, type Step } from '../plan.ts';
 import type { StoredPlan, PlanSignature } from './publication.ts';
 import { isProgramWork } from '../orders/work.ts';
 import type { Work, WorkKind } from '../orders/work.ts';
@@ -29,7 +29,7 @@ export const signedPlansFeature = 'signed_plans';
 
 /** All work that a step can order: its main work, the reboot and the check. */
 export const worksOf = ({ work, reboot, check }: Step): readonly Work[] =>
-  [work.kind === 'approve' ? undefined : work, reboot, check?.work].filter((one) => one !== undefined);
+  [isNodeWork(work) ? work : undefined, reboot, check?.work].filter((one) => one !== undefined);
 
 /** Whether the work brings a signature of its own, and so needs no signed plan. */
 export const hasOwnSignature = (work: Work): boolean => {

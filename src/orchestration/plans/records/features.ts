@@ -45,6 +45,7 @@ export const featureForms = {
   signed_plans: 'two_spaces',
   streams: 'two_spaces',
   upload_access: 'requires',
+  wait_for_reruns: 'requires',
 } as const satisfies Record<string, EnvelopeForm>;
 
 export type Feature = keyof typeof featureForms;
@@ -157,6 +158,7 @@ const workRulesByKind: { readonly [Kind in StepWork['kind']]: Rule<Extract<StepW
       fields({ users: noFeature, roles: noFeature, count: noFeature, requesterMayAnswer: noFeature }),
     ),
   }),
+  reruns: fields({ kind: needsFeature('wait_for_reruns'), producers: noFeature, consumers: noFeature }),
   reboot: fields({
     kind: needsFeature('reboots'),
     message: noFeature,

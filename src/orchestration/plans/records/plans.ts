@@ -40,6 +40,15 @@ const approvalRule = strictObject({
   requesterMayAnswer: yesOrNo,
 });
 const approvalWork = strictObject({ kind: oneOf(['approve']), text, rule: optional(approvalRule) });
+const rerunWaitWork = strictObject({
+  kind: oneOf(['reruns']),
+  producers: list(text, 1),
+  consumers: optional(list(text, 1)),
+});
+const workByKind = (kind: unknown): Schema<Step['work']> => {
+  if (kind === 'approve') return approvalWork;
+  return kind === 'reruns' ? rerunWaitWork : work;
+};
 /** Refers to a value in an earlier step's result. */
 const valuePath = { step: segment, path: list(text) };
 
@@ -59,6 +68,7 @@ const reboot: Schema<RebootWork> = v.pipe(
 const targetsProblem = ({ work: { kind }, targets }: Step): Problem | undefined => {
   if (kind === 'approve')
     return targets.length > 0 ? [['targets'], 'must be empty for an approval'] : undefined;
+  if (kind === 'reruns') return targets.length > 0 ? [['targets'], 'must be empty for a wait'] : undefined;
   if (targets.length === 0) return [['targets'], 'must not be empty'];
   return new Set(targets).size < targets.length ? [['targets'], 'lists a node twice'] : undefined;
 };
@@ -66,7 +76,7 @@ const targetsProblem = ({ work: { kind }, targets }: Step): Problem | undefined 
 const step = strictObject({
   name: segment,
   line: integerFromZero,
-  work: byMember<Step['work']>('kind', (kind) => (kind === 'approve' ? approvalWork : work)),
+  work: byMember<Step['work']>('kind', workByKind),
   targets: nameList,
   // The steps in `require` must succeed first; those in `after` must only finish.
   require: nameList,

@@ -2,7 +2,6 @@
 import { defaultBeginWithinMs, defaultTimeoutMs } from './default-limits.ts';
 import { withLimits } from '../engine/rules.ts';
 import type { Plan, Step } from '../plan.ts';
-import type { Work } from '../orders/work.ts';
 
 /** Long enough for many nodes to run one at a time. */
 const planTimeoutMs = 7 * 24 * 3600 * 1000;
@@ -17,7 +16,12 @@ export interface WorkLimits {
 }
 
 /** Builds a one-step plan. Both the plan and the step are called `name`. */
-export const planOfWork = (name: string, work: Work, nodes: readonly string[], limits: WorkLimits): Plan => ({
+export const planOfWork = (
+  name: string,
+  work: Step['work'],
+  nodes: readonly string[],
+  limits: WorkLimits,
+): Plan => ({
   name,
   steps: [
     {

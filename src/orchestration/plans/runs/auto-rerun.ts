@@ -6,6 +6,9 @@ import type { Order } from '../orders/order.ts';
 
 export const autoRerunPlanName = 'auto-rerun';
 
+/** The plan of `futurestore reruns wait`. */
+export const rerunWaitPlanName = 'reruns-wait';
+
 /** A relay that supports reruns lists this in its node record. An older one would let a rerun override Puppet's `use_cached_catalog`. */
 export const rerunsFeature = 'reruns';
 

@@ -20,6 +20,7 @@ export const defaultTimeoutMs = ({
   reboot,
   check,
 }: Pick<Step, 'work' | 'reboot' | 'check'>): number => {
+  if (work.kind === 'reruns') return 30 * minuteMs;
   // The limit must cover the time for which a rebooting machine may be down.
   const lastWork = reboot ?? work;
   if (lastWork.kind === 'reboot') return Math.max(hourMs, lastWork.backWithinMs);

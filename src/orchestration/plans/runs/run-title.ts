@@ -6,8 +6,9 @@
  */
 import { shortened } from '../engine/words.ts';
 import { lastPathSegment } from '../orders/file-work.ts';
+import { workText } from '../orders/work-text.ts';
 import type { Plan, Step } from '../plan.ts';
-import { autoRerunPlanName } from './auto-rerun.ts';
+import { autoRerunPlanName, rerunWaitPlanName } from './auto-rerun.ts';
 
 /** Each operation of Bolt on each node is a run with this name. */
 export const boltPlanName = 'bolt';
@@ -25,6 +26,7 @@ const adHocNames: ReadonlySet<string> = new Set([
   'download',
   boltPlanName,
   autoRerunPlanName,
+  rerunWaitPlanName,
 ]);
 
 export const isAdHocName = (name: string): boolean => adHocNames.has(name);
@@ -67,6 +69,8 @@ const actionOf = (work: Step['work']): string => {
       return `restart ${work.service ?? 'the relay'}`;
     case 'update':
       return 'relay update';
+    case 'reruns':
+      return 'the wait';
     case 'reboot':
     case 'approve':
       return work.kind;
@@ -98,6 +102,8 @@ export const runTitle = (plan: Plan): string => {
     const reason = shortened(plan.description ?? '', rerunReasonLengthMax);
     return `rerun of ${nodesText(plan)}: ${reason}`;
   }
+  const work = plan.steps[0]?.work;
+  if (work?.kind === 'reruns') return shortened(workText(work), rerunReasonLengthMax);
   return `${whatOf(plan)} on ${whereOf(plan)}`;
 };
 
