@@ -135,3 +135,31 @@ groups:
         annotations:
           summary: A wait has been stuck for {{ $value | humanizeDuration }}
           description: No producer is working on the value. futurestore waits shows the next step.
+      - alert: FuturestoreRerunsHeld
+        expr: max by (job, code) (last_over_time(futurestore_rerun_held_nodes{code=~"bad_change|mass_loss"}[1m])) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} nodes are held from a dangerous change ({{ $labels.code }})'
+          description: Their next regular Puppet run will apply it. futurestore reruns shows the change.
+      - alert: FuturestoreNodesOutdated
+        # Two regular Puppet runs should have applied the change by then.
+        expr: max by (job) (last_over_time(futurestore_rerun_outdated_seconds[3m])) > 3900
+        labels: { severity: warning }
+        annotations:
+          summary: A node has lacked a change for {{ $value | humanizeDuration }}
+          description: futurestore reruns shows the node, and why it is not rerun.
+      - alert: FuturestorePuppetDbServiceDown
+        expr: min by (job) (last_over_time(futurestore_rerun_puppetdb_up[3m])) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The PuppetDB service has stopped, or cannot reach PuppetDB
+          description: Exported resources and queries cause no reruns. futurestore reruns shows the cause.
+      - alert: FuturestoreRerunsNotPermitted
+        expr: min by (job) (last_over_time(futurestore_rerun_permitted[3m])) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Reruns lack the permissions that they need
+          description: They use those of the writer of reruns/settings. Restore its policies, or write the settings as another client.

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { alertRules, alertsFile, dashboardQueries, hasPrometheus } from '../support/monitoring-files.ts';
 
-/** By metric: a constant, or one value a minute in promtool's notation. Time starts at 0. */
+/** By metric, which a label may follow: a constant, or one value a minute in promtool's notation. Time starts at 0. */
 type Series = Readonly<Record<string, number | string>>;
 
 const hour = 3600;
@@ -32,6 +32,10 @@ const healthy: Series = {
   turn_held_seconds: 3500,
   plan_failed_timestamp_seconds: 0,
   schedule_failed_timestamp_seconds: -day,
+  'rerun_held_nodes code="paused"': 5,
+  rerun_outdated_seconds: 3800,
+  rerun_puppetdb_up: 1,
+  rerun_permitted: 1,
 };
 const absent = '_';
 /** For the last minutes of the two hours. */
@@ -84,13 +88,24 @@ const cases: readonly (readonly [what: string, series: Series, alert?: string])[
   ['a turn is kept', { turn_held_seconds: 3700 }, 'TurnHeldTooLong'],
   ['a turn was released', { turn_held_seconds: '3700+0x110 stale' }],
   ['a wait is stuck', { stuck_wait_seconds: 1000 }, 'WaitsStuck'],
+  ['members are lost and return', { 'rerun_held_nodes code="mass_loss"': lately(2, absent, 2) }],
+  ['members are lost', { 'rerun_held_nodes code="mass_loss"': lately(5, absent, 2) }, 'RerunsHeld'],
+  ['a change breaks nodes', { 'rerun_held_nodes code="bad_change"': 1 }, 'RerunsHeld'],
+  ['a node stays outdated', { rerun_outdated_seconds: 4000 }, 'NodesOutdated'],
+  ['PuppetDB restarts', { rerun_puppetdb_up: lately(3, 1, 0) }],
+  ['no node uses PuppetDB', { rerun_puppetdb_up: absent }],
+  ['the PuppetDB service has stopped', { rerun_puppetdb_up: lately(10, 1, 0) }, 'PuppetDbServiceDown'],
+  ['reruns have lost their permissions', { rerun_permitted: lately(10, 1, 0) }, 'RerunsNotPermitted'],
 ];
 
 const inputOf = (series: Series) =>
-  Object.entries({ ...healthy, ...series }).map(([name, values]) => ({
-    series: `${name === 'up' ? name : `futurestore_${name}`}{job="futurestore", instance="fs1"}`,
-    values: typeof values === 'number' ? `${values}+0x120` : values,
-  }));
+  Object.entries({ ...healthy, ...series }).map(([metric, values]) => {
+    const [name, label = ''] = metric.split(' ');
+    return {
+      series: `${name === 'up' ? name : `futurestore_${name}`}{job="futurestore", instance="fs1", ${label}}`,
+      values: typeof values === 'number' ? `${values}+0x120` : values,
+    };
+  });
 
 test('every rule has a case in which it fires, and a row in docs/guides/monitoring.md', () => {
   const names = alertRules.map(({ alert }) => alert).sort();

@@ -261,12 +261,15 @@ describe('the metrics', () => {
           watches: 0,
         }),
     }).scrape();
-    const server = rowsOf(lines.join('\n'));
+    const isOfReruns = ([name = '']: readonly string[]): boolean => name.includes('_rerun_');
+    const all = rowsOf(lines.join('\n'));
+    const server = all.filter((row) => !isOfReruns(row));
     const isSurveyed = ([name = '']: readonly string[]): boolean =>
       /nodes|_(plan|schedule|turn|stuck|survey)_/.test(name);
     await expectTables('docs/reference/metrics.md', ['Metric', 'Type', 'Meaning'], {
       Server: server.filter((row) => !isSurveyed(row)),
       'Nodes, plans, turns and waits': server.filter(isSurveyed),
+      Reruns: all.filter(isOfReruns),
       Relay: rowsOf(relay.text),
     });
   });

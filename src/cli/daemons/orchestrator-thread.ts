@@ -1,7 +1,11 @@
 /** The entry point of a server's orchestrator thread. */
 import { randomBytes } from 'node:crypto';
 import { parentPort, workerData } from 'node:worker_threads';
-import { startOrchestrator, type OrchestratorOptions } from '../../orchestration/orchestrator/index.ts';
+import {
+  startOrchestrator,
+  type OrchestratorOptions,
+  type RerunSummary,
+} from '../../orchestration/orchestrator/index.ts';
 import { RemoteServer, toServer } from '../../store/threads/index.ts';
 import { countingErrors, createLogger } from './logger.ts';
 import type { LogOptions } from './logger.ts';
@@ -12,6 +16,9 @@ export interface OrchestratorThreadStart extends Pick<OrchestratorOptions, 'firs
   readonly heartbeat: Int32Array;
 }
 
+export type OrchestratorMessage =
+  { readonly kind: 'error' } | { readonly kind: 'reruns'; readonly summary: RerunSummary | undefined };
+
 const heartbeatEachMs = 1000;
 
 if (parentPort === null) throw new Error('this file runs only in a server thread');
@@ -19,6 +26,7 @@ const { log, heartbeat, ...options } = workerData as OrchestratorThreadStart;
 setInterval(() => Atomics.add(heartbeat, 0, 1), heartbeatEachMs);
 /** A proxy for the server in the main thread. The orchestrator reads and writes futures through it. */
 const server = new RemoteServer(parentPort);
+const send = (message: OrchestratorMessage): void => server.send([toServer.custom, message]);
 const orchestrator = startOrchestrator({
   ...options,
   port: server,
@@ -33,10 +41,9 @@ const orchestrator = startOrchestrator({
       return { cancel: () => clearTimeout(timer) };
     },
   },
-  // Each logged error sends an empty message to the server's main thread, which counts it in a metric.
-  logger: countingErrors(createLogger(log).child({ thread: 'orchestrator' }), () =>
-    server.send([toServer.custom]),
-  ),
+  // The server's main thread turns these two into metrics.
+  logger: countingErrors(createLogger(log).child({ thread: 'orchestrator' }), () => send({ kind: 'error' })),
+  onRerunSummary: (summary) => send({ kind: 'reruns', summary }),
 });
 // The first callback gets the store's answers and changes. The second gets any other message, and none is expected.
 server.listen(

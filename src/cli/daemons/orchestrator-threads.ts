@@ -10,7 +10,8 @@ import { nodeEnvironment, RemoteGateway } from '../../store/index.ts';
 import type { GatewayEvent, RunningMember } from '../../store/index.ts';
 import { countingErrors } from './logger.ts';
 import type { LogOptions } from './logger.ts';
-import type { OrchestratorThreadStart } from './orchestrator-thread.ts';
+import type { OrchestratorMessage, OrchestratorThreadStart } from './orchestrator-thread.ts';
+import { addRerunMetrics } from './rerun-metrics.ts';
 
 export interface OrchestratorThreadsOptions {
   /** The server that runs in this process. */
@@ -42,6 +43,7 @@ export const orchestrateInThreads = ({
     'orchestrator_failures_total',
     'Errors in the orchestrator, which executes plans and resolves deadlocks',
   );
+  const setRerunSummary = addRerunMetrics(member);
   return superviseOrchestrator<GatewayEvent>({
     attach: (listener) => member.attachGateway(listener),
     policies,
@@ -53,8 +55,12 @@ export const orchestrateInThreads = ({
       const workerData: OrchestratorThreadStart = { ...options, log, heartbeat };
       const script = new URL(`./orchestrator-thread${extname(import.meta.url)}`, import.meta.url);
       const worker = new Worker(script, { workerData, resourceLimits: { maxYoungGenerationSizeMb } });
-      // The thread talks to the server as a gateway does. Its only other message reports a logged error, which is counted.
-      const threadLink = new RemoteGateway(worker, port, countError);
+      // The thread talks to the server as a gateway does. Its other messages are for the metrics.
+      const threadLink = new RemoteGateway(worker, port, ([, item]) => {
+        const message = item as OrchestratorMessage;
+        if (message.kind === 'error') countError();
+        else setRerunSummary(message.summary);
+      });
       worker.on('error', onExit);
       worker.on('exit', (code) => onExit(new Error(`its thread exited with code ${code}`)));
       return {
@@ -62,6 +68,7 @@ export const orchestrateInThreads = ({
         heartbeat: () => Atomics.load(heartbeat, 0),
         stop: () => {
           threadLink.close();
+          setRerunSummary(undefined);
           void worker.terminate();
         },
       };

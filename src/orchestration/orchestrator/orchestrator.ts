@@ -7,6 +7,7 @@
 import { compilePolicies, type PolicyDocument } from '../../protocol/scopes/index.ts';
 import { RequestsJob } from './requests/requests-job.ts';
 import { startReruns } from './reruns/reruns-switch.ts';
+import type { ReportSummary } from './reruns/summary.ts';
 import { defaultRunLimits, type RunLimits } from './run-limits.ts';
 import { RunsJob } from './runs/runs-job.ts';
 import type { Job, JobContext } from './runtime/job.ts';
@@ -25,6 +26,7 @@ export interface OrchestratorOptions {
   readonly policies: PolicyDocument;
   readonly environment: Environment;
   readonly logger: Logger;
+  readonly onRerunSummary?: ReportSummary;
   /** Tests use smaller ones. */
   readonly limits?: Partial<RunLimits>;
 }
@@ -81,7 +83,7 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
     startJob('schedules', (context) => new SchedulesJob(context)),
     startJob('requests', (context) => new RequestsJob(context)),
     startJob('turns', (context) => new TurnsJob(context, (runId) => runsJob.actorOfRun(runId))),
-    startReruns(startJob),
+    startReruns(startJob, options.onRerunSummary ?? (() => undefined)),
   ];
 
   return {

@@ -261,7 +261,8 @@ export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): 
     node.decided = statuses.get(node);
     node.outdatedSinceMs = status === 'waiting' ? need?.sinceMs : undefined;
     wakeAtMs = Math.min(wakeAtMs, untilMs);
-    if (outdatedSinceMs !== undefined)
+    // A retired node never catches up.
+    if (outdatedSinceMs !== undefined && !site.inactiveNodes.has(node.name))
       oldestOutdatedSinceMs = Math.min(oldestOutdatedSinceMs ?? Infinity, outdatedSinceMs);
   }
   const operations = fillOneWrite(allWrites(site, statuses, mayRead, nowMs));

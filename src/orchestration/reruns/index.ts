@@ -17,7 +17,7 @@
  * - No more than `concurrency` reruns are in progress, and a node has at most one.
  * - No rerun applies a trial or a mass loss, or starts on an inactive node. A change breaks at most half of its consumers, or one.
  */
-export { decideReruns } from './decide.ts';
+export { decideReruns, type RerunDecision } from './decide.ts';
 export { sumOfDigests } from './digests.ts';
 export { nextAnswer, withProducerRun, type AnswerRow, type ProducerRun } from './next-answer.ts';
 export { resumedState } from './next-state.ts';

@@ -6,6 +6,7 @@
  */
 import type { Change, Future, Operation } from '../../../protocol/index.ts';
 import { parsePlanKey, rerunSettingsKey } from '../../../protocol/keys/index.ts';
+import type { Scope } from '../../../protocol/scopes/index.ts';
 import {
   decideReruns,
   decideWaits,
@@ -20,6 +21,7 @@ import { all, Signal, sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { actorOf, rightsOf } from '../runtime/rights.ts';
+import { summaryOf, type ReportSummary } from './summary.ts';
 
 /** To leave most of the thread's time to other jobs, the interval between decisions is a multiple of the time that the last one took. */
 const intervalPerDecisionTime = 4;
@@ -58,7 +60,12 @@ export class RerunsJob implements Job {
   #clockOffsetMs = 0;
   #loggedCodeByNode: ReadonlyMap<string, RerunStatus['code']> = new Map();
 
-  constructor(context: JobContext) {
+  readonly #reportSummary: ReportSummary;
+  /** The store also refuses a revoked writer, whom the policies still allow. */
+  #wasLastWriteRefused = false;
+
+  constructor(context: JobContext, reportSummary: ReportSummary) {
+    this.#reportSummary = reportSummary;
     this.#context = context;
   }
 
@@ -88,12 +95,10 @@ export class RerunsJob implements Job {
       this.#clockOffsetMs = nowMs - startMs;
       // This decision covers all changes so far, except inputs that were added since `#listNewInputs`.
       this.#needsDecision = this.#mirror.inputs.awaitingListing.size > 0;
-      const { operations, wakeAtMs, statuses } = decideReruns(
-        this.#mirror,
-        (run) => this.#readPermissionOf(run),
-        nowMs,
-      );
+      const decision = decideReruns(this.#mirror, (run) => this.#readPermissionOf(run), nowMs);
+      const { operations, wakeAtMs, statuses } = decision;
       this.#logNewStatuses(statuses);
+      this.#reportSummary(summaryOf(this.#mirror, decision, this.#writerScope(), nowMs));
       const { updates, requests } = decideWaits(this.#mirror, statuses, nowMs);
       const decisionTimeMs = monotonicMs() - startMs;
       const earliestNextMs = startMs + Math.max(intervalMsMin, intervalPerDecisionTime * decisionTimeMs);
@@ -166,6 +171,7 @@ export class RerunsJob implements Job {
     const startsRun = operations.some(({ key }) => parsePlanKey(key) !== undefined);
     const recordedWriter = startsRun ? { producer, author } : undefined;
     const outcome = yield* store.write(actorOf(settings), operations, recordedWriter);
+    if (outcome.kind !== 'transient') this.#wasLastWriteRefused = outcome.kind === 'refused';
     // Wait until the mirror includes this write, or the next decision would repeat it.
     if (outcome.kind === 'written') return yield* this.#untilRevision(outcome.result.revision);
     if (outcome.kind === 'refused')
@@ -174,6 +180,12 @@ export class RerunsJob implements Job {
         `reruns have stopped, because they use the permissions of the writer of ${rerunSettingsKey}: ${outcome.failure.message}`,
       );
     return yield* sleep(failedWritePauseMs[outcome.kind]);
+  }
+
+  #writerScope(): Scope | undefined {
+    const settings = this.#settingsFuture;
+    if (settings === undefined || this.#wasLastWriteRefused) return undefined;
+    return rightsOf(this.#context.policies(), actorOf(settings))?.scope;
   }
 
   /** Returns a test for whether the client that reported this Puppet run may read an input. */

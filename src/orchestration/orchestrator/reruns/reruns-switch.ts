@@ -5,10 +5,14 @@ import type { JobRunner } from '../runtime/job-runner.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { RerunsJob } from './reruns-job.ts';
 import { rerunsOffJob } from './reruns-off-job.ts';
+import type { ReportSummary } from './summary.ts';
 
 type StartJob = (name: string, create: (context: JobContext) => Job) => JobRunner;
 
-export const startReruns = (startJob: StartJob): Pick<JobRunner, 'deliver' | 'stop'> => {
+export const startReruns = (
+  startJob: StartJob,
+  reportSummary: ReportSummary,
+): Pick<JobRunner, 'deliver' | 'stop'> => {
   let reruns: JobRunner | undefined;
   const settingsJob = startJob('rerun settings', ({ logger }) => ({
     patterns: [rerunSettingsKey],
@@ -21,8 +25,9 @@ export const startReruns = (startJob: StartJob): Pick<JobRunner, 'deliver' | 'st
         logger.warn({}, `reruns are off, because ${rerunSettingsKey} is invalid: ${settings.problem}`);
       reruns?.stop();
       const isOn = settings.ok && settings.value.mode !== 'off';
+      if (!isOn) reportSummary(undefined);
       reruns = isOn
-        ? startJob('reruns', (context) => new RerunsJob(context))
+        ? startJob('reruns', (context) => new RerunsJob(context, reportSummary))
         : startJob('reruns off', rerunsOffJob);
     },
   }));

@@ -15,6 +15,7 @@ export const orchestrate = (
   policies: PolicyDocument,
   logged: string[] = [],
   limits: OrchestratorOptions['limits'] = {},
+  onRerunSummary: OrchestratorOptions['onRerunSummary'] = () => undefined,
 ): void => {
   const environment = cluster.time.environment(
     cluster.clocks.get(id) ?? { wallOffsetMs: 0, stoppedUntilMs: 0 },
@@ -29,6 +30,6 @@ export const orchestrate = (
     policies,
     environment,
     logger,
-    start: (options) => startOrchestrator({ ...options, environment, logger, limits }),
+    start: (options) => startOrchestrator({ ...options, environment, logger, limits, onRerunSummary }),
   });
 };

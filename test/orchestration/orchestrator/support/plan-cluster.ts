@@ -1,5 +1,6 @@
 /** Servers with their orchestrators, an operator who starts runs of plans, and nodes that carry out their orders. */
 import { expect } from 'vitest';
+import type { RerunSummary } from '../../../../src/orchestration/orchestrator/index.ts';
 import type { RunLimits } from '../../../../src/orchestration/orchestrator/run-limits.ts';
 import {
   planResultKey,
@@ -49,18 +50,22 @@ export const textOf = (value: Uint8Array = new Uint8Array(0)): string => new Tex
 export class PlanCluster {
   readonly servers: ServerCluster;
   readonly logged: string[] = [];
+  readonly rerunSummaries: (RerunSummary | undefined)[] = [];
   /** Of the nodes, and of the operator if the test has no other one. */
   agent: Agent;
   nodes: Nodes;
 
   readonly #policies: PolicyDocument;
   readonly #limits: Partial<RunLimits>;
+  readonly #onRerunSummary = (summary: RerunSummary | undefined): void =>
+    void this.rerunSummaries.push(summary);
 
   private constructor(servers: ServerCluster, policies: PolicyDocument, limits: Partial<RunLimits>) {
     this.servers = servers;
     this.#policies = policies;
     this.#limits = limits;
-    for (const id of servers.ids) orchestrate(servers, id, policies, this.logged, limits);
+    for (const id of servers.ids)
+      orchestrate(servers, id, policies, this.logged, limits, this.#onRerunSummary);
     this.agent = servers.agent(servers.followers[0] ?? 1);
     this.nodes = new Nodes(this.agent);
   }
@@ -99,7 +104,7 @@ export class PlanCluster {
 
   async #restart(server: number): Promise<void> {
     await this.servers.start(server);
-    orchestrate(this.servers, server, this.#policies, this.logged, this.#limits);
+    orchestrate(this.servers, server, this.#policies, this.logged, this.#limits, this.#onRerunSummary);
   }
 
   async #reconnect(): Promise<void> {
