@@ -220,7 +220,7 @@ const codeOf = (text: string): string =>
     .replace(/`(?:[^`\\$]|\\.|\$(?!\{))*`/g, '``');
 
 const importsIn = (text: string): string[] =>
-  [...text.matchAll(/(?:\bfrom|\bimport)\s*\(?\s*'([^']+)'/g)].map((match) => match[1] ?? '');
+  [...text.matchAll(/(?<!')\b(?:from|import)\s*\(?\s*'([^']+)'/g)].map((match) => match[1] ?? '');
 
 const files: readonly SourceFile[] = filesBelow(source).map((file) => {
   const path = relative(source, file).split(sep).join('/');
