@@ -13,8 +13,9 @@ afterEach(() => expect(site.plans.servers.fatal).toEqual([]));
 const serveQueueChecks = (): RerunCluster['serve'] => {
   let ticks = 0;
   return () => {
-    const request = site.valueOf<QueueRequest>('reruns/questions/queue');
-    const reportedAtMs = site.valueOf<{ asOfMs: number }>('reruns/answers/queue')?.asOfMs ?? 0;
+    const request = site.valueOf('reruns/questions/queue') as QueueRequest | undefined;
+    const reportedAtMs =
+      (site.valueOf('reruns/answers/queue') as { asOfMs: number } | undefined)?.asOfMs ?? 0;
     if (request === undefined || request.afterMs <= reportedAtMs || (ticks += 1) % 10 !== 0) return [];
     const nodes = request.nodes.map((name) => ({
       name,
@@ -46,7 +47,8 @@ const deploy = '{ name: deploy, targets: web3, agent: true }';
 const members = (): readonly (string | undefined)[] =>
   ['lb1', 'lb2'].map((node) => site.applied.get(node)?.join());
 const detail = (): string | undefined =>
-  site.valueOf<{ detail: string }>('plans/release/runs/r1/approvals/arrived/question')?.detail;
+  (site.valueOf('plans/release/runs/r1/approvals/arrived/question') as { detail: string } | undefined)
+    ?.detail;
 
 /** Stops at the moment at which the run finishes. */
 const result = async (withinMs = 20_000): Promise<PlanResult | undefined> => {

@@ -4,8 +4,8 @@
  * A node record lists the kinds of work that the relay accepts (`takes`), those that need a signature (`signed`), and the features that its
  * version supports (`knows`). A node without a relay has `ownSchedule`.
  */
-import { escapeForTerminal } from '../../../lib/text/index.ts';
 import type { KnownNode } from '../language/nodes.ts';
+import { nodeNamesText } from './node-names.ts';
 import { knowsKind, type NodeRecord, type NodeRecords } from './node-record.ts';
 import type { Step } from '../plan.ts';
 import {
@@ -19,15 +19,6 @@ import { featuresUsedBy, type WorkKind } from '../orders/work.ts';
 
 export const nodeRecordsByName = (nodes: readonly KnownNode[]): NodeRecords =>
   new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
-
-/** More names than this are only counted. */
-export const namedMax = 5;
-
-export const nodeNamesText = (nodes: ReadonlySet<string>): string => {
-  const named = [...nodes].slice(0, namedMax).map((node) => escapeForTerminal(node));
-  const more = nodes.size - named.length;
-  return `${named.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
-};
 
 /** For each kind of work, the nodes that must accept it. */
 const neededKinds = (steps: readonly Step[]): ReadonlyMap<WorkKind, ReadonlySet<string>> => {

@@ -2,7 +2,7 @@
 import { ruleText } from '../approvals/rule.ts';
 import { transferText } from './file-work.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
-import { nodeNamesText } from '../nodes/unfit-nodes.ts';
+import { nodeNamesText } from '../nodes/node-names.ts';
 import type { RerunWaitWork, Step } from '../plan.ts';
 import type { CatalogSection, ClassSection, ProgramSettings, Work } from './work.ts';
 

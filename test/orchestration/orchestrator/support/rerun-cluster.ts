@@ -82,9 +82,9 @@ export class RerunCluster {
     return Math.max(...[...this.futures.values()].map(({ changedAtMs }) => changedAtMs));
   }
 
-  valueOf<Value>(key: string): Value | undefined {
+  valueOf(key: string): object | undefined {
     const value = this.futures.get(key)?.value;
-    return value && (JSON.parse(textOf(value)) as Value);
+    return value && (JSON.parse(textOf(value)) as object);
   }
 
   /** Adds nodes with relays, and runs each once. */
@@ -216,7 +216,7 @@ export class RerunCluster {
   }
 
   #answer(): readonly Operation[] {
-    const question = this.valueOf<{ afterMs: number }>('reruns/questions/Member');
+    const question = this.valueOf('reruns/questions/Member') as { afterMs: number } | undefined;
     if (question === undefined) return [];
     const members = this.#members();
     const before = new Map(this.#sources.map(({ name, digest }) => [name, digest]));
