@@ -62,37 +62,27 @@ class futurestore (
   futurestore::cache_manifests()
 
   $is_supported = $supported ? {
-    undef   => $facts.get('futurestore.installed') =~ NotUndef or futurestore::is_supported($facts['os']),
+    undef   => $facts.dig('futurestore', 'installed') =~ NotUndef or futurestore::is_supported($facts['os']),
     default => $supported,
   }
   unless $is_supported {
     return()
   }
 
-  # Certnames are lowercase. Puppet's `in` ignores case, but hash keys and the servers do not.
-  $members = $servers ? {
-    Hash    => Hash($servers.map |$name, $number| { [$name.downcase, $number] }),
-    default => Hash($servers.map |$index, $name| { [$name.downcase, $index + 1] }),
-  }
-
-  if $members.length < $servers.length {
-    $names = ($servers ? { Hash => $servers.keys, default => $servers }).downcase
-    $repeated = $members.keys.filter |$name| { ($names - [$name]).length + 1 < $names.length }
-    fail("futurestore::servers lists ${repeated.join(' and ')} twice: list each server once")
-  }
+  $members = futurestore::members($servers)
 
   # A node classifier may declare futurestore::relay first. The other classes then see its parameters, but not yet its variables.
-  $server_urls = $endpoints.lest || { $members.keys.map |$name| { "wss://${name}:7421" } }
+  $server_urls = $endpoints ? { undef => $members.map |$name, $_| { "wss://${name}:7421" }, default => $endpoints }
 
   # The paths of the node's Puppet certificate, key and CA.
-  $puppet = $facts.get('futurestore.puppet')
+  $puppet = $facts.dig('futurestore', 'puppet')
   unless $puppet {
     fail('the fact `futurestore` is missing: the Puppet agent must download plugins (pluginsync) before it requests a catalog')
   }
 
   contain futurestore::package
   if $ensure == 'present' {
-    $reruns_node = futurestore::start_reruns(($compilers + [$settings::certname])[0].downcase)
+    $reruns_node = futurestore::start_reruns(($compilers + [$settings::certname])[0])
     contain futurestore::relay
     if $trusted['certname'] in $members {
       contain futurestore::server
@@ -100,7 +90,7 @@ class futurestore (
     if futurestore::console_settings() {
       contain futurestore::console
     }
-    if ($reruns_node and $trusted['certname'] == $reruns_node) or $facts.get('futurestore.puppetdb_service') {
+    if ($reruns_node and $trusted['certname'] == $reruns_node) or $facts.dig('futurestore', 'puppetdb_service') {
       contain futurestore::reruns
     }
   }

@@ -32,8 +32,8 @@ class futurestore::package {
     }
     -> user { ['futurestore', 'futurestore-console', 'futurestore-puppetdb']: ensure => absent }
   } else {
-    $installed = $facts.get('futurestore.installed')
-    $wanted = $futurestore::version.lest || { futurestore::module_version() }
+    $installed = $facts.dig('futurestore', 'installed')
+    $wanted = $futurestore::version ? { undef => futurestore::module_version(), default => $futurestore::version }
     if $futurestore::repository and !$wanted {
       fail(@(END/L))
         The futurestore module is a checkout of its sources, so it cannot choose a package from futurestore::repository. Set \

@@ -22,7 +22,7 @@ class futurestore::relay (
   if $futurestore::is_supported and $futurestore::ensure == 'present' {
     $puppet = $futurestore::puppet
     $endpoints = $futurestore::server_urls
-    if $endpoints.empty {
+    if $endpoints == [] {
       fail('No Futurestore servers are configured: set futurestore::servers in Hiera')
     }
 
@@ -36,7 +36,7 @@ class futurestore::relay (
       'remote' => { 'classes' => 'server' },
       default  => {},
     }
-    $section = $orders.empty ? {
+    $section = ($orders == {}) ? {
       true    => {},
       default => { 'orders' => $classes + $orders },
     }
@@ -49,7 +49,7 @@ class futurestore::relay (
       default => { 'proxy' => $proxy.unwrap },
     }
     $text = futurestore::yaml($profile + $route + $section + $told)
-    $has_password = '@' in $route.get('proxy', '')
+    $has_password = $proxy =~ NotUndef and '@' in $route['proxy']
 
     $is_puppet_server = $trusted['authenticated'] == 'remote' and $trusted['certname'] in ($futurestore::compilers + [$settings::certname])
     $options = [$group, $is_puppet_server] ? {
@@ -90,7 +90,7 @@ class futurestore::relay (
 
     # A relay that accepts orders must be able to change the node, so it cannot be sandboxed.
     file { '/etc/systemd/system/futurestore-relay.service.d/sandbox.conf':
-      ensure  => $orders.empty ? { true => absent, default => link },
+      ensure  => ($orders == {}) ? { true => absent, default => link },
       target  => '/dev/null',
       require => File['/etc/futurestore/relay.yaml'],
     }

@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require_relative 'durations'
+require_relative 'hiera_entry'
 require_relative 'values'
 
 module PuppetX
@@ -23,7 +24,7 @@ module PuppetX
 
       # @return [RerunSettings, nil] nil if Hiera has no such entry
       def self.lookup(scope)
-        entry = scope.call_function('lookup', ['futurestore::reruns', { 'merge' => 'deep', 'default_value' => nil }])
+        entry = HieraEntry.lookup(scope, 'futurestore::reruns', merge: 'deep')
         new(Values.revealed(entry).first) unless entry.nil?
       end
 

@@ -8,7 +8,8 @@ Puppet::Functions.create_function(:'futurestore::console_settings') do
   end
 
   def console_settings
-    settings = unwrapped(call_function('lookup', 'futurestore::console', { 'default_value' => nil }))
+    require_relative '../../../puppet_x/futurestore/hiera_entry' unless defined?(PuppetX::Futurestore::HieraEntry)
+    settings = unwrapped(PuppetX::Futurestore::HieraEntry.lookup(closure_scope, 'futurestore::console'))
     return nil if settings.nil?
 
     nodes = settings.is_a?(Hash) && settings['nodes']

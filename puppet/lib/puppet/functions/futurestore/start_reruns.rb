@@ -19,6 +19,6 @@ Puppet::Functions.create_function(:'futurestore::start_reruns', Puppet::Function
     Puppet.warning("Futurestore: #{scope.compiler.node.name} is excluded from reruns until you fix futurestore::reruns: #{problem}") if problem
     PuppetX::Futurestore::Compilation.of(scope.compiler).settings = settings
     PuppetX::Futurestore::Observer.start if settings.observe?
-    settings.node || default_node
+    settings.node || default_node.downcase
   end
 end
