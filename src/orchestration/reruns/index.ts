@@ -19,11 +19,13 @@
  */
 export { decideReruns, type RerunDecision } from './decide.ts';
 export { sumOfDigests } from './digests.ts';
+export { inputCoverOf } from './input-cover.ts';
 export { nextAnswer, withProducerRun, type AnswerRow, type ProducerRun } from './next-answer.ts';
 export { resumedState } from './next-state.ts';
 export { readNodeState } from './node-state.ts';
 export { planHoldsSinceMs } from './plan-holds.ts';
-export { planRunIndexPatterns, planRunPatterns } from './plan-runs.ts';
+export { planRunChangePatterns, planRunIndexPatterns, planRunPatterns } from './plan-runs.ts';
+export type { PresentInput } from './present-inputs.ts';
 export { recordWrite, readAnswer, readPuppetDbNodes, readQuestion } from './records.ts';
 export type { Answer, Input, PuppetDbNodes, Source } from './records.ts';
 export { readServiceHealth } from './records.ts';

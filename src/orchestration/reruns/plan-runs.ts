@@ -10,6 +10,7 @@ import {
   parsePlanKey,
   parsePlanOrOrderKey,
   resultKeyOfRun,
+  runRecordsPattern,
   type ParsedPlanKey,
   type ParsedPlanOrOrderKey,
 } from '../../protocol/keys/index.ts';
@@ -71,6 +72,9 @@ const openWaitsOf = (records: RunRecords): readonly OpenWait[] => {
 
 const namedConsumers = (waits: readonly OpenWait[]): ReadonlySet<string> =>
   new Set(waits.flatMap(({ work }) => work.consumers ?? []));
+
+/** Matches every change that `PlanRuns.apply` uses. */
+export const planRunChangePatterns: readonly string[] = [runRecordsPattern, ordersOfRunPattern('*')];
 
 /** To load the plan runs, list these without values, and pass them to `planRunPatterns`. */
 export const planRunIndexPatterns: readonly string[] = ['plans/*/runs/*', resultKeyOfRun('plans/*/runs/*')];

@@ -116,6 +116,11 @@ export class PresentInputs {
     return this.#byName[kind].get(name);
   }
 
+  /** The keys and patterns that some node has. */
+  get storeInputs(): readonly string[] {
+    return [...this.#byName.key.keys(), ...this.#byName.pattern.keys()];
+  }
+
   /** Replaces a node's inputs. Returns equal ones that are shared with other nodes, to save memory. */
   replace(node: string, oldInputs: readonly Input[], newInputs: readonly Input[]): readonly Input[] {
     const shared = newInputs.map((input) => this.#retain(node, input));

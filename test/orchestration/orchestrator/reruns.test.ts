@@ -1,5 +1,6 @@
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { isAutoRerunOrder, readOrder } from '../../../src/orchestration/plans/index.ts';
+import { RerunSite } from '../../../src/orchestration/reruns/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { PlanCluster, teamPolicies } from './support/plan-cluster.ts';
 
@@ -48,6 +49,19 @@ test('a node is ordered once, even if the leader dies before and after', async (
   const order = [...cluster.nodes.futures.values()].find(({ key }) => key.endsWith('.1'));
   const read = readOrder(order?.value ?? new Uint8Array());
   expect(read.ok && isAutoRerunOrder(read.value)).toBe(true);
+});
+
+test('the orchestrator receives a key once a node uses it, and no other', async () => {
+  await begin('ops', 'ops');
+  const apply = vi.spyOn(RerunSite.prototype, 'apply');
+  const [used, unused] = ['nodes/web3/out/port', 'nodes/web4/out/port'];
+  const run = { outcome: 'changed', catalog: { uuid: 'c3' }, inputs: [{ key: used, digest: 0 }] };
+  await cluster.write([record('reruns/drafts/lb/c3', { complete: true, inputs: [] })]);
+  await cluster.write([record('nodes/lb/runs/r2', run)], await cluster.operator('lb', { team: 'ops' }));
+  await cluster.servers.time.run(500);
+  await cluster.write([record(unused, {}), record(missing, {}), record(used, {})]);
+  expect(await ordersAfter(3000)).toEqual(['lb/auto-rerun.1']);
+  expect(apply.mock.calls.map(([{ key }]) => key).filter((key) => key.includes('/out/'))).toEqual([used]);
 });
 
 test('a key that the node may not read causes no rerun', async () => {

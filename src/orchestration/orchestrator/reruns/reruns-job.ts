@@ -10,13 +10,15 @@ import type { Scope } from '../../../protocol/scopes/index.ts';
 import {
   decideReruns,
   decideWaits,
+  inputCoverOf,
   planHoldsSinceMs,
+  planRunChangePatterns,
   planRunIndexPatterns,
   planRunPatterns,
   RerunSite,
   rerunSitePatterns,
 } from '../../reruns/index.ts';
-import type { Input, RerunStatus, WaitsDecision } from '../../reruns/index.ts';
+import type { Input, PresentInput, RerunStatus, WaitsDecision } from '../../reruns/index.ts';
 import { all, Signal, sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
@@ -41,16 +43,20 @@ const loggedCodes: ReadonlySet<RerunStatus['code']> = new Set([
   'report',
 ]);
 
+const recordPatterns = [...rerunSitePatterns, ...planRunChangePatterns];
+
 export class RerunsJob implements Job {
-  /** Any key can be an input. */
-  readonly patterns = ['**'];
+  /** `#subscribeToNewInputs` adds the keys that nodes use. */
+  readonly patterns = recordPatterns;
   /** The subscription omits the initial state, which would be the whole store. `#load` lists what is needed. */
-  readonly onlyNew = true;
+  readonly resubscribes = true;
   readonly #context: JobContext;
   readonly #mirror = new RerunSite();
   readonly #wakeUp = new Signal();
   /** The changes that arrive while `#load` lists the store, by key. Undefined afterwards. */
   #backlog: Map<string, Change> | undefined = new Map();
+  #inputCover = inputCoverOf([]);
+  #subscription: 'starting' | 'live' | 'catching_up' = 'starting';
   #subscriptionRevision = 0;
   #isWaitingForRevision = false;
   /** The mirror has changes that the last decision did not take into account. */
@@ -74,9 +80,10 @@ export class RerunsJob implements Job {
     for (const change of changes)
       if (this.#backlog === undefined) this.#apply(change);
       else this.#backlog.set(change.key, change);
-    // `caughtUp` is true once, when the subscription has started.
-    if (caughtUp) this.#context.driver.spawn(this.#decideForever());
-    if (this.#needsDecision || this.#isWaitingForRevision) this.#wakeUp.notify();
+    const isFirstPush = caughtUp && this.#subscription === 'starting';
+    if (caughtUp) this.#subscription = 'live';
+    if (isFirstPush) this.#context.driver.spawn(this.#decideForever());
+    if (caughtUp || this.#needsDecision || this.#isWaitingForRevision) this.#wakeUp.notify();
   }
 
   #apply(change: Change): void {
@@ -135,18 +142,34 @@ export class RerunsJob implements Job {
     this.#isWaitingForRevision = false;
   }
 
+  /** Returns the inputs that no node had before, once their changes arrive. Inputs that are no longer used are dropped then. */
+  *#subscribeToNewInputs(): Coroutine<readonly PresentInput[]> {
+    const { inputs } = this.#mirror;
+    const newInputs = [...inputs.awaitingListing];
+    if (newInputs.every(({ name }) => this.#inputCover.includes(name))) return newInputs;
+    this.#inputCover = inputCoverOf(inputs.storeInputs);
+    this.#subscription = 'catching_up';
+    yield* this.#context.store.resubscribe(
+      [...recordPatterns, ...this.#inputCover.patterns],
+      this.#subscriptionRevision,
+    );
+    yield* this.#wakeUp.until(() => this.#subscription === 'live');
+    return newInputs;
+  }
+
   /** Reads the current futures of the inputs that no node had before. Several workers share one iterator. */
   *#listNewInputs(): Coroutine {
     const { store } = this.#context;
     const { inputs } = this.#mirror;
-    const unlistedInputs = inputs.awaitingListing.values();
+    const newInputs = yield* this.#subscribeToNewInputs();
+    const unlistedInputs = newInputs.values();
     function* listQueuedInputs(): Coroutine {
       for (const input of unlistedInputs) {
         const futures = yield* store.collect([input.name], { values: false });
         inputs.applyListing(input, [...futures.values()]);
       }
     }
-    const workerCount = Math.min(listingsAtOnce, inputs.awaitingListing.size);
+    const workerCount = Math.min(listingsAtOnce, newInputs.length);
     yield* all(Array.from({ length: workerCount }, listQueuedInputs));
   }
 

@@ -1,4 +1,4 @@
-/** Runs the reruns job only while the settings turn it on, because that job receives every write in the store. */
+/** Runs the reruns job only while the settings turn it on, because that job keeps every node's inputs in memory. */
 import { rerunSettingsKey } from '../../../protocol/keys/index.ts';
 import { readRerunSettings } from '../../reruns/index.ts';
 import type { JobRunner } from '../runtime/job-runner.ts';

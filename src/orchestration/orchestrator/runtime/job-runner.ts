@@ -53,7 +53,8 @@ export class JobRunner {
 
   #start(): void {
     const driver = new Driver(this.#options.environment, (error) => this.#crashed(error));
-    this.#current = { driver, store: new StoreClient({ ...this.#options, driver }) };
+    const onSubscriptionLost = (problem: string): void => this.#subscriptionFailed(problem);
+    this.#current = { driver, store: new StoreClient({ ...this.#options, driver, onSubscriptionLost }) };
     driver.spawn(this.#createAndSubscribe(this.#current));
   }
 
@@ -61,7 +62,9 @@ export class JobRunner {
     const { driver, store } = incarnation;
     const job = this.#options.create({ driver, store });
     incarnation.job = job;
-    const answer = yield* store.subscribe(job.patterns, job.onlyNew === true ? 'only_new' : 'present_state');
+    const answer = yield* job.resubscribes === true
+      ? store.subscribeReplaceably(job.patterns)
+      : store.subscribe(job.patterns, job.onlyNew === true ? 'only_new' : 'present_state');
     if (answer.kind === 'failed') this.#subscriptionFailed(answer.failure.message);
   }
 

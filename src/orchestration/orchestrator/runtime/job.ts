@@ -10,7 +10,9 @@ export interface Job {
   readonly patterns: readonly string[];
   /** The subscription omits the initial state, because the job lists what it needs. */
   readonly onlyNew?: boolean;
-  /** Receives whole revisions, up to `revision`. `caughtUp` is true once: when these changes complete the initial state. */
+  /** Like `onlyNew`, and the job may call `store.resubscribe`. */
+  readonly resubscribes?: boolean;
+  /** Receives whole revisions, up to `revision`. `caughtUp` is true once for each subscription: when these changes complete the initial state. */
   readonly changed: (changes: readonly Change[], caughtUp: boolean, revision: number) => void;
 }
 

@@ -2,8 +2,9 @@
  * A job's access to the store. Reads see this server's state, and are retried until they succeed. A write is sent only once, because
  * its decision may be outdated after a failure.
  */
+import assert from 'node:assert/strict';
 import { expectAnswer, limits } from '../../../protocol/index.ts';
-import type { AnswerBody, AnswerOfKind, Future, Operation } from '../../../protocol/index.ts';
+import type { AnswerBody, AnswerOfKind, Future, Operation, Position } from '../../../protocol/index.ts';
 import type { Policies, Principal } from '../../../protocol/scopes/index.ts';
 import { orchestratorName } from '../../plans/index.ts';
 import type { ServerEvent, ServerRequestBody } from '../server-port.ts';
@@ -19,6 +20,8 @@ const startOfListing = '';
 
 interface StoreClientOptions extends ConnectionOptions {
   readonly policies: () => Policies;
+  /** `resubscribe` has failed, so the job must restart. */
+  readonly onSubscriptionLost?: (problem: string) => void;
 }
 
 /** The identity that the store records as the writer, in place of the orchestrator. */
@@ -35,21 +38,52 @@ export type KeyRead = Pick<AnswerOfKind<'got'>, 'future' | 'revision'>;
 export class StoreClient {
   readonly #options: StoreClientOptions;
   readonly #main: Connection;
-  /** By id: the main connection, and one for each attributed write in flight. */
+  /** By id: the main connection, the subscriber, and one for each attributed write in flight. */
   readonly #connections = new Map<number, Connection>();
+  #subscriber: Connection;
+  /** Where the first replaceable subscription started. */
+  #position: Position | undefined;
 
   constructor(options: StoreClientOptions) {
     this.#options = options;
     this.#main = this.#connect(orchestratorName);
+    this.#subscriber = this.#main;
   }
 
   /** The connection on which the subscription's changes arrive. */
   get connection(): number {
-    return this.#main.id;
+    return this.#subscriber.id;
   }
 
   subscribe(patterns: readonly string[], start: 'present_state' | 'only_new'): Coroutine<AnswerBody> {
     return this.#main.request({ kind: 'subscribe', patterns, start: { kind: start } });
+  }
+
+  /** Starts a subscription to new changes, for `resubscribe`. It has its own connection, because closing that ends it. */
+  *subscribeReplaceably(patterns: readonly string[]): Coroutine<AnswerBody> {
+    this.#subscriber = this.#connect(orchestratorName);
+    const answer = yield* this.#subscriber.request({
+      kind: 'subscribe',
+      patterns,
+      start: { kind: 'only_new' },
+    });
+    if (answer.kind === 'subscribed') this.#position = answer.position;
+    return answer;
+  }
+
+  /**
+   * Replaces that subscription by one that continues after `revision`, so that changes still arrive once and in order.
+   */
+  *resubscribe(patterns: readonly string[], revision: number): Coroutine {
+    assert(this.#position !== undefined, 'only a replaceable subscription can be replaced');
+    this.#connections.delete(this.#subscriber.id);
+    this.#subscriber.close();
+    this.#subscriber = this.#connect(orchestratorName);
+    const start = { kind: 'after', position: { ...this.#position, revision } } as const;
+    const answer = yield* this.#subscriber.request({ kind: 'subscribe', patterns, start });
+    if (answer.kind === 'failed') this.#options.onSubscriptionLost?.(answer.failure.message);
+    else if (expectAnswer(answer, 'subscribed').reset)
+      this.#options.onSubscriptionLost?.(`the deletions after revision ${revision} have been compacted`);
   }
 
   /** Waits until a majority has confirmed the leader. */
