@@ -148,7 +148,10 @@ export const addClusterCommands = (program: Command, environment: CommandEnviron
   withLayoutOptions(program.command('dev'))
     .description('run a development cluster on this machine, creating it on first use')
     .option('--dir <dir>', 'the cluster directory', defaultDirectory)
-    .option('--nodes <n>', `also run 2 to ${demoNodesMax} demo nodes, and print a plan to try on them`)
+    .option(
+      '--nodes <n>',
+      `also run 2 to ${demoNodesMax} demo nodes, and print a rerun and a plan to try on them`,
+    )
     .option('--console', 'also run a console, and print login links for two people')
     .action((options: DevOptions) => dev(environment, options));
 };

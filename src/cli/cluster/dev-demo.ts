@@ -6,6 +6,7 @@ import { oneLine } from '../command/exit-codes.ts';
 import { shellWord } from '../command/output.ts';
 import type { DaemonProcess, Machine } from './dev-machine.ts';
 import type { Demo, DemoNode } from './dev-nodes.ts';
+import { demoAddressKey } from './dev-reruns.ts';
 
 /** A relay registers within a second; twenty on a busy machine may need a minute. */
 const registeredTimeoutMs = 120_000;
@@ -71,7 +72,10 @@ export const describeDemo = (
   };
   stdout.write(
     `\nDemo nodes: ${nodes.map(({ name }) => name).join(', ')}. They run commands on this machine, as your user.\n` +
-      `In another terminal, run a plan on them:\n${run(plan)}` +
+      'In another terminal, move the database, and the web nodes follow. A script stands in for their Puppet agent:\n' +
+      `  npx futurestore resolve ${demoAddressKey} db2:5432 --supersede${profile}\n` +
+      `  npx futurestore reruns${profile}\n` +
+      `Or run a plan on them:\n${run(plan)}` +
       (puppetPlan === undefined
         ? 'If you install Puppet and restart, you can also run this plan with Puppet classes.\n'
         : `The same plan with Puppet classes:\n${run(puppetPlan)}`) +

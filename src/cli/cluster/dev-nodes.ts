@@ -13,6 +13,7 @@ import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isSeq, parseDocument } from 'yaml';
 import { issueAgentCertificate } from './cluster-directory.ts';
+import { adminProfileOf } from './cluster-files.ts';
 import { shellWord } from '../command/output.ts';
 import { ownCommand } from './dev-machine.ts';
 
@@ -25,6 +26,8 @@ export interface DemoNode {
   /** The arguments of `futurestore` that run its relay. */
   readonly args: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
+  /** For a web node, the program whose `agent` command stands in for Puppet's. */
+  readonly agent: string | undefined;
 }
 
 export interface Demo {
@@ -87,6 +90,14 @@ const writePuppetWrapper = (puppet: string, name: string, home: string): string 
   return file;
 };
 
+/** Passes `agent` to the stand-in, and other commands to Puppet if it is installed. */
+const writeAgentWrapper = (home: string, standIn: readonly string[], puppet = 'false'): string => {
+  const file = join(home, 'agent');
+  const script = `[ "$1" != agent ] || exec ${standIn.map(shellWord).join(' ')}\nexec ${shellWord(puppet)} "$@"`;
+  writeFileSync(file, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  return file;
+};
+
 export const prepareDemo = async (options: DemoOptions): Promise<Demo> => {
   const { directory, sockets, searchPath, nowMs } = options;
   const names = namesOf(options.count);
@@ -110,14 +121,24 @@ export const prepareDemo = async (options: DemoOptions): Promise<Demo> => {
     rmSync(join(directory, 'agents', `${name}.yaml`), { force: true });
     const { profile } = await issueAgentCertificate({ directory, name, reissue: true, nowMs });
     // No reboots, restarts or tasks such as patching: every node is this machine.
-    const orders =
-      puppet === undefined
-        ? { take: ['command', 'file'] }
-        : { take: ['command', 'file', 'apply'], puppet: writePuppetWrapper(puppet, name, home), modulepath };
+    const ownPuppet = puppet && writePuppetWrapper(puppet, name, home);
+    const standIn = ['sh', join(root, 'agent.sh'), name, home, adminProfileOf(directory)];
+    const agent = name === names[0] ? undefined : writeAgentWrapper(home, standIn, ownPuppet);
+    const orders = {
+      take: [
+        'command',
+        'file',
+        ...(ownPuppet === undefined ? [] : ['apply']),
+        ...(agent === undefined ? [] : ['agent']),
+      ],
+      puppet: agent ?? ownPuppet,
+      modulepath: ownPuppet && modulepath,
+    };
     appendFileSync(profile, `orders: ${JSON.stringify(orders)}\n`);
     const socket = join(sockets, `${name}.sock`);
     return {
       name,
+      agent,
       logFile: join(home, 'relay.log'),
       args: ['relay', '--profile', profile, '--socket', socket, '--state', join(home, 'relay')],
       variables: {

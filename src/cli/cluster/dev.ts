@@ -22,6 +22,7 @@ import { serverMallocVariables } from '../daemons/server-memory.ts';
 import { DevConsole } from './dev-console.ts';
 import { describeDemo, launchRelays, whenNodesReady, type RunningNode } from './dev-demo.ts';
 import { prepareDemo, type Demo } from './dev-nodes.ts';
+import { startDemoReruns } from './dev-reruns.ts';
 
 /** Three servers start in about a second, and in ten on a busy machine. */
 const readyTimeoutMs = 30_000;
@@ -339,6 +340,7 @@ export const runDevelopmentCluster = async (
     if (demo !== undefined && !interruption.aborted) {
       nodes = launchRelays(environment, machine, demo);
       await whenNodesReady(environment, machine, nodes, profile, interruption);
+      if (!interruption.aborted) await startDemoReruns(environment, nodes, profile);
     }
     if (status !== undefined && !interruption.aborted) {
       dashboard = await openDashboard(environment, machine, directory);
