@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { RealPuppetDb } from './real-puppet-db.ts';
 
-export interface PlayedResource {
+interface PlayedResource {
   readonly type: string;
   readonly title: string;
   readonly exported?: boolean;

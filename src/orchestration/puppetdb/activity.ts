@@ -8,7 +8,7 @@ import type { Row, SendRequest } from './question-queries.ts';
 import type { Table } from './question-scans.ts';
 import type { Reading } from './scan-table.ts';
 
-export interface NodeChange<Question> {
+interface NodeChange<Question> {
   readonly node: string;
   /** Undefined if it has joined. */
   readonly before: NodeRuns | undefined;

@@ -6,7 +6,7 @@ import type { QuestionFilter } from './question-filter.ts';
 import { isAmong, namesMax, pollRows, type Row, type SendRequest } from './question-queries.ts';
 import { equalitiesOf, type Reading, type SharedScan } from './scan-table.ts';
 
-export interface NodeReading<Question> {
+interface NodeReading<Question> {
   readonly reading: Reading<Question>;
   /** For facts: when PuppetDB received them, and the fact `clientnoop`. */
   readonly facts?: { readonly receivedMs: number; readonly isNoop: boolean };
@@ -28,6 +28,10 @@ const factRows = (inventory: Row): readonly Row[] => {
     })),
   ];
 };
+
+const resourceColumns = (scans: readonly SharedScan<unknown>[]): readonly string[] => [
+  ...new Set(['certname', ...scans.flatMap(({ paths }) => paths.map(([column = 'certname']) => column))]),
+];
 
 /** Conditions that leave out the resources which no scan can match. */
 const resourceConditions = (scans: readonly SharedScan<unknown>[]): readonly unknown[] => {
@@ -54,6 +58,14 @@ export class NodeReader<Question> {
   batchSize = namesMax;
   readonly #send: SendRequest;
   readonly #tables: QuestionFilter<Question>['tables'];
+  /** Is kept until the scans change, because there can be thousands of them. */
+  #resourceQuery:
+    | {
+        readonly version: string;
+        readonly columns: readonly string[];
+        readonly conditions: readonly unknown[];
+      }
+    | undefined;
 
   constructor(send: SendRequest, { tables }: QuestionFilter<Question>) {
     this.#send = send;
@@ -114,10 +126,19 @@ export class NodeReader<Question> {
     signal: AbortSignal,
   ): Promise<readonly Row[]> {
     if (scans.length === 0) return [];
-    const columns = new Set(['certname']);
-    for (const { paths } of scans) for (const [column = 'certname'] of paths) columns.add(column);
-    const where = ['and', isAmong(nodes), ...resourceConditions(scans)];
-    return pollRows(this.#send, ['resources', ['extract', [...columns], where]], signal);
+    const version = `${scans.length} ${scans.at(-1)?.number}`;
+    if (this.#resourceQuery?.version !== version)
+      this.#resourceQuery = {
+        version,
+        columns: resourceColumns(scans),
+        conditions: resourceConditions(scans),
+      };
+    const { columns, conditions } = this.#resourceQuery;
+    return pollRows(
+      this.#send,
+      ['resources', ['extract', columns, ['and', isAmong(nodes), ...conditions]]],
+      signal,
+    );
   }
 
   async #inBatches(

@@ -34,7 +34,7 @@ export interface TrackedQuestion {
   replaced?: { readonly stored: StoredAnswer | undefined } | undefined;
 }
 
-export interface MirrorListener {
+interface MirrorListener {
   /** The question or its answer has changed. */
   changed(question: TrackedQuestion, isNew: boolean): void;
   removed(question: TrackedQuestion): void;
@@ -46,6 +46,8 @@ export class QuestionMirror {
   isCaughtUp = false;
   readonly questions = new Map<string, TrackedQuestion>();
   readonly answers = new Map<string, StoredAnswer>();
+  /** The ids of the answers that have `marked` sources. */
+  readonly withMarks = new Set<string>();
   /** The service's other records, by key. */
   readonly records = new Map<string, { readonly revision: number; readonly value: Uint8Array }>();
   readonly #secret: QuestionSecret;
@@ -67,7 +69,7 @@ export class QuestionMirror {
       } else if (event.kind === 'reset') {
         this.isCaughtUp = false;
         for (const question of this.questions.values()) this.#listener.removed(question);
-        for (const map of [this.questions, this.answers, this.records]) map.clear();
+        for (const map of [this.questions, this.answers, this.withMarks, this.records]) map.clear();
       }
     }
   }
@@ -93,12 +95,14 @@ export class QuestionMirror {
   }
 
   #applyAnswer(id: string, change: Change): void {
+    this.withMarks.delete(id);
     if (change.kind === 'deleted') this.answers.delete(id);
     else {
       const parsed = readAnswer(change.future.value);
       const answer = parsed.ok ? parsed.value : undefined;
       const marked = answer?.sources.filter(({ trial, run }) => (trial ?? run) !== undefined) ?? [];
       this.answers.set(id, { revision: change.revision, answer, marked });
+      if (marked.length > 0) this.withMarks.add(id);
     }
     const question = this.questions.get(id);
     if (question !== undefined && this.isCaughtUp) this.#listener.changed(question, false);

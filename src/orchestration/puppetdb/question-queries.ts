@@ -64,7 +64,7 @@ export const queryOfQuestion = (text: string): QuestionQuery | undefined => {
   }
 };
 
-export const objectsIn = (response: unknown): readonly Row[] => {
+const objectsIn = (response: unknown): readonly Row[] => {
   if (Array.isArray(response) && response.every(isObject)) return response;
   throw new PuppetDbError('PuppetDB did not respond with a list of rows');
 };

@@ -324,12 +324,7 @@ export class QuestionService {
       this.#pollDueAtMs = this.#nextPollAtMs;
       await Promise.all(waiting.map((attempt) => this.#finish(attempt, { isAfterPoll: true }, signal)));
       this.#queue.addDueRechecks();
-      for (const question of this.#mirror.questions.values())
-        if (
-          !this.#attempts.has(question) &&
-          this.#hasOutdatedMarks(question, this.#mirror.answers.get(question.id), nowMs)
-        )
-          this.#queue.add(question, laneOf(question), { isOutdated: false });
+      this.#enqueueOutdatedMarks(nowMs);
       await this.#activity.sweep(signal);
     } catch (error) {
       if (!(error instanceof PuppetDbError)) throw error;
@@ -390,6 +385,16 @@ export class QuestionService {
     if (hasInactiveChanged)
       for (const question of this.#filter.seeingInactiveNodes())
         this.#queue.add(question, 'doubtful', { isOutdated: true });
+  }
+
+  #enqueueOutdatedMarks(nowMs: number): void {
+    const { withMarks, questions, answers } = this.#mirror;
+    for (const id of withMarks) {
+      const question = questions.get(id);
+      if (question === undefined || this.#attempts.has(question)) continue;
+      if (this.#hasOutdatedMarks(question, answers.get(id), nowMs))
+        this.#queue.add(question, laneOf(question), { isOutdated: false });
+    }
   }
 
   /** Whether a producer has moved on since a `trial` or `run` was stored. */

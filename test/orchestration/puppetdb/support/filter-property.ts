@@ -22,7 +22,7 @@ interface Question {
   rows: readonly AnswerRow[] | undefined;
 }
 
-export interface FilterResult {
+interface FilterResult {
   /** Describes each changed answer that the filter has skipped. */
   readonly missed: string[];
   /** These count pairs of a step and a question. */
