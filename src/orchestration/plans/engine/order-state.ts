@@ -52,7 +52,7 @@ export const wasNeverBegun = ({ kind }: OrderState): boolean => kind === 'withdr
 export const orderStatusOf = (state: OrderState): OrderResult['outcome'] | 'ordered' | 'working' =>
   state.result?.outcome ?? (state.kind === 'offered' ? 'ordered' : 'working');
 
-/** A result has no code for a refusal, and relays of all releases use these words. */
+/** A result has no code for a refusal. These words are from `checkOrder`; an old relay with other words has simply failed. */
 const refusalWords =
   /does not accept \w+ orders|it is not listed in orders\.\w+|only with an operator's signature/;
 
