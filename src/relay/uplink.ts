@@ -166,7 +166,7 @@ export class Uplink {
     this.#createClient();
   }
 
-  /** The addresses that a server with data last advertised. The Puppet module tells a new server from a reinstalled one by them. */
+  /** The addresses that a member of the cluster last advertised. The Puppet module tells a new server from a reinstalled one by them. */
   get servers(): readonly string[] {
     return this.#servers;
   }
@@ -288,7 +288,6 @@ export class Uplink {
     this.#firstConnectedAtMs ??= this.#timers.monotonicMs();
     this.#setRefused(false);
     this.#updateIdentity(server);
-    this.#updateServers(server);
     if (isNewServer) void this.#syncClock();
   }
 
@@ -318,10 +317,8 @@ export class Uplink {
     this.#stateDirectory.put(identityName, this.#identity);
   }
 
-  #updateServers({ endpoints, revision, foundingId }: Connected): void {
-    // An empty server advertises only what its settings list.
-    const hasData = revision > 0 || foundingId !== undefined;
-    if (!hasData || endpoints.join() === this.#servers.join()) return;
+  #updateServers({ endpoints }: Connected): void {
+    if (endpoints.join() === this.#servers.join()) return;
     this.#servers = endpoints;
     this.#stateDirectory.put(serversName, endpoints);
   }
@@ -391,6 +388,8 @@ export class Uplink {
       // If the identity has changed meanwhile, the time may be another cluster's.
       if (this.#identity !== identity) return;
       this.#stateDirectory.put(anchorName, this.#clock.synchronize(timeMs, requestedAt));
+      // Only now is the server known to be a member. One that waits to be added advertises whatever its settings list.
+      if (this.#server !== undefined) this.#updateServers(this.#server);
     } catch (error) {
       this.#logger.debug({ err: error }, 'cluster time could not be read');
     }

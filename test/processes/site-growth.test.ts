@@ -102,7 +102,7 @@ describe.skipIf(missing !== undefined)('a trial on the Puppet server', { timeout
     const before = written();
     await expect.poll(written, patiently).toBeGreaterThan(before);
     await site.on('puppet').ask('touch /root/stop; while systemctl -q is-active writer; do sleep 1; done');
-    const keys = (await admin("list 'shared/steady/*'")).match(/^shared\/steady\/\d+ /gm);
+    const keys = (await admin("list 'shared/steady/*'")).match(/^shared\/steady\/\d+\b/gm);
     expect(keys).toHaveLength(written());
   });
 });

@@ -143,6 +143,7 @@ export const serverMutations: readonly Mutation[] = [
     replace: 'this.#options.listed().map(({ id }) => id)',
     quick: true,
     needs: ['member-changes'],
+    likelySeed: 35,
   },
   {
     name: 'founds-beside-a-history',
