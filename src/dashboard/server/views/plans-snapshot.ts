@@ -175,7 +175,7 @@ export const stepOfOrder = (key: string): string =>
   (parseOrderKey(key)?.name ?? '').replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
 
 /** The step's direct dependencies. */
-export const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [
+const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [
   ...require,
   ...after,
   ...when.flatMap(({ steps }) => steps),
