@@ -51,7 +51,7 @@ const changeColumns = (ageTitle: string): Columns<ChangeRow> => [
 
 const missedColumns: Columns<MissedChangeRow> = [
   ...changeAndNodes,
-  { title: 'Median wait', kind: 'number', cell: ({ medianWaitMs }) => <Duration ms={medianWaitMs} /> },
+  { title: 'Median', kind: 'number', cell: ({ medianWaitMs }) => <Duration ms={medianWaitMs} /> },
   { title: 'Longest', kind: 'number', cell: ({ longestWaitMs }) => <Duration ms={longestWaitMs} /> },
   { title: 'Changed', kind: 'time', cell: ({ sinceMs = 0 }) => <Timestamp atMs={sinceMs} /> },
 ];
@@ -133,7 +133,7 @@ export function RerunsPage({ filter }: { readonly filter: string }): JSX.Element
                   rows={changes}
                   emptyText="No node lacks a change."
                 >
-                  {changeColumns(mode === 'on' ? 'Age' : 'Waiting for')}
+                  {changeColumns(mode === 'on' ? 'Age' : 'Waited')}
                 </Section>
                 {missed !== undefined && (
                   <Section title="Would have run" rows={missed.changes} emptyText="">
