@@ -6,14 +6,7 @@
  */
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
-import {
-  autoRerunPlanName,
-  isOk,
-  orchestratorName,
-  readOrderResult,
-  readPlanResult,
-  type RecordReadResult,
-} from '../plans/index.ts';
+import { autoRerunPlanName, isOk, orderStateOf, readPlanResult } from '../plans/index.ts';
 import { brokenAfter, errorOf, failuresOf, healthOf } from './breakage.ts';
 import { inputChangeOf, type Cause } from './causes.ts';
 import { presentDigest } from './compare.ts';
@@ -246,24 +239,16 @@ const afterRun = (
   return { ...state, failures: failuresOf(run), headcounts };
 };
 
-/** Undefined if the record is absent or unreadable. */
-const parseRecord = <T>(
-  value: Uint8Array | undefined,
-  read: (bytes: Uint8Array) => RecordReadResult<T>,
-): T | undefined => {
-  if (value === undefined) return undefined;
-  const result = read(value);
-  return result.ok ? result.value : undefined;
-};
-
 /** Records how the rerun ended. A rerun is a plan run with an order for the node, whose result takes precedence over the plan run's. */
 const afterRerun = ({ planRecords }: RerunSite, node: string, state: NodeState, nowMs: number): NodeState => {
   const { rerun } = state;
   if (rerun === undefined) return state;
   const planFuture = planRecords.get(planResultKey(autoRerunPlanName, rerun.id));
   const orderFuture = planRecords.get(rerunOrderResultKey(node, rerun.id));
-  const planResult = parseRecord(planFuture?.value, readPlanResult);
-  const orderResult = parseRecord(orderFuture?.value, readOrderResult);
+  const planRecord = planFuture?.value && readPlanResult(planFuture.value);
+  const planResult = planRecord?.ok === true ? planRecord.value : undefined;
+  const order = orderStateOf(orderFuture?.state === 'resolved' ? orderFuture : undefined);
+  const orderResult = order.result;
   const { outcome = 'lost', cause = 'its result is missing' } = orderResult ?? planResult ?? {};
 
   const end: { atMs: number; problem?: string; isLost?: true } = { atMs: planFuture?.changedAtMs ?? nowMs };
@@ -271,8 +256,7 @@ const afterRerun = ({ planRecords }: RerunSite, node: string, state: NodeState, 
   const succeeded = outcome === 'ok' || isOk(outcome);
   if (!succeeded) {
     end.problem = `${outcome}: ${cause}`.slice(0, problemLengthMax);
-    const isReportedByNode =
-      orderResult !== undefined && outcome !== 'lost' && orderFuture?.producer !== orchestratorName;
+    const isReportedByNode = order.kind === 'ended' || order.kind === 'refused';
     if (!isReportedByNode && outcome !== 'cancelled') end.isLost = true;
   }
 

@@ -40,7 +40,7 @@ const trialStatus = (site: RerunSite, cause: Cause, nowMs: number): RerunStatus 
   if (kind !== undefined)
     return status(
       'trial',
-      `the change by ${name} comes from ${trialTexts[kind]}, and waits for its next regular run`,
+      `the change by ${name} comes from ${trialTexts[kind]}, so it waits for a regular run`,
     );
   if (producer !== undefined && isInNewEnvironment(producer, nowMs))
     return status('producer', `waiting for the Puppet run on ${name}`, busyUntilMs(producer));
