@@ -15,7 +15,7 @@ export interface AnswerContext {
   readonly nowMs: number;
   /** The nodes whose changes have affected the question. */
   readonly causes: ReadonlySet<string>;
-  /** The states that nodes have left between the polls before and after the query. Its rows can come from any of them. */
+  /** The nodes that have changed between the polls before and after the query, with the trials that they have left meanwhile. */
   readonly earlier: ReadonlyMap<string, readonly NodeRuns[]>;
   /** What PuppetDB received before this time is not new. */
   readonly knownUntilMs: number;

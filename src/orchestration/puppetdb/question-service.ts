@@ -18,7 +18,7 @@ import {
 import { recordWrite, withProducerRun } from '../reruns/index.ts';
 import { ActivityPoll, type Activity } from './activity.ts';
 import { PuppetDbError } from './connection.ts';
-import type { NodeRuns } from './node-runs.ts';
+import { trialOf, type NodeRuns } from './node-runs.ts';
 import { producerRunOf, type AnswerContext, type Producers } from './producer-runs.ts';
 import { answerFrom, isSameAnswer, nodesRecord, type QueryOutcome } from './question-answers.ts';
 import { QuestionFilter } from './question-filter.ts';
@@ -63,6 +63,7 @@ interface Attempt {
   changedNodes?: readonly string[];
 }
 
+const runParts = ['facts', 'catalog', 'report'] as const;
 const pollMsMin = 1000;
 const tickMs = 100;
 const outagePauseMs = 3000;
@@ -372,8 +373,12 @@ export class QuestionService {
   #enqueueAffected({ changes, hasInactiveChanged }: Activity<TrackedQuestion>): void {
     for (const { node, before, affected } of changes) {
       this.#environments.noteChange(node);
-      for (const { earlier } of this.#attempts.values())
-        earlier.set(node, [...(earlier.get(node) ?? []), ...(before === undefined ? [] : [before])]);
+      const wasUsual = (environment: string): boolean => this.#environments.isUsual(node, environment);
+      for (const { earlier, question } of this.#attempts.values()) {
+        // This is judged before the change can move the node to another environment.
+        const wasTrial = before && trialOf(before, question.analysis?.parts ?? runParts, wasUsual);
+        earlier.set(node, [...(earlier.get(node) ?? []), ...(wasTrial ? [before] : [])]);
+      }
       for (const [question, likelihood] of affected) {
         question.causes.add(node);
         this.#attempts.get(question)?.causes.add(node);

@@ -207,6 +207,18 @@ describe("a node's usual environment", () => {
     },
   );
 
+  test('moves back at once also if a question sees that run before any poll does', async () => {
+    for (const value of ['81', '82', '83']) await site.run('web1', value, feature);
+    site.beforeRequest = ({ kind }) => {
+      if (kind !== 'question') return;
+      site.beforeRequest = () => undefined;
+      puppetDb.storeCatalog('web1', { Member: '84' }, Date.now());
+    };
+    site.store.ask(members, Date.now());
+    await pass(3);
+    expect(trialsAtChanges()).toEqual(['environment', 'environment', undefined, undefined]);
+  });
+
   test('moves with the third run also if the service has missed some, or without reports', async () => {
     await restartAfter(async () => {
       for (const value of ['81', '82']) await site.run('web1', value, feature);
