@@ -181,6 +181,8 @@ describe('outside of protocol/keys', () => {
     'dashboard/server/views/flow.ts': 1,
     'orchestration/operations/reads.ts': 1,
     'orchestration/operations/waits/wait-facts.ts': 1,
+    'orchestration/reruns/headcounts.ts': 1,
+    'orchestration/reruns/input-cover.ts': 1,
     'orchestration/waits/nearest-key.ts': 2,
     // Paths of files, and names in the relay's state directory.
     'orchestration/plans/check/catalog-order.ts': 2,

@@ -36,7 +36,8 @@ export const compareInput = (site: RerunSite, node: string, state: NodeState, in
   if (digest === undefined) return 'unknown';
   const puppetDbAnswer = input.kind === 'question' ? site.answers.get(input.name) : undefined;
   if (digest === input.digest) {
-    const isServiceLate = site.puppetDbProblem !== undefined || site.puppetDbBehindMs !== undefined;
+    const isBehind = site.puppetDbBehindMs !== undefined && (site.behindOnly?.includes(input.name) ?? true);
+    const isServiceLate = site.puppetDbProblem !== undefined || isBehind;
     return puppetDbAnswer !== undefined && isServiceLate ? 'unknown' : 'same';
   }
   const isOlderThanCatalog = puppetDbAnswer !== undefined && puppetDbAnswer.asOfMs <= state.draft.atMs;

@@ -241,5 +241,5 @@ export const readPuppetDbNodes = recordReader<PuppetDbNodes>(
 
 export const readServiceHealth = recordReader(
   'the status',
-  object({ problem: optional(text), behindMs: optional(whole) }),
+  object({ problem: optional(text), behindMs: optional(whole), behindOnly: optional(list(text)) }),
 );

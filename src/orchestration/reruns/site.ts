@@ -136,6 +136,8 @@ export class RerunSite {
   puppetDbProblem: string | undefined = noServiceProblem;
   /** How far the PuppetDB service is behind, if that is more than a few seconds. */
   puppetDbBehindMs: number | undefined;
+  /** The questions to which that applies. Undefined for all. */
+  behindOnly: readonly string[] | undefined;
   /** Undefined until a PuppetDB service has reported it. */
   activeNodeCount: number | undefined;
   /** The nodes that are deactivated or expired in PuppetDB. */
@@ -284,9 +286,13 @@ export class RerunSite {
   }
 
   #applyServiceHealth(future: Future | undefined): void {
-    const { problem, behindMs } = recordIn(future, readServiceHealth) ?? { problem: noServiceProblem };
+    const health = recordIn(future, readServiceHealth);
+    const { problem, behindMs } = health ?? { problem: noServiceProblem };
     const wasBehind = this.puppetDbBehindMs !== undefined;
-    if (problem !== this.puppetDbProblem || wasBehind !== (behindMs !== undefined)) this.revisitAll();
+    const isSameDelay =
+      wasBehind === (behindMs !== undefined) && health?.behindOnly?.join() === this.behindOnly?.join();
+    if (problem !== this.puppetDbProblem || !isSameDelay) this.revisitAll();
+    this.behindOnly = health?.behindOnly;
     this.puppetDbProblem = problem;
     this.puppetDbBehindMs = behindMs;
   }

@@ -155,6 +155,8 @@ test('a key causes no rerun while PuppetDB cannot be checked, since that may hid
 
 test('no consumer is current while the PuppetDB service is behind, but known changes arrive', () => {
   const site = balanced();
+  site.put('reruns/puppetdb', { behindMs: 41_500, behindOnly: ['Other'] });
+  expect(site.report('lb')?.status).toBe('current');
   site.put('reruns/puppetdb', { behindMs: 41_500 });
   expect(site.report('lb')?.detail).toContain('the PuppetDB service is 42 s behind');
   site.export('web2', 'Member', '80');
