@@ -68,6 +68,10 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
   const doctor = (): ReturnType<Machine['run']> => machine.run('futurestore doctor --timeout 3m');
 
   test('doctor passes', async () => {
+    // The relay has started before the server, and may still be waiting to reconnect.
+    await machine.ask(
+      `FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock futurestore await --timeout 3m nodes/${name}/relay`,
+    );
     const { code, output } = await doctor();
     expect(code, output).toBe(0);
   });
