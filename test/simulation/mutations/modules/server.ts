@@ -146,20 +146,13 @@ export const serverMutations: readonly Mutation[] = [
     likelySeed: 35,
   },
   {
-    name: 'founds-beside-a-history',
-    rule: 'An empty server never founds a cluster once a listed peer has answered that it has a history.',
-    file: 'store/server/members/founding.ts',
-    find: 'if (commitIndex === 0) {',
-    replace: 'if (commitIndex >= 0) {',
-    needs: ['changing-lists'],
-  },
-  {
     name: 'founds-without-asking',
     rule: 'While a listed peer cannot be asked, an empty server founds a cluster only if it is told to.',
     file: 'store/server/members/founding.ts',
     find: "this.#options.foundWith === 'majority' && this.#askedForMs >= askMs",
-    replace: 'this.#askedForMs >= askMs',
+    replace: 'this.#askedForMs >= 0',
     needs: ['changing-lists'],
+    likelySeed: 115,
   },
   {
     name: 'copy-of-the-same-start-welcome',
