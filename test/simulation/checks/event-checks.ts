@@ -17,8 +17,9 @@ const expectedOf = (future: Future, writer: string): string | undefined => {
   if (part.kind === 'result') return said('finished');
   if (part.kind === 'answer') return said('answered');
   if (part.kind === 'approval') return said(future.state === 'resolved' ? 'approved' : 'refused');
-  const { news } = jsonOf(future) as { news: { kind: string; by?: string } };
-  return news.kind === 'ignored' ? undefined : said(news.kind, news.by);
+  const { news } = jsonOf(future) as { news?: { kind: string; by?: string } };
+  // The record of a wait for reruns has no news, and no event.
+  return news === undefined || news.kind === 'ignored' ? undefined : said(news.kind, news.by);
 };
 
 export class EventChecks {

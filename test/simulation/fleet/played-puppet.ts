@@ -47,6 +47,8 @@ interface PuppetRun {
   readonly generation: number;
   readonly hasCatalog: boolean;
   readonly isBroken: boolean;
+  /** All exports, as JSON. */
+  readonly exports: string;
 }
 
 export class PlayedPuppet implements WorkObserver {
@@ -65,6 +67,7 @@ export class PlayedPuppet implements WorkObserver {
   /** Each run exports a new value. */
   exportsTime = false;
   onRerun: (node: string) => void = () => undefined;
+  onReport: (node: string) => void = () => undefined;
   readonly #world: ProgramWorld;
   readonly #nodes: readonly FleetNode[];
   readonly #program: Program;
@@ -98,7 +101,10 @@ export class PlayedPuppet implements WorkObserver {
     if (!isResolved) return;
     const ofNode = parseNodeKey(change.key);
     const run = ofNode?.kind === 'run' ? this.#runs.get(ofNode.run) : undefined;
-    if (run !== undefined) this.#reported.set(run.node.name, run);
+    if (run !== undefined) {
+      this.#reported.set(run.node.name, run);
+      this.onReport(run.node.name);
+    }
     const part = parsePlanKey(change.key);
     if (part?.plan !== autoRerunPlanName) return;
     if (part.kind === 'result') this.#openReruns.delete(part.run);
@@ -177,6 +183,11 @@ export class PlayedPuppet implements WorkObserver {
     return this.#reported.has(node);
   }
 
+  /** Whether its last run has collected an export with this value, or from this producer. */
+  hasCollected(node: string, text: string): boolean {
+    return this.#reported.get(node)?.exports.includes(`"${text}"`) === true;
+  }
+
   isBroken(node: string): boolean {
     return this.#reported.get(node)?.isBroken === true;
   }
@@ -229,9 +240,18 @@ export class PlayedPuppet implements WorkObserver {
   #compile(node: FleetNode): PuppetRun {
     const input = this.puppetDb.collect(node.name, exportedType);
     const hasCatalog = !this.isFlaky || this.random.chance(0.85);
-    const isBroken = JSON.stringify(this.puppetDb.rows(['from', 'resources'])).includes(`"${badValue}"`);
+    const exports = JSON.stringify(this.puppetDb.rows(['from', 'resources']));
+    const isBroken = exports.includes(`"${badValue}"`);
     const id = `run-${this.#runs.size}`;
-    const run = { id, node, collected: input.digest, generation: this.#generation, hasCatalog, isBroken };
+    const run = {
+      id,
+      node,
+      collected: input.digest,
+      generation: this.#generation,
+      hasCatalog,
+      isBroken,
+      exports,
+    };
     this.#runs.set(id, run);
     if (hasCatalog) this.export(node.name, this.exportsTime ? id : '1');
     hold(

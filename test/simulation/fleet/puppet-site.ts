@@ -4,6 +4,7 @@
  */
 import { hold, type ProgramWorld } from '../programs.ts';
 import type { FleetNode } from './node.ts';
+import { PlansAndReruns } from './plans-and-reruns.ts';
 import { check, PlayedPuppet } from './played-puppet.ts';
 import { RerunDrills } from './rerun-drills.ts';
 
@@ -13,12 +14,14 @@ export class PuppetSite {
   readonly puppet: PlayedPuppet;
   readonly #world: ProgramWorld;
   readonly #nodes: readonly FleetNode[];
+  readonly #plans: PlansAndReruns;
   #isBusy = true;
 
   constructor(world: ProgramWorld, nodes: readonly FleetNode[]) {
     this.#world = world;
     this.#nodes = nodes;
     this.puppet = new PlayedPuppet(world, nodes);
+    this.#plans = new PlansAndReruns(world, nodes, this.puppet);
     this.#start(this.#operate());
   }
 
@@ -33,7 +36,8 @@ export class PuppetSite {
 
   /** For a healthy cluster on which nothing else runs. */
   drill(replaceLeader: () => void): void {
-    this.#start(new RerunDrills(this.#world, this.#nodes, this.puppet, replaceLeader).run());
+    const drills = new RerunDrills(this.#world, this.#nodes, this.puppet, replaceLeader);
+    this.#start(drills.run().then(() => this.#plans.drill(replaceLeader)));
   }
 
   #start(work: Promise<void>): void {
@@ -50,11 +54,13 @@ export class PuppetSite {
     const { puppet } = this;
     // A node that is slowed down would outlast the time to settle.
     await puppet.turnOn({ concurrency: puppet.random.whole(1, 2), loop_runs_max: 100 });
+    const waits = this.#plans.waitUnderFaults();
     while (puppet.isFlaky) {
       await puppet.pause(puppet.random.exponential(meanChangeMs));
       await this.#change();
     }
     puppet.puppetDb.isDown = false;
+    await waits;
     for (const { node, code } of await puppet.settled())
       if (code === 'current' && !puppet.isUpToDate(node))
         this.#world.fail(check, `${node} is out of date, but is reported as current`);
