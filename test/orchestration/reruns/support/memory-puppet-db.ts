@@ -7,7 +7,7 @@ import {
 } from '../../../../src/orchestration/puppetdb/index.ts';
 import { sumOfDigests } from '../../../../src/orchestration/reruns/index.ts';
 
-const secretText = '0123456789abcdef0123456789abcdef';
+export const secretText = '0123456789abcdef0123456789abcdef';
 export const secret = new QuestionSecret(secretText);
 
 const mac = (text: string): Buffer => createHmac('sha256', secretText).update(text).digest();
