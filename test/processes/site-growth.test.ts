@@ -83,6 +83,13 @@ describe.skipIf(missing !== undefined)('a trial on the Puppet server', { timeout
     expect(await firstProcess()).toBe(before);
   });
 
+  test('doctor passes on each machine', async () => {
+    for (const name of three) {
+      await site.runPuppet(name);
+      await site.on(name).ask('futurestore doctor --timeout 3m');
+    }
+  });
+
   test('the cluster moves off the Puppet server', async () => {
     site.setHiera({ 'futurestore::servers': [...three, 'fs4.site'] });
     await Promise.all([...three, 'fs4.site'].map((name) => site.runPuppet(name)));

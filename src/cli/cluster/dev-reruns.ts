@@ -2,11 +2,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { resolveOperation } from '../../client/index.ts';
-import { rerunSettingsKey } from '../../protocol/keys/index.ts';
+import { nodeKey, rerunSettingsKey } from '../../protocol/keys/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import type { DemoNode } from './dev-nodes.ts';
 
-export const demoAddressKey = 'nodes/demo-db/out/address';
+export const demoAddressKey = nodeKey('demo-db', 'out/address');
 
 /** Shorter delays than on a real site, because a person is watching. */
 const initialValues = {

@@ -9,6 +9,7 @@ import {
   ordersOfRunPattern,
   parsePlanKey,
   parsePlanOrOrderKey,
+  planRunsPattern,
   resultKeyOfRun,
   runRecordsPattern,
   type ParsedPlanKey,
@@ -77,7 +78,7 @@ const namedConsumers = (waits: readonly OpenWait[]): ReadonlySet<string> =>
 export const planRunChangePatterns: readonly string[] = [runRecordsPattern, ordersOfRunPattern('*')];
 
 /** To load the plan runs, list these without values, and pass them to `planRunPatterns`. */
-export const planRunIndexPatterns: readonly string[] = ['plans/*/runs/*', resultKeyOfRun('plans/*/runs/*')];
+export const planRunIndexPatterns: readonly string[] = [planRunsPattern, resultKeyOfRun(planRunsPattern)];
 
 /** The patterns to apply, with values and in this order: those of the runs in progress, and of the runs that finished after `sinceMs`. */
 export const planRunPatterns = (index: readonly Future[], sinceMs: number): readonly string[] => {
