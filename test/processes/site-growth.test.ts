@@ -84,10 +84,7 @@ describe.skipIf(missing !== undefined)('a trial on the Puppet server', { timeout
   });
 
   test('doctor passes on each machine', async () => {
-    for (const name of three) {
-      await site.runPuppet(name);
-      await site.on(name).ask('futurestore doctor --timeout 3m');
-    }
+    for (const name of three) await site.on(name).ask('futurestore doctor --timeout 3m');
   });
 
   test('the cluster moves off the Puppet server', async () => {
