@@ -111,6 +111,7 @@ export const rerunMutations: readonly Mutation[] = [
     find: 'if (!hasNewCatalog(run)) return false;',
     replace: 'if (before.health > 0) return false;',
     relays: true,
+    likelySeed: 25,
     needs: ['hasReruns'],
   },
   {
@@ -129,6 +130,7 @@ export const rerunMutations: readonly Mutation[] = [
     find: 'if (chain.length < loopRunsMax) return false;',
     replace: 'if (chain.length >= 0) return false;',
     relays: true,
+    likelySeed: 49,
     needs: ['hasReruns'],
   },
   {
