@@ -1,219 +1,31 @@
-/**
- * npm run bench:reruns [PART…]. The part `servers` is here: what reruns cost with 5,000 nodes of 20 inputs each. The three servers
- * and the question service are real. Puppet runs are simulated by their writes, and PuppetDB is in memory, so its own load is not measured.
- */
-import { randomBytes } from 'node:crypto';
+/** npm run bench:reruns [PART…]: how soon reruns notice a change, and what they cost PuppetDB and the servers. */
 import process from 'node:process';
-import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  connect,
-  deleteOperation,
-  loadProfile,
-  resolveOperation,
-  type Client,
-} from '../../src/client/index.ts';
-import { QuestionService } from '../../src/orchestration/puppetdb/index.ts';
-import { digestOf, sumOfDigests } from '../../src/orchestration/reruns/digests.ts';
-import type { Operation } from '../../src/protocol/index.ts';
-import {
-  nodeRunKey,
-  rerunAnswerKey,
-  rerunDraftKey,
-  rerunSettingsKey,
-} from '../../src/protocol/keys/index.ts';
-import {
-  draftQuestion,
-  MemoryPuppetDb,
-  secret,
-} from '../../test/orchestration/reruns/support/memory-puppet-db.ts';
 import { missingForPuppetDb } from '../../test/support/real-puppet-db.ts';
-import { processorSeconds, residentBytes } from '../machine.ts';
-import { registerNodes } from '../plans/register-nodes.ts';
-import { percentile } from '../statistics.ts';
-import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
+import { printLargeDecisions } from './large-decision.ts';
 import { noticingWithOwnQuestions } from './played-puppet-db.ts';
+import { print, secondsText } from './print.ts';
 import { printWithRealPuppetDb } from './real-puppet-db.ts';
+import { printServers, printUnusedWrites } from './servers.ts';
 
-const range = (length: number): readonly number[] => Array.from({ length }, (_, at) => at);
-
-/** The nodes of a group have the same inputs: 4 collections, 1 query, 14 keys and 1 pattern. */
-const groups = range(100);
-const nodes = range(5000);
-const runIntervalMs = 30 * 60_000;
-const runsKept = 3;
-const measuredMs = 60_000;
-const patient = { timeoutMs: 600_000 };
-
-const groupOf = (node: number): number => node % groups.length;
-const nameOf = (node: number): string => `group${groupOf(node)}-${node}.example.com`;
-const typesOf = (group: number): readonly string[] => range(4).map((at) => `Group${group}::Type${at}`);
-const keysOf = (group: number): readonly string[] => range(14).map((at) => `shared/group${group}/value${at}`);
-
-const puppetDb = new MemoryPuppetDb();
-
-/** Each node exports to the next group. */
-const storeCatalog = (node: number, atMs: number): void =>
-  puppetDb.storeCatalog(
-    nameOf(node),
-    Object.fromEntries(typesOf(groupOf(node + 1)).map((type) => [type, '1'])),
-    atMs,
-  );
-
-for (const node of nodes) storeCatalog(node, Date.now() - runIntervalMs * (1 - node / nodes.length));
-
-const drafts = groups.map((group) => {
-  const query = `nodes group${group}-`;
-  const question = draftQuestion('puppetdb_query() at site.pp:1', { query });
-  const digest = sumOfDigests(puppetDb.rows(query).map((row) => secret.rowDigest(question.question, row)));
-  const inputs = [...typesOf(group).map((type) => puppetDb.collect('', type)), { ...question, digest }];
-  return JSON.stringify({ complete: true, inputs });
-});
-
-const storeInputs = groups.map((group) => [
-  ...keysOf(group).map((key) => ({ key, digest: 1 })),
-  {
-    pattern: `shared/group${group}/*`,
-    digest: sumOfDigests(keysOf(group).map((key) => digestOf(`${key} 1`))),
-  },
-]);
-
-const puppetRun = (node: number, round: number, hasReruns: boolean): readonly Operation[] => {
-  const [name, group, uuid] = [nameOf(node), groupOf(node), crypto.randomUUID()];
-  const used = keysOf(group).map((key) => ({ key, generation: 1 }));
-  const record = {
-    outcome: 'unchanged',
-    catalog: { uuid },
-    used,
-    ...(hasReruns && { inputs: storeInputs[group] }),
-  };
-  return [
-    ...(hasReruns ? [resolveOperation(rerunDraftKey(name, uuid), drafts[group] ?? '', {})] : []),
-    resolveOperation(nodeRunKey(name, `r${round}`), JSON.stringify(record), {}),
-    ...(round >= runsKept ? [deleteOperation(nodeRunKey(name, `r${round - runsKept}`))] : []),
-  ];
-};
-
-const countOf = async (client: Client, pattern: string): Promise<number> =>
-  (await client.list(pattern, { ...patient, limit: 1000 })).futures.length;
-
-/** A site that has run for some days retains its full 64 MiB of log, with or without reruns. */
-const fillLog = async (client: Client): Promise<void> => {
-  const valueBytes = 256 * 1024;
-  for (let bytes = 0; bytes < 64 * 1024 * 1024; bytes += valueBytes)
-    await client.batch([resolveOperation('filler', randomBytes(valueBytes), { supersede: true })], patient);
-};
-
-const fill = async (client: Client, hasReruns: boolean): Promise<void> => {
-  // Also `off` starts the orchestrator's thread, as any plan would.
-  await client.resolve(rerunSettingsKey, JSON.stringify({ mode: hasReruns ? 'on' : 'off' }), patient);
-  await registerNodes(client, nodes.map(nameOf), patient);
-  for (const group of groups)
-    await client.batch(
-      keysOf(group).map((key) => resolveOperation(key, 'value', {})),
-      patient,
-    );
-  for (const round of range(runsKept))
-    for (let from = 0; from < nodes.length; from += 100) {
-      await client.batch(
-        nodes.slice(from, from + 100).flatMap((node) => puppetRun(node, round, hasReruns)),
-        patient,
-      );
-      while ((await countOf(client, rerunDraftKey('*', '*'))) > 300) await sleep(100);
-    }
-  // The service keeps two records of its own among the answers.
-  const answers = hasReruns ? 5 * groups.length + 2 : 0;
-  while ((await countOf(client, rerunAnswerKey('*'))) < answers) await sleep(1000);
-};
-
-const print = (what: string, value: string): void => console.log(what.padEnd(56) + value.padStart(10));
-
-/** Regular runs at their real rate. */
-const printIdleSite = async (
-  cluster: RunningFuturestore,
-  client: Client,
-  hasReruns: boolean,
-): Promise<void> => {
-  const { pids } = cluster;
-  const leader = await cluster.leader();
-  const [leaders, followers] = [pids.filter((_, at) => at === leader), pids.filter((_, at) => at !== leader)];
-  const [startMs, seconds, queries] = [performance.now(), processorSeconds(leaders), puppetDb.queries.length];
-  const samples = { leader: [] as number[], follower: [] as number[] };
-  for (let node = 0; performance.now() < startMs + measuredMs; node += 1) {
-    storeCatalog(node, Date.now());
-    await Promise.all([
-      client.batch(puppetRun(node, runsKept, hasReruns), patient),
-      sleep(runIntervalMs / nodes.length),
-    ]);
-    samples.leader.push(residentBytes(leaders));
-    samples.follower.push(residentBytes(followers) / followers.length);
-  }
-  const minutes = (performance.now() - startMs) / 60_000;
-  console.log(hasReruns ? 'With reruns' : 'Without reruns');
-  for (const [role, bytes] of Object.entries(samples))
-    print(`  resident memory of a ${role}, median`, `${(percentile(bytes, 0.5) / 1e6).toFixed(0)} MB`);
-  print(
-    "  the leader's CPU time per minute",
-    `${((processorSeconds(leaders) - seconds) / minutes).toFixed(1)} s`,
-  );
-  print('  PuppetDB queries per minute', ((puppetDb.queries.length - queries) / minutes).toFixed(0));
-  print('  reruns', String(await countOf(client, 'plans/*/runs/*')));
-};
-
-const printLatency = async (client: Client): Promise<void> => {
-  const orders = client.subscribe('nodes/*/orders/*/*', { signal: AbortSignal.timeout(patient.timeoutMs) });
-  const startMs = performance.now();
-  puppetDb.storeCatalog('new.example.com', { 'Group99::Type0': '1' }, Date.now());
-  for await (const { kind } of orders) if (kind === 'future') break;
-  print(
-    '  new export to first order, with a merge delay of 2 s',
-    `${((performance.now() - startMs) / 1000).toFixed(1)} s`,
-  );
-};
-
-const printServers = async (hasReruns: boolean): Promise<void> => {
-  const cluster = await futurestore.start();
-  const client = connect(loadProfile(cluster.profile));
-  const stopped = new AbortController();
-  const service = new QuestionService({
-    client,
-    send: (request) => Promise.resolve(puppetDb.answer(request)),
-    secret,
-    queriesPerMinute: 600,
-    recheckMs: 300_000,
-    monotonicMs: () => performance.now(),
-    sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
-    logger: console,
-  }).run(stopped.signal);
-  try {
-    await fillLog(client);
-    await fill(client, hasReruns);
-    await printIdleSite(cluster, client, hasReruns);
-    if (hasReruns) await printLatency(client);
-  } finally {
-    stopped.abort();
-    await service;
-    await client.close();
-    await cluster.stop();
-  }
-};
-
-const parts: Readonly<Record<string, () => Promise<void>>> = {
-  servers: () => printServers(false).then(() => printServers(true)),
-  growth: async () => {
-    console.log('A query and a collector for each node, with a played PuppetDB');
-    for (const count of [1000, 5000, 10_000]) {
-      const [delayMs, queries] = await noticingWithOwnQuestions(count);
-      print(`  ${count} nodes: catalog to answer, 99th percentile`, `${(delayMs / 1000).toFixed(1)} s`);
-      print(`  ${count} nodes: PuppetDB queries per minute`, queries.toFixed(0));
-    }
-  },
+const parts: Readonly<Record<string, () => Promise<void> | void>> = {
   puppetdb: async () => {
     const missing = missingForPuppetDb();
     console.log(
       `1000 nodes and 180 queries, with a real PuppetDB${missing === undefined ? '' : `: skipped, install ${missing}`}`,
     );
-    if (missing === undefined) await printWithRealPuppetDb(print);
+    if (missing === undefined) await printWithRealPuppetDb();
   },
+  growth: async () => {
+    console.log('A query and a collector for each node, with a played PuppetDB');
+    for (const count of [1000, 5000, 10_000]) {
+      const [delayMs, queries] = await noticingWithOwnQuestions(count);
+      print(`  ${count} nodes: catalog to answer, 99th percentile`, secondsText(delayMs));
+      print(`  ${count} nodes: PuppetDB queries per minute`, queries.toFixed(0));
+    }
+  },
+  servers: printServers,
+  writes: printUnusedWrites,
+  sshkeys: printLargeDecisions,
 };
 
 for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(parts)) {

@@ -15,6 +15,7 @@ import { RealPuppetDb } from '../../test/support/real-puppet-db.ts';
 import { processorSeconds } from '../machine.ts';
 import { registerNodes } from '../plans/register-nodes.ts';
 import { futurestore } from '../systems/futurestore.ts';
+import { print, secondsText } from './print.ts';
 
 const range = (length: number): readonly number[] => Array.from({ length }, (_, at) => at);
 
@@ -120,7 +121,7 @@ const meanDelaysMs = async (
   return [answerMs, orderMs];
 };
 
-export const printWithRealPuppetDb = async (print: (what: string, value: string) => void): Promise<void> => {
+export const printWithRealPuppetDb = async (): Promise<void> => {
   const real = await RealPuppetDb.start();
   const puppetDb = new PuppetDb({ url: real.url, tls: () => readTlsFiles(real.tls) });
   const stopped = new AbortController();
@@ -161,8 +162,8 @@ export const printWithRealPuppetDb = async (print: (what: string, value: string)
     for (const query of queries) await client.await(rerunAnswerKey(questionOf(query).question), patient);
     print("  PuppetDB's CPU time per idle minute", `${(await cpuSecondsPerIdleMinute(real)).toFixed(1)} s`);
     const [answerMs, orderMs] = await meanDelaysMs(client, real);
-    print('  catalog to changed answer, mean', `${(answerMs / 1000).toFixed(1)} s`);
-    print('  catalog to order, with a merge delay of 2 s, mean', `${(orderMs / 1000).toFixed(1)} s`);
+    print('  catalog to changed answer, mean', secondsText(answerMs));
+    print('  catalog to order, with a merge delay of 2 s, mean', secondsText(orderMs));
   } finally {
     for (const end of ends.toReversed()) await end();
   }
