@@ -36,7 +36,7 @@ export interface RunResult {
 
 /** Time for open requests to end after the healing. Noticing a dead connection takes up to 45 s, and sessions may be lost. */
 const settleWithinMs = 180_000;
-const drillsWithinMs = 1_200_000;
+const drillsWithinMs = 1_800_000;
 const convergeWithinMs = 60_000;
 const afterRestoreMs = 15_000;
 const stepMs = 200;

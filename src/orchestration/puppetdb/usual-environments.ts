@@ -3,7 +3,7 @@
  *
  * - A new node's first real run defines it.
  * - The third consecutive real run in another environment moves the node there.
- * - A return to the environment that it has left is meant at once.
+ * - For a day, a return to the environment that it has left is meant at once.
  */
 import { limits } from '../../protocol/index.ts';
 import { list, object, optional, readRecord, text, wholeNumber } from '../../protocol/schemas/index.ts';
@@ -14,12 +14,15 @@ import { pollRows, type SendRequest } from './question-queries.ts';
 interface Entry {
   readonly usual: string;
   readonly former?: string | undefined;
+  /** When it left `former`. */
+  readonly movedAtMs?: number | undefined;
   /** Its consecutive runs elsewhere. `catalogMs` identifies the last one, so that two services count it once. */
   readonly away?:
     { readonly environment: string; readonly runs: number; readonly catalogMs: number } | undefined;
 }
 
 const runsToMove = 3;
+const formerKeptMs = 24 * 3_600_000;
 /** How many reports are searched for those runs, which noop runs can separate. */
 const reportsMax = 10;
 /** Leaves room for the rest of the record. */
@@ -32,6 +35,7 @@ const schema = object({
       node: text,
       usual: text,
       former: optional(text),
+      movedAtMs: optional(wholeNumber(0)),
       away: optional(object({ environment: text, runs: wholeNumber(0), catalogMs: wholeNumber(0) })),
     }),
   ),
@@ -47,13 +51,15 @@ const nextEntry = (entry: Entry | undefined, runs: NodeRuns, reportedRuns: numbe
   const environment = realEnvironmentOf(runs);
   if (environment === undefined) return entry;
   if (entry === undefined || environment === entry.former) return { usual: environment };
-  const { usual, former, away } = entry;
-  if (environment === usual) return away === undefined ? entry : { usual, former };
+  const { usual, former, movedAtMs, away } = entry;
   const catalogMs = timeOf(runs.row['catalog_timestamp']);
+  if (environment === usual && former !== undefined && catalogMs > (movedAtMs ?? 0) + formerKeptMs)
+    return { usual };
+  if (environment === usual) return away === undefined ? entry : { usual, former, movedAtMs };
   if (away?.catalogMs === catalogMs) return entry;
   const count = 1 + Math.max(reportedRuns, away?.environment === environment ? away.runs : 0);
-  if (count >= runsToMove) return { usual: environment, former: usual };
-  return { usual, former, away: { environment, runs: count, catalogMs } };
+  if (count >= runsToMove) return { usual: environment, former: usual, movedAtMs: catalogMs };
+  return { usual, former, movedAtMs, away: { environment, runs: count, catalogMs } };
 };
 
 /** The polls miss runs while the service is down. */

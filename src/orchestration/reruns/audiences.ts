@@ -10,7 +10,9 @@ import { isReachable } from './puppet-runs.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 
 interface Part {
-  readonly change: number;
+  /** The `part` of its causes. */
+  readonly id: number;
+  readonly change: string;
   /** When the change was first noticed. */
   sinceMs: number;
   /** The nodes that it has outdated. Collecting stops once they are too many. */
@@ -22,13 +24,18 @@ interface Part {
 /** A compilation can read a change this long before the PuppetDB service does. */
 const noticedWithinMs = 10_000;
 
+/** Tells a producer's runs apart, so that a small change is not counted with a large one that regular runs are still spreading. */
+const runOf = ({ source }: Cause): number => (source?.name === '' ? undefined : source?.sinceMs) ?? 0;
+
+const partKeyOf = (cause: Cause): string => `${cause.part} ${runOf(cause)}`;
+
 /** The nodes whose last Puppet run has applied a change or part that was noticed at this time. */
 export function* nodesThatApplied(site: RerunSite, id: number, sinceMs: number): Generator<SiteNode, void> {
   for (const node of site.appliedBy.get(id) ?? []) if ((node.state?.draft.atMs ?? 0) >= sinceMs) yield node;
 }
 
 /** The part's other nodes: those that have run since, and those whose findings omit it because they list only the newest causes. */
-function* otherNodes(site: RerunSite, id: number, { sinceMs, inputs }: Part): Generator<SiteNode, void> {
+function* otherNodes(site: RerunSite, { id, sinceMs, inputs }: Part): Generator<SiteNode, void> {
   yield* nodesThatApplied(site, id, sinceMs);
   for (const input of inputs)
     for (const name of site.inputs.get(input)?.consumers ?? []) {
@@ -40,23 +47,31 @@ function* otherNodes(site: RerunSite, id: number, { sinceMs, inputs }: Part): Ge
     }
 }
 
-const partsOf = (site: RerunSite, nodes: Iterable<SiteNode>): ReadonlyMap<number, Part> => {
+const partsOf = (site: RerunSite, nodes: Iterable<SiteNode>): ReadonlyMap<string, Part> => {
   const { consumersMax } = site.settings;
-  const parts = new Map<number, Part>();
+  const parts = new Map<string, Part>();
   for (const node of nodes) {
     if (!isReachable(site, node)) continue;
-    for (const { part: id, change, sinceMs, input, source } of findingsOf(site, node).causes) {
-      const part = parts.get(id) ?? { change, sinceMs, nodes: new Set(), inputs: new Set() };
+    for (const cause of findingsOf(site, node).causes) {
+      const { part: id, change, sinceMs, input, source } = cause;
+      const key = partKeyOf(cause);
+      const part = parts.get(key) ?? {
+        id,
+        change: `${change} ${runOf(cause)}`,
+        sinceMs,
+        nodes: new Set(),
+        inputs: new Set(),
+      };
       if (part.nodes.size > consumersMax) continue;
-      parts.set(id, part);
+      parts.set(key, part);
       part.nodes.add(node);
       part.sinceMs = Math.max(part.sinceMs, sinceMs);
       if (source !== undefined) part.inputs.add(input);
     }
   }
   // Without these, reruns would start once regular runs have reached enough nodes.
-  for (const [id, part] of parts)
-    for (const node of otherNodes(site, id, part)) {
+  for (const part of parts.values())
+    for (const node of otherNodes(site, part)) {
       if (part.nodes.size > consumersMax) break;
       part.nodes.add(node);
     }
@@ -64,29 +79,35 @@ const partsOf = (site: RerunSite, nodes: Iterable<SiteNode>): ReadonlyMap<number
 };
 
 export class Audiences {
-  /** The parts that are left to regular runs. */
-  readonly #crowded = new Set<number>();
+  /** The parts that are left to regular runs, by key and by id. */
+  readonly #crowded = new Set<string | number>();
 
   /** `nodes` must include all that are outdated. */
   constructor(site: RerunSite, nodes: Iterable<SiteNode>) {
     const { consumersMax } = site.settings;
-    const partsByChangeAndSize = new Map<number, Map<number, number[]>>();
-    for (const [id, part] of partsOf(site, nodes)) {
-      const bySize = partsByChangeAndSize.get(part.change) ?? new Map<number, number[]>();
+    const partsByChangeAndSize = new Map<string, Map<number, (readonly [key: string, id: number])[]>>();
+    for (const [key, part] of partsOf(site, nodes)) {
+      const bySize =
+        partsByChangeAndSize.get(part.change) ?? new Map<number, (readonly [string, number])[]>();
       partsByChangeAndSize.set(part.change, bySize);
       const sameSize = bySize.get(part.nodes.size) ?? [];
       bySize.set(part.nodes.size, sameSize);
-      sameSize.push(id);
+      sameSize.push([key, part.id]);
     }
     for (const bySize of partsByChangeAndSize.values()) {
       let room = consumersMax;
-      for (const [size, ids] of [...bySize].sort(([one], [other]) => one - other))
-        if (size * ids.length <= room) room -= size * ids.length;
-        else for (const id of ids) this.#crowded.add(id);
+      for (const [size, parts] of [...bySize].sort(([one], [other]) => one - other))
+        if (size * parts.length <= room) room -= size * parts.length;
+        else for (const [key, id] of parts) this.#crowded.add(key).add(id);
     }
   }
 
-  isCrowded({ part }: Pick<Cause, 'part'>): boolean {
+  isCrowded(cause: Cause): boolean {
+    return this.#crowded.has(partKeyOf(cause));
+  }
+
+  /** Whether that applies to this part of any of the producer's runs. */
+  wasCrowded(part: Cause['part']): boolean {
     return this.#crowded.has(part);
   }
 }

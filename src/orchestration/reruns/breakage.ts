@@ -10,7 +10,7 @@ import type { RerunSite, StoredRun } from './site.ts';
 const suspectsMax = 100;
 const errorLengthMax = 400;
 /** By then regular runs have brought the change to all other nodes. */
-const failedRefreshKeptMs = 24 * 3600 * 1000;
+const recentMs = 24 * 3600 * 1000;
 
 export const healthOf = (run: RunReport): number => {
   if (hasSucceeded(run)) return healthLevels.succeeded;
@@ -57,6 +57,7 @@ const isWorse = (run: RunReport, before: Pick<NodeState, 'health' | 'failures'>)
 
 const suspectOf = ({ source, input, change, part }: Cause): Suspect => ({
   source: source === undefined || source.name === '' ? input.name : source.name,
+  input: input.name,
   change,
   part,
 });
@@ -69,23 +70,29 @@ export const brokenAfter = (
   applied: readonly Cause[],
 ): Breakage | undefined => {
   const { broken } = before;
+  const isRecent = broken !== undefined && run.atMs < broken.atMs + recentMs;
   const blamed = applied.slice(0, suspectsMax);
   if (blamed.length > 0 && run.outcome !== 'cancelled' && isWorse(run, before)) {
-    // The node stays a witness against the changes that broke it earlier.
-    const { health, failures } = broken ?? before;
+    // The node stays a witness against the changes that broke it recently. Older failures have become its normal state.
+    const recent = isRecent ? broken : undefined;
+    const { health, failures } = recent ?? before;
     const isRefresh = hasNewCatalog(run) && newlyFailed(run, before.failures).some(({ refresh }) => refresh);
     return {
       causes: blamed.map(({ input, source }) => labelledId(site, input, source)),
-      suspects: [...blamed.map(suspectOf), ...(broken?.suspects ?? [])].slice(0, suspectsMax),
+      suspects: [...blamed.map(suspectOf), ...(recent?.suspects ?? [])].slice(0, suspectsMax),
       reason: causesText(applied),
       health,
       failures,
-      isRefresh: isRefresh || undefined,
+      isRefresh: isRefresh || recent?.isRefresh,
       atMs: run.atMs,
     };
   }
   if (broken === undefined || isWorse(run, broken)) return broken;
-  const isUnproven = broken.isRefresh && applied.length === 0 && run.atMs < broken.atMs + failedRefreshKeptMs;
+  // Only a change of the input that caused the restart makes Puppet try it again.
+  const isRetried = applied.some(({ input }) =>
+    suspectsOf(site, before, broken).some((suspect) => (suspect.input ?? input.name) === input.name),
+  );
+  const isUnproven = broken.isRefresh && isRecent && !isRetried;
   return isUnproven ? broken : undefined;
 };
 

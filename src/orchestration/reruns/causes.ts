@@ -4,7 +4,7 @@
  * All consumers of an input share its causes, and each gets only the newest ones, so the work grows with consumers plus producers rather
  * than with their product.
  */
-import { absentDigest, labelOf, presentDigest, producerOf, sourcesOf } from './compare.ts';
+import { absentDigest, firstLabelOf, labelOf, presentDigest, producerOf, sourcesOf } from './compare.ts';
 import { digestAfterReplacing, digestOf } from './digests.ts';
 import type { NodeState } from './node-state.ts';
 import type { KeySource } from './present-inputs.ts';
@@ -70,11 +70,11 @@ const changeText = (source: Source | KeySource, label: string): string => {
 
 /** Inputs of one kind come from the same code, although each node may have its own filter or query. */
 export const kindOfInput = (site: RerunSite, input: Cause['input']): string =>
-  labelOf(site, input).replace(/ <<\|.*/s, '');
+  firstLabelOf(site, input).replace(/ <<\|.*/s, '');
 
 /** The id under which earlier releases know the change of a source or, without one, of a whole input. */
 export const labelledId = (site: RerunSite, input: Cause['input'], source?: Source): number =>
-  digestOf(source === undefined ? labelOf(site, input) : `${labelOf(site, input)} ${source.name}`);
+  digestOf(source === undefined ? firstLabelOf(site, input) : `${firstLabelOf(site, input)} ${source.name}`);
 
 const changeName = (site: RerunSite, input: Cause['input'], source: Source | KeySource): string => {
   if (!isKeySource(source))

@@ -14,8 +14,13 @@ export type Comparison = 'same' | 'changed' | 'unconfirmed' | 'unknown';
 /** The digest of a source that is not part of the answer. */
 export const absentDigest = 0;
 
-export const labelOf = (site: RerunSite, { kind, name }: Pick<Input, 'kind' | 'name'>): string =>
+/** The label under which the input was first stored. Ids are derived from it, so it never changes. */
+export const firstLabelOf = (site: RerunSite, { kind, name }: Pick<Input, 'kind' | 'name'>): string =>
   kind === 'question' ? (site.questions.get(name)?.content?.label ?? 'a PuppetDB query') : name;
+
+export const labelOf = (site: RerunSite, input: Pick<Input, 'kind' | 'name'>): string =>
+  (input.kind === 'question' ? site.questions.get(input.name)?.content?.fullLabel : undefined) ??
+  firstLabelOf(site, input);
 
 /** The digest that the node would record now. Undefined if there is no reliable answer. */
 export const presentDigest = (site: RerunSite, node: string, input: Input): number | undefined => {
@@ -31,13 +36,16 @@ export const presentDigest = (site: RerunSite, node: string, input: Input): numb
   return digestAfterReplacing(answer.digest, ownExportsDigest, absentDigest);
 };
 
+/** Whether the PuppetDB service may have yet to report a change of the question's answer. */
+export const isServiceBehindOn = (site: RerunSite, { name }: Input): boolean =>
+  site.puppetDbBehindMs !== undefined && (site.behindOnly?.includes(name) ?? true);
+
 export const compareInput = (site: RerunSite, node: string, state: NodeState, input: Input): Comparison => {
   const digest = presentDigest(site, node, input);
   if (digest === undefined) return 'unknown';
   const puppetDbAnswer = input.kind === 'question' ? site.answers.get(input.name) : undefined;
   if (digest === input.digest) {
-    const isBehind = site.puppetDbBehindMs !== undefined && (site.behindOnly?.includes(input.name) ?? true);
-    const isServiceLate = site.puppetDbProblem !== undefined || isBehind;
+    const isServiceLate = site.puppetDbProblem !== undefined || isServiceBehindOn(site, input);
     return puppetDbAnswer !== undefined && isServiceLate ? 'unknown' : 'same';
   }
   const isOlderThanCatalog = puppetDbAnswer !== undefined && puppetDbAnswer.asOfMs <= state.draft.atMs;

@@ -14,12 +14,10 @@ import {
 } from '../../protocol/keys/index.ts';
 import { autoRerunPlanName, planOfWork, runIdAt, startRunWrite } from '../plans/index.ts';
 import { labelledId } from './causes.ts';
-import { findingsOf } from './findings.ts';
-import { headcountsOf } from './headcounts.ts';
 import { nextChain, rerunsInARow } from './loops.ts';
-import { draftOfLastRun, isStateBehind, nextState, type MayRead } from './next-state.ts';
-import type { NodeState, Rerun } from './node-state.ts';
-import { isRerunning } from './puppet-runs.ts';
+import { completedState, draftOfLastRun, isStateBehind, nextState, type MayRead } from './next-state.ts';
+import type { Rerun } from './node-state.ts';
+import { isInactive, isRerunning } from './puppet-runs.ts';
 import { recordWrite, type Question } from './records.ts';
 import type { RerunSite, SiteNode, StoredDraft } from './site.ts';
 import type { NeededRerun, RerunStatus } from './rerun-status.ts';
@@ -137,18 +135,20 @@ function* questionWrites(
 ): Writes {
   const questionsToWrite = new Map<string, Question>();
   // A question is stored as soon as a draft has it, so that the first answer is there before the Puppet run ends.
-  for (const [id, question] of draftQuestions)
-    if (site.questions.get(id)?.content === undefined) questionsToWrite.set(id, question);
-  // A question is `unconfirmed` if its stored answer differs from what the node saw, but is older than the node's compilation. Raising
-  // `afterMs` past that compilation makes the service ask PuppetDB again.
-  for (const [node, { unconfirmed = [] }] of statuses) {
-    const afterMs = (node.state?.draft.atMs ?? 0) + 1;
-    for (const { name: id } of unconfirmed) {
+  for (const [id, question] of draftQuestions) {
+    const stored = site.questions.get(id)?.content;
+    if (stored === undefined) questionsToWrite.set(id, question);
+    // Only a longer label wins, so that callers with different labels cause no endless writes.
+    else if (question.label.length > (stored.fullLabel ?? stored.label).length)
+      questionsToWrite.set(id, { ...stored, fullLabel: question.label });
+  }
+  // Raising `afterMs` makes the service ask PuppetDB again.
+  for (const { requests = [] } of statuses.values())
+    for (const { id, afterMs } of requests) {
       const question = questionsToWrite.get(id) ?? site.questions.get(id)?.content;
       if (question !== undefined && question.afterMs < afterMs)
         questionsToWrite.set(id, { ...question, afterMs });
     }
-  }
   for (const [id, question] of questionsToWrite)
     yield [recordWrite(rerunQuestionKey(id), question, site.questions.get(id)?.revision)];
 }
@@ -163,13 +163,6 @@ function* questionDeletions(site: RerunSite, draftQuestions: ReadonlyMap<string,
     if (!site.questions.has(id)) yield [deletion(rerunAnswerKey(id), revision)];
 }
 
-const withPresentHeadcounts = (site: RerunSite, node: SiteNode, nowMs: number): NodeState | undefined => {
-  const { name, state } = node;
-  if (state === undefined || state.hold !== undefined) return undefined;
-  const headcounts = headcountsOf(site, { name, state, findings: findingsOf(site, node) }, nowMs);
-  return headcounts === state.headcounts ? undefined : { ...state, headcounts };
-};
-
 const stateWriteOf = (
   site: RerunSite,
   node: SiteNode,
@@ -180,7 +173,7 @@ const stateWriteOf = (
   const isBehind = isStateBehind(site, node);
   if (!isBehind && stateRevision !== undefined && isAbandoned(node, nowMs) && !isRerunning(node))
     return deletion(rerunNodeKey(name), stateRevision);
-  const state = isBehind ? nextState(site, node, mayRead, nowMs) : withPresentHeadcounts(site, node, nowMs);
+  const state = isBehind ? nextState(site, node, mayRead, nowMs) : completedState(site, node, nowMs);
   return state && recordWrite(rerunNodeKey(name), state, stateRevision);
 };
 
@@ -190,7 +183,7 @@ const isAtRest = (status: RerunStatus | undefined): boolean =>
   ((status.status === 'current' || status.status === 'held') &&
     status.need === undefined &&
     status.outdatedSinceMs === undefined &&
-    status.unconfirmed === undefined);
+    status.requests === undefined);
 
 /** Everything that is due, most urgent first: reruns, questions, and then each node's state and drafts. */
 function* allWrites(
@@ -262,7 +255,7 @@ export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): 
     node.outdatedSinceMs = status === 'waiting' ? need?.sinceMs : undefined;
     wakeAtMs = Math.min(wakeAtMs, untilMs);
     // A retired node never catches up.
-    if (outdatedSinceMs !== undefined && !site.inactiveNodes.has(node.name))
+    if (outdatedSinceMs !== undefined && !isInactive(site, node))
       oldestOutdatedSinceMs = Math.min(oldestOutdatedSinceMs ?? Infinity, outdatedSinceMs);
   }
   const operations = fillOneWrite(allWrites(site, statuses, mayRead, nowMs));

@@ -10,7 +10,7 @@ import { autoRerunPlanName, isOk, orderStateOf, readPlanResult } from '../plans/
 import { brokenAfter, errorOf, failuresOf, healthOf } from './breakage.ts';
 import { inputChangeOf, type Cause } from './causes.ts';
 import { presentDigest } from './compare.ts';
-import { compareState } from './findings.ts';
+import { compareState, findingsOf } from './findings.ts';
 import { headcountsAfterRun, headcountsOf } from './headcounts.ts';
 import { healthLevels, rerunAt, type NodeState, type Rerun } from './node-state.ts';
 import { runsToMove } from './producers.ts';
@@ -97,6 +97,21 @@ export const nextState = (
     state = afterRun(site, node, node.lastRun, mayRead, nowMs);
   if (state !== undefined && hasRerunEnded(site, node)) state = afterRerun(site, node.name, state, nowMs);
   return state;
+};
+
+/** What the state must keep of PuppetDB's present, and what an earlier release has not recorded. Undefined if it has all that. */
+export const completedState = (site: RerunSite, node: SiteNode, nowMs: number): NodeState | undefined => {
+  const { name, state, lastRun } = node;
+  if (state === undefined || state.hold !== undefined) return undefined;
+  // An older list may lack the run that has brought the node back.
+  const isListed = site.inactiveNodes.has(name) && site.inactiveListedAtMs > state.run.atMs;
+  const isRetired = state.isRetired ?? (isListed || undefined);
+  const isLastRunKnown = lastRun?.revision === state.run.revision && hasNewCatalog(lastRun);
+  const failures = state.failures ?? (isLastRunKnown ? failuresOf(lastRun) : undefined);
+  const headcounts = headcountsOf(site, { name, state, findings: findingsOf(site, node) }, nowMs);
+  const isSame =
+    isRetired === state.isRetired && failures === state.failures && headcounts === state.headcounts;
+  return isSame ? undefined : { ...state, isRetired, failures, headcounts };
 };
 
 const withoutFingerprint = (rerun: Rerun | undefined): Rerun | undefined =>
@@ -207,7 +222,8 @@ const afterRun = (
   if (draft?.content === undefined) {
     // Without a draft, the inputs of a new catalog are unknown. If there is no new catalog, the earlier inputs and hold still apply.
     const defaultHold = hasNewCatalog(run) ? 'unrecorded' : before.hold;
-    return { ...before, run: runSummary, oneOff, extraRun: undefined, hold: holdOf(run) ?? defaultHold };
+    const hold = holdOf(run) ?? defaultHold;
+    return { ...before, run: runSummary, oneOff, extraRun: undefined, hold, isRetired: undefined };
   }
 
   const { inputs, areUsable } = inputsOf(run, draft.content, before, mayRead);
@@ -227,6 +243,7 @@ const afterRun = (
     inputs: areUsable ? inputs : [],
     hold: areUsable ? holdOf(run) : 'unusable',
     oneOff,
+    isRetired: undefined,
     streaks: [],
     // Once the node is up to date, the same changes may cause a rerun again.
     rerun: isUpToDate ? withoutFingerprint(before.rerun) : before.rerun,

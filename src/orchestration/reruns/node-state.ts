@@ -49,6 +49,7 @@ export interface Failures {
 /** A change that a node applied in the run that broke it. The fields are those of a `Cause`. */
 export interface Suspect {
   readonly source: string;
+  readonly input?: string | undefined;
   readonly change: number;
   readonly part: number;
 }
@@ -112,6 +113,8 @@ export interface NodeState {
   readonly streaks: readonly { readonly cause: number; readonly count: number }[];
   /** Set when Puppet newly fails in a run that applies a change, until the node has recovered. */
   readonly broken?: Breakage | undefined;
+  /** PuppetDB has listed the node as inactive since its last run. That list forgets a node when it is purged. */
+  readonly isRetired?: true | undefined;
   /** An operator has accepted all changes up to this time. */
   readonly resumedAtMs?: number | undefined;
   /** The node's latest rerun. */
@@ -163,7 +166,7 @@ export const readNodeState = recordReader<NodeState>(
     broken: optional(
       object({
         causes: list(whole),
-        suspects: optional(list(object({ source: text, change: whole, part: whole }))),
+        suspects: optional(list(object({ source: text, input: optional(text), change: whole, part: whole }))),
         reason: optional(text),
         health: whole,
         failures: optional(failures),
@@ -171,6 +174,7 @@ export const readNodeState = recordReader<NodeState>(
         atMs: whole,
       }),
     ),
+    isRetired: flag,
     resumedAtMs: optional(whole),
     rerun: optional(
       object({

@@ -7,7 +7,7 @@ import { nodeNamesText } from '../plans/index.ts';
 import type { Audiences } from './audiences.ts';
 import { failureText } from './breakage.ts';
 import { causesText, fingerprintOf, wasUnreadable, type Cause } from './causes.ts';
-import { labelOf } from './compare.ts';
+import { isServiceBehindOn, labelOf } from './compare.ts';
 import { findingsOf, type Findings } from './findings.ts';
 import { headcountsOf, massLossText } from './headcounts.ts';
 import { isLooping, slowedUntilMs } from './loops.ts';
@@ -15,7 +15,7 @@ import { isStateBehind } from './next-state.ts';
 import type { NodeState } from './node-state.ts';
 import { planHoldOf } from './plan-holds.ts';
 import { doubtfulChangeStatus, failedProducersOf, producerWaitStatus } from './producers.ts';
-import { busyUntilMs, isRerunning } from './puppet-runs.ts';
+import { busyUntilMs, isInactive, isRerunning } from './puppet-runs.ts';
 import type { Input } from './records.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 import { status, type NeededRerun, type RerunStatus } from './rerun-status.ts';
@@ -98,7 +98,7 @@ const idleStatus = (subject: Subject, crowded: readonly Cause[]): RerunStatus =>
 
 /** Why a node that needs a rerun cannot get one. */
 const heldStatus = ({ site, node, state }: Subject, need: NeededRerun): RerunStatus | undefined => {
-  if (site.inactiveNodes.has(node.name))
+  if (isInactive(site, node))
     return status(
       'inactive',
       'it is deactivated or expired in PuppetDB, and a Puppet run would bring it back',
@@ -126,7 +126,7 @@ const heldStatus = ({ site, node, state }: Subject, need: NeededRerun): RerunSta
   );
 };
 
-/** An input without a reliable answer may hide a dangerous change. A service that is only behind holds nothing back. */
+/** An input without a reliable answer may hide a dangerous change. A service that is behind is asked to take the node's questions first. */
 const blindStatus = ({ site, state, findings }: Subject, need: NeededRerun): RerunStatus | undefined => {
   const { resumedAtMs = 0 } = state;
   if (state.run.atMs <= resumedAtMs && need.causes.every(({ atMs }) => atMs <= resumedAtMs)) return undefined;
@@ -138,7 +138,15 @@ const blindStatus = ({ site, state, findings }: Subject, need: NeededRerun): Rer
     return answer === undefined || (answer.problem !== undefined && !wasUnreadable(input));
   };
   const blind = state.inputs.find(isBlind);
-  return blind && uncheckedStatus(site, blind);
+  if (blind !== undefined) return uncheckedStatus(site, blind);
+  const late = state.inputs.filter(
+    (input) =>
+      input.kind === 'question' &&
+      isServiceBehindOn(site, input) &&
+      (site.answers.get(input.name)?.asOfMs ?? 0) < need.sinceMs,
+  );
+  const requests = late.map(({ name }) => ({ id: name, afterMs: need.sinceMs }));
+  return late[0] && { ...uncheckedStatus(site, late[0]), requests };
 };
 
 /** Why a rerun could do harm now. It would read all of the node's inputs, and not only those that call for it. */
@@ -219,9 +227,12 @@ export const nodeStatus = (
   const found = statusFromInputs({ site, node, state, findings, nowMs }, audiences);
   const { unconfirmed, causes } = findings;
   if (unconfirmed.length === 0 && causes.length === 0) return found;
+  // The node may be the one that is up to date, which only an answer from after its compilation shows.
+  const afterMs = state.draft.atMs + 1;
+  const requests = [...(found.requests ?? []), ...unconfirmed.map(({ name }) => ({ id: name, afterMs }))];
   return {
     ...found,
-    ...(unconfirmed.length > 0 && { unconfirmed }),
+    ...(requests.length > 0 && { requests }),
     ...(causes.length > 0 && { outdatedSinceMs: earliestOf(causes) }),
   };
 };

@@ -26,6 +26,10 @@ export const busyUntilMs = ({ runs, drafts, relay }: SiteNode): number => {
 export const isRerunning = ({ state }: SiteNode): boolean =>
   state?.rerun !== undefined && state.rerun.end === undefined;
 
+/** Whether the node is deactivated or expired in PuppetDB, or was before PuppetDB purged it. */
+export const isInactive = (site: RerunSite, { name, state }: SiteNode): boolean =>
+  site.inactiveNodes.has(name) || state?.isRetired === true;
+
 /** Whether the node is part of the working site, so that a rerun could reach it. */
-export const isReachable = (site: RerunSite, { name, relay, isOffline }: SiteNode): boolean =>
-  relay !== undefined && isOffline !== true && !site.inactiveNodes.has(name);
+export const isReachable = (site: RerunSite, node: SiteNode): boolean =>
+  node.relay !== undefined && node.isOffline !== true && !isInactive(site, node);

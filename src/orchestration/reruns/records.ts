@@ -69,8 +69,10 @@ export interface RunReport {
 }
 
 export interface Question {
-  /** Public, so it contains no filter or query text. */
+  /** Public, so it contains no query text. */
   readonly label: string;
+  /** A longer label from a later draft. Earlier releases have stored labels without a collector's filter or a query's caller. */
+  readonly fullLabel?: string | undefined;
   /** The query, which the PuppetDB service decrypts. */
   readonly encrypted: string;
   /** The orchestrator needs an answer from this time or later, even if it is unchanged. */
@@ -201,7 +203,7 @@ export const readRunReport = recordReader<RunReport>(
 
 export const readQuestion = recordReader<Question>(
   'the question',
-  object({ label: text, encrypted: text, afterMs: whole }),
+  object({ label: text, fullLabel: optional(text), encrypted: text, afterMs: whole }),
 );
 
 export const readAnswer = recordReader<Answer>(

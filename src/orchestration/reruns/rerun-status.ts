@@ -1,7 +1,6 @@
 /** A node's status, as the rules return it. */
 import type { Cause } from './causes.ts';
 import { statusOfCode, type CodedStatus } from './codes.ts';
-import type { Input } from './records.ts';
 
 /** The rerun that a node needs. */
 export interface NeededRerun {
@@ -21,8 +20,8 @@ export interface RerunStatus extends CodedStatus {
   readonly outdatedSinceMs?: number;
   /** The status can change at this time, even if the store does not. */
   readonly untilMs?: number;
-  /** PuppetDB queries whose stored answer differs from the node's but is older than its compilation, so PuppetDB must be asked again. */
-  readonly unconfirmed?: readonly Input[];
+  /** The questions whose stored answers are too old to decide by, so that PuppetDB must be asked again. */
+  readonly requests?: readonly { readonly id: string; readonly afterMs: number }[];
 }
 
 export const status = (code: RerunStatus['code'], detail: string, untilMs?: number): RerunStatus => ({

@@ -142,6 +142,7 @@ export class RerunSite {
   activeNodeCount: number | undefined;
   /** The nodes that are deactivated or expired in PuppetDB. */
   inactiveNodes: ReadonlySet<string> = new Set();
+  inactiveListedAtMs = 0;
   readonly nodes = new Map<string, SiteNode>();
   /** The current state of every input that some node has. */
   readonly inputs = new PresentInputs((present) => this.#revisitConsumers(present));
@@ -242,7 +243,10 @@ export class RerunSite {
         const nodes = recordIn(future, readPuppetDbNodes);
         if (this.activeNodeCount === undefined) this.revisitAll();
         this.activeNodeCount = nodes?.activeCount;
+        const before = this.inactiveNodes;
         this.inactiveNodes = new Set(nodes?.inactive);
+        this.inactiveListedAtMs = future?.changedAtMs ?? 0;
+        for (const name of this.inactiveNodes) if (!before.has(name)) this.revisit(name);
         return;
       }
       case 'queue_request':

@@ -6,17 +6,20 @@
  *
  * These limits apply to all consumers of the change, and again to the narrower groups of those that share a part of it, an input, or all
  * kinds of inputs. So two load balancers do not run together just because a monitoring server has gone first.
+ *
+ * Changes overlap and are reverted, so whatever their reasons, no rerun starts while half of the consumers of its input are running Puppet.
  */
 import { nodeNamesText } from '../plans/index.ts';
 import { nodesThatApplied, type Audiences } from './audiences.ts';
-import { failureText, suspectsOf } from './breakage.ts';
+import { failureText } from './breakage.ts';
 import { kindOfInput, type Cause } from './causes.ts';
 import { findingsOf } from './findings.ts';
-import { healthLevels, type NodeState, type Suspect } from './node-state.ts';
+import { healthLevels } from './node-state.ts';
 import { isStateBehind } from './next-state.ts';
 import { busyUntilMs, isReachable, isRerunning } from './puppet-runs.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 import { status, type RerunStatus } from './rerun-status.ts';
+import { victimsByCause, victimsOf, type Victim } from './victims.ts';
 
 /** A Puppet run stops holding up the others after twice the time of the node's last run, within these limits. */
 const slowRunMs = { min: 3 * 60_000, max: 15 * 60_000 };
@@ -32,14 +35,6 @@ interface Group {
   sinceMs: number;
   /** The nodes that have applied the change without harm. Counted on first use. */
   passedCount?: number;
-}
-
-/** A node that a change has broken. */
-interface Victim {
-  readonly node: SiteNode;
-  readonly state: NodeState;
-  readonly atMs: number;
-  readonly suspects: readonly Suspect[];
 }
 
 const hasPassed = ({ state }: SiteNode): boolean =>
@@ -63,35 +58,42 @@ const awaitedUntilMs = (site: RerunSite, node: SiteNode, nowMs: number): number 
   return isRerunning(node) ? (state.rerun?.atMs ?? 0) + patienceMs : 0;
 };
 
-const matches = (suspect: Suspect, { change, source, input }: Cause): boolean =>
-  suspect.change === change || suspect.source === (source?.name ?? input.name);
-
 export class Stages {
   readonly #site: RerunSite;
   readonly #audiences: Audiences;
   readonly #nowMs: number;
   readonly #groups = new Map<string, Group>();
-  readonly #victims: Victim[] = [];
+  readonly #victims: readonly Victim[];
+  /** Like `Group.running`, for the whole site. */
+  readonly #running = new Map<SiteNode, number>();
   readonly #signatures = new Map<SiteNode, string>();
 
-  /** `nodes` must include all that are outdated. */
+  /** `nodes` must include all that are outdated or running. */
   constructor(site: RerunSite, audiences: Audiences, nodes: Iterable<SiteNode>, nowMs: number) {
     this.#site = site;
     this.#audiences = audiences;
     this.#nowMs = nowMs;
-    for (const node of nodes) this.#addOutdated(node);
-    for (const node of site.broken) this.#addVictim(node);
+    this.#victims = victimsOf(site, audiences);
+    for (const node of nodes) {
+      const untilMs = awaitedUntilMs(site, node, nowMs);
+      if (untilMs > nowMs) this.#running.set(node, untilMs);
+      this.#addOutdated(node);
+    }
   }
 
   /** Why the node's rerun for these causes may not start yet. */
   obstacle(node: SiteNode, causes: readonly Cause[]): RerunStatus | undefined {
-    return this.#damageStatus(node) ?? this.#stagedStatus(node, causes);
+    return (
+      this.#damageStatus(node) ?? this.#stagedStatus(node, causes) ?? this.#busyPeersStatus(node, causes)
+    );
   }
 
   /** Counts a rerun that is about to start. */
   start(node: SiteNode): void {
+    const untilMs = this.#nowMs + slowRunMs.min;
+    this.#running.set(node, untilMs);
     for (const cause of this.#stagedCauses(node))
-      for (const group of this.#groupsOf(node, cause)) group.running.set(node, this.#nowMs + slowRunMs.min);
+      for (const group of this.#groupsOf(node, cause)) group.running.set(node, untilMs);
   }
 
   #stagedCauses(node: SiteNode): readonly Cause[] {
@@ -100,36 +102,14 @@ export class Stages {
   }
 
   #addOutdated(node: SiteNode): void {
-    const causes = this.#stagedCauses(node);
-    if (causes.length === 0) return;
-    const untilMs = awaitedUntilMs(this.#site, node, this.#nowMs);
-    const isRunning = untilMs > this.#nowMs;
-    if (!isRunning && !isReachable(this.#site, node)) return;
-    for (const cause of causes)
+    const untilMs = this.#running.get(node);
+    if (untilMs === undefined && !isReachable(this.#site, node)) return;
+    for (const cause of this.#stagedCauses(node))
       for (const group of this.#groupsOf(node, cause)) {
         group.outdated.add(node);
         group.sinceMs = Math.max(group.sinceMs, cause.sinceMs);
-        if (isRunning) group.running.set(node, untilMs);
+        if (untilMs !== undefined) group.running.set(node, untilMs);
       }
-  }
-
-  #addVictim(node: SiteNode): void {
-    const { state } = node;
-    if (state?.broken === undefined) return;
-    const suspects = suspectsOf(this.#site, state, state.broken).filter((suspect) =>
-      this.#isPlausible(suspect),
-    );
-    if (suspects.length > 0) this.#victims.push({ node, state, atMs: state.broken.atMs, suspects });
-  }
-
-  /** Among very many regular runs, some fail for other reasons. A change that most of them have survived is not to blame. */
-  #isPlausible({ part }: Suspect): boolean {
-    const nodes = this.#site.appliedBy.get(part) ?? new Set();
-    const isLarge = this.#audiences.isCrowded({ part }) || nodes.size > this.#site.settings.consumersMax;
-    if (!isLarge) return true;
-    let brokenCount = 0;
-    for (const node of this.#site.broken) if (nodes.has(node)) brokenCount += 1;
-    return 2 * brokenCount >= nodes.size;
   }
 
   #signatureOf(node: SiteNode): string {
@@ -181,7 +161,7 @@ export class Stages {
     return Math.max(1, Math.floor(size / 2));
   }
 
-  #waitingStatus({ running }: Group, why: string): RerunStatus {
+  #waitingStatus({ running }: Pick<Group, 'running'>, why: string): RerunStatus {
     const names = nodeNamesText(new Set([...running.keys()].map(({ name }) => name)));
     return status('staged', `waiting for ${names}, ${why}`, Math.min(...running.values()));
   }
@@ -197,37 +177,42 @@ export class Stages {
     return undefined;
   }
 
-  /** The nodes that were broken by a change which this node's rerun would apply, by its cause. */
-  #victimsByCause(
-    node: SiteNode,
-    { draft, resumedAtMs = 0 }: NodeState,
-  ): ReadonlyMap<Cause, readonly Victim[]> {
-    const { changed, causes } = findingsOf(this.#site, node);
-    const ownSuspects = this.#victims.find((victim) => victim.node === node)?.suspects ?? [];
-    const victimsByCause = new Map<Cause, Victim[]>();
-    for (const victim of this.#victims) {
-      // The node has run since, or an operator has accepted the risk.
-      if (victim.atMs < Math.max(draft.atMs, resumedAtMs + 1)) continue;
-      const suspected = new Set([
-        ...causes.filter((cause) => victim.suspects.some((suspect) => matches(suspect, cause))),
-        ...changed.flatMap(({ causeOf }) => victim.suspects.flatMap(({ source }) => causeOf(source) ?? [])),
-      ]);
-      const canTryFix = isReachable(this.#site, victim.node) && victim.node.pausedBy === undefined;
-      for (const cause of suspected) {
-        // A node that the change has broken has nothing to lose, and shows whether the change has been fixed.
-        if (ownSuspects.some((suspect) => matches(suspect, cause))) continue;
-        if (!canTryFix && cause.atMs > victim.atMs) continue;
-        victimsByCause.set(cause, [...(victimsByCause.get(cause) ?? []), victim]);
-      }
+  /** Whether one more would be over half of these consumers. It counts only as far as it must. */
+  #isHalfRunning(
+    consumers: Iterable<string>,
+    isPeer: (node: SiteNode) => boolean,
+    runningCount: number,
+  ): boolean {
+    let count = 0;
+    for (const name of consumers) {
+      const node = this.#site.nodes.get(name);
+      const isUp = node !== undefined && (isReachable(this.#site, node) || this.#running.has(node));
+      if (isUp && isPeer(node) && (count += 1) >= 2 * (runningCount + 1)) return false;
     }
-    return victimsByCause;
+    return true;
+  }
+
+  #busyPeersStatus(node: SiteNode, causes: readonly Cause[]): RerunStatus | undefined {
+    const hasSameInputs = (other: SiteNode): boolean => this.#signatureOf(other) === this.#signatureOf(node);
+    for (const present of new Set(causes.flatMap(({ input }) => this.#site.inputs.get(input) ?? [])))
+      for (const isPeer of [(): boolean => true, hasSameInputs]) {
+        const running = [...this.#running].filter(
+          ([other]) => present.consumers.has(other.name) && isPeer(other),
+        );
+        if (running.length > 0 && this.#isHalfRunning(present.consumers, isPeer, running.length))
+          return this.#waitingStatus(
+            { running: new Map(running) },
+            'because at most half of the consumers of an input run at once',
+          );
+      }
+    return undefined;
   }
 
   #damageStatus(node: SiteNode): RerunStatus | undefined {
-    if (node.state === undefined || this.#victims.length === 0) return undefined;
+    if (this.#victims.length === 0) return undefined;
     const { failuresMax } = this.#site.settings;
     let waiting: RerunStatus | undefined;
-    for (const [cause, victims] of this.#victimsByCause(node, node.state)) {
+    for (const [cause, victims] of victimsByCause(this.#site, this.#victims, node)) {
       if (victims.length >= failuresMax) return this.#badChangeStatus(cause, victims);
       if (this.#audiences.isCrowded(cause)) continue;
       for (const group of this.#groupsOf(node, cause)) {

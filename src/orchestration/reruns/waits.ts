@@ -10,6 +10,7 @@ import type { Future, Operation } from '../../protocol/index.ts';
 import { rerunQuestionKey, rerunQueueRequestKey } from '../../protocol/keys/index.ts';
 import { nodeNamesText, outcomeText, producersMax, rerunWaitWrite, type RerunWait } from '../plans/index.ts';
 import type { OpenWait } from './plan-runs.ts';
+import { isInactive } from './puppet-runs.ts';
 import type { StoredNode } from './queue-check.ts';
 import { recordWrite } from './records.ts';
 import type { RerunSite, SiteNode } from './site.ts';
@@ -40,7 +41,7 @@ const failed = (detail: string): Progress => ({ outcome: 'failed', detail });
 /** The nodes that may be consumers. Without names, those are known only once the answers are. */
 const candidatesOf = (site: RerunSite, { work }: OpenWait): readonly SiteNode[] =>
   work.consumers?.flatMap((name) => site.nodes.get(name) ?? []) ??
-  [...site.nodes.values()].filter(({ name, state }) => state !== undefined && !site.inactiveNodes.has(name));
+  [...site.nodes.values()].filter((node) => node.state !== undefined && !isInactive(site, node));
 
 const questionsOf = (nodes: readonly SiteNode[]): ReadonlySet<string> => {
   const ids = new Set<string>();

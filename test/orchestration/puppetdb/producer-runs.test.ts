@@ -207,6 +207,14 @@ describe("a node's usual environment", () => {
     },
   );
 
+  test('no longer trusts the former environment after a day in the new one', async () => {
+    for (const value of ['81', '82', '83']) await site.run('web1', value, feature);
+    await restartAfter(() => skip(25 * 3600));
+    await site.run('web1', '83', feature);
+    await site.run('web1', '84');
+    expect(web1()?.trial?.kind).toBe('environment');
+  });
+
   test('moves back at once also if a question sees that run before any poll does', async () => {
     for (const value of ['81', '82', '83']) await site.run('web1', value, feature);
     site.beforeRequest = ({ kind }) => {

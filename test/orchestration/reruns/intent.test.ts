@@ -80,12 +80,13 @@ test('a value from a one-off environment causes no rerun, until the third run th
 test.each([
   ['a key', (site: ModelSite) => site.put('shared/version', {})],
   ['an export', (site: ModelSite) => site.export('web2', 'Member', '80')],
-])('a deactivated node is not rerun for %s, until it is back', (_, change) => {
+])('a deactivated node is not rerun for %s, even once it is purged, until it is back', (_, change) => {
   const site = balanced({}, { reads: ['shared/version'] });
   site.deactivate('lb');
   change(site);
   site.pass(60);
   site.resume('lb');
+  site.purge('lb');
   site.pass(60);
   expect([site.reruns, codesOf(site)]).toEqual([[], ['inactive']]);
   site.run('lb');
@@ -162,4 +163,20 @@ test('no consumer is current while the PuppetDB service is behind, but known cha
   site.export('web2', 'Member', '80');
   site.pass(4);
   expect(site.reruns).toHaveLength(1);
+});
+
+// Promise: reruns-are-safe
+test.each([
+  ['a trial that it has yet to report', { trial: 'noop' } as const, 'trial'],
+  ['a harmless change', {}, 'current'],
+])('a service that is behind is asked first, and shows %s', (_, run, code) => {
+  const site = balanced({}, { reads: ['shared/version'] });
+  site.lateTypes.add('Member');
+  site.export('web2', 'Member', '8080', run);
+  site.put('reruns/puppetdb', { behindMs: 600_000 });
+  site.pass(5);
+  site.put('shared/version', {});
+  site.pass(30);
+  site.put('reruns/puppetdb', {});
+  expect([site.reruns.length, codesOf(site)]).toEqual([code === 'trial' ? 0 : 1, [code]]);
 });

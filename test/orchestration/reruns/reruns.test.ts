@@ -143,6 +143,18 @@ describe('storms', () => {
     expect(site.reruns).toEqual(['lb: web1 exported Member[web1]']);
   });
 
+  test('a small change arrives while an earlier run of its producer is left to regular runs', () => {
+    const site = new ModelSite({ consumers_max: 5 });
+    for (const node of names('Query', 8)) site.add(node, { collects: [node] });
+    site.add('lb', { collects: ['QueryMembers'] });
+    site.pass(30);
+    for (const type of names('Query', 8)) site.export('web1', type, 'peer');
+    site.pass(30);
+    site.export('web1', 'QueryMembers', '80');
+    site.pass(30);
+    expect([site.starts.map(({ node }) => node), site.report('Query8')?.code]).toEqual([['lb'], 'crowded']);
+  });
+
   test('the only outdated reader of a key with many readers is rerun', () => {
     const site = new ModelSite({ consumers_max: 2 });
     for (const node of names('node', 3)) site.add(node, { reads: ['shared/ca'] });
@@ -394,3 +406,10 @@ test('once changes stop, every node is up to date or has a reason, and an idle s
   );
   fc.assert(property, { seed: 64, numRuns: 40, endOnFailure: true });
 }, 120_000);
+
+test('a question that an earlier release has stored gets its filter from the next draft, without a rerun', () => {
+  const site = balanced();
+  site.add('lb', { collects: ['Member'], filter: "tag == 'shop' " });
+  site.pass(30);
+  expect([site.report('lb')?.inputs[0]?.name, site.reruns]).toEqual(["Member <<| tag == 'shop' |>>", []]);
+});

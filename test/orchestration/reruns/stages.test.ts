@@ -49,7 +49,7 @@ describe('a change reaches its consumers in stages', () => {
         const site = pool(2, 2, { node_interval_ms: 0 }, { reads: ['shared/version'] });
         for (const [at, { node, seconds }] of events.entries()) {
           if (node === 0) site.put('shared/version', { at });
-          else site.export(`web${node}`, 'Member', `${at}`);
+          else site.export(`web${node}`, 'Member', `${80 + (at % 3)}`);
           site.pass(seconds);
         }
         site.pass(60);
@@ -57,6 +57,15 @@ describe('a change reaches its consumers in stages', () => {
       }),
       { numRuns: 30 },
     );
+  });
+
+  test('a pair does not run together if the change is reverted while the second applies it', () => {
+    const site = pool(1, 2, { node_interval_ms: 0 });
+    site.export('web1', 'Member', '81');
+    while (site.starts.length < 2) site.pass(1);
+    site.export('web1', 'Member', '80');
+    site.pass(60);
+    expect([ranTogether(site, ['lb1', 'lb2']), site.reruns.length]).toEqual([false, 4]);
   });
 
   test('a regular run of the first counts as its stage', () => {
@@ -114,6 +123,87 @@ describe('a change that breaks its consumers', () => {
     site.changeLeader();
     site.pass(600);
     expect([[...site.down], site.report('lb2')?.code]).toEqual([['lb1'], 'bad_change']);
+  });
+
+  test('is not carried to the second by a change that does not make the first try its restart again', () => {
+    const site = pool(1, 2, {}, { reads: ['shared/version'] });
+    site.export('web2', 'Member', 'broken');
+    site.pass(60);
+    site.put('shared/version', {});
+    site.pass(600);
+    expect([[...site.down], site.report('lb2')?.code]).toEqual([['lb1'], 'bad_change']);
+  });
+
+  test.each([60, 25 * 3600])(
+    'spares the second, %i s after both began to fail on a change by the same producer',
+    (seconds) => {
+      const site = pool(2, 2);
+      site.export('web2', 'Member', '81');
+      for (const node of names('lb', 2)) {
+        manifestOf(site, node).failing = ['Package[mirror]'];
+        site.run(node);
+      }
+      site.pass(30);
+      site.nowMs += seconds * 1000;
+      site.export('web2', 'Member', 'broken');
+      site.pass(600);
+      expect(site.down.size).toBe(1);
+      site.export('web2', 'Member', '80');
+      site.pass(60);
+      expect([site.down.size, site.isUpToDate('lb1'), site.isUpToDate('lb2')]).toEqual([0, true, true]);
+    },
+  );
+
+  test.each([
+    ['alone', () => undefined],
+    ['with another change', (site: ModelSite) => site.put('members/web4', {})],
+  ])('stays stopped under a new leader if it is the deletion of a key, %s', (_, change) => {
+    const site = new ModelSite();
+    for (const node of names('web', 3)) site.put(`members/${node}`, {});
+    for (const node of names('lb', 2)) site.add(node, { reads: ['members/*'] });
+    site.pass(30);
+    manifestOf(site, 'lb1').failing = ['Exec[needs web2]'];
+    site.delete('members/web2');
+    site.pass(60);
+    site.changeLeader();
+    change(site);
+    site.pass(60);
+    expect([site.isUpToDate('lb2'), site.report('lb2')?.code]).toEqual([false, 'bad_change']);
+    manifestOf(site, 'lb1').failing = [];
+    site.put('members/web2', {});
+    site.pass(60);
+    expect(codesOf(site)).toEqual(['current', 'current']);
+  });
+
+  test.each([
+    [
+      'disabled',
+      (site: ModelSite) => (manifestOf(site, 'lb1').orderResult = { outcome: 'skipped', cause: 'off' }),
+    ],
+    [
+      'in noop',
+      (site: ModelSite) => site.put('reruns/drafts/lb1/dry', { complete: true, noop: true, inputs: [] }),
+    ],
+  ])('lets its fix reach the second while the broken node is %s', (_, hinder) => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', 'broken');
+    site.pass(60);
+    hinder(site);
+    site.pass(60);
+    expect(site.report('lb2')?.code).toBe('bad_change');
+    site.export('web2', 'Member', '80');
+    site.pass(30);
+    expect(site.isUpToDate('lb2')).toBe(true);
+  });
+
+  test('is not suspected of a failure from before an upgrade', () => {
+    const site = pool(1, 2, {}, { failing: ['Exec[old cron job]'] });
+    for (const node of names('lb', 2))
+      site.put(`reruns/nodes/${node}`, { ...site.stateOf(node), failures: undefined });
+    site.changeLeader();
+    site.export('web2', 'Member', '80');
+    site.pass(60);
+    expect([site.isUpToDate('lb2'), site.stateOf('lb1').broken]).toEqual([true, undefined]);
   });
 
   test('is still stopped after an idle run of the broken node, which does not try the restart again', () => {

@@ -7,6 +7,14 @@ import type { FleetNode } from './node.ts';
 import { badValue, check, exportedType, type PlayedPuppet } from './played-puppet.ts';
 
 const loopRunsMax = 3;
+const settings = {
+  concurrency: 10,
+  failures_max: 100,
+  loop_runs_max: loopRunsMax,
+  wait_for_success: [exportedType],
+};
+/** How long a harmless change may wait for a node that is slowed down. */
+const slowedMsMax = 5 * 60_000;
 /** Enough of them that the nodes themselves are a minority. */
 const producers = Array.from({ length: 6 }, (_, at) => `web-${at + 1}`);
 const [producer = ''] = producers;
@@ -40,12 +48,7 @@ export class RerunDrills {
       const why = this.#forbidden.get(node);
       if (why !== undefined) this.#fail(`${node} was rerun ${why}`);
     };
-    await puppet.turnOn({
-      concurrency: 10,
-      failures_max: 100,
-      loop_runs_max: loopRunsMax,
-      wait_for_success: [exportedType],
-    });
+    await puppet.turnOn(settings);
     for (const name of producers) puppet.export(name, '1');
     await this.#expectArrival('new members');
     const drills = [
@@ -56,6 +59,8 @@ export class RerunDrills {
       () => this.#inactiveNode(),
       () => this.#badExport(),
       () => this.#loop(),
+      // Its five minutes take as long to simulate as all other drills together.
+      ...(puppet.random.chance(0.25) ? [() => this.#endlessChanges()] : []),
     ];
     while (drills.length > 0) {
       const [drill] = drills.splice(puppet.random.whole(0, drills.length - 1), 1);
@@ -165,6 +170,24 @@ export class RerunDrills {
     for (const node of this.#nodes) puppet.runRegularly(node);
     await puppet.resume();
     await this.#expectArrival('the end of a loop');
+  }
+
+  /** No rerun causes these changes, so they are no loop. With `loop_runs_max` at 1, the seventh finds the nodes slowed down. */
+  async #endlessChanges(): Promise<void> {
+    const puppet = this.#puppet;
+    await puppet.turnOn({ ...settings, loop_runs_max: 1 });
+    for (let count = 0; count < 6; count += 1) {
+      await this.#changeHarmlessly();
+      await this.#expectArrival('one of many changes');
+    }
+    const startMs = puppet.nowMs;
+    await this.#changeHarmlessly();
+    for (const { node, code } of await puppet.settled('slowed'))
+      if (code !== 'slowed') this.#fail(`${node} is ${code} after six reruns in a row, and not slowed`);
+    await this.#expectArrival('a change for slowed nodes');
+    if (puppet.nowMs > startMs + slowedMsMax)
+      this.#fail(`a change has taken ${puppet.nowMs - startMs} ms to reach slowed nodes`);
+    await puppet.turnOn(settings);
   }
 
   /** After `provoke`, no node may be rerun, and each must say why. */

@@ -19,6 +19,8 @@ import { matches, parsePattern } from '../../../../src/protocol/scopes/index.ts'
 export interface Manifest {
   /** Types. Those that start with `Query` are answered as queries, and all have the same label. */
   collects?: readonly string[];
+  /** Shown after each type. */
+  filter?: string;
   /** Keys and patterns. */
   reads?: readonly string[];
   /** A value for each type, given the collected values. The value `bad` fails the compilations that collect it, and `broken` the restart. */
@@ -62,6 +64,8 @@ export class ModelSite {
   readonly examined = new Set<string>();
   mostAtOnce = 0;
   isServiceStalled = false;
+  /** The service answers these only if the orchestrator requests it. */
+  readonly lateTypes = new Set<string>();
   nowMs = 1_800_000_000_000;
   #site = new RerunSite();
   #revision = 0;
@@ -72,6 +76,7 @@ export class ModelSite {
   #wakeAtMs = 0;
   #endings: { readonly atMs: number; readonly end: () => void }[] = [];
   readonly #exports = new Map<string, Map<string, Row>>();
+  readonly #exportedAtMs = new Map<string, number>();
   readonly #answered = new Map<string, readonly Row[]>();
   readonly #seen = new Map<string, string>();
 
@@ -125,6 +130,7 @@ export class ModelSite {
   export(node: string, type: string, value?: string, run: ProducerRun = {}): void {
     this.#activate(node);
     this.producerRuns.set(node, run);
+    this.#exportedAtMs.set(node, this.nowMs);
     const rows = this.#exports.get(type) ?? new Map<string, Row>();
     this.#exports.set(type, rows);
     if (value === undefined) rows.delete(node);
@@ -138,6 +144,10 @@ export class ModelSite {
       this.#active.delete(node);
       this.#inactive.add(node);
     }
+  }
+
+  purge(node: string): void {
+    this.#inactive.delete(node);
   }
 
   emptyPuppetDb(): void {
@@ -271,10 +281,10 @@ export class ModelSite {
   }
 
   #inputsOf(node: string): readonly [questions: readonly object[], others: readonly object[]] {
-    const { collects = [], reads = [] } = this.manifests.get(node) ?? {};
+    const { collects = [], reads = [], filter = '' } = this.manifests.get(node) ?? {};
     const collect = (type: string): object => ({
       question: type,
-      label: type.startsWith('Query') ? 'puppetdb_query() at wrapper.pp:3' : `${type} <<| |>>`,
+      label: type.startsWith('Query') ? 'puppetdb_query() at wrapper.pp:3' : `${type} <<| ${filter}|>>`,
       encrypted: '',
       digest: sumOfDigests(this.#rows(type, node).map(({ digest }) => digest)),
     });
@@ -303,6 +313,8 @@ export class ModelSite {
     const isUnproven = source.digest !== old?.digest || old.run !== undefined;
     return {
       ...plain,
+      ...(source.digest !== old?.digest &&
+        source.digest !== 0 && { sinceMs: this.#exportedAtMs.get(source.name) ?? 0 }),
       ...(kind !== undefined && meant !== source.digest && { trial: { kind, meant } }),
       ...(run !== undefined && isUnproven && source.digest !== 0 && { run }),
     };
@@ -317,6 +329,7 @@ export class ModelSite {
     for (const [type, { content }] of this.#site.questions) {
       const [stored, rows] = [this.#site.answers.get(type), this.#rows(type)];
       const isSame = stored?.digest === sumOfDigests(rows.map(({ digest }) => digest));
+      if (this.lateTypes.has(type) && (stored?.asOfMs ?? 0) >= (content?.afterMs ?? 0)) continue;
       const isMarked = stored?.sources.some(({ trial, run }) => trial !== undefined || run !== undefined);
       const isRecent = isSame && stored.asOfMs >= (content?.afterMs ?? 0);
       if (isRecent && isMarked === false) continue;
