@@ -20,6 +20,7 @@ import type {
   ServerStatus,
   StartServerOptions,
 } from './server/index.ts';
+import { sharesCaWithClients } from './shared-ca.ts';
 import { openStorage } from './disk/index.ts';
 import type { Storage } from './disk/index.ts';
 
@@ -190,6 +191,10 @@ class MemberParts {
       members: members.map(descriptionOf),
       ...(join !== undefined && { join }),
       foundWith: settings.foundWith,
+      sharesCaWithClients: () =>
+        [files.policies.document, this.#server?.status().policies].some(
+          (policies) => policies !== undefined && sharesCaWithClients(files.peers.ca.toString(), policies),
+        ),
       version,
       electionTimeoutMs,
       heartbeatIntervalMs,

@@ -1,5 +1,6 @@
 /** Real servers whose list grows from one name to three. site-growth.test.ts does the same through Puppet. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { shortOrLong } from '../support/length.ts';
@@ -8,6 +9,8 @@ import { SteadyWriter } from '../support/steady-writer.ts';
 
 interface Settings {
   readonly cluster: { readonly members: readonly object[] };
+  readonly peers: { readonly ca: string };
+  readonly policy: string;
 }
 
 let cluster: ProcessCluster;
@@ -20,12 +23,22 @@ const list = (id: number, count: number, header = '# Puppet writes this file.\n'
   const listed = { ...settings, cluster: { ...settings.cluster, members: members.slice(0, count) } };
   writeFileSync(cluster.configuration(id), header + stringify(listed));
 };
-const logs = (id: number, text: string): Promise<void> =>
-  eventually(`server ${id} logs "${text}"`, async () => cluster.log(id).includes(text));
+const logs = (id: number, text: RegExp): Promise<void> =>
+  eventually(`server ${id} logs ${text}`, async () => text.test(cluster.log(id)));
+
+/** As on a Puppet site, where a server accepts only the peers that it knows. */
+const shareCaWithClients = (id: number): void => {
+  const { peers, policy } = settingsOf(id);
+  const pathOf = (file: string): string => resolve(dirname(cluster.configuration(id)), file);
+  const document = parse(readFileSync(pathOf(policy), 'utf8')) as { readonly realms: object };
+  const realms = { ...document.realms, puppet: { tls: { issuer: pathOf(peers.ca), identity: 'cn' } } };
+  writeFileSync(pathOf(policy), stringify({ ...document, realms }));
+};
 
 beforeEach(async () => {
   cluster = await ProcessCluster.create({ settings: { gateway: { workers: 0 } } });
   ({ members } = settingsOf(1).cluster);
+  for (const id of cluster.ids) shareCaWithClients(id);
   list(1, 1);
   cluster.startServer(1);
   await cluster.ready([1]);
@@ -52,11 +65,14 @@ test.each(orders)('one server grows to three in the order %s, and loses no write
     const id = Number(step);
     list(id, 3);
     if (cluster.isRunning(id)) {
-      await logs(id, 'cluster.members was reloaded');
+      await logs(id, /cluster.members was reloaded/);
       continue;
     }
     cluster.startServer(id);
-    await logs(id, cluster.isRunning(1) ? 'connected to a peer' : 'waiting for server-1');
+    await logs(
+      id,
+      cluster.isRunning(1) ? /connected to a peer|server-1 already belongs/ : /waiting for server-1/,
+    );
   }
   await eventually('all three vote', async () => {
     const { members: now, changePending } = await client

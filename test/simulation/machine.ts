@@ -194,6 +194,7 @@ export class Machine {
       members: this.listed ?? [...world.fileOf(this).filter(({ id }) => id !== self.id), self],
       join,
       foundWith: plan.foundWith ?? 'majority',
+      sharesCaWithClients: () => plan.sharesCaWithClients === true,
       version: 'simulation',
       electionTimeoutMs: plan.electionTimeoutMs,
       heartbeatIntervalMs: plan.heartbeatIntervalMs,

@@ -351,6 +351,8 @@ export interface Plan {
   readonly filesFollow?: boolean;
   /** The servers' setting. Default: 'majority'. */
   readonly foundWith?: 'all';
+  /** As on a Puppet site: a server admits only the peers that its file or its log names. */
+  readonly sharesCaWithClients?: boolean;
   /** Whether servers whose disks are lost are replaced after the healing. Otherwise they stay away. */
   readonly replacesLost?: boolean;
   readonly agentsLatencyMs: number;

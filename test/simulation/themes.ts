@@ -527,7 +527,7 @@ const changingLists: Theme = (plan, random) => {
         faults.push({ atMs: runAtMs, kind: 'change_list', place, places, restarts: random.chance(0.3) });
     }
   }
-  return { ...base, faults: sorted(faults) };
+  return { ...base, faults: sorted(faults), sharesCaWithClients: random.chance(0.7) };
 };
 
 interface NamedTheme {

@@ -7,7 +7,7 @@ import type { LinkOptions } from './options.ts';
 import type { Members } from './members.ts';
 import type { PeerHello } from './peer-codec.ts';
 import type { PeerAddress, PeerPresence, PeerRefusal } from './types.ts';
-import { peerProtocolVersion, peerProtocolVersionLeast } from './versions.ts';
+import { foundingSince, peerProtocolVersion, peerProtocolVersionLeast } from './versions.ts';
 
 export type Admission =
   | { readonly kind: 'peer'; readonly peer: PeerAddress }
@@ -27,6 +27,12 @@ const presenceOf = (
   lineage,
   introduction: { name: certificateName, address },
 });
+
+/** An older peer cannot read a refusal with a field that it does not know. */
+const refusalForVersion = (refusal: PeerRefusal, version: number): PeerRefusal => {
+  const { hasHistory: _hasHistory, ...older } = refusal;
+  return version < foundingSince ? older : refusal;
+};
 
 /** `certificateName` has been verified. The hello is only a claim, and is checked against it. */
 export const admissionOf = (
@@ -57,7 +63,7 @@ export const admissionOf = (
   const claimsThisServersId = from === memberId;
   if (claimsThisServersId || claimsAnotherMembersId) return refuse(wrongIdReason);
   const refusal = acceptPeer?.(from, presenceOf(certificateName, hello));
-  if (refusal !== undefined) return { kind: 'refused', refusal };
+  if (refusal !== undefined) return { kind: 'refused', refusal: refusalForVersion(refusal, version) };
   // `acceptPeer` may have added the peer to the members.
   const peer = members.get(from);
   return peer?.name === certificateName ? { kind: 'peer', peer } : refuse(wrongIdReason);

@@ -23,6 +23,7 @@ export { decodeFrame, encodeBatch, lineageMax } from './peer-codec.ts';
 export {
   authorsSince,
   eventsSince,
+  foundingSince,
   listClaimsSince,
   orchestratorSince,
   peerProtocolVersion,

@@ -25,7 +25,7 @@ export interface TlsTransportOptions {
   readonly members: readonly PeerAddress[];
   /** Port 0 means any free port. */
   readonly listen: { readonly host: string; readonly port: number };
-  /** PEM. The CA of the servers; agents' certificates come from another one. */
+  /** PEM. The CA of the servers. It may also sign clients, as Puppet's does. */
   readonly ca: string | Buffer;
   readonly cert: string | Buffer;
   readonly key: string | Buffer;

@@ -96,6 +96,8 @@ export type PeerFrame =
       readonly outdated?: true;
       /** The refused server has another founding id. */
       readonly secondCluster?: true;
+      /** The refusing server has committed entries. */
+      readonly hasHistory?: true;
     }
   /**
    * A frame without content. From the side that dialled it is a ping. From the side that listens it means that the hello or
@@ -199,9 +201,10 @@ const frameToMessage = (frame: PeerFrame): FrameProperties => {
       return { refused: { point: snapshotPointToMessage(frame.point), reason } };
     }
     case 'hello_refused': {
-      const { removed, outdated = false, secondCluster } = frame;
+      const { removed, outdated = false, secondCluster, hasHistory } = frame;
       const reason = frame.reason.slice(0, reasonLengthMax);
-      return { helloRefused: { reason, removed, outdated, ...(secondCluster && { secondCluster }) } };
+      const details = { ...(secondCluster && { secondCluster }), ...(hasHistory && { hasHistory }) };
+      return { helloRefused: { reason, removed, outdated, ...details } };
     }
     case 'empty':
       return {};
@@ -432,8 +435,12 @@ const frameFromMessage = (message: DecodedFrame): PeerFrame => {
   }
   if (helloRefused) {
     const reason = boundedString('a reason', helloRefused.reason);
-    const { removed, outdated, secondCluster } = helloRefused;
-    const details = { ...(outdated && { outdated }), ...(secondCluster && { secondCluster }) };
+    const { removed, outdated, secondCluster, hasHistory } = helloRefused;
+    const details = {
+      ...(outdated && { outdated }),
+      ...(secondCluster && { secondCluster }),
+      ...(hasHistory && { hasHistory }),
+    };
     candidates.push({ kind: 'hello_refused', reason, removed, ...details });
   }
   const [frame, another] = candidates;

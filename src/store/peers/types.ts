@@ -166,6 +166,8 @@ export interface PeerRefusal {
   readonly outdated?: true;
   /** The peer has another founding id. */
   readonly secondCluster?: true;
+  /** The refusing server has committed entries, so the peer must not found a cluster. Sent from protocol version 12 on. */
+  readonly hasHistory?: true;
 }
 
 /**

@@ -192,11 +192,19 @@ export class Components {
   }
 
   #createMembership(): Membership {
-    const { self, members, environment, logger, onRemoved } = this.#options;
+    const {
+      self,
+      members,
+      environment,
+      logger,
+      onRemoved,
+      sharesCaWithClients = () => false,
+    } = this.#options;
     const { recovered } = this.#parts.storage;
     return new Membership({
       self: self.id,
       members,
+      sharesCaWithClients,
       raft: this.#parts.raft,
       store: () => this.state.store,
       raftState: this.#loop.raftState,

@@ -21,6 +21,8 @@ export interface ServerOptions {
   readonly join?: boolean;
   /** Default: 'majority'. */
   readonly foundWith?: FoundWith;
+  /** Whether a client's certificate passes the TLS handshake between servers, so that only a known name identifies a server. Default: no. */
+  readonly sharesCaWithClients?: () => boolean;
   readonly version: string;
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;

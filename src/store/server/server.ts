@@ -168,7 +168,7 @@ export class Server {
     return this.#parts.founding.refusalOf(presence) ?? this.#parts.membership.admitOrRefuse(member, presence);
   }
 
-  /** What peers are told about the founding of this server's cluster, when it opens a link. */
+  /** What this server reports about its cluster's founding when it opens a link. */
   get origin(): Pick<PeerLogStatus, 'founds' | 'foundingId'> {
     return this.#parts.founding.origin;
   }
@@ -397,7 +397,7 @@ export class Server {
       connected: (peer, version) =>
         this.#guard(() => {
           membership.connected(peer, version);
-          founding.connected(peer);
+          founding.connected(peer, version);
           // Send the status at once, because the peer may have been restarted and has to learn cluster time before it can be elected.
           outgoing.sendStatus([peer], description.statusForPeers());
           if (peer === this.#raftState.leader) {

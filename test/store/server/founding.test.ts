@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { batchForVersion } from '../../../src/store/peers/batch-for-version.ts';
+import { asMemberId } from '../../../src/store/raft/index.ts';
 import {
   describeMember,
   resolveOperation,
@@ -18,8 +20,8 @@ const write = async (cluster: ServerCluster, at: number, key: string): Promise<v
 };
 
 /** Server 1 has run alone, and has a value. */
-const trial = async (): Promise<ServerCluster> => {
-  const cluster = await ServerCluster.start({ servers: 1 });
+const trial = async (sharesCaWithClients = false): Promise<ServerCluster> => {
+  const cluster = await ServerCluster.start({ servers: 1, sharesCaWithClients });
   await write(cluster, 1, 'first');
   await cluster.time.run(2000);
   return cluster;
@@ -50,15 +52,18 @@ const expectVoters = async (cluster: ServerCluster, voters: readonly number[]): 
 
 // Promise: one-cluster
 describe('an empty server', () => {
-  test('never founds beside a listed peer with a history, not even after a restart while that peer is down', async () => {
-    const cluster = await trial();
-    for (const id of [2, 3]) await cluster.start(id, told);
-    await expectNoElection(cluster, [2, 3]);
-    expect(warningsOf(cluster, 2)).toMatch(/server-1 already belongs to a cluster.*member add server-2/);
-    for (const id of three) await cluster.stop(id);
-    for (const id of [2, 3]) await cluster.start(id, told);
-    await expectNoElection(cluster, [2, 3]);
-  });
+  test.each([false, true])(
+    'never founds beside a listed peer with a history, not even after a restart while that peer is down (shared CA: %s)',
+    async (sharesCa) => {
+      const cluster = await trial(sharesCa);
+      for (const id of [2, 3]) await cluster.start(id, told);
+      await expectNoElection(cluster, [2, 3]);
+      expect(warningsOf(cluster, 2)).toMatch(/server-1 already belongs to a cluster.*member add server-2/);
+      for (const id of three) await cluster.stop(id);
+      for (const id of [2, 3]) await cluster.start(id, told);
+      await expectNoElection(cluster, [2, 3]);
+    },
+  );
 
   test('waits for a peer that cannot be asked, and says how to found without it', async () => {
     const cluster = new ServerCluster({ servers: 3 });
@@ -176,6 +181,90 @@ describe('a longer list', () => {
     await expectVoters(cluster, three);
     relist(cluster, 1, [1]);
     await expectVoters(cluster, three);
+  });
+});
+
+describe('with a CA that also signs clients', () => {
+  test('a server that missed an addition follows the new leader only once it lists it', async () => {
+    const cluster = await ServerCluster.start({ servers: 3, sharesCaWithClients: true });
+    await cluster.time.run(3000);
+    await cluster.stop(3);
+    await cluster.start(4, { file: [1, 2, 3, 4] });
+    for (const id of [1, 2]) relist(cluster, id, [1, 2, 3, 4]);
+    await cluster.time.run(15_000);
+    const transfer = { raft: [], forward: [], forwardTerm: 0, transferTo: asMemberId(4) };
+    cluster.network.inject(4, await cluster.newLeader(), transfer);
+    await cluster.time.run(5000);
+    expect(cluster.leads).toBe(4);
+    await cluster.start(3, { file: three });
+    await cluster.time.run(10_000);
+    expect(cluster.status(3).leader).toBeUndefined();
+    expect(cluster.network.refusals.at(-1)).toMatch(
+      /member 4 is unknown to server-3.*add it to cluster.members there/,
+    );
+    relist(cluster, 3, [1, 2, 3, 4]);
+    await expectVoters(cluster, [1, 2, 3, 4]);
+  });
+});
+
+describe('with a leader that is too old to name the founders', () => {
+  const oldVersion = 11;
+
+  /** Only the first `entriesMax` entries of the log reach the receiver. */
+  const sendAsOld = (cluster: ServerCluster, from: number, to: number, entriesMax = Infinity): void => {
+    cluster.network.versions.set(from, oldVersion);
+    cluster.network.lose(from, to, (original) => {
+      const batch = batchForVersion(original, oldVersion);
+      const raft = batch.raft.map((message) =>
+        message.kind === 'append_request'
+          ? { ...message, entries: message.entries.filter(({ index }) => index <= entriesMax) }
+          : message,
+      );
+      cluster.time.after(1, () => cluster.network.inject(from, to, { ...batch, raft }));
+      return true;
+    });
+  };
+
+  const addedToOld = async (entriesMax?: number): Promise<ServerCluster> => {
+    const cluster = await trial();
+    for (const id of [2, 3]) {
+      sendAsOld(cluster, 1, id, entriesMax);
+      await cluster.start(id, told);
+    }
+    await cluster.time.run(10_000);
+    expect(warningsOf(cluster, 2)).toMatch(/older version: upgrade .* --join/);
+    for (const id of [2, 3]) await cluster.add(1, id);
+    await cluster.time.run(2000);
+    return cluster;
+  };
+
+  test('added servers do not take their list for the founders', async () => {
+    const cluster = await addedToOld();
+    expect(cluster.fatal).toEqual([]);
+    expect(configurationOf(cluster, 2)).toMatchObject({ voters: [1], learners: [2, 3] });
+  });
+
+  test('added servers with only the start of the log elect no leader, not even after a restart', async () => {
+    const cluster = await addedToOld(1);
+    cluster.crash(1);
+    await cluster.time.run(30_000);
+    expect(cluster.leads).toBeUndefined();
+    for (const id of [2, 3]) await cluster.stop(id);
+    for (const id of [2, 3]) await cluster.start(id, told);
+    await cluster.time.run(30_000);
+    expect([cluster.leads, cluster.fatal]).toEqual([undefined, []]);
+  });
+
+  test('a founder that starts late can vote', async () => {
+    const cluster = new ServerCluster({ servers: 3 });
+    for (const id of [1, 2]) await cluster.start(id, told);
+    const leader = await cluster.newLeader();
+    await write(cluster, leader, 'first');
+    for (const id of [1, 2]) sendAsOld(cluster, id, 3);
+    await cluster.start(3, told);
+    await expectVoters(cluster, three);
+    cluster.crash(leader);
+    await cluster.time.until('there is a new leader', () => cluster.leads !== undefined);
   });
 });
 

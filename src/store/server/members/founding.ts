@@ -5,7 +5,13 @@
  * its status. The list becomes the voters only while all of them are empty and have the same list. If a leader sends the log instead, its
  * first entry comes with the cluster's real founders.
  */
-import type { PeerLogStatus, PeerPresence, PeerRefusal, PeerStatus } from '../../peers/index.ts';
+import {
+  foundingSince,
+  type PeerLogStatus,
+  type PeerPresence,
+  type PeerRefusal,
+  type PeerStatus,
+} from '../../peers/index.ts';
 import {
   asLogIndex,
   asMemberId,
@@ -33,6 +39,11 @@ const secondClusterMs = 15_000;
 
 /** The peer record with the name of a peer that has a history. It is on disk, because that peer may be down at the next start. */
 const historyKey = 'history';
+
+/** The peer record with the commit index of an older leader, at the time when this server took its founders from the file. */
+const committedKey = 'committed';
+
+type AppendRequest = Extract<Message, { readonly kind: 'append_request' }>;
 
 /** What a listed peer has answered. A peer without an answer has not been reached. */
 type Answer =
@@ -63,6 +74,10 @@ export class Founding {
   readonly #answers = new Map<number, Answer>();
   /** The name of a listed peer that has reported committed entries. */
   #peerWithHistory: string | undefined;
+  /** The peers whose version neither names the founders nor adds listed servers. */
+  readonly #olderPeers = new Set<number>();
+  /** A candidate with a shorter log lacks committed entries, perhaps the one that shows that the file's founders are wrong. */
+  #candidateIndexMin: number;
   /** The voters that this process has given to Raft. */
   #founders: readonly number[] = [];
   /** A log never becomes empty again, so this saves asking Raft for each message. */
@@ -78,6 +93,7 @@ export class Founding {
     this.#tickedMs = options.environment.monotonicMs();
     const record = options.peerRecords.get(historyKey);
     this.#peerWithHistory = record && Buffer.from(record).toString();
+    this.#candidateIndexMin = Number(Buffer.from(options.peerRecords.get(committedKey) ?? []).toString());
   }
 
   get #isEmpty(): boolean {
@@ -90,7 +106,7 @@ export class Founding {
     return this.#options.join ? [] : this.#options.listed().map(({ id }) => id);
   }
 
-  // ---- what peers are told ----
+  // ---- what this server reports to its peers ----
 
   /** Whether this process has set out to found a cluster, or has turned out to be one of its founders. */
   get #founds(): boolean {
@@ -111,7 +127,9 @@ export class Founding {
 
   // ---- answers ----
 
-  connected(peer: number): void {
+  connected(peer: number, version: number): void {
+    if (version < foundingSince) this.#olderPeers.add(peer);
+    else this.#olderPeers.delete(peer);
     if (!this.#isEmpty || this.#answers.get(peer)?.kind === 'empty') return;
     this.#answers.set(peer, { kind: 'linked' });
     this.decide();
@@ -123,24 +141,26 @@ export class Founding {
   }
 
   /** A peer that refuses this server is running, and may have a history. */
-  refused(peer: number, { reason, secondCluster }: PeerRefusal): void {
+  refused(peer: number, { reason, secondCluster, hasHistory }: PeerRefusal): void {
     if (secondCluster === true) this.#sawSecondCluster(this.#nameOf(peer) ?? `member ${peer}`);
     if (!this.#isEmpty) return;
     this.#answers.set(peer, { kind: 'refused', reason });
+    if (hasHistory === true) this.#rememberHistoryOf(peer);
     this.decide();
   }
 
   heard(peer: number, { commitIndex, listed = [] }: PeerStatus): void {
-    if (!this.#isEmpty) return;
-    const name = this.#nameOf(peer);
-    if (name === undefined) return;
-    if (commitIndex === 0) {
-      this.#answers.set(peer, { kind: 'empty', listed });
-    } else if (this.#peerWithHistory === undefined) {
-      this.#peerWithHistory = name;
-      this.#options.savePeerRecord({ key: historyKey, value: Buffer.from(name) });
-    }
+    if (!this.#isEmpty || this.#nameOf(peer) === undefined) return;
+    if (commitIndex === 0) this.#answers.set(peer, { kind: 'empty', listed });
+    else this.#rememberHistoryOf(peer);
     this.decide();
+  }
+
+  #rememberHistoryOf(peer: number): void {
+    const name = this.#nameOf(peer);
+    if (name === undefined || this.#peerWithHistory !== undefined) return;
+    this.#peerWithHistory = name;
+    this.#options.savePeerRecord({ key: historyKey, value: Buffer.from(name) });
   }
 
   #nameOf(peer: number): string | undefined {
@@ -181,6 +201,11 @@ export class Founding {
   /** Why this server must not found a cluster now, and what to do about it. */
   #obstacle(): string | undefined {
     const { self, listed } = this.#options;
+    if (this.#peerWithHistory !== undefined && this.#olderPeers.size > 0)
+      return (
+        `${this.#peerWithHistory} already belongs to a cluster, which runs an older version: upgrade its servers first, ` +
+        `or restart this server with --join (join: true) and only then run futurestore member add ${self.name}`
+      );
     if (this.#peerWithHistory !== undefined)
       return (
         `${this.#peerWithHistory} already belongs to a cluster, so this server waits to be added to it: list all servers in its ` +
@@ -230,20 +255,32 @@ export class Founding {
 
   /** Call it before Raft gets a message. Returns false if Raft must not get it. */
   prepareFor(message: Message): boolean {
+    if (message.kind === 'vote_request' || message.kind === 'pre_vote_request') {
+      if (message.lastIndex < this.#candidateIndexMin) return false;
+      // To vote for a candidate without a log is to found a cluster.
+      return message.lastIndex > 0 || this.#founds || !this.#isEmpty;
+    }
     if (!this.#isEmpty) return true;
-    // To vote for a candidate without a log is to found a cluster.
-    if (message.kind === 'vote_request' || message.kind === 'pre_vote_request')
-      return message.lastIndex > 0 || this.#founds;
     const startsLog =
       message.kind === 'append_request' &&
       message.entries[0]?.index === 1 &&
       message.term >= this.#options.raft.status().term;
     if (startsLog) {
-      // An older leader does not name the founders. As in its version, the file is trusted.
-      const founders = message.founders ?? this.#ownList;
+      const founders = message.founders ?? this.#guessFounders(message);
       this.#setFounders(founders.includes(this.#options.self.id) ? founders : []);
     }
     return true;
+  }
+
+  /**
+   * An older leader does not name the founders. A committed configuration makes them unnecessary. Otherwise the file is trusted, as in
+   * that version, although an entry that has not arrived yet may show that this server was added later.
+   */
+  #guessFounders({ entries, commit }: AppendRequest): readonly number[] {
+    if (entries.some(({ kind, index }) => kind === 'configuration' && index <= commit)) return [];
+    this.#candidateIndexMin = commit;
+    this.#options.savePeerRecord({ key: committedKey, value: Buffer.from(String(commit)) });
+    return this.#ownList;
   }
 
   /** The point before the first entry, with the founders. Only until the log is compacted. */

@@ -84,6 +84,7 @@ export interface MembershipOptions {
   readonly self: number;
   /** The members in the configuration file. */
   readonly members: readonly MemberDescription[];
+  readonly sharesCaWithClients: () => boolean;
   readonly raft: Raft;
   readonly store: () => Store;
   /** Raft's current role, term and leader. */
@@ -186,8 +187,11 @@ export class Membership {
       const refusal = this.#admitOrRefuseNonMember(member, presence);
       if (refusal !== undefined) return refusal;
     }
-    if (!this.#expectedPeers.has(member) && !this.#tryAcceptProvisionally(member, presence))
-      return { reason: `member ${member} is not a known member: add it first`, removed: false };
+    if (!this.#expectedPeers.has(member)) {
+      if (this.#options.sharesCaWithClients()) return this.#refusalOfUnlisted(member);
+      if (!this.#tryAcceptProvisionally(member, presence))
+        return { reason: `member ${member} is not a known member: add it first`, removed: false };
+    }
     // A server that only waited to be added may return with a new data directory.
     if (!this.#directory.has(member)) this.#memory.forgetUnusedDisk(member, presence.diskId);
     // The peer's disk must still have everything that it has acknowledged.
@@ -214,7 +218,7 @@ export class Membership {
 
   /**
    * An unknown server may have been added while this one was down, and may even be the leader. So it is linked until the log shows
-   * whether it is a member. That is safe: raft counts votes only from the members that its log names.
+   * whether it is a member. It is trusted like a member meanwhile, so its certificate must prove that it is a server.
    */
   #tryAcceptProvisionally(member: number, { introduction }: PeerPresence): boolean {
     const { name, address } = introduction;
@@ -228,6 +232,15 @@ export class Membership {
     this.#unknownHeardMs.set(member, environment.monotonicMs());
     this.#updateLinks();
     return true;
+  }
+
+  /** Both sides log the reason. The peer may be a leader that was added while this server was down. */
+  #refusalOfUnlisted(member: number): PeerRefusal {
+    const { self, raft } = this.#options;
+    const reason =
+      `member ${member} is unknown to ${this.#directory.find(self).name}, whose peers.ca also signs clients: ` +
+      'if it is a server, add it to cluster.members there (with the module, run Puppet there)';
+    return { reason, removed: false, ...(raft.status().commit > 0 && { hasHistory: true }) };
   }
 
   #refusalOfRemoved(member: number): PeerRefusal {

@@ -192,6 +192,7 @@ export interface ServerClusterOptions {
   readonly servers: number;
   readonly seed?: number;
   readonly logRetainBytes?: number;
+  readonly sharesCaWithClients?: boolean;
   /** What the operators of a server should see to. */
   readonly warnings?: (id: number) => readonly string[];
   /** How a server answers when it is asked about new policies. Default: it can use them. */
@@ -244,6 +245,7 @@ export class ServerCluster {
       members: [...named].map((member) => describeMember(member)),
       join,
       foundWith,
+      sharesCaWithClients: () => this.#options.sharesCaWithClients === true,
       version: 'test',
       electionTimeoutMs: 1000,
       heartbeatIntervalMs: 100,
