@@ -1,7 +1,7 @@
 # @summary Restores a server that has no data, or keeps it from replacing a lost cluster with an empty one. Use the class `futurestore`.
 # @api private
 #
-# The servers ask each other before they found a cluster, so this check is for the case that none of them remembers it.
+# The servers ask each other before they found a cluster, so this check is for the case that no listed server remembers it.
 # A failure here leaves `server.yaml` and the service unchanged. The rest of the catalog is applied, since it may mount the backups.
 #
 # @param configuration
@@ -18,6 +18,16 @@ class futurestore::server_data (
   # A new name beside one of the cluster's servers. It waits for that server by itself.
   $earlier = $configuration['cluster']['members'].filter |$member| { $known and $member['agents'] in $known['servers'] }
   $is_new = !$earlier.empty and $earlier.all |$member| { $member['id'] != $configuration['member'] }
+  # Only new names, which would ask only each other. Advertised addresses, such as a load balancer's, do not show who the servers are.
+  $has_names = $is_known and $configuration['agents']['advertise'].empty and !$known['servers'].empty
+  $replaces_all = $has_names and $earlier.empty and !$configuration['join'] and $known['servers'].all |$url| { $url =~ /:7421\z/ }
+  $move = $replaces_all ? {
+    false => '',
+    true  => @("END"/L),
+      futurestore::servers lists none of the present servers (${known['servers'].join(', ')}). If they still have the data, put their \
+      names back, and follow "Move off the Puppet server" in docs/getting-started/puppet-server.md
+      |-END
+  }
   # Where the cluster is running, or the server has been added to it, the data comes from the other servers.
   $restores = $restore and !$is_known and !$is_numbered
 
@@ -32,8 +42,10 @@ class futurestore::server_data (
       ${trusted['certname']} has no data, but the Futurestore cluster ${id} existed before, and the Puppet server reaches no leader \
       of it. The server is not started, because it could form an empty cluster. If most servers still have their data, start them. \
       Otherwise restore the latest backup: futurestore snapshot restore FILE prints the Hiera entry futurestore::server::restore. \
-      To start empty on purpose, set futurestore::cluster to a new name, without that entry
+      To start empty on purpose, set futurestore::cluster to a new name, without that entry. ${move}
       |-END
+  } elsif $replaces_all {
+    $problem = "${trusted['certname']} is not started, because it would found a second Futurestore cluster. ${move}"
   } elsif $is_numbered and $is_down {
     $problem = 'A restored or new cluster numbers its servers from 1: change futurestore::servers to a list of names'
   } elsif $restores and !$restore['source'] {

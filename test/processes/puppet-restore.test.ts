@@ -96,6 +96,42 @@ describe.skipIf(puppetVersion === undefined)("a server's catalog", () => {
       stops,
     ],
     ['only new names', { relay: { ...lost(firstId), servers: ['wss://old:7421'] }, hiera: two }, stops],
+    [
+      'only new names, after the relay has lost the old ones',
+      { relay: { ...lost(firstId), servers: ['wss://old:7421'] }, hiera: two },
+      'stops: .*Move off the Puppet server',
+    ],
+    [
+      'only new names beside a running cluster',
+      { relay: { ...running(firstId), servers: ['wss://old:7421'] }, hiera: two },
+      'stops: .*second Futurestore cluster.*wss://old:7421.*Move off the Puppet server',
+    ],
+    [
+      'a new name beside a running server',
+      { relay: { ...running(firstId), servers: [urls[1]] }, hiera: two },
+      `starts ${firstId}`,
+    ],
+    [
+      'a new name behind a load balancer',
+      {
+        relay: { ...running(firstId), servers: ['wss://balancer:7421'] },
+        hiera: {
+          ...two,
+          'futurestore::server::settings': { agents: { advertise: ['wss://balancer:7421'] } },
+        },
+      },
+      `starts ${firstId}`,
+    ],
+    [
+      'a load balancer that only other servers advertise',
+      { relay: { ...running(firstId), servers: ['wss://balancer:443'] }, hiera: two },
+      `starts ${firstId}`,
+    ],
+    [
+      'only new names with member numbers',
+      { relay: { ...running(firstId), servers: ['wss://old:7421'] }, hiera: numbered },
+      `joins ${firstId}`,
+    ],
     ['a relay of 0.1.0', { relay: { cluster_id: firstId, connected: false } }, stops],
     [
       'a new name',
