@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { readdirSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster, command, eventually, run } from '../support/process-cluster.ts';
 import { ask } from '../relay/support/site.ts';
@@ -39,7 +39,7 @@ const startRelay = async (): Promise<ChildProcess> => {
   return child;
 };
 
-const end = (child: ChildProcess, signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> => {
+const end = (child: ChildProcess, signal: NodeJS.Signals): Promise<number | null> => {
   const ended = new Promise<number | null>((resolve) => child.once('exit', (code) => resolve(code)));
   child.kill(signal);
   return ended;
@@ -217,6 +217,14 @@ describe('a relay process', () => {
     await expect.poll(() => readFileSync(cluster.path('relay.log'), 'utf8')).toContain('the watchdog is off');
     expect(readFileSync(notified(), 'utf8')).not.toContain('WATCHDOG');
     await end(child, 'SIGTERM');
+  });
+
+  test('dumps no core when the watchdog of an older unit sends SIGABRT', async () => {
+    rmSync(notified(), { force: true });
+    const child = await startRelay();
+    await expect.poll(() => readFileSync(notified(), 'utf8')).toContain('--version');
+    await end(child, 'SIGABRT');
+    expect(child.signalCode).toBe('SIGKILL');
   });
 
   test('serves the command, which finds it by the variable', async () => {

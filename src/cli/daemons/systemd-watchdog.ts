@@ -21,6 +21,9 @@ interface SystemdVariables {
 
 export const startWatchdog = ({ notifySocket, watchdogUsec }: SystemdVariables, logger: Logger): void => {
   if (notifySocket === undefined || notifySocket === '') return;
+  // A unit without WatchdogSignal=SIGKILL sends SIGABRT, which would dump the keys into a core file. A listener prevents that. If the
+  // process is too frozen to run it, systemd kills the process after TimeoutStopSec.
+  process.on('SIGABRT', () => process.kill(process.pid, 'SIGKILL'));
   const keepAlive = (timeoutMs: number, message: string): void => {
     const send = (): void => notifySystemd(message, notifySocket, logger);
     send();
