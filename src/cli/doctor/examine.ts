@@ -57,7 +57,7 @@ const noRelay = [skipped('no relay is checked')];
 
 /**
  * The finding for a check that needs an administrator's permissions. A node is not meant to have them, so on the node itself the check
- * does not apply. Whoever uses another profile, or --node, has asked for it.
+ * does not apply. A user who passes another profile, or --node, has asked for it.
  */
 const needsAdministrator = (
   { server: { principal } }: Connection,
