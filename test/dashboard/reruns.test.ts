@@ -3,6 +3,7 @@ import { MissedRerunTracker, withMissedChanges } from '../../src/dashboard/serve
 import { summarizeIncident } from '../../src/dashboard/server/incidents/summary.ts';
 import { flowView } from '../../src/dashboard/server/views/flow.ts';
 import { futureView } from '../../src/dashboard/server/views/future.ts';
+import { keysView } from '../../src/dashboard/server/views/keys.ts';
 import { nodeView } from '../../src/dashboard/server/views/nodes.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
 import type { NodeReport } from '../../src/dashboard/server/views/rerun-inputs.ts';
@@ -21,11 +22,64 @@ const report = (node: string, rest: Partial<NodeReport> = {}): NodeReport => ({
   ...rest,
 });
 
-const siteOf = (...nodes: readonly NodeReport[]) => {
+const siteIn = (mode: 'on' | 'report', nodes: readonly NodeReport[]) => {
   const facts = new FakeFacts();
-  facts.reruns = { isLoaded: true, missed: [], report: { mode: 'on', nodes } };
+  facts.reruns = { isLoaded: true, missed: [], report: { mode, nodes } };
   return snapshotOf(facts, allRights);
 };
+const siteOf = (...nodes: readonly NodeReport[]) => siteIn('on', nodes);
+
+test('in report mode, a held node would not run, and is no incident', () => {
+  const site = siteIn('report', [
+    report('web1', { status: 'held', code: 'report', reason: 'a' }),
+    report('web2', { status: 'waiting', code: 'delay', reason: 'a' }),
+    report('web3', { status: 'held', code: 'offline', reason: 'a' }),
+    report('lb1', { status: 'held', code: 'mass_loss', reason: 'b', needsAttention: true }),
+  ]);
+  const { changes, nodes } = rerunsView(site, { filter: '', window });
+  expect(changes).toMatchObject([{ reason: 'a', nodes: { first: ['web1', 'web2'] } }]);
+  expect(nodes.rows[0]).toMatchObject({ id: 'lb1', status: 'needs attention' });
+  expect(site.incidents).toEqual([]);
+});
+
+test('queries with the same label keep their own producers', () => {
+  const consumerOf = (node: string, producer: string): NodeReport => {
+    const query = { kind: 'question', name: 'a PuppetDB query', state: 'current', producerCount: 1 } as const;
+    return report(node, { inputs: [{ ...query, id: producer, producers: [producer] }] });
+  };
+  const site = siteOf(consumerOf('lb1', 'web1'), consumerOf('lb2', 'web2'));
+  for (const at of [1, 2])
+    expect(nodeView(site, { node: `web${at}` }).reruns?.contributions).toMatchObject([
+      { nodes: { first: [`lb${at}`] } },
+    ]);
+  expect(flowView(site, { filter: '', window }).drawn).toMatchObject([
+    { from: { name: 'web*', count: 2 }, to: [{ name: 'lb*', count: 2 }] },
+  ]);
+});
+
+test('a page of keys counts each consumer once, and visits those of a pattern once for all keys', () => {
+  const from = { producers: [], producerCount: 0 };
+  const pattern = { ...from, kind: 'pattern', name: 'shared/*', state: 'changed' } as const;
+  let visits = 0;
+  const site = siteOf(
+    report('web1', { inputs: [pattern, { ...from, kind: 'key', name: 'shared/0', state: 'current' }] }),
+    {
+      ...report('web2', { inputs: [pattern] }),
+      get outdatedSinceMs() {
+        visits += 1;
+        return 2;
+      },
+    },
+  );
+  const futures = [0, 1, 2].map((at) => future(`shared/${at}`, 'db1', { changedAtMs: at }));
+  const { keys } = keysView(site, { futures, problems: [] });
+  expect(keys.map(({ users, outdated }) => `${outdated} of ${users.total}`)).toEqual([
+    '0 of 2',
+    '1 of 2',
+    '2 of 2',
+  ]);
+  expect(visits).toBe(1);
+});
 
 test('a hold is an incident only if it needs a person, and its reason is not recorded', () => {
   const loop = {

@@ -174,6 +174,30 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     expect(await faults()).toEqual([]);
   });
 
+  test('the Reruns page shows who lacks which change, and pauses reruns', async () => {
+    const admin = await cluster.connect({ profile: cluster.path('admin.yaml') });
+    const key = 'nodes/db1/out/address';
+    await admin.resolve(key, 'old');
+    await admin.resolve('reruns/settings', { json: { mode: 'on' } });
+    onTestFinished(async () => void (await admin.delete('reruns/settings')));
+    await admin.resolve('reruns/drafts/web1/c1', { json: { complete: true, inputs: [{ key, digest: 1 }] } });
+    const json = { outcome: 'changed', catalog: { uuid: 'c1' }, inputs: [], used: [] };
+    await web1.resolve('nodes/web1/runs/r3', { json });
+    await admin.resolve(key, 'new', { supersede: true });
+    const text = (): Promise<string> => page.locator('main').innerText();
+    await page.goto(new URL('/#/reruns', link).href);
+    await expect
+      .poll(text)
+      .toMatch(/web1[^]*does not accept agent orders[^]*published nodes\/db1\/out\/address/);
+    expect(await faults()).toEqual([]);
+    await page.getByRole('button', { name: 'Pause reruns' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Pause reruns' }).click();
+    await expect.poll(text).toContain('The whole site was paused');
+    await page.goto(new URL('/#/nodes/web1', link).href);
+    await expect.poll(text).toMatch(/Inputs of its catalog[^]*nodes\/db1\/out\/address/);
+    expect(await faults()).toEqual([]);
+  });
+
   test('a new link also works in the tab that asks for one', async () => {
     const own = await startDashboard(cluster.path('admin.yaml'));
     onTestFinished(async () => void (await own.stop()));

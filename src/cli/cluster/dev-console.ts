@@ -31,7 +31,7 @@ const settingsText = (directory: string): string => {
     url: `http://127.0.0.1:${port}`,
     servers: { endpoints, ca: 'ca/servers.pem' },
     roles: {
-      staff: { view: true, notes: true, schedules: true, turns: true },
+      staff: { view: true, notes: true, schedules: true, turns: true, reruns: true },
       developers: { start: ['deploy'] },
       'release-managers': { approve: ['deploy'] },
     },

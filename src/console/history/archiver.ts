@@ -7,7 +7,12 @@
  *
  * If something was deleted before it was copied, a gap is recorded: a period for which the history may be incomplete.
  */
-import { ifAllowed, listEvents, type StoreReader } from '../../orchestration/operations/index.ts';
+import {
+  ifAllowed,
+  isRerunRetry,
+  listEvents,
+  type StoreReader,
+} from '../../orchestration/operations/index.ts';
 import { readRunFacts } from '../../orchestration/plans/index.ts';
 import { lastEventKey, type RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
@@ -271,7 +276,11 @@ class Round {
     // If no start was seen, the run either never existed or falls into a gap that is already recorded.
     const wasStartSeen = filledEntry.summary.startedBy !== undefined;
     if (wasStartSeen && isPartial(filledEntry.summary)) this.addGap('details_missing');
-    this.#stage({ ...filledEntry, summary: this.#changes.assign(filledEntry.summary) });
+    const { summary } = filledEntry;
+    const { rerun } = summary;
+    const isNewRerun = rerun !== undefined && rerun.change === undefined;
+    const isRetry = isNewRerun && (await isRerunRetry(this.#client, rerun.node, run, timeoutMs));
+    this.#stage({ ...filledEntry, summary: this.#changes.assign(summary, isRetry) });
   }
 }
 

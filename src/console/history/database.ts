@@ -8,7 +8,7 @@
  * | `n/NODE/ID` | the node's outcome |
  * | `p/PLAN/ID`, `u/PERSON/ID`, `r/RUN/ID`, `b/BOLT-PROCESS/ID`, `c/CHANGE/ID` | empty |
  * | `o/ID` | empty, while the run is in progress |
- * | `g/NAME`, `progress`, `format`, `upgraded` | gaps, the position in the events, the version of this table, see `upgrade.ts` |
+ * | `g/NAME`, `progress`, `format`, `upgraded-2` | gaps, the position in the events, the version of this table, see `upgrade.ts` |
  *
  * `output/store.ts` has the other keys. Two appear here: `q/ID` queues a run for the copying of its output, and `z/ID` has the outcome.
  */

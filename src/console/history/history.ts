@@ -108,7 +108,7 @@ export class History {
   /** One round of `archive`. */
   async catchUp(client: ArchiveClient): Promise<void> {
     await this.#database.recover();
-    await upgradeHistory(this.#database, this.#output);
+    await upgradeHistory(client, this.#database, this.#output);
     // The archiver returns cluster time. Prune by the earlier of both clocks, so that one wrong clock cannot delete the history.
     const nowMs = Math.min(await this.#archiver.catchUp(client), Date.now());
     if (nowMs - this.#prunedAtMs < pruneEachMs) return;

@@ -17,7 +17,7 @@ export class RerunChanges {
   readonly #byReason = new Map<string, Change>();
 
   /** Adds the change to a rerun's summary. Call it in the order in which the reruns started. */
-  assign(summary: EntrySummary): EntrySummary {
+  assign(summary: EntrySummary, isRetry = false): EntrySummary {
     const { id, rerun, startedAtMs } = summary;
     if (rerun === undefined || rerun.change !== undefined) return summary;
     for (const [reason, { lastAtMs }] of this.#byReason) {
@@ -25,8 +25,9 @@ export class RerunChanges {
       this.#byReason.delete(reason);
     }
     const latest = this.#byReason.get(rerun.reason);
-    // One change reruns each node once.
-    const isSameChange = latest !== undefined && (latest.entryByNode.get(rerun.node) ?? id) === id;
+    // One change reruns each node once, unless that rerun is lost.
+    const isSameChange =
+      latest !== undefined && (isRetry || (latest.entryByNode.get(rerun.node) ?? id) === id);
     const change: Change = isSameChange ? latest : { id, entryByNode: new Map(), lastAtMs: startedAtMs };
     change.entryByNode.set(rerun.node, id);
     change.lastAtMs = startedAtMs;

@@ -10,6 +10,7 @@
 import { setMaxListeners } from 'node:events';
 import type { Client, ClientState } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
+import { hasPrivateOutput } from '../../orchestration/plans/index.ts';
 import { principalDisplayName } from '../../orchestration/waits/index.ts';
 import { parseOrderKey } from '../../protocol/keys/index.ts';
 import type { ActionOutcome, ActionRequest, ConnectionStatus, Topic } from '../models/index.ts';
@@ -22,7 +23,7 @@ import { pause, type SubscribeClient } from './facts/followed-keys.ts';
 import type { PollClient } from './facts/polling.ts';
 import type { TopicSubscription, Source } from './source.ts';
 import { recordIncidents, type ObservedIncidents } from './history/recorder.ts';
-import type { Incident } from './incidents/incidents.ts';
+import { incidentIdOf, type Incident } from './incidents/incidents.ts';
 import { summarizeIncident } from './incidents/summary.ts';
 import { keysUsedBy } from './views/nodes.ts';
 import { nowView } from './views/now.ts';
@@ -69,6 +70,9 @@ const isAboutServers = ({ subject }: Incident): boolean =>
 
 /** Only severe incidents are recorded. An incident's first symptom is that of its root cause. */
 const isSevere = ({ symptoms }: Incident): boolean => symptoms[0].severity === 'bad';
+
+/** The other views show no reruns, or only the holds that have become incidents. */
+const topicsWithReruns: ReadonlySet<Topic['kind']> = new Set(['reruns', 'flow', 'keys', 'future', 'node']);
 
 export class ClusterSource implements Source {
   readonly #connect: ClusterSourceOptions['connect'];
@@ -267,9 +271,14 @@ export class ClusterSource implements Source {
     await this.#client.close();
   }
 
+  /** Includes those of the sources that use this one's data. */
+  #openTopics(): readonly Topic[] {
+    return [this, ...this.#dependents].flatMap((source) => [...source.#followedTopics]);
+  }
+
   /** The keys that must be polled for open views, besides those that clients await. Undefined if no view is open. */
   #shownKeys(): readonly string[] | undefined {
-    const topics = [this, ...this.#dependents].flatMap((source) => [...source.#followedTopics]);
+    const topics = this.#openTopics();
     return topics.length === 0 ? undefined : topics.flatMap((topic) => this.#keysToPollFor(topic));
   }
 
@@ -328,6 +337,7 @@ export class ClusterSource implements Source {
         clusterId,
         name: principalDisplayName(this.principal),
         shownKeys: () => this.#shownKeys(),
+        showsReruns: () => this.#openTopics().some(({ kind }) => topicsWithReruns.has(kind)),
         mayWrite: (key) => this.#rights.may('resolve', key),
         changed: () => this.#notifyWatchers(),
         // After the initial load, compute the main view once and discard it, to warm the caches of the snapshot below.
@@ -366,6 +376,9 @@ export class ClusterSource implements Source {
     return {
       isWhole: isCurrent && facts.isComplete,
       ids: new Set(incidents.map(({ id }) => id)),
+      privateIds: snapshot.plans.runs
+        .filter(({ status, facts: { run } }) => status !== 'ok' && hasPrivateOutput(run.plan))
+        .map((run) => incidentIdOf(`run ${run.facts.id}`)),
       present: incidents.filter(isSevere).map((incident) => ({
         ...summarizeIncident(incident),
         nodes: incident.broken.size + incident.blocked.size,

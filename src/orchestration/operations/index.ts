@@ -114,4 +114,4 @@ export { signedProgram, signedUpdate } from './work/signed-work.ts';
 export type { Signer } from './work/signed-work.ts';
 export { taskWorkFor } from './work/task-work.ts';
 export type { TaskArgument } from './work/task-work.ts';
-export { pauseReruns, reportReruns, resumeReruns, type RerunReport } from './nodes/reruns.ts';
+export { pauseReruns, reportReruns, isRerunRetry, resumeReruns, type RerunReport } from './nodes/reruns.ts';

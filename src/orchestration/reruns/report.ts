@@ -10,6 +10,8 @@ interface InputReport {
   readonly kind: Input['kind'];
   /** The key, the pattern, or the label of a collection or query. */
   readonly name: string;
+  /** Only for a collection or query, because different ones can have the same label. */
+  readonly id?: string;
   readonly state: 'current' | 'changed' | 'unknown';
   /** The first `producersNamedMax` producers, by name. */
   readonly producers: readonly string[];
@@ -82,6 +84,7 @@ export const nodeReports = (
     return {
       kind: input.kind,
       name: labelOf(site, input),
+      ...(input.kind === 'question' && { id: input.name }),
       state: stateByComparison[compareInput(site, node, state, input)],
       producers: producers.slice(0, producersNamedMax),
       producerCount: producers.length,

@@ -13,6 +13,7 @@ import {
 import type { ArchiveClient } from '../../../src/console/history/archiver.ts';
 import { History } from '../../../src/console/history/history.ts';
 import {
+  autoRerunPlanName,
   planOfWork,
   writeOrderResult,
   writePlanResult,
@@ -24,6 +25,7 @@ import {
   orderResultKey,
   planResultKey,
   planRunKey,
+  rerunNodeKey,
 } from '../../../src/protocol/keys/index.ts';
 import type { Operation } from '../../../src/protocol/index.ts';
 import { PlanCluster } from '../../orchestration/orchestrator/support/plan-cluster.ts';
@@ -106,6 +108,24 @@ const gapsIn = async (history: History): Promise<string[]> =>
   (await history.search(admin, {})).gaps.map(({ reason }) => reason);
 
 describe('the archive', () => {
+  test('groups the retry of a rerun with its change, but not the next change of the same value', async () => {
+    const history = await open();
+    const plan = planOfWork(autoRerunPlanName, { kind: 'agent', tags: [] }, ['web1'], {});
+    const reason = 'db1 published its port';
+    for (const [id, attempt] of Object.entries({ r1: 1, r2: 2, r3: 1 })) {
+      const stored = { revision: 1, atMs: 1 };
+      const state = { run: { ...stored, isOk: true }, health: 2, draft: stored, inputs: [], streaks: [] };
+      const rerun = { id, atMs: 1, reason, causes: [], fingerprint: 1, attempt };
+      const json = { ...state, rerun, reasons: [] };
+      await write('ann', [resolveOperation(rerunNodeKey('web1'), { json }, { supersede: true })]);
+      await cluster.start({ plan: { ...plan, description: reason }, noop: false, skip: [] }, id);
+      await cluster.servers.time.run(500);
+      await catchUp(history);
+    }
+    const { entries } = await history.search(admin, { group: 'all' });
+    expect(entries.map(({ run, reruns }) => reruns?.title ?? run)).toEqual(['r3', `2 reruns: ${reason}`]);
+  });
+
   test('has who started and approved a run, and each node’s outcome, the same on two consoles', async () => {
     const [one, other] = [await open(), await open('other')];
     cluster.nodes.behave = (node) =>
@@ -229,7 +249,7 @@ describe('the archive', () => {
       'format',
       expect.stringMatching(/^g\/.*retention$/),
       'progress',
-      'upgraded',
+      'upgraded-2',
     ]);
     await level.close();
     const longer = await open('one', 2);

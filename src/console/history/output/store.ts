@@ -93,18 +93,6 @@ export class OutputStore {
     return bytes && (JSON.parse((await promisify(gunzip)(bytes)).toString()) as NodeOutput);
   }
 
-  /** Each run that has left the queue, with the status of its output. */
-  async *statuses(): AsyncGenerator<{ readonly id: string; readonly status: string }> {
-    const { gt: start, lt } = keysUnder(prefixes.status);
-    for (let gt: string | undefined = start; gt !== undefined;) {
-      const range: { gt: string; lt: string; limit: number } = { gt, lt, limit: 1000 };
-      const records = await this.#database.reading((level) => level.iterator(range).all());
-      for (const [key, status] of records)
-        yield { id: withoutPrefix(key), status: status === keptStatus ? 'kept' : status };
-      gt = records.at(-1)?.[0];
-    }
-  }
-
   /** Makes the run's output the first to be deleted when space runs out. */
   markAsRerun(id: string): Promise<void> {
     return this.#database.commit({ sync: false }, (batch) => void batch.put(rerunKey(id), ''));

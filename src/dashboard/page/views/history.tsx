@@ -255,7 +255,8 @@ export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX
         {!isLocal && <SearchForm key={path} search={search} />}
         {isOfGroup && (
           <p class="note">
-            These are the {change === undefined ? 'operations of one Bolt process' : 'reruns of one change'}.{' '}
+            These are{' '}
+            {change === undefined ? 'the operations of one Bolt process' : 'reruns with the same reason'}.{' '}
             <PageLink to={{ kind: 'history', search: searchWithoutGroup }}>Show all runs</PageLink>
           </p>
         )}

@@ -131,7 +131,7 @@ export function RerunsPage({ filter }: { readonly filter: string }): JSX.Element
                 <Section
                   title={mode === 'on' ? 'Changes under way' : 'Would run now'}
                   rows={changes}
-                  emptyText="No node lacks a change."
+                  emptyText={mode === 'on' ? 'No rerun is running or waiting.' : 'No node would be rerun.'}
                 >
                   {changeColumns(mode === 'on' ? 'Age' : 'Waited')}
                 </Section>

@@ -90,6 +90,8 @@ export interface ClusterFactsOptions {
   readonly name: string;
   /** The keys that open views show in addition to the awaited ones. Undefined if no view is open. */
   readonly shownKeys: () => readonly string[] | undefined;
+  /** Whether an open view shows the status or the inputs of reruns. */
+  readonly showsReruns: () => boolean;
   readonly mayWrite: (key: string) => boolean;
   readonly changed: () => void;
   /** Called once, when the initial load is complete. */
@@ -132,7 +134,8 @@ export class ClusterFacts implements Facts {
   /** True once a whole poll has run after all subscriptions caught up. Until then, waits can be missing. */
   #isReady = false;
 
-  constructor({ client, clusterId, name, shownKeys, mayWrite, changed, ready, signal }: ClusterFactsOptions) {
+  constructor(options: ClusterFactsOptions) {
+    const { client, clusterId, name, shownKeys, showsReruns, mayWrite, changed, ready, signal } = options;
     this.#client = client;
     this.#reader = staleReader(client);
     this.clusterId = clusterId;
@@ -169,7 +172,7 @@ export class ClusterFacts implements Facts {
       client,
       nowMs: () => this.nowMs,
       lastRunAtMs: (node) => this.#lastRunAtMs(node),
-      isWatched: () => shownKeys() !== undefined,
+      isWatched: showsReruns,
       mayWrite,
       changed,
       signal,
@@ -282,7 +285,7 @@ export class ClusterFacts implements Facts {
   get isComplete(): boolean {
     const down = new Set(this.status?.members.filter(isDown).map(({ id }) => id));
     return (
-      this.reruns.isLoaded &&
+      this.#polledReruns.knowsHolds &&
       this.#readWarnings.length === 0 &&
       this.waits.silent.every(({ member }) => down.has(member))
     );

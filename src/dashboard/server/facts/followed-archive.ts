@@ -68,6 +68,8 @@ interface Options {
 }
 
 const pollMs = 2000;
+/** A finished run's entry can be large. It changes only with the viewer's permissions, or with a late event. */
+const finishedPollMs = 30_000;
 /** Output that lacks a part is read again this often, because the console may still be fetching it. */
 const rereadMs = 20_000;
 /** The history needs the servers for the viewer's permissions. During an outage, a page waits for it only this long. */
@@ -109,10 +111,15 @@ export class FollowedArchive {
 
   async #poll(plan: string, id: string): Promise<void> {
     const { archive, signal } = this.#options;
+    let nextReadMs = 0;
     while (!signal.aborted) {
-      // The page reports a lost connection itself, and keeps what it shows.
-      const run = await archive.run(plan, id).catch(() => this.run);
-      this.#update(run);
+      if (performance.now() >= nextReadMs) {
+        // The page reports a lost connection itself, and keeps what it shows.
+        this.#update(await archive.run(plan, id).catch(() => this.run));
+        const isFinished = this.run?.endedAtMs !== undefined && !this.run.isPartial;
+        nextReadMs = isFinished ? performance.now() + finishedPollMs : 0;
+      }
+      const { run } = this;
       if (run !== undefined) for (const node of this.#nodesToReread()) await this.#read(run, node);
       await pause(pollMs, signal);
     }

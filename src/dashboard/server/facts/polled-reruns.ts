@@ -7,6 +7,7 @@ import { resolveOperation } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import {
   ifAllowed,
+  OrchestrationError,
   planTexts,
   reportReruns,
   type RerunReport,
@@ -29,6 +30,7 @@ interface Options {
   readonly nowMs: () => number;
   /** When the node's last Puppet run finished, or 0. */
   readonly lastRunAtMs: (node: string) => number;
+  /** Whether an open page shows reruns. Otherwise only incidents and missed reruns need the status. */
   readonly isWatched: () => boolean;
   readonly mayWrite: (key: string) => boolean;
   readonly changed: () => void;
@@ -42,15 +44,13 @@ const pauseMs = { min: 300, watched: 2000, idle: 10_000 };
 
 /** The pause after a poll is at least its duration times this, which leaves most of the time to other work. */
 const restFactor = { watched: 3, idle: 20 };
-/** A poll of a small site takes less than this. While no page is open, only a longer one is followed by a long rest. */
-const quickPollMs = 1000;
 
 export class PolledReruns {
   readonly #options: Options;
   readonly #tracker = new MissedRerunTracker();
   #unrecorded: readonly MissedChange[] = [];
   #hasSettings = false;
-  #wakeUp = new AbortController();
+  #isPollRequested = false;
   /** Replaced by a new object on each change. */
   facts: RerunFacts = { isLoaded: false, missed: [] };
 
@@ -68,14 +68,20 @@ export class PolledReruns {
     void this.#loop(keys);
   }
 
+  /** False until a poll has succeeded. A hold's incident may be missing meanwhile, although it has not ended. */
+  get knowsHolds(): boolean {
+    const { isLoaded, report, problem } = this.facts;
+    return isLoaded && (report !== undefined || problem === undefined);
+  }
+
   pollSoon(): void {
-    this.#wakeUp.abort();
+    this.#isPollRequested = true;
   }
 
   async #loop(keys: FollowedKeys<boolean>): Promise<void> {
-    const { isWatched, changed, signal } = this.#options;
+    const { changed, signal } = this.#options;
     while (!signal.aborted) {
-      this.#wakeUp = new AbortController();
+      this.#isPollRequested = false;
       const startMs = performance.now();
       const facts = keys.isComplete ? await this.#read(keys.pattern !== undefined) : this.facts;
       if (!isDeepStrictEqual(facts, this.facts)) {
@@ -84,20 +90,17 @@ export class PolledReruns {
       }
       // A poll that has failed has only waited.
       await this.#rest(facts.problem === undefined ? performance.now() - startMs : 0);
-      await this.#pauseUnlessWoken(pauseMs[isWatched() ? 'watched' : 'idle']);
     }
   }
 
-  #pauseUnlessWoken(ms: number): Promise<void> {
-    return pause(ms, AbortSignal.any([this.#options.signal, this.#wakeUp.signal]));
-  }
-
-  /** Only a page that opens can shorten the rest. */
+  /** A page that opens meanwhile shortens the rest. A request never shortens the part that depends on the poll's duration. */
   async #rest(pollMs: number): Promise<void> {
     const { isWatched, signal } = this.#options;
     const startMs = performance.now();
-    const restMs = (): number =>
-      pollMs * restFactor[isWatched() || pollMs < quickPollMs ? 'watched' : 'idle'];
+    const restMs = (): number => {
+      const pace = isWatched() ? 'watched' : 'idle';
+      return pollMs * restFactor[pace] + (this.#isPollRequested ? 0 : pauseMs[pace]);
+    };
     do await pause(pauseMs.min, signal);
     while (!signal.aborted && performance.now() - startMs < restMs());
   }
@@ -106,13 +109,16 @@ export class PolledReruns {
     const { client, nowMs } = this.#options;
     const empty = { isLoaded: true, missed: [] };
     if (!isPermitted) return empty;
-    if (!this.#hasSettings) return { ...empty, report: { mode: 'off', nodes: [] } };
+    const off = { ...empty, report: { mode: 'off', nodes: [] } } as const;
+    if (!this.#hasSettings) return off;
     try {
       const context = { client, timeoutMs, source: planTexts({}), now: nowMs, notify: () => undefined };
       const report = await reportReruns(context, []);
       return { ...empty, report, missed: await this.#recordMissed(report) };
     } catch (error) {
       if (hasErrorCode(error, 'PERMISSION_DENIED')) return empty;
+      const hasInvalidSettings = error instanceof OrchestrationError && error.reason === 'unreadable';
+      if (hasInvalidSettings) return { ...off, problem: `Cannot read the reruns: ${error.message}` };
       // Keep the last status, or an outage would end its incidents.
       return { ...this.facts, isLoaded: true, problem: `Cannot read the reruns: ${errorMessage(error)}` };
     }

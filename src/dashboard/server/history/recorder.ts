@@ -6,6 +6,7 @@
  * permissions of the viewer, the principal as whom the dashboard is connected.
  */
 import { deleteOperation, FuturestoreError, resolveOperation, type Client } from '../../../client/index.ts';
+import { withoutQuotedOutput } from '../../../orchestration/plans/index.ts';
 import { pause } from '../facts/followed-keys.ts';
 import { IncidentTracker, type HistoryWrite, type Observation } from './tracker.ts';
 import { noteKey, recordKey, weekMs, type IncidentRecord, type Note } from './records.ts';
@@ -26,6 +27,8 @@ export interface HistoryFacts {
 export interface ObservedIncidents extends Pick<Observation, 'present' | 'isWhole'> {
   /** The ids of all active incidents, including warnings, which are not recorded. */
   readonly ids: ReadonlySet<string>;
+  /** The ids that incidents of runs with private output have, or had. */
+  readonly privateIds: readonly string[];
 }
 
 export interface RecorderOptions {
@@ -47,7 +50,8 @@ export const recordIncidents = async (options: RecorderOptions): Promise<void> =
       const { records, notes } = history();
       const notesOf = (id: string): readonly Note[] => [...(notes.get(id)?.values() ?? [])];
       const writes = tracker.next({ ...observed, records, notesOf, nowMs: nowMs() });
-      for (const write of writes) await writeRecord(client, write, notesOf(write.id));
+      for (const write of [...writes, ...privateOutputRemovals(records, observed.privateIds)])
+        await writeRecord(client, write, notesOf(write.id));
       // Delete notes only if all data could be read. Otherwise an active incident may be missing from `ids`.
       if (observed.isWhole)
         for (const key of expiredNoteKeys(notes, observed.ids, nowMs()))
@@ -56,6 +60,18 @@ export const recordIncidents = async (options: RecorderOptions): Promise<void> =
     await pause(intervalMs, signal);
   }
 };
+
+/** Older dashboards quote private output in their records. */
+const privateOutputRemovals = (
+  records: HistoryFacts['records'],
+  privateIds: readonly string[],
+): readonly HistoryWrite[] =>
+  privateIds.flatMap((id) => {
+    const before = records.get(id);
+    if (before?.times.some(({ effect }) => effect !== withoutQuotedOutput(effect)) !== true) return [];
+    const times = before.times.map((time) => ({ ...time, effect: withoutQuotedOutput(time.effect) }));
+    return [{ id, before, times }];
+  });
 
 /**
  * The notes whose incident is inactive and that are older than a week, the longest snooze. Notes are normally deleted with their

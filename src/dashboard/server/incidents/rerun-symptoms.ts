@@ -34,7 +34,10 @@ const holdSymptom = (code: string, held: readonly NodeReport[]): Symptom => {
 };
 
 export const rerunSymptoms = ({ facts }: Pick<Snapshot, 'facts'>): readonly Symptom[] => {
-  const held = facts.reruns.report?.nodes.filter(({ needsAttention }) => needsAttention) ?? [];
+  const { report } = facts.reruns;
+  // In report mode, a hold keeps nothing from running.
+  if (report?.mode !== 'on') return [];
+  const held = report.nodes.filter(({ needsAttention }) => needsAttention);
   const codes = new Set(held.map(({ code }) => code));
   return [...codes].map((code) =>
     holdSymptom(

@@ -14,7 +14,7 @@ import {
 import { keyProblem } from '../../../protocol/scopes/index.ts';
 import type { Flow, NodeGroup, ViewOf, RowRange } from '../../models/index.ts';
 import { usesByKey } from './future.ts';
-import { inputsOf, type SharedInput } from './rerun-inputs.ts';
+import { inputsOf, mergedByLabel, type SharedInput } from './rerun-inputs.ts';
 import { rowsInRange } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
 
@@ -63,7 +63,7 @@ const keyUsesOf = ({ nodes, waits, facts }: Snapshot): readonly KeyUse[] => {
   const everyKey = (): boolean => true;
   for (const [key, uses] of usesByKey(nodes, everyKey))
     keyUses.push({ key, consumers: uses.map(({ node }) => node), status: 'delivered' });
-  for (const input of inputsOf(facts).all)
+  for (const input of mergedByLabel(inputsOf(facts).all))
     for (const status of ['delivered', 'outdated'] as const) {
       const consumers = input.consumers
         .filter(({ state }) => (state === 'changed') === (status === 'outdated'))

@@ -1,8 +1,9 @@
 /** The view of one future: its value if it may be shown, its waiters, and the Puppet runs that used it. */
 import type { Future } from '../../../client/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
-import type { FutureUse, ShownValue, StatusTone, ViewOf, RowRange } from '../../models/index.ts';
-import { inputsWithKey } from './rerun-inputs.ts';
+import type { FutureUse, NameSample, ShownValue, StatusTone, ViewOf, RowRange } from '../../models/index.ts';
+import { catalogUsesOf } from './rerun-inputs.ts';
+import { namesShown } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
 import { withKeyAsPronoun, waitersOf } from './waits.ts';
 
@@ -77,31 +78,43 @@ const shownValue = ({ sensitive, value = new Uint8Array() }: Future): ShownValue
 
 type KeyVersion = Pick<Future, 'key' | 'generation' | 'changedAtMs'>;
 
-/** The nodes whose last Puppet run used the key while it was applied (`applied`), or while its catalog was compiled. */
-export const usesOf = (
+/** The nodes whose last Puppet run used the key while it was applied, or while its catalog was compiled. */
+const usesOf = (
   { nodes, facts }: Pick<Snapshot, 'nodes' | 'facts'>,
   { key, generation, changedAtMs }: KeyVersion,
-  applied = usesByKey(nodes, (usedKey) => usedKey === key),
 ): readonly FutureUse[] => {
   const uses = new Map<string, FutureUse>();
-  for (const use of applied.get(key) ?? [])
+  for (const use of usesByKey(nodes, (usedKey) => usedKey === key).get(key) ?? [])
     uses.set(use.node, { id: use.node, ...use, isOld: use.generation < generation });
-  for (const { kind, name, consumers } of inputsWithKey(facts, key))
-    for (const { report, state } of consumers) {
-      const { node, outdatedSinceMs = 0 } = report;
-      if (uses.has(node)) continue;
-      const run = nodes.byName.get(node)?.runs.find(({ isRunning }) => !isRunning)?.id ?? '';
-      // Another key can be what has changed a pattern.
-      const isOld = state === 'changed' && (kind === 'key' || changedAtMs >= outdatedSinceMs);
-      uses.set(node, {
-        id: node,
-        node,
-        run,
-        how: kind === 'key' ? 'at compile time' : `through ${name}`,
-        isOld,
-      });
-    }
+  const { byName, byPattern } = catalogUsesOf(facts, key);
+  for (const [node, { how, lacksFromMs }] of [...byName, ...byPattern]) {
+    if (uses.has(node)) continue;
+    const run = nodes.byName.get(node)?.runs.find(({ isRunning }) => !isRunning)?.id ?? '';
+    uses.set(node, { id: node, node, run, how, isOld: changedAtMs >= lacksFromMs });
+  }
   return [...uses.values()];
+};
+
+/** Counts what `usesOf` lists. It does not copy the consumers of patterns, because every node can read every key of a page that way. */
+export const useCountsOf = (
+  facts: Snapshot['facts'],
+  { key, generation, changedAtMs }: KeyVersion,
+  applied: readonly Use[],
+): { readonly users: NameSample; readonly outdated: number } => {
+  const { byName, byPattern } = catalogUsesOf(facts, key);
+  const isOldByNode = new Map(applied.map((use) => [use.node, use.generation < generation]));
+  for (const [node, { lacksFromMs }] of byName)
+    if (!isOldByNode.has(node)) isOldByNode.set(node, changedAtMs >= lacksFromMs);
+  const first = [...isOldByNode.keys()].slice(0, namesShown);
+  let total = isOldByNode.size;
+  let outdated = [...isOldByNode.values()].filter(Boolean).length;
+  byPattern.forEach(({ lacksFromMs }, node) => {
+    if (isOldByNode.has(node)) return;
+    total += 1;
+    if (changedAtMs >= lacksFromMs) outdated += 1;
+    if (first.length < namesShown) first.push(node);
+  });
+  return { users: { total, first }, outdated };
 };
 
 type Use = Required<Pick<FutureUse, 'node' | 'run' | 'generation'>>;

@@ -2,7 +2,7 @@
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import type { ViewOf } from '../../models/index.ts';
 import type { KeyPage } from '../facts/key-page.ts';
-import { stateTones, usesByKey, usesOf } from './future.ts';
+import { stateTones, useCountsOf, usesByKey } from './future.ts';
 import { nameSampleOf } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
 
@@ -17,7 +17,6 @@ export const keysView = (
     keys: futures.map((future) => {
       const { key, expiresAtMs = Infinity } = future;
       const state = expiresAtMs <= facts.nowMs ? 'expired' : future.state;
-      const uses = usesOf({ nodes, facts }, future, allUses);
       return {
         id: key,
         state,
@@ -25,8 +24,7 @@ export const keysView = (
         isSensitive: future.sensitive,
         producer: principalDisplayName(future.producer),
         changedAtMs: future.changedAtMs,
-        users: nameSampleOf(uses.map(({ node }) => node)),
-        outdated: uses.filter(({ isOld }) => isOld).length,
+        ...useCountsOf(facts, future, allUses.get(key) ?? []),
         waiters: nameSampleOf(
           waits.byKey.get(key)?.waiters.map(({ principal }) => principalDisplayName(principal)) ?? [],
         ),

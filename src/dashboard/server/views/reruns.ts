@@ -9,7 +9,7 @@ import type {
   ViewOf,
 } from '../../models/index.ts';
 import type { MissedChange } from '../history/missed-reruns.ts';
-import { inputsOf, type InputReport, type NodeReport } from './rerun-inputs.ts';
+import { inputsOf, mergedByLabel, type InputReport, type NodeReport } from './rerun-inputs.ts';
 import { nameSampleOf, rowsInRange } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
 
@@ -53,10 +53,11 @@ const rerunRow = ({ offers }: Pick<Inputs, 'offers'>, report: NodeReport): Rerun
   };
 };
 
+/** Omits held nodes, which do not get the change by a rerun. */
 const changeRows = (nodes: readonly NodeReport[]): readonly ChangeRow[] => {
   const changes = new Map<string, { readonly names: string[]; sinceMs: number }>();
-  for (const { node, reason, outdatedSinceMs = Infinity } of nodes) {
-    if (reason === undefined) continue;
+  for (const { node, status, code, reason, outdatedSinceMs = Infinity } of nodes) {
+    if (reason === undefined || (status === 'held' && code !== 'report')) continue;
     const change = changes.get(reason) ?? { names: [], sinceMs: Infinity };
     changes.set(reason, change);
     change.names.push(node);
@@ -180,15 +181,15 @@ export const nodeReruns = (inputs: Inputs, node: string): NodeReruns | undefined
       ...inputRow(input, index),
       nodes: { total: input.producerCount, first: nameSampleOf(input.producers).first },
     })),
-    contributions: all
-      .filter(({ producers }) => producers.includes(node))
-      .map(({ consumers, ...input }, index) => ({
+    contributions: mergedByLabel(all.filter(({ producers }) => producers.includes(node))).map(
+      ({ consumers, ...input }, index) => ({
         ...inputRow(
           { ...input, state: consumers.find(({ state }) => state !== 'current')?.state ?? 'current' },
           index,
         ),
         nodes: nameSampleOf(consumers.map((consumer) => consumer.report.node)),
-      })),
+      }),
+    ),
     mayContributeToMore: all.some(
       ({ producers, producerCount }) => producerCount > producers.length && !producers.includes(node),
     ),

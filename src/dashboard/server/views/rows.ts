@@ -2,7 +2,7 @@
 import { normalizedCause } from '../../../orchestration/waits/index.ts';
 import type { NameSample, Rows, RowRange } from '../../models/index.ts';
 
-const namesShown = 5;
+export const namesShown = 5;
 
 /** Converts only the requested range of a list to rows. */
 export const rowsInRange = <From, Row>(

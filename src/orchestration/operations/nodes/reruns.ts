@@ -29,7 +29,14 @@ import {
 import type { NodeReport, RerunSettings } from '../../reruns/index.ts';
 import { clusterTime, warn, type OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
-import { ifAllowed, inParallel, listAll, listAllOfPatterns, readFutureStates } from '../reads.ts';
+import {
+  ifAllowed,
+  inParallel,
+  listAll,
+  listAllOfPatterns,
+  readFutureStates,
+  type StoreReader,
+} from '../reads.ts';
 import { selectAmongAll } from './selection.ts';
 
 export interface RerunReport {
@@ -164,6 +171,17 @@ export const resumeReruns = async (
       warn(context, 'the whole site is still paused: futurestore reruns resume without nodes resumes it');
   }
   return nodes;
+};
+
+/** Whether this plan run repeats a rerun that was lost. That is known only until the node's next rerun. */
+export const isRerunRetry = async (
+  client: Pick<StoreReader, 'get'>,
+  node: string,
+  run: string,
+  timeoutMs: number,
+): Promise<boolean> => {
+  const state = readNodeState((await ifAllowed(client.get(rerunNodeKey(node), { timeoutMs })))?.value);
+  return state.ok && state.value.rerun?.id === run && state.value.rerun.attempt > 1;
 };
 
 /** The reason for each rerun that the caller may read, by `NODE/RUN`. Unless `nodes` has exactly one node, the result covers all nodes. */

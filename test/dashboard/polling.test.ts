@@ -1,0 +1,76 @@
+/** How often a dashboard reads what is expensive to read, on a clock that the test moves. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { ClusterSource } from '../../src/dashboard/server/cluster-source.ts';
+import { FollowedArchive, type ArchivedRun } from '../../src/dashboard/server/facts/followed-archive.ts';
+import { rerunSettingsKey } from '../../src/protocol/keys/index.ts';
+import { HugeStore } from './support/huge-store.ts';
+
+const window = { from: 0, count: 20 };
+
+const useFakeClock = (): void => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'Date', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+};
+
+/** Each poll of the reruns starts by reading their settings, which this replaces. */
+const sourceWith = (readSettings: () => Promise<string>): ClusterSource => {
+  useFakeClock();
+  const store = new HugeStore(20, 0);
+  store.put(rerunSettingsKey, 'ann', { mode: 'on' });
+  const get = async (key: string) =>
+    key === rerunSettingsKey ? { value: Buffer.from(await readSettings()) } : undefined;
+  Object.assign(store, { get });
+  const source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
+  onTestFinished(() => source.close());
+  return source;
+};
+
+test('reruns are polled often only while a page shows them', async () => {
+  let polls = 0;
+  const source = sourceWith(async () => {
+    polls += 1;
+    await new Promise((resolve) => setTimeout(resolve, 500));
+    return '{"mode":"on"}';
+  });
+  const pollsIn = async (ms: number): Promise<number> => {
+    polls = 0;
+    await vi.advanceTimersByTimeAsync(ms);
+    return polls;
+  };
+  source.follow({ kind: 'now', window });
+  expect(await pollsIn(55_000)).toBeLessThanOrEqual(4);
+  source.follow({ kind: 'reruns', filter: '', window });
+  expect(await pollsIn(2000)).toBe(1);
+  expect(await pollsIn(55_000)).toBeGreaterThan(10);
+});
+
+test.each(['{"mode":"on"}', 'invalid'])(
+  'no incident can end until the reruns have been read, here with the settings %s',
+  async (settings) => {
+    const readSettings = vi.fn<() => Promise<string>>().mockRejectedValue(new Error('no answer'));
+    const source = sourceWith(readSettings);
+    await vi.advanceTimersByTimeAsync(30_000);
+    expect(source.notificationInputs()?.isWhole).toBe(false);
+    readSettings.mockResolvedValue(settings);
+    await vi.advanceTimersByTimeAsync(30_000);
+    expect(source.notificationInputs()?.isWhole).toBe(true);
+  },
+);
+
+test('the history’s entry of a run is seldom read once the run has finished', async () => {
+  useFakeClock();
+  const lifetime = new AbortController();
+  onTestFinished(() => lifetime.abort());
+  const started = { id: 'e', title: 'deploy', startedAtMs: 1, isPartial: false, actions: [], steps: [] };
+  const run = vi.fn<() => Promise<ArchivedRun>>().mockResolvedValue({ ...started, status: 'running' });
+  const archive = { run, output: () => Promise.resolve({ outputs: [] }) };
+  const options = { archive, changed: () => undefined, signal: lifetime.signal };
+  const followed = new FollowedArchive({ plan: 'deploy', run: 'r1' }, options);
+  await vi.advanceTimersByTimeAsync(1000);
+  run.mockResolvedValue({ ...started, status: 'ok', endedAtMs: 2 });
+  await vi.advanceTimersByTimeAsync(2000);
+  expect(followed.run?.status).toBe('ok');
+  run.mockClear();
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(run).toHaveBeenCalledTimes(2);
+});
