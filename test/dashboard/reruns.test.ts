@@ -42,6 +42,19 @@ test('in report mode, a held node would not run, and is no incident', () => {
   expect(site.incidents).toEqual([]);
 });
 
+test('a key’s page lists its outdated consumers first, and a running node links to its rerun', () => {
+  const input = { kind: 'key', name: 'shared/a', producers: [], producerCount: 0 } as const;
+  const inputs = [{ ...input, state: 'changed' }] as const;
+  const site = siteOf(
+    report('web1', { inputs: [{ ...input, state: 'current' }] }),
+    report('web10', { inputs }),
+    report('web2', { inputs, status: 'running', code: 'running', run: 'r1' }),
+  );
+  const { uses } = futureView(site, { key: input.name, window }, future(input.name, 'db1'));
+  expect(uses.map(({ node }) => node)).toEqual(['web2', 'web10', 'web1']);
+  expect(rerunsView(site, { filter: '', window }).nodes.rows[0]).toMatchObject({ id: 'web2', run: 'r1' });
+});
+
 test('queries with the same label keep their own producers', () => {
   const consumerOf = (node: string, producer: string): NodeReport => {
     const query = { kind: 'question', name: 'a PuppetDB query', state: 'current', producerCount: 1 } as const;

@@ -69,8 +69,8 @@ try {
     };
     if (size !== undefined) await save(join('docs', 'pictures', `${name}.png`), size);
     if (reviewDirectory === undefined) return;
-    await save(join(reviewDirectory, `${name}.png`), desktop);
-    await save(join(reviewDirectory, `${name}-phone.png`), phone);
+    await save(join(reviewDirectory, `${name}.png`), { ...desktop, height: 1300 });
+    await save(join(reviewDirectory, `${name}-phone.png`), { ...phone, height: 1300 });
   };
 
   const dora = await logIn('dora', 'developers');
@@ -109,6 +109,13 @@ try {
   for (const address of addresses) await take(rose, address.replaceAll('/', '-'), address);
   await deleteAll(rig, `plans/${check.replace('/', '/runs/')}`);
   await take(rose, 'deleted-run', `history/${check}`);
+  site.workMs = 3000;
+  await rig.admin.resolve('reruns/settings', { json: { mode: 'on' } }, { supersede: true });
+  await rose.goto(`${rig.url}/#/reruns`);
+  await rose.getByText(/\d running/).waitFor();
+  await take(rose, 'reruns-on', 'reruns');
+  await take(rose, 'history-reruns', 'history');
+  await take(rose, 'history-search', 'history?parameter=2.4');
 
   const remy = await logIn('remy', 'release-managers');
   await take(remy, 'waiting', `plans/${waiting}`);

@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { issueAgentCertificate } from '../../src/cli/cluster/cluster-directory.ts';
 import type { Client } from '../../src/client/index.ts';
-import { rerunsFeature } from '../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName, rerunsFeature } from '../../src/orchestration/plans/index.ts';
+import { rerunPauseKey } from '../../src/protocol/keys/index.ts';
 import { Rig } from '../console/support/rig.ts';
 
 const sizes = { web: 320, api: 96, worker: 60, cache: 12, mq: 3, db: 4, lb: 4, mon: 1 };
@@ -19,6 +20,8 @@ const uses: Readonly<Record<string, readonly string[]>> = {
   lb: [...valuesOf('web', 'url'), ...valuesOf('api', 'endpoint')],
   mon: valuesOf('lb', 'metrics'),
 };
+
+const backendsKey = 'shared/shop/backends';
 
 const version = String.raw`version: { type: 'Pattern[/\A[0-9a-f.]+\z/]', description: 'A release or commit, such as 2.4.1' }`;
 const plans = {
@@ -48,8 +51,6 @@ export class Site {
   readonly #nodes = new Map<string, Client>();
   isWeb3Broken = false;
   workMs = 0;
-  /** Set by `reportReruns`. */
-  catchUp = (): Promise<void> => Promise.resolve();
 
   private constructor(rig: Rig) {
     this.rig = rig;
@@ -76,29 +77,31 @@ export class Site {
     for (const [name, text] of Object.entries(plans)) await this.rig.publish(name, text);
   }
 
-  /** Turns on report mode, and changes a value that the catalogs of the api nodes have read. A few of them then catch up. */
+  /** Turns on report mode, and changes a value that the catalogs of the api nodes have read. */
   async reportReruns(): Promise<void> {
     const { admin } = this.rig;
-    const key = 'shared/shop/backends';
-    const runPuppet = async (node: string, generation: number): Promise<void> => {
-      const uuid = `c${generation}`;
-      const role = node.replace(/\d+/, '');
-      const inputs = role === 'api' ? [{ key, digest: generation }] : [];
-      const used = (uses[role] ?? []).map((usedKey) => ({ key: usedKey, generation: 1 }));
-      await admin.resolve(`reruns/drafts/${node}/${uuid}`, { json: { complete: true, inputs } });
-      const json = { outcome: 'unchanged', catalog: { uuid }, inputs: [], used };
-      await this.#nodes.get(node)?.resolve(`nodes/${node}/runs/${generation + 1}`, { json });
-    };
-    await admin.resolve(key, 'db1');
+    await admin.resolve(backendsKey, 'db1');
     await admin.resolve('reruns/settings', { json: { mode: 'report' } });
-    await Promise.all([...this.#nodes.keys()].map((node) => runPuppet(node, 1)));
-    await admin.resolve(key, 'db1 db2', { supersede: true });
-    this.catchUp = async () =>
-      void (await Promise.all(
-        namesOf('api')
-          .slice(0, 30)
-          .map((node) => runPuppet(node, 2)),
-      ));
+    await Promise.all([...this.#nodes.keys()].map((node) => this.#runPuppet(node, 1)));
+    await admin.resolve(backendsKey, 'db1 db2', { supersede: true });
+  }
+
+  /** Some api nodes have their regular Puppet run, and one is paused. */
+  async catchUp(): Promise<void> {
+    const nodes = namesOf('api').slice(0, 30);
+    await Promise.all(nodes.map((node) => this.#runPuppet(node, 2)));
+    await this.rig.admin.resolve(rerunPauseKey('api96'), 'paused');
+  }
+
+  async #runPuppet(node: string, generation: number): Promise<string> {
+    const [uuid, run] = [`c${generation}`, String(generation + 1)];
+    const role = node.replace(/\d+/, '');
+    const inputs = role === 'api' ? [{ key: backendsKey, digest: generation }] : [];
+    const used = (uses[role] ?? []).map((key) => ({ key, generation: 1 }));
+    await this.rig.admin.resolve(`reruns/drafts/${node}/${uuid}`, { json: { complete: true, inputs } });
+    const json = { outcome: 'unchanged', catalog: { uuid }, inputs: [], used };
+    await this.#nodes.get(node)?.resolve(`nodes/${node}/runs/${run}`, { json });
+    return run;
   }
 
   /** Two workers wait for a value that nobody has declared, and db4 goes offline. */
@@ -147,7 +150,7 @@ export class Site {
       const json = {
         ...(fails ? { outcome: 'failed', cause } : { outcome: 'changed' }),
         ...(isCommand && { output: { text, bytes: text.length }, exitCode: fails ? 3 : 0 }),
-        runs: [],
+        runs: event.key.includes(autoRerunPlanName) ? [await this.#runPuppet(node, 2)] : [],
       };
       await client.resolve(`${event.key}/result`, { json });
     }

@@ -10,6 +10,8 @@ export interface RerunRow {
   readonly detail: string;
   /** What has changed. */
   readonly reason: string;
+  /** The id of the rerun in progress. */
+  readonly run?: string;
   readonly outdatedSinceMs?: number;
   readonly actions: readonly Action[];
 }

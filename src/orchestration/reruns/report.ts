@@ -22,6 +22,8 @@ export interface NodeReport extends Pick<RerunStatus, 'status' | 'code' | 'detai
   readonly node: string;
   /** Why it needs a rerun. */
   readonly reason?: string;
+  /** The id of the rerun in progress. */
+  readonly run?: string;
   /** The time of the oldest change that it is known to lack. */
   readonly outdatedSinceMs?: number;
   /** It is held by something that a person should look at. */
@@ -103,6 +105,7 @@ export const nodeReports = (
       code,
       detail,
       ...(reason !== undefined && { reason }),
+      ...(code === 'running' && state?.rerun && { run: state.rerun.id }),
       ...(outdatedSinceMs !== undefined && { outdatedSinceMs }),
       // A node that fails regardless of its inputs is no matter for reruns.
       needsAttention: alarmingCodes.has(code) || (code === 'failed' && state?.broken !== undefined),

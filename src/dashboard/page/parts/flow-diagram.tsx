@@ -4,11 +4,12 @@ import type { Flow, NodeGroup, StatusTone } from '../../models/index.ts';
 import { plural } from './texts.tsx';
 
 const width = 1080;
-const box = { width: 230, height: 36 };
+const boxHeight = 36;
+const boxWidth = { nodes: 230, value: 320 };
 const rowHeight = 48;
 const headingHeight = 34;
-/** How many characters fit into a box, for its label and note together. */
-const boxCharactersMax = 24;
+/** The width to allow for each character of a box's label and note. */
+const characterWidth = 10;
 
 interface Box {
   readonly label: string;
@@ -20,6 +21,7 @@ interface Box {
 interface Column {
   readonly heading: string;
   readonly left: number;
+  readonly width: number;
   /** By id, from top to bottom. */
   readonly boxes: ReadonlyMap<string, Box>;
 }
@@ -74,12 +76,19 @@ export function FlowDiagram(props: { readonly flows: readonly Flow[] }): JSX.Ele
   const producers: Column = {
     heading: 'Producers',
     left: 1,
+    width: boxWidth.nodes,
     boxes: groupBoxes(flows.map(({ from }) => from)),
   };
-  const values: Column = { heading: 'Values', left: (width - box.width) / 2, boxes: valueBoxes(flows) };
+  const values: Column = {
+    heading: 'Values',
+    left: (width - boxWidth.value) / 2,
+    width: boxWidth.value,
+    boxes: valueBoxes(flows),
+  };
   const consumers: Column = {
     heading: 'Consumers',
-    left: width - box.width - 1,
+    left: width - boxWidth.nodes - 1,
+    width: boxWidth.nodes,
     boxes: groupBoxes(flows.flatMap(({ to }) => to)),
   };
   const columns = [producers, values, consumers];
@@ -92,7 +101,7 @@ export function FlowDiagram(props: { readonly flows: readonly Flow[] }): JSX.Ele
   };
   const leftEdge = (column: Column, id: string): Point => ({ x: column.left, y: middleOf(column, id) });
   const rightEdge = (column: Column, id: string): Point => ({
-    x: column.left + box.width,
+    x: column.left + column.width,
     y: middleOf(column, id),
   });
   const producerLine = ({ id, from, tone }: Flow): JSX.Element =>
@@ -113,9 +122,14 @@ export function FlowDiagram(props: { readonly flows: readonly Flow[] }): JSX.Ele
           {[...column.boxes].map(([id, { label, note, tone }]) => (
             <g key={id} class={tone} transform={`translate(0 ${middleOf(column, id)})`}>
               <title>{label}</title>
-              <rect y={-box.height / 2} {...box} rx={tone === undefined ? 7 : box.height / 2} />
-              <text x="14">{shortened(label, boxCharactersMax - note.length)}</text>
-              <text class="aside" x={box.width - 14} text-anchor="end">
+              <rect
+                y={-boxHeight / 2}
+                width={column.width}
+                height={boxHeight}
+                rx={tone === undefined ? 7 : boxHeight / 2}
+              />
+              <text x="14">{shortened(label, column.width / characterWidth - note.length)}</text>
+              <text class="aside" x={column.width - 14} text-anchor="end">
                 {note}
               </text>
             </g>

@@ -124,10 +124,11 @@ const usedByColumns: Columns<FutureUse> = [
     kind: 'status',
     cell: ({ isOld }) => <Status sign={isOld ? 'caution' : 'good'}>{isOld ? 'Outdated' : 'Current'}</Status>,
   },
-  { title: 'Generation', kind: 'number', cell: ({ generation }) => generation },
   {
-    title: 'Puppet run',
+    title: 'Use',
     kind: 'text',
-    cell: ({ run, how }) => <bdi>{[run, how].filter(Boolean).join(', ')}</bdi>,
+    cell: ({ run, generation, how = `generation ${generation}` }) => (
+      <bdi>{run === '' ? how : `${how}, in Puppet run ${run}`}</bdi>
+    ),
   },
 ];

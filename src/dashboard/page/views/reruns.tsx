@@ -23,9 +23,22 @@ import { initialRowRange } from '../state/row-heights.ts';
 const age = (sinceMs: number | undefined): JSX.Element | false =>
   sinceMs !== undefined && <Elapsed sinceMs={sinceMs} />;
 
+const rerunPlan = 'auto-rerun';
+
+/** Links to the rerun in progress, if there is one. */
+const statusOf = ({ tone, status, run }: RerunRow): JSX.Element => (
+  <Status sign={tone}>
+    {run === undefined ? (
+      status
+    ) : (
+      <PageLink to={{ kind: 'plan-run', plan: rerunPlan, run }}>{status}</PageLink>
+    )}
+  </Status>
+);
+
 const nodeColumns: Columns<RerunRow> = [
   { title: 'Node', kind: 'name', cell: ({ id }) => <NodeLink node={id} /> },
-  statusColumn,
+  { ...statusColumn, cell: statusOf },
   {
     title: 'Why',
     kind: 'text',
@@ -95,9 +108,7 @@ function Summary({
       </ul>
       <p class="ways">
         <Actions actions={actions} />
-        {hasHistory && (
-          <PageLink to={{ kind: 'history', search: { plan: 'auto-rerun' } }}>Past reruns</PageLink>
-        )}
+        {hasHistory && <PageLink to={{ kind: 'history', search: { plan: rerunPlan } }}>Past reruns</PageLink>}
       </p>
     </>
   );
@@ -185,7 +196,7 @@ export const NodeRerunSections = ({
       <section>
         <h2>Reruns</h2>
         <div class="why">
-          <Status sign={status.tone}>{status.status}</Status>
+          {statusOf(status)}
           {status.detail !== '' && <p dir="auto">{status.detail}</p>}
           {status.reason !== '' && (
             <p>

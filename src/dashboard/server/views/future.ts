@@ -76,9 +76,11 @@ const shownValue = ({ sensitive, value = new Uint8Array() }: Future): ShownValue
   }
 };
 
+const nameOrder = new Intl.Collator('en', { numeric: true });
+
 type KeyVersion = Pick<Future, 'key' | 'generation' | 'changedAtMs'>;
 
-/** The nodes whose last Puppet run used the key while it was applied, or while its catalog was compiled. */
+/** The nodes whose last Puppet run used the key while it was applied, or while its catalog was compiled. Outdated ones come first. */
 const usesOf = (
   { nodes, facts }: Pick<Snapshot, 'nodes' | 'facts'>,
   { key, generation, changedAtMs }: KeyVersion,
@@ -92,7 +94,9 @@ const usesOf = (
     const run = nodes.byName.get(node)?.runs.find(({ isRunning }) => !isRunning)?.id ?? '';
     uses.set(node, { id: node, node, run, how, isOld: changedAtMs >= lacksFromMs });
   }
-  return [...uses.values()];
+  return [...uses.values()].sort(
+    (one, other) => Number(other.isOld) - Number(one.isOld) || nameOrder.compare(one.node, other.node),
+  );
 };
 
 /** Counts what `usesOf` lists. It does not copy the consumers of patterns, because every node can read every key of a page that way. */

@@ -18,6 +18,8 @@ type Inputs = Pick<Snapshot, 'facts' | 'offers'>;
 /** The list of nodes has the rest. */
 const changesMax = 100;
 
+const byName = new Intl.Collator('en', { numeric: true });
+
 /** The statuses that the page shows, in its order. */
 const tones = {
   'needs attention': 'bad',
@@ -38,7 +40,7 @@ const statusOf = ({ status, code, needsAttention }: NodeReport): Status => {
 };
 
 const rerunRow = ({ offers }: Pick<Inputs, 'offers'>, report: NodeReport): RerunRow => {
-  const { node, code, detail, reason = '', outdatedSinceMs, pausedBy, needsAttention } = report;
+  const { node, code, detail, run, reason = '', outdatedSinceMs, pausedBy, needsAttention } = report;
   const status = statusOf(report);
   // A pause is a node's status only while it holds a rerun back.
   const pause = pausedBy !== undefined && code !== 'paused' ? `paused by ${pausedBy}` : '';
@@ -46,8 +48,9 @@ const rerunRow = ({ offers }: Pick<Inputs, 'offers'>, report: NodeReport): Rerun
     id: node,
     tone: tones[status],
     status,
-    detail: [code === 'report' ? '' : detail, pause].filter(Boolean).join('; '),
+    detail: [code === 'report' || run !== undefined ? '' : detail, pause].filter(Boolean).join('; '),
     reason,
+    ...(run !== undefined && { run }),
     ...(outdatedSinceMs !== undefined && { outdatedSinceMs }),
     actions: offers.forReruns({ node, isPaused: pausedBy !== undefined, isStopped: needsAttention }),
   };
@@ -86,7 +89,7 @@ const missedView = (changes: readonly MissedChange[]): NonNullable<ViewOf<'rerun
       id: `${sinceMs} ${reason}`,
       reason,
       sinceMs,
-      nodes: nameSampleOf(waits.map(([node]) => node)),
+      nodes: nameSampleOf(waits.map(([node]) => node).sort(byName.compare)),
       medianWaitMs: medianOf(waits),
       longestWaitMs: Math.max(0, ...waits.map(([, ms]) => ms)),
     })),
@@ -103,7 +106,6 @@ const matchesFilter = (report: NodeReport, filter: string): boolean =>
     ...report.inputs.map(({ name }) => name),
   ].some((text) => text.toLowerCase().includes(filter));
 
-const byName = new Intl.Collator('en', { numeric: true });
 const statusOrder = Object.keys(tones) as readonly Status[];
 
 /** Everything that does not depend on the viewer or the filter. */
