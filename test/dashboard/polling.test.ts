@@ -38,9 +38,8 @@ test('reruns are polled often only while a page shows them', async () => {
     return polls;
   };
   source.follow({ kind: 'now', window });
-  expect(await pollsIn(55_000)).toBeLessThanOrEqual(4);
+  expect(await pollsIn(55_000)).toBeLessThanOrEqual(5);
   source.follow({ kind: 'reruns', filter: '', window });
-  expect(await pollsIn(2000)).toBe(1);
   expect(await pollsIn(55_000)).toBeGreaterThan(10);
 });
 

@@ -44,6 +44,8 @@ const pauseMs = { min: 300, watched: 2000, idle: 10_000 };
 
 /** The pause after a poll is at least its duration times this, which leaves most of the time to other work. */
 const restFactor = { watched: 3, idle: 20 };
+/** Up to this many nodes a poll costs little, so a slow one has only waited, and needs no long rest. */
+const smallSiteNodesMax = 100;
 
 export class PolledReruns {
   readonly #options: Options;
@@ -97,9 +99,10 @@ export class PolledReruns {
   async #rest(pollMs: number): Promise<void> {
     const { isWatched, signal } = this.#options;
     const startMs = performance.now();
+    const isSmall = (this.facts.report?.nodes.length ?? 0) <= smallSiteNodesMax;
     const restMs = (): number => {
       const pace = isWatched() ? 'watched' : 'idle';
-      return pollMs * restFactor[pace] + (this.#isPollRequested ? 0 : pauseMs[pace]);
+      return pollMs * restFactor[isSmall ? 'watched' : pace] + (this.#isPollRequested ? 0 : pauseMs[pace]);
     };
     do await pause(pauseMs.min, signal);
     while (!signal.aborted && performance.now() - startMs < restMs());

@@ -27,16 +27,9 @@ import {
   resumedState,
 } from '../../reruns/index.ts';
 import type { NodeReport, RerunSettings } from '../../reruns/index.ts';
-import { clusterTime, warn, type OperationContext } from '../context.ts';
+import { clusterTime, warn, type OperationContext, type StoreReader } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
-import {
-  ifAllowed,
-  inParallel,
-  listAll,
-  listAllOfPatterns,
-  readFutureStates,
-  type StoreReader,
-} from '../reads.ts';
+import { ifAllowed, inParallel, listAll, listAllOfPatterns, readFutureStates } from '../reads.ts';
 import { selectAmongAll } from './selection.ts';
 
 export interface RerunReport {
