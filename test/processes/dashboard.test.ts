@@ -192,6 +192,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     expect(await faults()).toEqual([]);
     await page.getByRole('button', { name: 'Pause reruns' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Pause reruns' }).click();
+    await page.getByRole('button', { name: 'Close' }).click();
     await expect.poll(text).toContain('The whole site was paused');
     await page.goto(new URL('/#/nodes/web1', link).href);
     await expect.poll(text).toMatch(/Inputs of its catalog[^]*nodes\/db1\/out\/address/);

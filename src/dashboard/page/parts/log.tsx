@@ -25,7 +25,7 @@ const drawLine = (line: PrintedLine, pattern: RegExp | undefined): JSX.Element =
           </span>
         );
       })}
-      {'\n'}
+      {line.text === '' && <br />}
     </bdi>
   </span>
 );
