@@ -33,8 +33,9 @@ test.skipIf(chromiumFile === undefined)(
     const follow = (name: string): Promise<void> =>
       page.getByRole('link', { name, exact: true }).first().click();
     const shows = (text: string) => expect.poll(() => page.locator('main').innerText()).toContain(text);
-    const download = async (name: string): Promise<string> => {
-      const [file] = await Promise.all([page.waitForEvent('download'), follow(name)]);
+    const download = async (role: 'link' | 'button', name: string): Promise<string> => {
+      const control = page.getByRole(role, { name, exact: true });
+      const [file] = await Promise.all([page.waitForEvent('download'), control.click()]);
       return readFileSync(await file.path(), 'utf8');
     };
     const expectAccessible = async (): Promise<void> => {
@@ -96,13 +97,13 @@ test.skipIf(chromiumFile === undefined)(
     await page.getByLabel('Status').selectOption('failed');
     await search();
     await expect.poll(rows).toBe(1);
-    expect(await download('CSV')).toContain(`,"{""release"":""v7;'=1+1""}"\r\n`);
+    expect(await download('link', 'CSV')).toContain(`,"{""release"":""v7;'=1+1""}"\r\n`);
 
     await follow('deploy');
     await shows('<img src=x>\n1\n2\n');
     for (const once of [': disk full', 'v7;=1+1'])
       expect((await page.locator('main').innerText()).split(once)).toHaveLength(2);
-    expect(await download('Download log')).toContain('web1 | disk full\n');
+    expect(await download('button', 'Download log')).toContain('web1 | disk full\n');
     await expectAccessible();
   },
 );
