@@ -89,7 +89,7 @@ try {
 
   const rose = await logIn('rose', 'staff', 'developers', 'release-managers');
   await take(rose, 'home', '', { ...desktop, height: 900 });
-  await take(rose, 'flow', 'flow', { ...desktop, height: 800 });
+  await take(rose, 'flow', 'flow', { ...desktop, height: 870 });
   await take(rose, 'dashboard', 'now', desktop);
   await take(rose, 'keys', 'keys?filter=db1');
   await rose.goto(`${rig.url}/#/reruns`);
