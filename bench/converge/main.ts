@@ -9,11 +9,12 @@ import { missingForPuppetDb } from '../../test/support/real-puppet-db.ts';
 import { missingForPuppetServer } from '../../test/support/site-puppet-server.ts';
 import { describeMachine, machineText } from '../machine.ts';
 import { measureHookOverhead } from './hook-overhead.ts';
+import { measureIncludeCost } from './include-cost.ts';
 import { report } from './report.ts';
 import { nodes } from './stack.ts';
 import { variants, type Result } from './variants.ts';
 
-const names = [...Object.keys(variants), 'hook'];
+const names = [...Object.keys(variants), 'hook', 'include'];
 
 const progress = (text: string): void =>
   console.error(`${process.uptime().toFixed(0).padStart(4)} s  ${text}`);
@@ -48,6 +49,9 @@ const measure = async (chosen: readonly string[]): Promise<void> => {
     const overhead = chosen.includes('hook')
       ? await attempt('hook', () => measureHookOverhead(site))
       : undefined;
+    const includeCost = chosen.includes('include')
+      ? await attempt('include', () => measureIncludeCost(site))
+      : undefined;
     if (stacks.length > 0) await enrolNodes(site);
     const results: Result[] = [];
     for (const [name, build] of stacks) {
@@ -55,7 +59,7 @@ const measure = async (chosen: readonly string[]): Promise<void> => {
       if (result !== undefined) results.push(result);
     }
     progress('finished');
-    console.log(`Puppet ${puppetVersion}, ${machine}\n\n${report(results, overhead)}`);
+    console.log(`Puppet ${puppetVersion}, ${machine}\n\n${report(results, overhead, includeCost)}`);
   } finally {
     await site.close();
   }

@@ -1,6 +1,7 @@
 /** The results as Markdown tables, for docs/reference/benchmarks.md. */
 import { markdownTable } from '../tables.ts';
 import { collected, type Overhead } from './hook-overhead.ts';
+import type { IncludeCost } from './include-cost.ts';
 import { bestSeconds, nodes } from './stack.ts';
 import { mergeDelayMs, type Result } from './variants.ts';
 
@@ -34,7 +35,14 @@ const overheadRows = ({ plainMs, observedMs, share }: Overhead): string[][] => [
   ],
 ];
 
-export const report = (results: readonly Result[], overhead: Overhead | undefined): string => {
+const includeText = ({ withoutMs, withMs }: IncludeCost): string =>
+  `The Puppet server's CPU time for a tiny catalog with \`environment_timeout = 0\`: ${withoutMs.toFixed(0)} ms, and ${withMs.toFixed(0)} ms with \`include futurestore\``;
+
+export const report = (
+  results: readonly Result[],
+  overhead: Overhead | undefined,
+  includeCost: IncludeCost | undefined,
+): string => {
   const delays = results.flatMap(({ rerunDelaysMs = [] }) => rerunDelaysMs).map(seconds);
   const delayLabel = `From the producer's report in PuppetDB to each rerun, including the merge delay of ${seconds(mergeDelayMs)}`;
   const rows = [
@@ -49,5 +57,6 @@ export const report = (results: readonly Result[], overhead: Overhead | undefine
   return [
     ...(results.length > 0 ? [variantTable(results)] : []),
     ...(rows.length > 0 ? [markdownTable([['Reruns', 'Result'], ...rows])] : []),
+    ...(includeCost === undefined ? [] : [includeText(includeCost)]),
   ].join('\n\n');
 };

@@ -87,6 +87,10 @@ export class LoopbackSite {
     return this.#puppet.servers;
   }
 
+  get puppetServerPids(): readonly number[] {
+    return this.#puppet.pids;
+  }
+
   get puppetDb(): RealPuppetDb {
     if (this.#puppetDb === undefined) throw new Error('PuppetDB has not started');
     return this.#puppetDb;

@@ -62,6 +62,7 @@ interface PuppetServerOptions {
 export interface StartingPuppetServers {
   /** Their files and certificates exist already. */
   readonly servers: readonly [SitePuppetServer, ...SitePuppetServer[]];
+  readonly pids: readonly number[];
   /** Resolves when all of them answer. */
   readonly ready: () => Promise<void>;
   /** As `systemctl reload puppetserver` does. */
@@ -288,7 +289,7 @@ export const startPuppetServers = async (
       await eventually('the Puppet server has reloaded', async () => starts() > before, patienceMs);
     }
   };
-  return { servers, ready, reload, close };
+  return { servers, pids: [...children.values()].flatMap(({ pid }) => pid ?? []), ready, reload, close };
 };
 
 /** The one that all test files share. The first one that asks for it waits until it has started. */
