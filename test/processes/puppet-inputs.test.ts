@@ -247,6 +247,11 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       expect(await takeDrafts()).toEqual([]);
     });
 
+    test("a draft says if the node's mode is report", async () => {
+      await compiler.compile(consumer, reruns({ mode: 'report' }));
+      expect(await takeDrafts()).toMatchObject([{ report_only: true }]);
+    });
+
     test("a noop run's draft says so, and has no inputs", async () => {
       await compiler.compile(consumer, { ...on, facts: { clientnoop: true } });
       expect(await takeDrafts()).toMatchObject([{ noop: true, inputs: [] }]);

@@ -244,6 +244,8 @@ const afterRun = (
     hold: areUsable ? holdOf(run) : 'unusable',
     oneOff,
     isRetired: undefined,
+    // Otherwise a site that turns reruns on would have to wait for each node's next run.
+    isReportOnly: site.settings.mode === 'on' ? draft.content.report_only : undefined,
     streaks: [],
     // Once the node is up to date, the same changes may cause a rerun again.
     rerun: isUpToDate ? withoutFingerprint(before.rerun) : before.rerun,

@@ -115,6 +115,8 @@ export interface NodeState {
   readonly broken?: Breakage | undefined;
   /** PuppetDB has listed the node as inactive since its last run. That list forgets a node when it is purged. */
   readonly isRetired?: true | undefined;
+  /** Its last run had the mode `report` in its own Hiera data, while the site's was `on`. */
+  readonly isReportOnly?: true | undefined;
   /** An operator has accepted all changes up to this time. */
   readonly resumedAtMs?: number | undefined;
   /** The node's latest rerun. */
@@ -175,6 +177,7 @@ export const readNodeState = recordReader<NodeState>(
       }),
     ),
     isRetired: flag,
+    isReportOnly: flag,
     resumedAtMs: optional(whole),
     rerun: optional(
       object({

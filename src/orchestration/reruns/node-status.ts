@@ -192,7 +192,11 @@ const outdatedStatus = (subject: Subject, latestNeed: NeededRerun): RerunStatus 
   const sinceMs = subject.node.outdatedSinceMs ?? Math.min(latestNeed.sinceMs, subject.nowMs);
   const need: NeededRerun = { ...latestNeed, sinceMs };
   const obstacle = heldStatus(subject, need) ?? unsafeStatus(subject, need) ?? delayedStatus(subject, need);
-  return { ...(obstacle ?? status('due', "due now: if it does not start, see the leader's log")), need };
+  const due =
+    subject.state.isReportOnly === true
+      ? status('report', 'it would be rerun, but the mode is report in its own Hiera data')
+      : status('due', "due now: if it does not start, see the leader's log");
+  return { ...(obstacle ?? due), need };
 };
 
 const statusFromInputs = (subject: Subject, audiences: Audiences): RerunStatus => {

@@ -44,6 +44,8 @@ export interface Draft {
   readonly noop?: true;
   /** If the Puppet run changes anything, the node needs one more. */
   readonly follow_up?: true;
+  /** The node's Hiera data has the mode `report`. */
+  readonly report_only?: true;
   readonly environment?: string;
   /** Why the compilation failed, without any value that could be a secret. */
   readonly error?: string;
@@ -177,6 +179,7 @@ export const readDraft = recordReader<Draft>(
     complete: yesOrNo,
     noop: flag,
     follow_up: flag,
+    report_only: flag,
     environment: optional(text),
     error: optional(text),
     missed_queries: flag,

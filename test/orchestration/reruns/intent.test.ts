@@ -180,3 +180,13 @@ test.each([
   site.put('reruns/puppetdb', {});
   expect([site.reruns.length, codesOf(site)]).toEqual([code === 'trial' ? 0 : 1, [code]]);
 });
+
+test("the mode report in a node's own Hiera data holds that node, but the site's earlier mode does not", () => {
+  const site = pool(1, 2, { mode: 'report' }, { draft: { report_only: true } });
+  site.put('reruns/settings', { mode: 'on' });
+  site.run('lb1');
+  site.pass(30);
+  site.export('web2', 'Member', '80');
+  site.pass(60);
+  expect([site.starts.map(({ node }) => node), site.report('lb1')?.code]).toEqual([['lb2'], 'report']);
+});

@@ -63,6 +63,7 @@ module PuppetX
         fields = { 'complete' => complete, 'follow_up' => @settings.follow_up?, 'inputs' => @inputs.to_a }
         fields['environment'] = @compiler.environment.name.to_s
         fields['error'] = CompileError.summary(error) if error
+        fields['report_only'] = true if @settings.report_only?
         fields['missed_queries'] = true if @missed_queries
         Draft.new(key, fields, @questions.values.reject(&:invalid?), @settings.secret)
       end

@@ -45,6 +45,10 @@ module PuppetX
         e.message
       end
 
+      def report_only?
+        mode == 'report'
+      end
+
       def follow_up?
         BOOLEANS.fetch(@entry['follow_up'], false)
       end

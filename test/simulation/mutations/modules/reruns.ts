@@ -9,7 +9,7 @@ export const rerunMutations: readonly Mutation[] = [
     find: "if (own?.code === 'running') slots.take(findingsOf(site, node).causes);",
     replace: '',
     relays: true,
-    likelySeed: 19,
+    likelySeed: 25,
     needs: ['hasReruns'],
   },
   {
