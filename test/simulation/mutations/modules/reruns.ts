@@ -90,8 +90,8 @@ export const rerunMutations: readonly Mutation[] = [
     name: 'change-not-staged',
     rule: 'A change goes to one consumer first, and never to all at once.',
     file: 'orchestration/reruns/stages.ts',
-    find: 'if (runningCount === 0) continue;',
-    replace: 'if (runningCount >= 0) continue;',
+    find: ' ?? this.#stagedStatus(node, causes) ?? this.#busyPeersStatus(node, causes)',
+    replace: '',
     relays: true,
     needs: ['hasReruns'],
   },
@@ -140,6 +140,7 @@ export const rerunMutations: readonly Mutation[] = [
     find: 'if (slowedMs > nowMs)',
     replace: 'if (slowedMs < 0)',
     relays: true,
+    likelySeed: 19,
     needs: ['hasReruns'],
   },
   {
@@ -149,6 +150,7 @@ export const rerunMutations: readonly Mutation[] = [
     find: 'slowedPauseMs = 4 * 60_000',
     replace: 'slowedPauseMs = 6 * 60_000',
     relays: true,
+    likelySeed: 43,
     needs: ['hasReruns'],
   },
   {
