@@ -30,7 +30,10 @@ const obstaclesOf = (
   stages: Stages,
   slots: Slots,
 ): ReadonlyMap<SiteNode, RerunStatus> => {
-  const queued = status('queued', `waiting for one of ${settings.concurrency} reruns to finish`);
+  const queued = status(
+    'queued',
+    `waiting for other reruns to finish (concurrency is ${settings.concurrency})`,
+  );
   const obstacles = new Map<SiteNode, RerunStatus>();
   // Each start can add obstacles for the remaining reruns, but removes none.
   for (let candidates = due; candidates.length > 0;) {
