@@ -23,6 +23,7 @@ const nodeCount = 1000;
 const groups = 90;
 const changes = 10;
 const runGapMs = (30 * 60_000) / nodeCount;
+const applyingMs = 4000;
 const patient = { timeoutMs: 600_000 };
 
 const queries = range(groups).flatMap((group) => [
@@ -73,16 +74,25 @@ const recordConsumers = async (client: Client, puppetDb: RealPuppetDb): Promise<
   }
 };
 
+/** As in a real run, the report follows when the catalog has been applied. */
+const playSlowly = async ({ facts, catalog, report }: RunParts): Promise<void> => {
+  await facts();
+  await catalog();
+  await sleep(applyingMs);
+  await report();
+};
+
 const cpuSecondsPerIdleMinute = async (puppetDb: RealPuppetDb): Promise<number> => {
   const { pids } = puppetDb;
   const [startMs, seconds] = [performance.now(), processorSeconds(pids)];
   const runs: Promise<void>[] = [];
   for (let node = 0; performance.now() < startMs + 60_000; node += 1) {
-    runs.push(runOf(puppetDb, node).all());
+    runs.push(playSlowly(runOf(puppetDb, node)));
     await sleep(runGapMs);
   }
+  const minutes = (performance.now() - startMs) / 60_000;
   await Promise.all(runs);
-  return ((processorSeconds(pids) - seconds) * 60_000) / (performance.now() - startMs);
+  return (processorSeconds(pids) - seconds) / minutes;
 };
 
 /** Resolves with the time of the next write to a matching key, once it is being watched. */
@@ -109,7 +119,7 @@ const meanDelaysMs = async (
   let [answerMs, orderMs] = [0, 0];
   for (const group of range(changes)) {
     // Changes arrive at any moment between two polls.
-    await sleep((1000 * group) / changes);
+    await sleep((2000 * group) / changes);
     const answer = await watch(client, rerunAnswerKey(questionOf(queries[2 * group] ?? '').question));
     const order = await watch(client, `nodes/consumer${2 * group}/orders/*/*`);
     const run = runOf(puppetDb, nodeCount + group, group);

@@ -19,6 +19,7 @@ import { recordWrite, withProducerRun } from '../reruns/index.ts';
 import { ActivityPoll, type Activity } from './activity.ts';
 import { PuppetDbError } from './connection.ts';
 import { trialOf, type NodeRuns } from './node-runs.ts';
+import { pollIntervalMs, type PollCost } from './poll-interval.ts';
 import { producerRunOf, type AnswerContext, type Producers } from './producer-runs.ts';
 import { answerFrom, isSameAnswer, nodesRecord, type QueryOutcome } from './question-answers.ts';
 import { QuestionFilter } from './question-filter.ts';
@@ -64,7 +65,6 @@ interface Attempt {
 }
 
 const runParts = ['facts', 'catalog', 'report'] as const;
-const pollMsMin = 1000;
 const tickMs = 100;
 const outagePauseMs = 3000;
 const failedRecheckMs = 30_000;
@@ -109,7 +109,7 @@ export class QuestionService {
   /** When the poll after the last successful one was due. Undefined before the first. */
   #pollDueAtMs: number | undefined;
   #nextPollAtMs = 0;
-  #pollQueries = 0;
+  #pollCost: PollCost = { queries: 0, puppetDbMs: 0 };
   #nextSendAtMs: number;
   #tick: Promise<void> | undefined;
 
@@ -311,17 +311,14 @@ export class QuestionService {
 
   async #poll(signal: AbortSignal): Promise<void> {
     const { monotonicMs, queriesPerMinute, logger } = this.#options;
-    const [startMs, queriesBefore] = [monotonicMs(), this.#pollQueries];
+    const startMs = monotonicMs();
+    this.#pollCost = { queries: 0, puppetDbMs: 0 };
     const waiting = [...this.#attempts.values()].filter(({ changedNodes }) => changedNodes !== undefined);
     try {
       const nowMs = await this.#followNodes(waiting, signal);
       this.#problem = undefined;
-      // A poll must leave time, and half of the rate, for the questions.
-      const costMs = Math.max(
-        monotonicMs() - startMs,
-        ((this.#pollQueries - queriesBefore) * 60_000) / queriesPerMinute,
-      );
-      this.#nextPollAtMs = startMs + Math.max(pollMsMin, 2 * costMs);
+      this.#nextPollAtMs =
+        startMs + pollIntervalMs(monotonicMs() - startMs, this.#pollCost, queriesPerMinute);
       this.#pollDueAtMs = this.#nextPollAtMs;
       await Promise.all(waiting.map((attempt) => this.#finish(attempt, { isAfterPoll: true }, signal)));
       this.#queue.addDueRechecks();
@@ -489,11 +486,14 @@ export class QuestionService {
   }
 
   readonly #sendForPoll: SendRequest = async (request, signal) => {
-    if (request.kind !== 'time') {
-      this.#pollQueries += 1;
-      await this.#awaitRate(signal);
-    }
-    return this.#options.send(request, signal);
+    const { send, monotonicMs } = this.#options;
+    if (request.kind === 'time') return send(request, signal);
+    await this.#awaitRate(signal);
+    const sentAtMs = monotonicMs();
+    const response = await send(request, signal);
+    this.#pollCost.queries += 1;
+    this.#pollCost.puppetDbMs += monotonicMs() - sentAtMs;
+    return response;
   };
 
   async #awaitRate(signal: AbortSignal): Promise<void> {

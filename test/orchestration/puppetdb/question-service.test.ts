@@ -92,6 +92,22 @@ describe('work follows the change', () => {
     expect(health()).not.toHaveProperty('behindMs');
   });
 
+  test.each([
+    { queryMs: 10, polls: 60 },
+    { queryMs: 200, polls: 30 },
+  ])('if a query takes $queryMs ms, PuppetDB gets $polls polls a minute', async ({ queryMs, polls }) => {
+    site.beforeRequest = () => sleep(queryMs);
+    await site.start([members]);
+    await pass(5);
+    const before = puppetDb.queries.length;
+    await pass(60);
+    const listings = puppetDb.queries
+      .slice(before)
+      .filter(({ query }) => /catalog_timestamp|node_state/.test(JSON.stringify(query)));
+    expect(listings.length).toBeGreaterThan(0.85 * polls);
+    expect(listings.length).toBeLessThanOrEqual(polls);
+  });
+
   test('a change without a new timestamp is found by the periodic recheck', async () => {
     const atMs = Date.now();
     puppetDb.storeCatalog('web1', { Member: '1' }, atMs);
