@@ -21,6 +21,7 @@ import { isInactive, isRerunning } from './puppet-runs.ts';
 import { recordWrite, type Question } from './records.ts';
 import type { RerunSite, SiteNode, StoredDraft } from './site.ts';
 import type { NeededRerun, RerunStatus } from './rerun-status.ts';
+import type { StatusCount } from './status-counts.ts';
 import { rerunStatuses } from './status.ts';
 
 export interface RerunDecision {
@@ -31,7 +32,7 @@ export interface RerunDecision {
   /** Omits the nodes that were already settled. */
   readonly statuses: ReadonlyMap<SiteNode, RerunStatus>;
   /** How many of all nodes have each code. */
-  readonly counts: readonly (Pick<RerunStatus, 'status' | 'code'> & { readonly count: number })[];
+  readonly counts: readonly StatusCount[];
   /** The time of the oldest change that some node lacks. */
   readonly oldestOutdatedSinceMs: number | undefined;
 }
@@ -224,20 +225,6 @@ const fillOneWrite = (groups: Writes): Operation[] => {
   return operations;
 };
 
-const countsOf = ({ nodes }: RerunSite): RerunDecision['counts'] => {
-  const counts = new Map<
-    string,
-    { status: RerunStatus['status']; code: RerunStatus['code']; count: number }
-  >();
-  for (const { decided } of nodes.values()) {
-    if (decided === undefined) continue;
-    const entry = counts.get(decided.code) ?? { status: decided.status, code: decided.code, count: 0 };
-    entry.count += 1;
-    counts.set(decided.code, entry);
-  }
-  return [...counts.values()];
-};
-
 /** Decides the next write. As a side effect, it records in `site` which nodes are settled, and since when the others have been waiting. */
 export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): RerunDecision => {
   if (nowMs >= site.sweptAtMs + sweepIntervalMs) {
@@ -251,6 +238,7 @@ export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): 
   let oldestOutdatedSinceMs: number | undefined;
   for (const node of site.unsettled) {
     const { status, need, untilMs = Infinity, outdatedSinceMs } = statuses.get(node) ?? {};
+    site.statusCounts.replace(node.decided, statuses.get(node));
     node.decided = statuses.get(node);
     node.outdatedSinceMs = status === 'waiting' ? need?.sinceMs : undefined;
     wakeAtMs = Math.min(wakeAtMs, untilMs);
@@ -263,5 +251,5 @@ export const decideReruns = (site: RerunSite, mayRead: MayRead, nowMs: number): 
   const { fenceRevision } = site;
   if (operations.length > 0)
     operations.push(recordWrite(rerunFenceKey, { after: fenceRevision ?? 0 }, fenceRevision));
-  return { operations, wakeAtMs, statuses, counts: countsOf(site), oldestOutdatedSinceMs };
+  return { operations, wakeAtMs, statuses, counts: site.statusCounts.all, oldestOutdatedSinceMs };
 };

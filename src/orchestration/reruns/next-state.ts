@@ -15,7 +15,7 @@ import { headcountsAfterRun, headcountsOf } from './headcounts.ts';
 import { healthLevels, rerunAt, type NodeState, type Rerun } from './node-state.ts';
 import { runsToMove } from './producers.ts';
 import { hasNewCatalog, hasSucceeded } from './puppet-runs.ts';
-import { readRunInputs, type Draft, type Input } from './records.ts';
+import type { Draft, Input } from './records.ts';
 import {
   rerunOrderResultKey,
   type RerunSite,
@@ -194,14 +194,12 @@ const inputsOf = (
   before: NodeState,
   mayRead: MayRead,
 ): { readonly inputs: readonly Input[]; readonly areUsable: boolean } => {
-  const agentRecord = readRunInputs(run.value);
-  const agentInputs = agentRecord.ok ? agentRecord.value.inputs : [];
   // If the compiler could not record all of its PuppetDB queries, those of the earlier run are kept.
   const keptQueries =
     draft.missed_queries === true ? before.inputs.filter(({ kind }) => kind === 'question') : [];
-  const inputs = distinct([...draft.inputs, ...agentInputs, ...keptQueries]);
+  const inputs = distinct([...draft.inputs, ...(run.inputs ?? []), ...keptQueries]);
   const areUsable =
-    agentRecord.ok && agentInputs.every(mayRead(run)) && JSON.stringify(inputs).length <= inputBytesMax;
+    run.inputs?.every(mayRead(run)) === true && JSON.stringify(inputs).length <= inputBytesMax;
   return { inputs, areUsable };
 };
 

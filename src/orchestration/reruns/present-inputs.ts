@@ -129,6 +129,12 @@ export class PresentInputs {
     return shared;
   }
 
+  /** An equal input that a node has, to save memory. Otherwise the input itself. */
+  shared(input: Input): Input {
+    const retained = this.get(input)?.retained;
+    return retained?.digest === input.digest ? retained : input;
+  }
+
   #retain(node: string, input: Input): Input {
     const present = this.get(input) ?? this.#add(input);
     present.consumers.add(node);

@@ -15,6 +15,7 @@ import {
   object,
   oneOf,
   optional,
+  orElse,
   readRecord,
   segment,
   text,
@@ -56,6 +57,8 @@ export interface Draft {
 
 /** The fields of `nodes/NODE/runs/ID` that matter here. */
 export interface RunReport {
+  /** What the agent itself has read. Undefined if the list is invalid. */
+  readonly inputs: readonly Input[] | undefined;
   readonly outcome: string;
   /** `cached` is Puppet's `cached_catalog_status`. */
   readonly catalog: { readonly uuid?: string; readonly cached?: string; readonly environment?: string };
@@ -187,15 +190,17 @@ export const readDraft = recordReader<Draft>(
   }),
 );
 
-/** Reads the inputs that the agent itself reports. It refuses questions, since a node must not make the PuppetDB service run queries. */
-export const readRunInputs = recordReader('the run', object({ inputs: list(keyOrPatternInput) }));
+/** A question makes the list invalid, since a node must not make the PuppetDB service run queries. */
+const agentInputs = orElse(
+  list(keyOrPatternInput),
+  converted(list(object({})), () => undefined),
+);
 
 /** Accepts only full agent runs, which are those with `inputs`. */
 export const readRunReport = recordReader<RunReport>(
   'the run',
   object({
-    // The list only has to exist. It is reduced to its length to save memory; `readRunInputs` parses it when it is needed.
-    inputs: converted(list(object({})), ({ length }) => length),
+    inputs: agentInputs,
     outcome: text,
     catalog: object({ uuid: optional(text), cached: optional(text), environment: optional(text) }),
     counts: optional(object({ changed: whole, failed: optional(whole) })),

@@ -37,6 +37,7 @@ import {
 import type { Draft, Question, RunReport } from './records.ts';
 import type { CodedStatus } from './codes.ts';
 import { defaultSettings, readRerunSettings, type RerunSettings } from './settings.ts';
+import { StatusCounts } from './status-counts.ts';
 
 /** A rerun's plan has one step, named like the plan. This is the order of its first attempt. */
 const orderName = `${autoRerunPlanName}.1`;
@@ -70,8 +71,7 @@ export interface StoredDraft extends Stored {
   readonly content: Draft | undefined;
 }
 
-/** The report of a Puppet run. Its list of inputs stays unparsed in `value`, to save memory. */
-export type StoredRun = Stored & RunReport & Pick<Future, 'producer' | 'author' | 'value'>;
+export type StoredRun = Stored & RunReport & Pick<Future, 'producer' | 'author'>;
 
 export interface SiteNode {
   readonly name: string;
@@ -148,6 +148,8 @@ export class RerunSite {
   readonly inputs = new PresentInputs((present) => this.#revisitConsumers(present));
   /** The nodes that need a decision. The orchestrator removes those for which nothing is left to do. */
   readonly unsettled = new Set<SiteNode>();
+  /** How many nodes have each code in `decided`. */
+  readonly statusCounts = new StatusCounts();
   /** When the orchestrator last looked at all nodes. */
   sweptAtMs = 0;
   /** The nodes whose last Puppet run applied a change, by the ids in `NodeState.applied`. */
@@ -313,6 +315,7 @@ export class RerunSite {
     const newState = recordIn(future, readNodeState);
     const inputs = this.inputs.replace(node.name, oldState?.inputs ?? [], newState?.inputs ?? []);
     node.state = newState && { ...newState, inputs };
+    node.lastRun &&= this.#withSharedInputs(node.lastRun);
     for (const id of oldState?.applied ?? []) {
       const nodes = this.appliedBy.get(id);
       if (nodes?.delete(node) === true && nodes.size === 0) this.appliedBy.delete(id);
@@ -340,13 +343,17 @@ export class RerunSite {
       if (node.runs.length === 0) node.lastRun = undefined;
       return;
     }
-    const { state, revision, producer, author, value } = future;
+    const { state, revision, producer, author } = future;
     node.runs = node.runs.concat({ id, ...storedAt(future), isRunning: state === 'pending' });
     if (revision <= (node.lastRun?.revision ?? 0)) return;
     // `readRunReport` accepts only full agent runs.
     const report = recordIn(future, readRunReport);
-    if (report === undefined || value === undefined) return;
-    const lastRun = { ...report, ...storedAt(future), value, producer };
-    node.lastRun = author === undefined ? lastRun : { ...lastRun, author };
+    if (report === undefined) return;
+    const lastRun = { ...report, ...storedAt(future), producer };
+    node.lastRun = this.#withSharedInputs(author === undefined ? lastRun : { ...lastRun, author });
+  }
+
+  #withSharedInputs(run: StoredRun): StoredRun {
+    return { ...run, inputs: run.inputs?.map((input) => this.inputs.shared(input)) };
   }
 }

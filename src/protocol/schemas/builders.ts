@@ -149,6 +149,10 @@ export const strictObject = <Entries extends v.ObjectEntries>(entries: Entries):
 export const byMember = <T>(name: string, choose: (member: unknown) => Schema<T>): Schema<T> =>
   v.lazy((json) => choose(json instanceof Map ? (json.get(name) ?? undefined) : undefined));
 
+/** Tries `second` on a value that does not fit `first`. */
+export const orElse = <First, Second>(first: Schema<First>, second: Schema<Second>): Schema<First | Second> =>
+  v.union([first, second], 'has none of the valid forms');
+
 /** A tagged union. */
 export const byKind = <T extends { readonly kind: string }>(schemas: {
   readonly [Kind in T['kind']]: Schema<T>;
