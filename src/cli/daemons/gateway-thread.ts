@@ -4,6 +4,7 @@ import { runGatewayThread } from '../../store/gateway/index.ts';
 import type { GatewayThreadData } from '../../store/gateway/index.ts';
 import { createLogger } from './logger.ts';
 import type { LogOptions } from './logger.ts';
+import { useSmallBufferPool } from './server-memory.ts';
 
 /** The thread's `workerData`. */
 export interface GatewayWorkerData {
@@ -12,6 +13,7 @@ export interface GatewayWorkerData {
 }
 
 if (parentPort === null) throw new Error('this file runs only in a server thread');
+useSmallBufferPool();
 const { gateway, log } = workerData as GatewayWorkerData;
 // Each thread has its own connection numbers, so log lines include the thread's index.
 runGatewayThread(parentPort, gateway, createLogger(log).child({ thread: gateway.index }));

@@ -28,6 +28,7 @@ import {
   disableParallelScavenge,
   disablePretenuring,
   storeValuesInSharedBuffers,
+  useSmallBufferPool,
   letHeapGrow,
 } from './server-memory.ts';
 import { notifySystemd } from './systemd-notify.ts';
@@ -111,6 +112,7 @@ const tuneMemoryManagement = (): void => {
   disablePretenuring();
   disableParallelScavenge();
   storeValuesInSharedBuffers();
+  useSmallBufferPool();
 };
 
 /** A fatal error ends the process at once. The exception is DATA_OUTDATED (the disk is an old copy), which asks for a clean stop. */

@@ -20,6 +20,14 @@ export const serverMallocVariables: Readonly<Record<string, string>> = {
 };
 
 /**
+ * Applies to this thread. Node.js 26 cuts small buffers from blocks of 64 KiB. These exceed malloc's threshold above, so each would be
+ * mapped to fresh pages, and one buffer that is still in use keeps a whole block in memory.
+ */
+export const useSmallBufferPool = (): void => {
+  Buffer.poolSize = 8 * 1024;
+};
+
+/**
  * Lets V8's heap double before the next full garbage collection, instead of growing by half. With many futures, these
  * collections take a sixth of a server's work for writes. Together with LevelDB's larger write buffer, this saves 12 %
  * of the processor time of a settle: 106 instead of 120 µs, with 1,000 in flight. (A heap that may triple would save 4
