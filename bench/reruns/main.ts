@@ -2,6 +2,7 @@
 import process from 'node:process';
 import { missingForPuppetDb } from '../../test/support/real-puppet-db.ts';
 import { printLargeDecisions } from './large-decision.ts';
+import { printPlanDelays } from './plan-delay.ts';
 import { noticingWithOwnQuestions } from './played-puppet-db.ts';
 import { print, secondsText } from './print.ts';
 import { printWithRealPuppetDb } from './real-puppet-db.ts';
@@ -26,6 +27,7 @@ const parts: Readonly<Record<string, () => Promise<void> | void>> = {
   servers: printServers,
   writes: printUnusedWrites,
   sshkeys: printLargeDecisions,
+  plans: printPlanDelays,
 };
 
 for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(parts)) {

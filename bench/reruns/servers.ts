@@ -4,14 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  connect,
-  deleteOperation,
-  loadProfile,
-  resolveOperation,
-  type Client,
-} from '../../src/client/index.ts';
-import { QuestionService } from '../../src/orchestration/puppetdb/index.ts';
+import { deleteOperation, resolveOperation, type Client } from '../../src/client/index.ts';
 import { digestOf, sumOfDigests } from '../../src/orchestration/reruns/digests.ts';
 import type { Operation } from '../../src/protocol/index.ts';
 import {
@@ -28,8 +21,9 @@ import {
 import { processorSeconds, residentBytes } from '../machine.ts';
 import { registerNodes } from '../plans/register-nodes.ts';
 import { median } from '../statistics.ts';
-import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
+import type { RunningFuturestore } from '../systems/futurestore.ts';
 import { megabytesText, print, secondsText } from './print.ts';
+import { withSite } from './with-site.ts';
 
 const range = (length: number): readonly number[] => Array.from({ length }, (_, at) => at);
 
@@ -38,6 +32,8 @@ const groups = range(100);
 const nodes = range(5000);
 const runIntervalMs = 30 * 60_000;
 const runsKept = 3;
+/** Three runs of each node were just written in a minute. V8 returns the memory of such a burst within 100 s. */
+const settlingMs = 120_000;
 const measuredMs = 60_000;
 const patient = { timeoutMs: 600_000 };
 
@@ -128,7 +124,21 @@ const fill = async (client: Client, hasReruns: boolean, nodeCount: number): Prom
   while ((await countOf(client, rerunAnswerKey('*'))) < answers) await sleep(1000);
 };
 
-/** Regular runs at their real rate. Returns the leader's resident memory. */
+/** Plays regular runs at their real rate. */
+const playRuns = async (
+  client: Client,
+  hasReruns: boolean,
+  { fromMs, forMs, afterEach }: { fromMs: number; forMs: number; afterEach?: () => void },
+): Promise<void> => {
+  const gapMs = runIntervalMs / nodes.length;
+  for (const node of nodes.slice(Math.ceil(fromMs / gapMs), Math.ceil((fromMs + forMs) / gapMs))) {
+    storeCatalog(node, Date.now());
+    await Promise.all([client.batch(puppetRun(node, runsKept, hasReruns), patient), sleep(gapMs)]);
+    afterEach?.();
+  }
+};
+
+/** Returns the leader's resident memory. */
 const printIdleSite = async (
   cluster: RunningFuturestore,
   client: Client,
@@ -137,19 +147,18 @@ const printIdleSite = async (
   const { pids } = cluster;
   const leader = await cluster.leader();
   const [leaders, followers] = [pids.filter((_, at) => at === leader), pids.filter((_, at) => at !== leader)];
+  const burstBytes = residentBytes(leaders);
+  await playRuns(client, hasReruns, { fromMs: 0, forMs: settlingMs });
   const [startMs, seconds, queries] = [performance.now(), processorSeconds(leaders), puppetDb.queries.length];
   const samples = { leader: [] as number[], follower: [] as number[] };
-  for (let node = 0; performance.now() < startMs + measuredMs; node += 1) {
-    storeCatalog(node, Date.now());
-    await Promise.all([
-      client.batch(puppetRun(node, runsKept, hasReruns), patient),
-      sleep(runIntervalMs / nodes.length),
-    ]);
+  const afterEach = (): void => {
     samples.leader.push(residentBytes(leaders));
     samples.follower.push(residentBytes(followers) / followers.length);
-  }
+  };
+  await playRuns(client, hasReruns, { fromMs: settlingMs, forMs: measuredMs, afterEach });
   const minutes = (performance.now() - startMs) / 60_000;
   console.log(hasReruns ? 'With reruns' : 'Without reruns');
+  print('  resident memory of the leader, right after the burst', megabytesText(burstBytes));
   for (const [role, bytes] of Object.entries(samples))
     print(`  resident memory of a ${role}, median`, megabytesText(median(bytes)));
   print(
@@ -169,34 +178,8 @@ const printLatency = async (client: Client): Promise<void> => {
   print('  new export to first order, with a merge delay of 2 s', secondsText(performance.now() - startMs));
 };
 
-const withSite = async <T>(
-  measure: (cluster: RunningFuturestore, client: Client) => Promise<T>,
-): Promise<T> => {
-  const cluster = await futurestore.start();
-  const client = connect(loadProfile(cluster.profile));
-  const stopped = new AbortController();
-  const service = new QuestionService({
-    client,
-    send: (request) => Promise.resolve(puppetDb.answer(request)),
-    secret,
-    queriesPerMinute: 600,
-    recheckMs: 300_000,
-    monotonicMs: () => performance.now(),
-    sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
-    logger: console,
-  }).run(stopped.signal);
-  try {
-    return await measure(cluster, client);
-  } finally {
-    stopped.abort();
-    await service;
-    await client.close();
-    await cluster.stop();
-  }
-};
-
 const leaderBytesOf = (hasReruns: boolean): Promise<number> =>
-  withSite(async (cluster, client) => {
+  withSite(puppetDb, async (cluster, client) => {
     await fillLog(client);
     await fill(client, hasReruns, nodes.length);
     const bytes = await printIdleSite(cluster, client, hasReruns);
@@ -218,7 +201,8 @@ const untilIdle = async (pids: readonly number[]): Promise<void> => {
 };
 
 const microsecondsPerWrite = async (client: Client, pids: readonly number[]): Promise<number> => {
-  const [inFlight, writesEach] = [200, 100];
+  // Enough that the orchestrator's start, which follows each switch, is lost in them.
+  const [inFlight, writesEach] = [200, 400];
   await untilIdle(pids);
   const before = processorSeconds(pids);
   await Promise.all(
@@ -233,7 +217,7 @@ const microsecondsPerWrite = async (client: Client, pids: readonly number[]): Pr
 
 /** One cluster is switched off and on in turn, because two clusters differ by more than the effect. Two nodes of each group use all 1,400 keys. */
 export const printUnusedWrites = (): Promise<void> =>
-  withSite(async (cluster, client) => {
+  withSite(puppetDb, async (cluster, client) => {
     await fill(client, true, 2 * groups.length);
     const leader = await cluster.leader();
     const pids = cluster.pids.filter((_, at) => at === leader);
