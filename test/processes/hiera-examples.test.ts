@@ -56,7 +56,7 @@ if $facts['expression'] {
 
 /** Hiera ignores a misspelled key. */
 const isUsed = (key: string, resources: readonly Resource[]): boolean =>
-  new RegExp(`lookup\\W+${key}'`).test(moduleSource) ||
+  new RegExp(`^[^#\\n]*lookup.*'${key}'`, 'm').test(moduleSource) ||
   resources.some(
     ({ type, title, parameters = {} }) =>
       type === 'Class' && Object.keys(parameters).some((name) => `${title.toLowerCase()}::${name}` === key),

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Becomes a machine: systemd on a copy of this machine's files, which are written nowhere else. `machines.ts` starts it in namespaces of
 # its own, and gives it a network.
-#   machine.sh DIRECTORY NAME HIERARCHY
-# HIERARCHY is where this machine has mounted systemd's control groups, of version 1 or 2.
+#   machine.sh DIRECTORY NAME [HIERARCHY]
+# HIERARCHY is where this machine has mounted systemd's control groups, of version 1 or 2. The default is that of version 1.
 set -e
-directory=$1 name=$2 hierarchy=$3
+directory=$1 name=$2 hierarchy=${3:-/sys/fs/cgroup/systemd}
 root=$directory/root
 mkdir -p "$directory"/{changes,work,root}
 mount --make-rprivate /
