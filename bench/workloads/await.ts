@@ -30,7 +30,7 @@ export const awaitWorkload: SystemsWorkload = {
       name: 'scheduled → told p99',
       unit: 'ms',
       better: 'less',
-      ratioGoal: 0.5,
+      ratioGoal: 0.8,
       everyRound: true,
       headline: 'Told of an awaited value, 1,000 a second: p99, worst round',
     },

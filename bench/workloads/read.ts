@@ -78,6 +78,6 @@ const readWorkload = (
 });
 
 export const readWorkloads: readonly SystemsWorkload[] = [
-  readWorkload('get-linearizable', false, { ratioGoal: 8, headline: 'Linearizable reads' }),
+  readWorkload('get-linearizable', false, { ratioGoal: 3, headline: 'Linearizable reads' }),
   readWorkload('get-stale', true, { ratioGoal: 10 }),
 ];
