@@ -19,6 +19,19 @@ test('the garbage of a start is collected at once, unless there was little to lo
   expect(collections.stop().statistics.map(({ gcType }) => gcType)).not.toContain('MarkSweepCompact');
 });
 
+test('small buffers come from blocks that malloc does not map to fresh pages', () => {
+  const before = Buffer.poolSize;
+  Buffer.poolSize = 64 * 1024;
+  try {
+    serverMemory.useSmallBufferPool();
+    const blocks = Array.from({ length: 100 }, () => Buffer.allocUnsafe(1024).buffer);
+    const threshold = Number(serverMemory.serverMallocVariables['MALLOC_MMAP_THRESHOLD_']);
+    expect(blocks.at(-1)?.byteLength).toBeLessThan(threshold);
+  } finally {
+    Buffer.poolSize = before;
+  }
+});
+
 test('a process that cannot measure its memory continues', () => {
   vi.useFakeTimers();
   const measure = vi.spyOn(process, 'memoryUsage').mockImplementation(() => {

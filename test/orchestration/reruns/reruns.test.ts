@@ -47,6 +47,14 @@ describe('inputs', () => {
     expect([site.reruns, site.report('lb')?.code]).toEqual([[], 'unusable']);
   });
 
+  test('a node cannot make the service run a query by listing it in its run record', () => {
+    const inputs = [{ question: 'Secret', label: 'Secret <<| |>>', encrypted: '', digest: -1 }];
+    const site = balanced({}, { record: { inputs } });
+    site.export('db1', 'Secret', 'password');
+    site.pass(30);
+    expect([site.reruns, site.report('lb')]).toMatchObject([[], { code: 'unusable', inputs: [] }]);
+  });
+
   test('a node that has seen a newer answer than the service is not rerun', () => {
     const site = balanced();
     site.isServiceStalled = true;
