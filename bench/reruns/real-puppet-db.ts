@@ -1,7 +1,7 @@
 /** A site of 1,000 nodes and 180 queries, with a real PuppetDB, servers and question service. Puppet runs are played by what they submit. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, loadProfile, resolveOperation, type Client } from '../../src/client/index.ts';
-import { PuppetDb, QuestionService, readTlsFiles } from '../../src/orchestration/puppetdb/index.ts';
+import { PuppetDb, readTlsFiles } from '../../src/orchestration/puppetdb/index.ts';
 import { sumOfDigests } from '../../src/orchestration/reruns/index.ts';
 import {
   nodeRunKey,
@@ -16,6 +16,7 @@ import { processorSeconds } from '../machine.ts';
 import { registerNodes } from '../plans/register-nodes.ts';
 import { futurestore } from '../systems/futurestore.ts';
 import { print, secondsText } from './print.ts';
+import { questionService } from './question-service.ts';
 
 const range = (length: number): readonly number[] => Array.from({ length }, (_, at) => at);
 
@@ -154,16 +155,11 @@ export const printWithRealPuppetDb = async (): Promise<void> => {
       "  PuppetDB's CPU time per idle minute, without us",
       `${(await cpuSecondsPerIdleMinute(real)).toFixed(1)} s`,
     );
-    const service = new QuestionService({
+    const service = questionService({
       client,
       send: (request, signal) => puppetDb.send(request, signal),
-      secret,
-      queriesPerMinute: 600,
       // The minute that is measured must include its share of the rechecks, so they start at once. They then use their full share of the rate.
       recheckMs: 1000,
-      monotonicMs: () => performance.now(),
-      sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
-      logger: console,
     }).run(stopped.signal);
     ends.push(
       () => service,

@@ -1,9 +1,8 @@
 /** Three real servers and a real question service, with a PuppetDB in memory. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
-import { QuestionService } from '../../src/orchestration/puppetdb/index.ts';
-import { secret, type MemoryPuppetDb } from '../../test/orchestration/reruns/support/memory-puppet-db.ts';
+import type { MemoryPuppetDb } from '../../test/orchestration/reruns/support/memory-puppet-db.ts';
 import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
+import { questionService } from './question-service.ts';
 
 export const withSite = async <T>(
   puppetDb: MemoryPuppetDb,
@@ -12,15 +11,10 @@ export const withSite = async <T>(
   const cluster = await futurestore.start();
   const client = connect(loadProfile(cluster.profile));
   const stopped = new AbortController();
-  const service = new QuestionService({
+  const service = questionService({
     client,
     send: (request) => Promise.resolve(puppetDb.answer(request)),
-    secret,
-    queriesPerMinute: 600,
     recheckMs: 300_000,
-    monotonicMs: () => performance.now(),
-    sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
-    logger: console,
   }).run(stopped.signal);
   try {
     return await measure(cluster, client);
