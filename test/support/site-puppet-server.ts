@@ -280,7 +280,11 @@ export const startPuppetServers = async (
       'the Puppet server answers',
       async () => [...children].every(isReady),
       patienceMs * servers.length,
-    );
+    ).catch((error: unknown) => {
+      throw new Error(
+        `${String(error)}\nThe log of ${primary.certname} ends with:\n${primary.log().slice(-2_000)}`,
+      );
+    });
   const reload = async (): Promise<void> => {
     for (const [site, child] of children) {
       const starts = (): number => Number(readFileSync(site.path('run', 'restart'), 'utf8'));
