@@ -227,7 +227,7 @@ export interface Ready {
   /** Messages to send now. */
   readonly send: readonly Message[];
   readonly persist?: Persist;
-  /** Entries to apply: committed, and on this member's disk. Answer with `applied`. */
+  /** Entries to apply: committed, and on this member's disk. Answer with `applied`, or discard them if a snapshot is installed first. */
   readonly apply?: { readonly entries: readonly Entry[] };
   /** Each read may be answered once `index` has been applied. */
   readonly reads: readonly { readonly token: Token; readonly index: LogIndex }[];

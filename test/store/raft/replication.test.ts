@@ -180,6 +180,23 @@ describe('replication', () => {
     expect(cluster.status(3)).toMatchObject({ firstIndex: 4, applied: 3 });
   });
 
+  test('a snapshot replaces the entries that were handed out but not applied', () => {
+    const cluster = listCluster(3);
+    cluster.elect(1);
+    cluster.holdApply(3);
+    cluster.propose(1, 'a');
+    cluster.settle();
+    cluster.isolate(3);
+    cluster.propose(1, 'b');
+    cluster.settle();
+    cluster.compact(1);
+    cluster.heal();
+    cluster.run(4);
+    cluster.convergeOrFail();
+    expect(cluster.sentOf('install_snapshot', 1)).toHaveLength(1);
+    expect(cluster.machine(3).items).toEqual(['a', 'b']);
+  });
+
   test('while a snapshot is being written, no entries are added to the log that it replaces', () => {
     const cluster = listCluster(3);
     cluster.elect(1);

@@ -512,7 +512,10 @@ export class ScriptedCluster<M extends Machine> {
 
   #complete(node: Node<M>): ReturnType<ScriptedDisk['complete']> {
     const persist = node.disk.complete();
-    if (persist?.snapshot !== undefined) node.machine.restore(node.disk.durable.state.bytes);
+    if (persist?.snapshot !== undefined) {
+      node.machine.restore(node.disk.durable.state.bytes);
+      node.unapplied = [];
+    }
     return persist;
   }
 
