@@ -56,7 +56,8 @@ export class Fleet {
     this.#controlledRuns = hasControls ? new ControlledRuns(world, names[0] ?? '') : undefined;
     this.#requestedRuns = plan.hasRequests === true ? new RequestedRuns(world, names) : undefined;
     this.#requestedRuns?.start();
-    this.#puppetSite = plan.hasReruns === true ? new PuppetSite(world, nodes) : undefined;
+    const arePlansRunning = (): boolean => this.#unrestOfPlans !== undefined;
+    this.#puppetSite = plan.hasReruns === true ? new PuppetSite(world, nodes, arePlansRunning) : undefined;
     this.plannedRuns = new PlannedRuns(world, names);
     this.plannedRuns.start();
   }
@@ -106,12 +107,18 @@ export class Fleet {
     for (const producers of this.#producers) producers.forget();
   }
 
-  get unrest(): string | undefined {
+  get #unrestOfPlans(): string | undefined {
     return (
       this.plannedRuns.unrest ??
       this.#scheduledRuns?.unrest ??
       this.#controlledRuns?.unrest ??
-      this.#requestedRuns?.unrest ??
+      this.#requestedRuns?.unrest
+    );
+  }
+
+  get unrest(): string | undefined {
+    return (
+      this.#unrestOfPlans ??
       this.#puppetSite?.unrest ??
       [this.#checks, ...this.#ordinaryRuns, ...this.#producers].flatMap(({ unrest }) => unrest ?? [])[0]
     );

@@ -9,17 +9,20 @@ import { check, PlayedPuppet } from './played-puppet.ts';
 import { RerunDrills } from './rerun-drills.ts';
 
 const meanChangeMs = 2500;
+const lookEachMs = 500;
 
 export class PuppetSite {
   readonly puppet: PlayedPuppet;
   readonly #world: ProgramWorld;
   readonly #nodes: readonly FleetNode[];
   readonly #plans: PlansAndReruns;
+  readonly #areOtherPlansRunning: () => boolean;
   #isBusy = true;
 
-  constructor(world: ProgramWorld, nodes: readonly FleetNode[]) {
+  constructor(world: ProgramWorld, nodes: readonly FleetNode[], areOtherPlansRunning: () => boolean) {
     this.#world = world;
     this.#nodes = nodes;
+    this.#areOtherPlansRunning = areOtherPlansRunning;
     this.puppet = new PlayedPuppet(world, nodes);
     this.#plans = new PlansAndReruns(world, nodes, this.puppet);
     this.#start(this.#operate());
@@ -86,6 +89,8 @@ export class PuppetSite {
   async #proveLastChange(): Promise<void> {
     const { puppet } = this;
     const { fail } = this.#world;
+    // A plan that fails after these regular runs would hold its nodes again.
+    while (this.#areOtherPlansRunning()) await puppet.pause(lookEachMs);
     for (const node of this.#nodes) puppet.runRegularly(node);
     await puppet.settled();
     const before = puppet.rerunCount;
