@@ -42,7 +42,8 @@ export class SubscriberFleet implements Fleet {
     };
     for (const plan of planAgents(0, agents)) {
       const { certificate: cert, privateKey: key } = await issuer.issue(plan);
-      const context = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3' });
+      // The published rates are for this curve. A system's openssl.cnf may prefer a slower one.
+      const context = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3', ecdhCurve: 'X25519' });
       const { name, index } = plan;
       const client = new LightClient(
         {
