@@ -60,6 +60,18 @@ describe('the long part', () => {
     });
   });
 
+  test.each([
+    ['src/relay/turns/change.ts', 'upgrade-turns'],
+    ['src/orchestration/plans/engine/change.ts', 'upgrade-during-plan'],
+  ])('for %s has the test %s, which runs that code beside older releases', (file, name) => {
+    commit('12', file, 1);
+    const [, part = ''] = /selects the long part (\S+)/.exec(list('HEAD~1').stdout) ?? [];
+    const script = '. .ci/long-parts; files_of_parts "$1"';
+    expect(execFileSync('bash', ['-c', script, 'bash', part], { encoding: 'utf8' })).toContain(
+      `/${name}.test.ts`,
+    );
+  });
+
   test('is selected even if no part has a change', () => {
     expect(list('HEAD').stdout).toMatch(/: none\n.* selects the long part [\w-]+\n/);
   });
