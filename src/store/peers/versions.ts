@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 
 /** The version of the first release, and so the oldest that any server speaks. */
 export const peerProtocolVersionLeast = 7;
-export const peerProtocolVersion = 12;
+export const peerProtocolVersion = 13;
 
 /**
  * From this version on, a server tells its peers the time of its own clock, and the warnings for its operators, in its

@@ -19,7 +19,7 @@ describe('two servers of this version', () => {
     );
     await first.signal.until(() => first.up.has(two));
     await second.signal.until(() => second.up.has(one));
-    expect([first.versions, second.versions]).toEqual([[12], [12]]);
+    expect([first.versions, second.versions]).toEqual([[13], [13]]);
     expect(presences[0]).toMatchObject({ status: { term: 11, lastIndex: 0 }, lineage: [5, 6] });
   });
 
@@ -99,16 +99,16 @@ describe('a server without a common protocol version', () => {
     ports.set(2, listener.port);
     const first = await startPeer(1, ports);
     await first.signal.until(() => first.warnings.length > 0);
-    expect(first.warnings[0]?.reason).toBe('the peer supports none of the protocol versions 7 to 12');
+    expect(first.warnings[0]?.reason).toBe('the peer supports none of the protocol versions 7 to 13');
     expect(heard).toEqual([]);
   });
 
-  test.each([6, 13])('is refused, and receives the supported versions: %d', async (version) => {
+  test.each([6, 14])('is refused, and receives the supported versions: %d', async (version) => {
     const peer = await startPeer(1, new Ports());
     expect(await answersTo(peer.transport.port, nameOf(2), hello({ version }))).toEqual([
       {
         kind: 'hello_refused',
-        reason: `this server supports protocol versions 7 to 12, not ${version}`,
+        reason: `this server supports protocol versions 7 to 13, not ${version}`,
         removed: false,
       },
     ]);
