@@ -65,6 +65,21 @@ groups:
         annotations:
           summary: The managed policy file of {{ $labels.instance }} is not in effect
           description: An administrator who is removed from that file keeps all permissions. futurestore status shows how to apply it.
+      - alert: FuturestorePoliciesDiffer
+        expr: max by (job) (futurestore_servers_with_other_policies) > 0
+        # As above: Puppet changes one server after the other.
+        for: 45m
+        labels: { severity: critical }
+        annotations:
+          summary: The servers of {{ $labels.job }} enforce different policies
+          description: One server may grant what another refuses. futurestore status names the servers, and shows how to fix it.
+      - alert: FuturestoreFounderNeverReached
+        expr: max by (job) (futurestore_unreached_founders) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A listed server has never joined {{ $labels.job }}
+          description: If it already has data, there are now two clusters. futurestore status names the server.
       - alert: FuturestoreBackupStale
         expr: time() - futurestore_backup_last_success_timestamp_seconds > futurestore_backup_interval_seconds + 1800
         for: 30m

@@ -1,7 +1,7 @@
 /** Starts the parts of one server in their order, and stops them. A member is a server of the cluster, and agents are its clients. */
 import type { Worker } from 'node:worker_threads';
 import { formatHostAndPort, type HostAndPort } from '../protocol/index.ts';
-import type { Policies } from '../protocol/scopes/index.ts';
+import type { Policies, PolicyDocument } from '../protocol/scopes/index.ts';
 import { createAdminServer, createMetrics } from './monitoring/index.ts';
 import type { AddedGauge, AdminActions, AdminServer, Metrics, ObservedHost } from './monitoring/index.ts';
 import { createGatewayThreads, fileReader, policyTrialProblem } from './gateway/index.ts';
@@ -107,7 +107,9 @@ export interface RunningMember {
   addGauge(gauge: AddedGauge): void;
   /** The settings now list these members. This server's own entry must be unchanged. */
   replaceMembers(members: MemberSettings['members']): void;
-  /** The listener for agents. Exposed so that its certificates, CAs and revocation lists can be replaced. */
+  /** Uses these realms of the policy file from now on. Rejects with CONFIGURATION_INVALID, and keeps the old ones, if they are unusable. */
+  replaceFileRealms(realms: PolicyDocument['realms']): Promise<void>;
+  /** The listener for agents. Exposed so that its certificates and revocation lists can be replaced. */
   readonly gateway: AgentGateway;
   /** The connections to other servers. Exposed so that their certificates can be replaced. */
   readonly transport: TlsTransport;
@@ -138,9 +140,11 @@ class MemberParts {
   #admin: AdminServer | undefined;
   /** Agents are leaving, so a load balancer should send no new ones. */
   #stopping = false;
+  #filePolicies: PolicyDocument;
 
   constructor(options: StartMemberOptions) {
     this.#options = options;
+    this.#filePolicies = options.files.policies.document;
   }
 
   async start(): Promise<RunningMember> {
@@ -162,6 +166,10 @@ class MemberParts {
       addCounter: (name, help) => this.#metrics.addCounter(name, help),
       addGauge: (gauge) => this.#metrics.addGauge(gauge),
       replaceMembers: (members) => server.listChanged(members.map(descriptionOf)),
+      replaceFileRealms: async (realms) => {
+        await gateway.replaceFileRealms(realms);
+        this.#filePolicies = { ...this.#filePolicies, realms };
+      },
       gateway,
       transport: requireStarted(this.#transport),
       stop: (graceMs) => this.stop(graceMs),
@@ -208,7 +216,7 @@ class MemberParts {
       ...(warnings && { warnings }),
       ...(backupAtMs && { backupAtMs }),
       onOtherHistory: this.#options.onOtherHistory,
-      filePolicies: files.policies.document,
+      filePolicies: () => this.#filePolicies,
       // Checks whether this server can use new policies. Until the cluster has its own, those of the policy file are in force.
       tryPolicies: (trial, inForce = files.policies.document, report) => {
         const context = { inForce, files: fileReader, wallMs: Date.now() };

@@ -177,6 +177,24 @@ describe('acl apply', () => {
   });
 });
 
+describe.each(['diff', 'apply'])('the first acl %s', (command) => {
+  const runWith = (given: AccessState) =>
+    runCommand(['acl', command, file], { client: { ...access(given), applyPolicies: changed } });
+
+  test("shows what it removes from the server's file", async () => {
+    const { stdout, stderr } = await runWith({ ...none, fileDocument: state.document });
+    expect(stdout).toMatch(/^- policies.agent.*secret/m);
+    expect(stderr).toBe('');
+  });
+
+  test('says that it cannot show removals if the server does not send its file', async () => {
+    expect(await runWith(none)).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('removals cannot be shown'),
+    });
+  });
+});
+
 test('acl diff shows the differences and changes nothing', async () => {
   const outcome = await runCommand(['acl', 'diff', file, '--json'], { client: access(state) });
   expect(JSON.parse(outcome.stdout)).toMatchObject({ revision: 12, changes: expect.any(Array) });

@@ -22,12 +22,14 @@ const start = () => {
   const problems: string[] = [];
   const reload = new CertificateReload({
     configuration: readServerConfiguration(at('server-1', 'server.yaml')),
-    gateway: {
-      replaceCertificate: ({ cert }) => void taken.push(`agents ${cert}`),
+    member: {
       replaceFileRealms: (realms) => {
         taken.push(`realms ${realms['agents']?.tls?.issuer ?? ''}`);
         return Promise.resolve();
       },
+    },
+    gateway: {
+      replaceCertificate: ({ cert }) => void taken.push(`agents ${cert}`),
       lookForLists: () => {
         taken.push('lists');
         return Promise.resolve();

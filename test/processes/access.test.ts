@@ -9,7 +9,7 @@ import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { planOf, runOf, stepOf } from '../orchestration/plans/engine/support/plans.ts';
 import { token, tokenKey, tokenRealm } from '../store/gateway/token-issuer.ts';
 import { applyPolicies } from '../support/apply-policies.ts';
-import { ProcessCluster, run, type CommandResult } from '../support/process-cluster.ts';
+import { eventually, ProcessCluster, run, type CommandResult } from '../support/process-cluster.ts';
 
 describe('access to a cluster', () => {
   let cluster: ProcessCluster;
@@ -28,6 +28,28 @@ describe('access to a cluster', () => {
   };
   const recover = (...flags: readonly string[]): Promise<CommandResult> =>
     run(['acl', 'recover', '--config', cluster.configuration(2), ...flags]);
+
+  test('a server that alone has reloaded another CA is reported everywhere, until it has the same again', async () => {
+    const original = readFileSync(cluster.path('policy.yaml'), 'utf8');
+    const reloadThird = async (text: string, differing: number): Promise<void> => {
+      writeFileSync(cluster.path('policy.yaml'), text);
+      process.kill(cluster.processId(3), 'SIGHUP');
+      for (const id of [1, 2])
+        await eventually(
+          `${differing} servers differ from server ${id}`,
+          async () => (await cluster.metric(id, 'futurestore_servers_with_other_policies')) === differing,
+        );
+    };
+    const authorities = ['agents.pem', 'servers.pem'].map((name) => readFileSync(cluster.path('ca', name)));
+    writeFileSync(cluster.path('both.pem'), Buffer.concat(authorities));
+    await reloadThird(original.replace('issuer: ca/agents.pem', 'issuer: both.pem'), 1);
+    for (const command of [['status'], ['doctor', '--node', 'web1'], ['acl', 'diff', 'policy.yaml']]) {
+      const { stdout, stderr } = await as('admin', ...command);
+      expect(stdout + stderr).toContain('policies differ from those of server-');
+    }
+    await eventually('it is logged', async () => cluster.log(1).includes('differ from those of server-3'));
+    await reloadThird(original, 0);
+  });
 
   test('a revocation list that the servers do not have is refused, even with force', async () => {
     const tls = { issuer: 'ca/agents.pem', identity: 'cn', crl: cluster.path('missing.pem') };

@@ -8,7 +8,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { stringify } from 'yaml';
 import type { AccessState } from '../../protocol/index.ts';
-import { canonicalJson, policyChanges, upgradedPolicies } from '../../protocol/scopes/index.ts';
+import {
+  canonicalJson,
+  policiesDifferStart,
+  policyChanges,
+  upgradedPolicies,
+} from '../../protocol/scopes/index.ts';
 import type { PolicyChange, PolicyDocument } from '../../protocol/scopes/index.ts';
 import { driftWarningStart } from './drift.ts';
 import type { ClientOptions } from '../command/command-options.ts';
@@ -59,8 +64,18 @@ const writeChanges = (environment: CommandEnvironment, changes: readonly PolicyC
 
 const emptyDocument: PolicyDocument = { realms: {}, policies: {}, bindings: [] };
 
-const changesTo = async (state: AccessState, after: PolicyDocument): Promise<readonly PolicyChange[]> => {
-  return policyChanges(state.revision === 0 ? emptyDocument : await appliedDocumentOf(state), after);
+/** From the policies in force: the applied ones, or else those that the connected server has loaded from its file. */
+const changesTo = (
+  { stderr }: CommandEnvironment,
+  state: AccessState,
+  after: PolicyDocument,
+): readonly PolicyChange[] => {
+  const inForce = state.revision === 0 ? state.fileDocument : state.document;
+  if (inForce !== undefined) return policyChanges(parsedDocument(inForce), after);
+  stderr.write(
+    'futurestore: no policies have been applied, and the server did not send its policy file, so removals cannot be shown: compare with that file yourself\n',
+  );
+  return policyChanges(emptyDocument, after);
 };
 
 const diff = async (environment: CommandEnvironment, file: string, options: ClientOptions): Promise<void> => {
@@ -70,10 +85,12 @@ const diff = async (environment: CommandEnvironment, file: string, options: Clie
   compileFileOrThrow(file);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
-    const changes = await changesTo(state, after);
+    const changes = changesTo(environment, state, after);
     if (options.json === true) await writeJson(environment, { revision: state.revision, changes });
     else if (changes.length === 0) environment.stdout.write('no differences\n');
     else writeChanges(environment, changes);
+    // The result then holds only for the connected server.
+    if (state.revision === 0) await repeatWarning(environment, client, timeoutMs, policiesDifferStart);
   });
 };
 
@@ -91,7 +108,7 @@ const apply = async (environment: CommandEnvironment, file: string, options: App
   compileFileOrThrow(file);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
-    const changes = await changesTo(state, after);
+    const changes = changesTo(environment, state, after);
     if (options.json !== true) writeChanges(environment, changes);
     const { revision, unchanged } = await client.applyPolicies(Buffer.from(canonicalJson(after)), {
       // Refused if the policies have changed since the differences were printed.
@@ -103,18 +120,16 @@ const apply = async (environment: CommandEnvironment, file: string, options: App
     else if (unchanged)
       environment.stdout.write(`the cluster already has these policies (revision ${state.revision})\n`);
     else environment.stdout.write(`all servers now use these policies (revision ${revision})\n`);
-    await warnOfDrift(environment, client, timeoutMs);
+    await repeatWarning(environment, client, timeoutMs, driftWarningStart);
   });
 };
 
-/**
- * Warns if the applied policies differ from the server's managed policy file. They are already applied, so a status that cannot be read
- * is no error.
- */
-const warnOfDrift = async (
+/** Prints the server's warning that starts with `start`, if it has one. The command has done its work, so an unreadable status is no error. */
+const repeatWarning = async (
   environment: CommandEnvironment,
   client: CommandClient,
   timeoutMs: number,
+  start: string,
 ): Promise<void> => {
   let status;
   try {
@@ -124,7 +139,7 @@ const warnOfDrift = async (
   }
   // Use only the connected server's warnings, because those of the other servers are up to a second old.
   const server = status.members.find(({ name }) => name === client.state.server?.serverName);
-  const warning = server?.warnings?.find((text) => text.startsWith(driftWarningStart));
+  const warning = server?.warnings?.find((text) => text.startsWith(start));
   if (warning !== undefined)
     environment.stderr.write(`futurestore: ${escapeForTerminal(`${server?.name}: ${warning}`)}\n`);
 };

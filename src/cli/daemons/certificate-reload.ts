@@ -14,10 +14,8 @@ interface ReloadLogger {
 
 export interface CertificateReloadDependencies {
   readonly configuration: ServerConfiguration;
-  readonly gateway: Pick<
-    RunningMember['gateway'],
-    'replaceCertificate' | 'replaceFileRealms' | 'lookForLists'
-  >;
+  readonly gateway: Pick<RunningMember['gateway'], 'replaceCertificate' | 'lookForLists'>;
+  readonly member: Pick<RunningMember, 'replaceFileRealms'>;
   readonly transport: Pick<RunningMember['transport'], 'replaceCertificates'>;
   readonly files: FileReader;
   readonly logger: ReloadLogger;
@@ -43,7 +41,7 @@ export class CertificateReload {
   /** Assumes that the current files are already loaded. */
   constructor(dependencies: CertificateReloadDependencies) {
     this.#dependencies = dependencies;
-    const { configuration, gateway, transport, now } = dependencies;
+    const { configuration, member, gateway, transport, now } = dependencies;
     const { agents, peers, policyFile } = configuration;
     const group = (what: string, paths: readonly string[], load: FileGroup['load']): FileGroup => {
       const version = this.#versionOf(paths);
@@ -57,7 +55,7 @@ export class CertificateReload {
         transport.replaceCertificates(readPeersFiles(configuration, now())),
       ),
       group('realms', realmFiles(configuration), () =>
-        gateway.replaceFileRealms(readPolicyDocument(policyFile).realms),
+        member.replaceFileRealms(readPolicyDocument(policyFile).realms),
       ),
     ];
   }

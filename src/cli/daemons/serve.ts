@@ -70,7 +70,15 @@ const startReloading = (
   const { gateway, transport } = member;
   const now = (): number => Date.now();
   const members = new MemberListReload(configuration, member, logger);
-  const reload = new CertificateReload({ configuration, gateway, transport, files: fileReader, logger, now });
+  const reload = new CertificateReload({
+    configuration,
+    member,
+    gateway,
+    transport,
+    files: fileReader,
+    logger,
+    now,
+  });
   const timer = setInterval(() => {
     members.poll();
     void reload.poll();
@@ -140,11 +148,21 @@ class FatalErrorHandler {
   };
 }
 
-const addPolicyDriftGauge = (member: RunningMember, policyKeeper: PolicyFileKeeper): void => {
+const addConfigurationGauges = (member: RunningMember, policyKeeper: PolicyFileKeeper): void => {
   member.addGauge({
     name: 'policy_drift',
     help: "Whether this server's managed policy file differs from the active policies",
     read: () => Number(policyKeeper.warnings.length > 0),
+  });
+  member.addGauge({
+    name: 'servers_with_other_policies',
+    help: 'Reachable servers that enforce a different policy file',
+    read: () => member.status().serversWithOtherPolicies,
+  });
+  member.addGauge({
+    name: 'unreached_founders',
+    help: 'Servers that were listed at the founding, and have never been reached',
+    read: () => member.status().unreachedFounders,
   });
 };
 
@@ -238,7 +256,7 @@ export const serve = async (
     // The store is running. Start what depends on it: monitoring, periodic jobs, the orchestrator and certificate reloading.
     serverWarnings.watch(member);
     policyKeeper.watch(member);
-    addPolicyDriftGauge(member, policyKeeper);
+    addConfigurationGauges(member, policyKeeper);
     jobs = new JobThreads(member);
     backups?.start(member, jobs);
     addSurveyMetrics(member, jobs, logger);

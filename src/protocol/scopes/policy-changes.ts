@@ -106,3 +106,41 @@ const meaningOfRule = ({ allow, deny, on, start, follow, ...more }: RuleDocument
 
 const meaningOfBinding = ({ policies, ...more }: BindingDocument): string =>
   canonicalJson({ ...more, policies: asSet(policies) });
+
+/**
+ * A canonical text that is equal for two servers' policy files if they grant the same. It ignores what `policyChanges` ignores, and also
+ * where a revocation list is kept, and the order and layout of certificates and keys.
+ *
+ * Servers of different releases compare its digest, so the text for an existing document must never change.
+ */
+export const meaningOfPolicies = ({ realms, policies, bindings }: PolicyDocument): string =>
+  canonicalJson({
+    realms: mapValues(realms, meaningOfRealm),
+    policies: mapValues(policies, (rules) => asSet(rules.map(meaningOfRule))),
+    bindings: asSet(bindings.map(meaningOfBinding)),
+  });
+
+const mapValues = <T>(parts: Readonly<Record<string, T>>, map: (part: T) => unknown): object =>
+  Object.fromEntries(Object.entries(parts).map(([name, part]) => [name, map(part)]));
+
+const meaningOfRealm = ({ tls, jwt, ...more }: RealmDocument): object => ({
+  ...more,
+  tls: tls && { ...tls, issuer: certificatesIn(tls.issuer), crl: tls.crl !== undefined },
+  jwt: jwt && { ...jwt, algorithms: asSet(jwt.algorithms), keys: keysIn(jwt.keys) },
+});
+
+const certificatesIn = (pem: string): readonly string[] =>
+  asSet(pem.replaceAll(/\s/g, '').match(/-----BEGIN.*?-----END/g) ?? [pem]);
+
+const keysIn = (keySet: string): readonly string[] => {
+  try {
+    const { keys } = JSON.parse(keySet) as { readonly keys: readonly unknown[] };
+    return asSet(keys.map((key) => canonicalJson(key)));
+  } catch {
+    // The gateway reports an invalid key set.
+    return [keySet];
+  }
+};
+
+/** The start of a server's warning that other servers enforce a different policy file. `acl diff` matches on it. */
+export const policiesDifferStart = "this server's policies differ from those of";

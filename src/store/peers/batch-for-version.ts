@@ -5,6 +5,7 @@ import {
   backupsSince,
   foundingSince,
   policyChecksSince,
+  policyDigestSince,
   unansweredHeartbeatsSince,
   waitsSince,
   wallTimeSince,
@@ -19,6 +20,10 @@ export const batchForVersion = (original: PeerBatch, version: number): PeerBatch
   }
   if (version < backupsSince && batch.status?.backupAtMs !== undefined) {
     const { backupAtMs: _time, ...status } = batch.status;
+    batch = { ...batch, status };
+  }
+  if (version < policyDigestSince && batch.status?.policyDigest !== undefined) {
+    const { policyDigest: _digest, ...status } = batch.status;
     batch = { ...batch, status };
   }
   if (version < wallTimeSince && batch.status !== undefined) {

@@ -306,6 +306,7 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   ...(message.draining && { draining: true }),
   ...(message.wallTimeMs && { wallTimeMs: asWhole(message.wallTimeMs) }),
   ...(message.warnings.length > 0 && { warnings: warningsOf(message.warnings) }),
+  ...(message.policyDigest && { policyDigest: boundedString('a digest', message.policyDigest) }),
   ...(message.backupAtMs && { backupAtMs: asWhole(message.backupAtMs) }),
   ...(message.listed && { listed: memberIdsOf(message.listed) }),
 });

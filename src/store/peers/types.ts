@@ -20,6 +20,8 @@ export interface PeerStatus {
   readonly warnings?: readonly string[];
   /** When it saved its newest scheduled snapshot, in milliseconds since 1970. */
   readonly backupAtMs?: number;
+  /** Of the policy file that it enforces. Absent once policies have been applied. Sent from protocol version 13 on. */
+  readonly policyDigest?: string;
   /** The members that it would found a cluster with: none if it has `join`. Sent from protocol version 12 on. */
   readonly listed?: readonly number[];
 }

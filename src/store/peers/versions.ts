@@ -53,6 +53,9 @@ export const sensitiveRuleSince = 11;
 /** From this version on, a server reports its list of members, and its cluster's founders and founding id. */
 export const foundingSince = 12;
 
+/** From this version on, a server's status has the digest of its policy file. */
+export const policyDigestSince = 13;
+
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */

@@ -30,6 +30,7 @@ import { OutdatedDisk } from './members/outdated-disk.ts';
 import { Outgoing } from './outgoing.ts';
 import { OwnAwaits } from './requests/own-awaits.ts';
 import { decodePeerRecords } from './members/peer-records.ts';
+import { PolicyAgreement } from './members/policy-agreement.ts';
 import { PolicyChecks } from './requests/policy-checks.ts';
 import { Reads } from './requests/reads.ts';
 import { RivalSessions } from './agents/rival-sessions.ts';
@@ -85,6 +86,7 @@ export class Components {
   readonly founding: Founding;
   /** On the leader, adds the servers that the configuration file lists. */
   readonly growth: Growth;
+  readonly policyAgreement: PolicyAgreement;
   /** The leader's periodic tasks, such as proposing expiries. */
   readonly housekeeping: Housekeeping;
   readonly compaction: CompactionPolicy;
@@ -130,6 +132,12 @@ export class Components {
       membership: this.membership,
       statuses: this.peerStatuses,
       commands: this.commands,
+      store: () => this.state.store,
+    });
+    this.policyAgreement = new PolicyAgreement({
+      ...options,
+      membership: this.membership,
+      statuses: this.peerStatuses,
       store: () => this.state.store,
     });
     this.housekeeping = this.#createHousekeeping();
@@ -225,6 +233,8 @@ export class Components {
       listed: () => this.membership.directory.listed,
       join,
       foundWith,
+      unreachableMembers: () =>
+        this.membership.directory.current.filter(({ id }) => !this.membership.isReachable(id)),
       raft: this.#parts.raft,
       store: () => this.state.store,
       environment,
@@ -415,6 +425,7 @@ export class Components {
       membership: this.membership,
       founding: this.founding,
       growth: this.growth,
+      policyAgreement: this.policyAgreement,
       statuses: this.peerStatuses,
       gateways: () => this.gateways,
       commands: this.commands,

@@ -53,8 +53,8 @@ export interface ServerOptions {
     applied: PolicyDocument | undefined,
     done: (problem: string | undefined) => void,
   ) => void;
-  /** The content of the policy file, which `acl_get` returns until policies are applied. */
-  readonly filePolicies?: PolicyDocument;
+  /** What this server enforces until policies are applied. It is the same object until the file's realms are reloaded. */
+  readonly filePolicies?: () => PolicyDocument;
   /** Called when a client knows data that this cluster lacks, as after a loss of all disks. `evidence` says what the client did. */
   readonly onOtherHistory?: ((evidence: string) => void) | undefined;
   /** Called once, as soon as the server's state holds anything that could be lost. */
@@ -91,6 +91,8 @@ export interface ServerStatus extends PeerStatus {
   readonly clockAheadMs: number;
   /** By how much cluster time is ahead of the clocks of most servers; negative if it is behind. 0 except on the leader. */
   readonly clusterTimeAheadMs: number;
+  readonly serversWithOtherPolicies: number;
+  readonly unreachedFounders: number;
   /** The policies that were applied to the whole cluster. Undefined if the policy file applies. */
   readonly policies: PolicyDocument | undefined;
 }

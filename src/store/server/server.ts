@@ -385,6 +385,8 @@ export class Server {
     this.#statusSentMs = nowMs;
     const entriesBehind = Math.max(peerStatuses.commitMax, commit) - applied;
     this.#catchUpLog.tick(entriesBehind);
+    this.#parts.policyAgreement.logChange();
+    this.#parts.founding.logUnreached();
     outgoing.sendStatus(membership.otherMemberIds, description.statusForPeers());
   }
 

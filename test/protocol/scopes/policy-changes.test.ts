@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   canonicalJson,
+  meaningOfPolicies,
   policyChanges,
   type PolicyDocument,
   type RuleDocument,
@@ -117,4 +118,45 @@ describe('canonical JSON', () => {
     );
     expect(canonicalJson(JSON.parse('{"b":1,"__proto__":{"a":2}}'))).toBe('{"__proto__":{"a":2},"b":1}');
   });
+});
+
+describe("the meaning of a server's policy file", () => {
+  const pem = (body: string): string => `-----BEGIN CERTIFICATE-----\n${body}\n-----END CERTIFICATE-----\n`;
+  const usual = {
+    issuer: pem('AA') + pem('BB'),
+    crl: '/etc/crl.pem',
+    keys: '{"keys":[{"x":"1"},{"x":"2"}]}',
+    patterns: ['a', 'b'],
+    admins: ['ann', 'bob'],
+    keysMax: 5,
+  };
+  const meaningWith = (changes: Partial<typeof usual>): string => {
+    const { issuer, crl, keys, patterns, admins, keysMax } = { ...usual, ...changes };
+    return meaningOfPolicies({
+      realms: {
+        agents: { tls: { issuer, identity: 'cn', ...(crl !== '' && { crl }) } },
+        ci: { jwt: { issuer: 'ci', audience: 'fs', algorithms: ['ES256'], identity: 'sub', keys } },
+      },
+      policies: { all: [...patterns.map((on) => ({ allow: ['get'], on })), { limit: { keys: keysMax } }] },
+      bindings: admins.map((principal) => ({ realm: 'agents', principal, policies: ['all'] })),
+    });
+  };
+
+  test.each([
+    { issuer: `# the new CA\n${pem('B\r\nB')}${pem('AA')}` },
+    { crl: '/srv/crl.pem' },
+    { keys: '{ "keys": [{ "x": "2" }, { "x": "1" }] }\n' },
+    { patterns: ['b', 'a'] },
+    { admins: ['bob', 'ann'] },
+  ])('is the same with %j', (changes) => expect(meaningWith(changes)).toBe(meaningWith({})));
+
+  test.each([
+    { issuer: pem('AA') },
+    { crl: '' },
+    { keys: '{"keys":[{"x":"1"}]}' },
+    { keys: 'not JSON' },
+    { patterns: ['a'] },
+    { admins: ['ann'] },
+    { keysMax: 6 },
+  ])('differs with %j', (changes) => expect(meaningWith(changes)).not.toBe(meaningWith({})));
 });

@@ -138,6 +138,7 @@ const draining = fc.constantFrom(
   { draining: true as const },
   { wallTimeMs: 1_800_000_000_000, warnings: ['a certificate ends', 'the clock is wrong'] },
   { backupAtMs: 1_800_000_000_000 },
+  { policyDigest: 'digest' },
   { listed: [] },
   { listed: [1, 2, 7] },
 );

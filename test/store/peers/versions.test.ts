@@ -76,7 +76,14 @@ describe('a server of the first release', () => {
       waitsAnswer,
       policyQuestion: { id: 1, document: new Uint8Array(1) },
       policyAnswer: { id: 1, problem: undefined },
-      status: { ...status, wallTimeMs: 9, warnings: ['a certificate ends'], backupAtMs: 9, listed: [1, 2] },
+      status: {
+        ...status,
+        wallTimeMs: 9,
+        warnings: ['a certificate ends'],
+        backupAtMs: 9,
+        policyDigest: 'a',
+        listed: [1, 2],
+      },
     });
     await first.signal.until(() => first.roundTrips.length > 0);
     expect(batches).toEqual([{ kind: 'batch', batch: { ...batch, forward: [], status } }]);

@@ -427,3 +427,49 @@ describe('a list', () => {
     expect(body).toMatchObject({ kind: 'listed', futures: [{ key: 'n/zz/out' }], next: undefined });
   });
 });
+
+// Promise: cluster-wide-policies
+describe('servers with different policy files', () => {
+  const [usual, edited] = [documentOf('shared/**'), documentOf('public/**')];
+  const namedBy = async (cluster: ServerCluster): Promise<readonly unknown[]> => {
+    await cluster.time.run(7000);
+    return cluster.running.map(
+      (id) => /differ from those of (.*), so/.exec(cluster.status(id).warnings?.join() ?? '')?.[1],
+    );
+  };
+  const disagreeing = async (): Promise<ServerCluster> => {
+    const cluster = new ServerCluster({ servers: 3 });
+    for (const id of cluster.ids)
+      await cluster.start(id, { filePolicies: () => (id === 3 ? edited : usual) });
+    expect(await namedBy(cluster)).toEqual(['server-3', 'server-3', 'server-1, server-2']);
+    return cluster;
+  };
+
+  test('name each other, and log it once, until policies are applied', async () => {
+    const cluster = await disagreeing();
+    await revoke(cluster, 1);
+    await cluster.time.run(7000);
+    expect(cluster.ids.map((id) => cluster.status(id).serversWithOtherPolicies)).toEqual([1, 1, 2]);
+    expect(cluster.loggedWarnings.filter(({ id }) => id === 1)).toEqual([
+      { id: 1, message: expect.stringContaining('policies differ') },
+    ]);
+    await apply(cluster, 1, edited);
+    expect(await namedBy(cluster)).toEqual([undefined, undefined, undefined]);
+  });
+
+  test('agree once the odd one has stopped, and after it returns with the same file', async () => {
+    const cluster = await disagreeing();
+    await cluster.stop(3);
+    expect(await namedBy(cluster)).toEqual([undefined, undefined]);
+    await cluster.start(3, { filePolicies: () => usual });
+    expect(await namedBy(cluster)).toEqual([undefined, undefined, undefined]);
+  });
+
+  test('report a digest that later releases must keep, and do not suspect a server that reports none', async () => {
+    const cluster = new ServerCluster({ servers: 2 });
+    await cluster.start(1, { filePolicies: () => usual });
+    await cluster.start(2);
+    expect(await namedBy(cluster)).toEqual([undefined, undefined]);
+    expect(cluster.status(1).policyDigest).toBe('2Yz09z17J2BtGh7OyCA6ooAY3GhbrJBc-pCistW3aZM');
+  });
+});

@@ -308,3 +308,43 @@ describe('the founding id', () => {
     expect(warningsOf(cluster, 1)).toBe('');
   });
 });
+
+// Promise: one-cluster
+describe('two names appended to the list of a server whose peer port is filtered', () => {
+  const appended = async (options: StartOptions): Promise<ServerCluster> => {
+    const cluster = await trial();
+    cluster.network.isolate(1, [2, 3]);
+    relist(cluster, 1, three);
+    for (const id of [2, 3]) await cluster.start(id, options);
+    return cluster;
+  };
+
+  test('found nothing with found_with: all, and join once the port is open', async () => {
+    const cluster = await appended(untold);
+    await expectNoElection(cluster, [2, 3]);
+    cluster.network.heal();
+    await expectVoters(cluster, three);
+  });
+
+  test('otherwise cause a warning on both sides, which outlasts restarts', async () => {
+    const cluster = await appended(told);
+    await cluster.time.run(20_000);
+    const message = expect.stringContaining('server-1 has never been reached at s1:7422');
+    expect(cluster.loggedWarnings.filter(({ id }) => id === 2)).toEqual([{ id: 2, message }]);
+    for (const id of three) await cluster.stop(id);
+    for (const id of three) await cluster.start(id, told);
+    await cluster.time.run(60_000);
+    expect(warningsOf(cluster, 1)).toContain('no answer from server-2, server-3');
+    for (const id of [2, 3])
+      expect(cluster.status(id)).toMatchObject({ warnings: [message], unreachedFounders: 1 });
+  });
+});
+
+test('a founder that has taken part causes no warning when it is down', async () => {
+  const cluster = await ServerCluster.start({ servers: 3 });
+  await cluster.time.run(3000);
+  for (const id of three) await cluster.stop(id);
+  for (const id of [2, 3]) await cluster.start(id);
+  await cluster.time.run(20_000);
+  expect([warningsOf(cluster, 2), warningsOf(cluster, 3)]).toEqual(['', '']);
+});

@@ -59,6 +59,7 @@ interface FoundingOptions {
   readonly listed: () => readonly MemberDescription[];
   readonly join: boolean;
   readonly foundWith: FoundWith;
+  readonly unreachableMembers: () => readonly MemberDescription[];
   readonly raft: Raft;
   readonly store: () => Store;
   readonly environment: Environment;
@@ -85,6 +86,7 @@ export class Founding {
   #askedForMs = 0;
   #tickedMs: number;
   #loggedObstacle: string | undefined;
+  readonly #loggedUnreached = new Set<number>();
   /** When each server of a second cluster was last in contact, by name. */
   readonly #secondClusterSeenMs = new Map<string, number>();
 
@@ -224,7 +226,7 @@ export class Founding {
       case undefined:
         if (this.#options.foundWith === 'majority' && this.#askedForMs >= askMs) return undefined;
         return (
-          `it does not answer at ${peersAddress}, and may have the data. Start it. If this is a new cluster, set found_with: majority ` +
+          `it does not answer at ${peersAddress}, and may have the data. Start it, or open that port. If this is a new cluster, set found_with: majority ` +
           'on the other servers to found it without that one (in Hiera, under futurestore::server::settings)'
         );
       case 'linked':
@@ -304,6 +306,27 @@ export class Founding {
     this.#secondClusterSeenMs.set(name, this.#options.environment.monotonicMs());
   }
 
+  /**
+   * The founders that have never taken part in this cluster, and so may run another one. The replicated state shows this, so that a restart
+   * does not forget it.
+   */
+  get unreached(): readonly MemberDescription[] {
+    const { self, store, unreachableMembers } = this.#options;
+    const hasTakenPart = (id: number): boolean => store().announcedIncarnationOf(id) !== undefined;
+    // A new server has not yet applied the starts of the others.
+    if (!hasTakenPart(self.id)) return [];
+    const wasAdded = (id: number): boolean => store().members.some(({ member }) => member === id);
+    return unreachableMembers().filter(({ id }) => !hasTakenPart(id) && !wasAdded(id));
+  }
+
+  /** Call it periodically. It logs each founder once. */
+  logUnreached(): void {
+    for (const founder of this.unreached) {
+      if (!this.#loggedUnreached.has(founder.id)) this.#options.logger.warn({}, unreachedWarning(founder));
+      this.#loggedUnreached.add(founder.id);
+    }
+  }
+
   /** For operators. */
   get warnings(): readonly string[] {
     const { waitingFor } = this;
@@ -311,7 +334,7 @@ export class Founding {
     const nowMs = this.#options.environment.monotonicMs();
     for (const [name, seenMs] of this.#secondClusterSeenMs)
       if (nowMs - seenMs > secondClusterMs) this.#secondClusterSeenMs.delete(name);
-    if (this.#secondClusterSeenMs.size === 0) return [];
+    if (this.#secondClusterSeenMs.size === 0) return this.unreached.map(unreachedWarning);
     const names = [...this.#secondClusterSeenMs.keys()].sort().join(', ');
     return [
       `a second cluster was founded with the same id, on ${names}, and has other data: ` +
@@ -319,3 +342,7 @@ export class Founding {
     ];
   }
 }
+
+const unreachedWarning = ({ name, peersAddress }: MemberDescription): string =>
+  `${name} has never been reached at ${peersAddress}, so this cluster was founded without it: start it, or open that port. ` +
+  'If it already has data, there are now two clusters (docs/guides/disk-failures.md#two-clusters-with-one-id)';

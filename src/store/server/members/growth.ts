@@ -90,7 +90,7 @@ export class Growth {
     return [...this.#learners().filter((learner) => !this.#isReady(learner)), ...listedNewcomers];
   }
 
-  /** For operators: the listed servers that hold up others. */
+  /** For operators: the listed servers that hold up others, or have not answered. */
   get warnings(): readonly string[] {
     const { membership } = this.#options;
     const isAbsent = ({ id }: MemberDescription): boolean => !membership.isReachable(id);
@@ -99,9 +99,21 @@ export class Growth {
     const waiting = unfinished
       .filter((one) => !isAbsent(one) && this.#asksToVote(one))
       .map(({ name }) => name);
-    if (absent.length === 0 || waiting.length === 0) return [];
+    if (absent.length === 0) return [];
+    if (waiting.length === 0) return this.#unansweredWarnings();
     return [
       `waiting for ${absent.join(', ')} before ${waiting.join(', ')} can vote: start every server in cluster.members`,
+    ];
+  }
+
+  /** New servers that cannot reach this cluster may found their own, and this side would see no other sign of it. */
+  #unansweredWarnings(): readonly string[] {
+    const { membership, statuses } = this.#options;
+    const silent = membership.directory.listedNewcomers.filter(({ id }) => statuses.listOf(id) === undefined);
+    if (silent.length === 0) return [];
+    return [
+      `no answer from ${silent.map(({ name }) => name).join(', ')} in cluster.members: open the peer ports in both directions, ` +
+        'and start new servers with found_with: all, or they may found a second cluster',
     ];
   }
 }

@@ -44,6 +44,11 @@ export class PeerStatuses {
     return status && (status.listed ?? []);
   }
 
+  /** Undefined if the member uses the applied policies, or its version does not say. */
+  policyDigestOf(member: number): string | undefined {
+    return this.#reports.get(member)?.status.policyDigest;
+  }
+
   /** Whether the member was draining at its last report. */
   isDraining(member: number): boolean {
     return this.#reports.get(member)?.status.draining === true;
@@ -138,6 +143,7 @@ export const ownStatus = (
     readonly wallTimeMs: number;
     readonly warnings: readonly string[];
     readonly backupAtMs?: number | undefined;
+    readonly policyDigest?: string | undefined;
     readonly listed: readonly number[];
   },
 ): PeerStatus => ({
@@ -149,6 +155,7 @@ export const ownStatus = (
   wallTimeMs: Math.floor(details.wallTimeMs),
   ...(details.warnings.length > 0 && { warnings: details.warnings }),
   ...(details.backupAtMs !== undefined && { backupAtMs: details.backupAtMs }),
+  ...(details.policyDigest !== undefined && { policyDigest: details.policyDigest }),
   listed: details.listed,
   role: roleOf(raft.role, isLearner),
   term: raft.term,

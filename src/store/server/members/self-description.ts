@@ -9,6 +9,7 @@ import type { Gateways } from '../requests/gateways.ts';
 import type { Founding } from './founding.ts';
 import type { Growth } from './growth.ts';
 import type { Membership } from './membership.ts';
+import type { PolicyAgreement } from './policy-agreement.ts';
 import type { ServerOptions, ServerStatus } from '../options.ts';
 import type { ServerIdentity } from '../port.ts';
 import type { StreamRouter } from '../stream-router.ts';
@@ -21,6 +22,7 @@ export interface SelfDescriptionParts {
   readonly membership: Membership;
   readonly founding: Founding;
   readonly growth: Growth;
+  readonly policyAgreement: PolicyAgreement;
   readonly statuses: PeerStatuses;
   readonly gateways: () => Gateways;
   readonly commands: Commands;
@@ -51,7 +53,8 @@ export class SelfDescription {
 
   /** The status that is sent to peers. */
   statusForPeers(): PeerStatus {
-    const { options, raft, store, membership, founding, growth, gateways, isDraining } = this.#parts;
+    const { options, raft, store, membership, founding, growth, policyAgreement, gateways, isDraining } =
+      this.#parts;
     const raftStatus = raft.status();
     const growthWarnings = raftStatus.role === 'leader' ? growth.warnings : [];
     return ownStatus(raftStatus, membership.isLearner, {
@@ -61,8 +64,14 @@ export class SelfDescription {
       version: options.version,
       draining: isDraining(),
       wallTimeMs: options.environment.wallMs(),
-      warnings: [...founding.warnings, ...growthWarnings, ...(options.warnings?.() ?? [])],
+      warnings: [
+        ...founding.warnings,
+        ...growthWarnings,
+        ...policyAgreement.warnings,
+        ...(options.warnings?.() ?? []),
+      ],
       listed: founding.listed,
+      policyDigest: policyAgreement.digest,
       backupAtMs: options.backupAtMs?.(),
     });
   }
@@ -98,6 +107,8 @@ export class SelfDescription {
       streamedBytes: streams.passedBytes,
       clockAheadMs,
       clusterTimeAheadMs: isLeader ? clusterMs() - majorityWallMs() : 0,
+      serversWithOtherPolicies: this.#parts.policyAgreement.differing.length,
+      unreachedFounders: this.#parts.founding.unreached.length,
       policies: store().access?.policies?.document,
     };
   }

@@ -38,7 +38,7 @@ export type AccessChangeRequest = Extract<
 
 interface AccessRequestsOptions extends KnownVersionsOptions {
   readonly store: () => Store;
-  readonly filePolicies?: PolicyDocument | undefined;
+  readonly filePolicies?: (() => PolicyDocument) | undefined;
 }
 
 const hasSensitiveRule = ({ policies }: PolicyDocument): boolean =>
@@ -143,7 +143,7 @@ export class AccessRequests {
   #policyFile(): Pick<AccessState, 'fileDocument'> {
     const { filePolicies } = this.#options;
     if (filePolicies === undefined) return {};
-    const fileDocument = new TextEncoder().encode(canonicalJson(filePolicies));
+    const fileDocument = new TextEncoder().encode(canonicalJson(filePolicies()));
     return fileDocument.length <= limits.policyDocumentBytesMax ? { fileDocument } : {};
   }
 

@@ -17,6 +17,7 @@ import {
   type ServerStatus,
   type Subject,
 } from '../../../../src/store/server/index.ts';
+import type { PolicyDocument } from '../../../../src/protocol/scopes/index.ts';
 import { MemoryDisk, openMemoryStorage } from '../../../../src/store/disk/index.ts';
 import { FakeAgentAdmission } from './agent-admission.ts';
 import { VirtualNetwork } from './virtual-network.ts';
@@ -177,6 +178,7 @@ export interface StartOptions {
   /** With an empty disk, the server waits until it is added. */
   readonly join?: boolean;
   readonly foundWith?: FoundWith;
+  readonly filePolicies?: () => PolicyDocument;
   /** The members in its configuration file. Default: the first members of the cluster, and the server itself. */
   readonly file?: readonly number[];
 }
@@ -209,6 +211,7 @@ export class ServerCluster {
   readonly clocks = new Map<number, ProcessClock>();
   /** The servers that were notified that they have been removed. */
   readonly removed = new Set<number>();
+  readonly loggedWarnings: { readonly id: number; readonly message: string }[] = [];
   readonly fatal: { readonly id: number; readonly error: unknown }[] = [];
   readonly #running = new Map<number, Running>();
   readonly #options: ServerClusterOptions;
@@ -228,7 +231,10 @@ export class ServerCluster {
     return cluster;
   }
 
-  async start(id: number, { join = false, foundWith = 'majority', file }: StartOptions = {}): Promise<void> {
+  async start(
+    id: number,
+    { join = false, foundWith = 'majority', file, filePolicies }: StartOptions = {},
+  ): Promise<void> {
     const disk = this.disks.get(id) ?? new MemoryDisk();
     this.disks.set(id, disk);
     const clock = this.clocks.get(id) ?? { wallOffsetMs: 0, stoppedUntilMs: 0 };
@@ -245,6 +251,7 @@ export class ServerCluster {
       members: [...named].map((member) => describeMember(member)),
       join,
       foundWith,
+      ...(filePolicies && { filePolicies }),
       sharesCaWithClients: () => this.#options.sharesCaWithClients === true,
       version: 'test',
       electionTimeoutMs: 1000,
@@ -256,6 +263,7 @@ export class ServerCluster {
       environment: this.time.environment(clock),
       logger: {
         ...silentLogger,
+        warn: (_fields: object, message: string) => this.loggedWarnings.push({ id, message }),
         info: (fields: object) => this.#options.onInfo?.(id, { ...fields }),
       },
       metrics: noMetrics,
