@@ -32,6 +32,13 @@ export interface OpenConnection {
   readonly sinceMs: number;
 }
 
+type Direction = 'to_server' | 'to_agents';
+
+interface Proxy {
+  openSocket(caller: Caller, handlers: SocketHandlers): ClientSocket;
+}
+
+const unknownCa: SocketFailure = { kind: 'identity_refused', text: 'unknown CA (simulated)' };
 const nobodyThere: SocketFailure = { kind: 'unreachable', text: 'ECONNREFUSED (simulated)' };
 
 export class AgentNetwork {
@@ -47,6 +54,11 @@ export class AgentNetwork {
   overstayed = 0;
   readonly #wires = new Set<Wire>();
   readonly #blocked = new Set<number>();
+  readonly #cuts = new Map<number, ReadonlySet<Direction>>();
+  /** The servers that accept no agent's certificate. */
+  readonly refusing = new Set<number>();
+  /** By endpoint. */
+  readonly proxies = new Map<string, Proxy>();
 
   constructor(options: {
     readonly time: VirtualTime;
@@ -87,6 +99,16 @@ export class AgentNetwork {
   }
 
   // ---- faults ----
+
+  /** From now on, packets between the server and all agents are dropped in this direction. */
+  cut(server: number, direction: Direction): void {
+    this.#cuts.set(server, new Set(this.#cuts.get(server)).add(direction));
+  }
+
+  /** By default: in any direction, so that no connection can be made. */
+  isCut(server: number, direction?: Direction): boolean {
+    return direction === undefined ? this.#cuts.has(server) : this.#cuts.get(server)?.has(direction) === true;
+  }
 
   isBlocked(agent: number, server: number): boolean {
     return this.#blocked.has(agent * 1024 + server);
@@ -233,19 +255,30 @@ export class AgentNetwork {
     };
   }
 
+  listens(server: number): boolean {
+    const listener = this.#listeners.get(server);
+    return listener !== undefined && listener.accepting && listener.life.alive;
+  }
+
   openSocket(caller: Caller, endpoint: string, handlers: SocketHandlers): ClientSocket {
+    const proxy = this.proxies.get(endpoint);
+    if (proxy !== undefined) return proxy.openSocket(caller, handlers);
     const { agent, client } = caller;
     const server = Number(/server-(\d+)/.exec(endpoint)?.[1]);
     const listener = this.#listeners.get(server);
-    const blocked = this.isBlocked(agent, server);
+    const blocked = this.isBlocked(agent, server) || this.isCut(server);
     this.#counts.add('agent dials');
-    if (listener === undefined || !listener.accepting || !listener.life.alive || blocked) {
+    if (listener === undefined || !this.listens(server) || blocked) {
       return this.#refused(client, handlers, blocked);
     }
     const wire = new Wire(this, caller, listener, handlers);
     this.#wires.add(wire);
     // The TLS handshake and the WebSocket upgrade take two round trips.
     const handshakeMs = this.arrivalMs() - this.time.nowMs + this.arrivalMs() - this.time.nowMs;
+    // The kernel accepts the connection, even if the server's process stands still.
+    this.time.after(handshakeMs / 2, client, 'input', () => {
+      if (!wire.clientOver) handlers.onActivity();
+    });
     this.time.after(handshakeMs, listener.life, 'input', () => this.#accept(wire));
     return wire.clientEnd;
   }
@@ -253,9 +286,10 @@ export class AgentNetwork {
   #accept(wire: Wire): void {
     const { listener, codec } = wire;
     if (wire.dead || wire.clientOver) return;
-    if (!listener.accepting) {
+    if (!listener.accepting || this.refusing.has(listener.server)) {
+      const failure = listener.accepting ? unknownCa : nobodyThere;
       wire.gatewayOver = true;
-      wire.toClient(() => wire.endClient(abnormal, '', nobodyThere));
+      wire.toClient(() => wire.endClient(abnormal, '', failure));
       return;
     }
     listener.sockets.add(wire);

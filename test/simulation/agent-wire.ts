@@ -81,7 +81,7 @@ export class Wire {
   }
 
   toClient(deliver: () => void): void {
-    if (this.dead) return;
+    if (this.dead || this.network.isCut(this.listener.server, 'to_agents')) return;
     if (this.network.isBlocked(this.agent, this.listener.server)) {
       this.waitingForWay.push(() => this.toClient(deliver));
       return;
@@ -94,7 +94,7 @@ export class Wire {
   }
 
   toGateway(deliver: () => void): void {
-    if (this.dead) return;
+    if (this.dead || this.network.isCut(this.listener.server, 'to_server')) return;
     if (this.network.isBlocked(this.agent, this.listener.server)) {
       this.waitingForWay.push(() => this.toGateway(deliver));
       return;

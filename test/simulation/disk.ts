@@ -74,6 +74,11 @@ export class Disk {
     this.failNext = false;
   }
 
+  /** From now on a synced write takes about this long. */
+  slowTo(syncMs: number): void {
+    this.slowness = syncMs / this.#latencyMs;
+  }
+
   get full(): boolean {
     return this.#time.nowMs < this.fullUntilMs;
   }

@@ -119,6 +119,7 @@ export class Machine {
   installs = 0;
   /** A graceful stop is under way. */
   #stopping = false;
+  #isFrozen = false;
 
   constructor(member: MachineMember, world: MachineWorld) {
     const { id, place } = member;
@@ -461,11 +462,17 @@ export class Machine {
     this.stoodStillMs = time.nowMs;
     time.stop(life);
     time.after(forMs, time.world, 'input', () => {
-      if (!life.alive) return;
+      if (!life.alive || this.#isFrozen) return;
       trace.say(`server ${this.id} goes on`);
       time.resume(life, timersFirst);
     });
     return true;
+  }
+
+  /** Pauses the process for good. */
+  freeze(): void {
+    this.#isFrozen = true;
+    if (this.#life !== undefined) this.#world.time.stop(this.#life);
   }
 
   resume(): void {

@@ -4,14 +4,15 @@ import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'nod
 import { fileURLToPath } from 'node:url';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { writeHistory } from './checks/index.ts';
-import { fleetThemes, type FleetTheme } from './fleet/themes.ts';
+import { fleetThemes } from './fleet/themes.ts';
+import { flagsOf, planOf, type Mode } from './modes.ts';
 import type { Plan } from './plan.ts';
 import { run, type RunResult } from './run.ts';
-import { benchPlan, drawPlan, drawRelaysPlan } from './scenario.ts';
+import { benchPlan } from './scenario.ts';
 import { shrink } from './shrink.ts';
 import { Totals, type Statistics } from './statistics.ts';
 
-interface Options {
+interface Options extends Mode {
   readonly seed: number;
   readonly seeds: number;
   readonly jobs: number;
@@ -19,8 +20,7 @@ interface Options {
   readonly history?: string;
   readonly plan?: string;
   readonly shrink: number;
-  readonly relays?: boolean;
-  readonly theme?: FleetTheme;
+  readonly counters?: boolean;
   readonly bench?: boolean;
   readonly worker?: boolean;
 }
@@ -33,6 +33,7 @@ interface Report {
 }
 
 const shownLines = 60;
+const progressEveryMs = 5000;
 const traceBufferCharacters = 1024 * 1024;
 
 const whole =
@@ -62,20 +63,18 @@ const optionsOf = (argv: readonly string[]): Options =>
         .choices(fleetThemes)
         .implies({ relays: true }),
     )
+    .addOption(
+      new Option(
+        '--liveness',
+        'heals only a majority, and requires that clients are served within seconds',
+      ).conflicts(['relays', 'theme']),
+    )
+    .option('--counters', 'prints how often each fault, operation and event occurred')
     .option('--bench', 'measures the speed, with five servers under load and no faults')
     // The command starts itself with this flag: such a process takes seeds from its parent.
     .addOption(new Option('--worker').hideHelp())
     .parse([...argv], { from: 'user' })
     .opts<Options>();
-
-const planOf = (seed: number, { relays, theme }: Options): Plan =>
-  relays === true ? drawRelaysPlan(seed, theme) : drawPlan(seed);
-
-/** The options that choose the runs. */
-const flagsOf = ({ relays, theme }: Options): readonly string[] => [
-  ...(relays === true ? ['--relays'] : []),
-  ...(theme === undefined ? [] : ['--theme', theme]),
-];
 
 /** Writes lines to a file, in large pieces. */
 const lineWriter = (file: string): { readonly sink: (line: string) => void; readonly close: () => void } => {
@@ -108,7 +107,9 @@ const runOne = async (plan: Plan, { trace, history }: Options): Promise<RunResul
 /** The trace lines about faults, and about the agents, servers and keys that the failure names. The last ones, if too many. */
 const concerning = ({ trace, failure }: RunResult): readonly string[] => {
   const names = [
-    ...(failure?.problem ?? '').matchAll(/(?:agent|server|member|k\/|subscription) ?[\d.]+/g),
+    ...(failure?.problem ?? '').matchAll(
+      /(?:agent|server|member|worker|listener|command|k\/|subscription) ?[\d.]+/g,
+    ),
   ].map(([name]) => name.replace('member', 'server'));
   const chosen = trace.filter(
     (line) => / (?:FAULT|HEAL|FAILURE) /.test(line) || names.some((name) => line.includes(name)),
@@ -134,7 +135,8 @@ const tellOfFailure = async (plan: Plan, result: RunResult, options: Options): P
       `${plan.agents.length} → ${shrunk.plan.agents.length} agents, ${shrunk.plan.durationMs} ms`,
   );
   console.log(`  npm run simulate -- --plan ${file}`);
-  for (const fault of [...shrunk.plan.faults, ...(shrunk.plan.fleet?.faults ?? [])])
+  const { faults, fleet, liveness } = shrunk.plan;
+  for (const fault of [...faults, ...(fleet?.faults ?? []), ...(liveness?.faults ?? [])])
     console.log(`    ${JSON.stringify(fault)}`);
   console.log(`  ${shrunk.result.failure?.problem ?? ''}`);
   for (const line of concerning(shrunk.result)) console.log(`  ${line}`);
@@ -232,6 +234,15 @@ const main = async (): Promise<void> => {
     process.exitCode = 2;
     return;
   }
+  let shownAtMs = startedMs;
+  const count = ({ seed, statistics, failure }: Report): void => {
+    totals.add(seed, statistics);
+    if (failure !== undefined) failed.push(seed);
+    if (single || performance.now() - shownAtMs < progressEveryMs) return;
+    shownAtMs = performance.now();
+    console.log(`${totals.seeds} of ${options.seeds} seeds run, ${failed.length} failed`);
+  };
+  if (!single) console.log(`running seeds ${options.seed} to ${options.seed + options.seeds - 1}`);
   if (single || options.jobs === 1) {
     for (let seed = options.seed; seed < options.seed + (single ? 1 : options.seeds); seed += 1) {
       const plan =
@@ -239,16 +250,14 @@ const main = async (): Promise<void> => {
           ? planOf(seed, options)
           : (JSON.parse(readFileSync(options.plan, 'utf8')) as Plan);
       const result = await runOne(plan, options);
-      totals.add(seed, result.statistics);
-      if (result.ok) continue;
-      failed.push(seed);
+      count(result);
       await tellOfFailure(plan, result, options);
     }
   } else {
-    await runInProcesses(options, ({ seed, statistics, failure }) => {
-      totals.add(seed, statistics);
+    await runInProcesses(options, (report) => {
+      count(report);
+      const { seed, failure } = report;
       if (failure === undefined) return;
-      failed.push(seed);
       console.log(`seed ${seed} failed (${failure.check}); details follow at the end`);
     });
     for (const seed of failed) {
@@ -256,16 +265,10 @@ const main = async (): Promise<void> => {
       await tellOfFailure(plan, await run(plan), options);
     }
   }
-  console.log(totals.table(performance.now() - startedMs));
-  if (failed.length > 0) {
-    console.log(`\n${failed.length} of ${totals.seeds} seeds failed: ${failed.join(', ')}`);
-    process.exitCode = 1;
-  }
-  const { undecided } = totals;
-  if (undecided !== undefined) {
-    console.log(`\n${undecided}`);
-    process.exitCode = 1;
-  }
+  if (options.counters === true) console.log(totals.table(performance.now() - startedMs));
+  const { ok, text } = totals.verdict(failed);
+  console.log(`\n${text}`);
+  if (!ok) process.exitCode = 1;
 };
 
 await main();

@@ -25,6 +25,7 @@ import {
 } from '../../src/store/raft/index.ts';
 import type { RoutedPacket } from '../../src/protocol/index.ts';
 import type { Life, VirtualTime } from './clock.ts';
+import { pause } from './programs.ts';
 import type { Random } from './random.ts';
 import type { Counts } from './statistics.ts';
 import type { Trace } from './trace.ts';
@@ -86,6 +87,9 @@ interface Link {
   /** Grows when the link breaks or comes up. Batches of an earlier epoch are lost. */
   epoch: number;
   lastArrivalMs: number;
+  bytesPerSecond: number;
+  /** When a narrow link will have sent all that it was given. */
+  busyUntilMs: number;
   held: Held[];
   breaking: boolean;
 }
@@ -123,6 +127,11 @@ const decoded = (frame: Buffer): readonly PeerBatch[] => {
   throw new Error(`a batch was decoded as ${given.kind}`);
 };
 
+const shunning: PeerRefusal = {
+  reason: 'another process has run as this member (simulated)',
+  removed: false,
+};
+
 const protocolVersion = peerProtocolVersion;
 
 /** Accepts or refuses a link as the real code does: first by id, name and certificate, then by the disk and the run. */
@@ -153,6 +162,8 @@ export class PeerNetwork {
   readonly #trace: Trace;
   readonly #counts: Counts;
   readonly conditions: NetworkConditions;
+  /** The members whose links every peer refuses. */
+  readonly shunned = new Set<number>();
   readonly #endpoints = new Map<number, Endpoint>();
   readonly #links = new Map<number, Link>();
   /** By the process that uses them, and its peer. */
@@ -211,6 +222,8 @@ export class PeerNetwork {
         attempts: 0,
         epoch: 0,
         lastArrivalMs: 0,
+        bytesPerSecond: Infinity,
+        busyUntilMs: 0,
         held: [],
         breaking: false,
       };
@@ -245,6 +258,10 @@ export class PeerNetwork {
     const { held } = link;
     link.held = [];
     for (const { batch } of held) this.#carry(link, batch);
+  }
+
+  narrow(from: number, to: number, bytesPerSecond: number): void {
+    this.#link(from, to).bytesPerSecond = bytesPerSecond;
   }
 
   unblockAll(): void {
@@ -404,7 +421,7 @@ export class PeerNetwork {
       this.#dialLater(link, redialMs);
       return;
     }
-    const refusal = admission(link, sender, receiver);
+    const refusal = this.shunned.has(link.from) ? shunning : admission(link, sender, receiver);
     if (refusal !== undefined) {
       this.#counts.add(refusal.removed ? 'link refused: removed' : 'link refused');
       this.#trace.say(`${receiver.id} refuses ${link.from}: ${refusal.reason}`);
@@ -420,6 +437,7 @@ export class PeerNetwork {
     receiver.letIn.add(sender);
     link.epoch += 1;
     link.lastArrivalMs = 0;
+    link.busyUntilMs = 0;
     this.#time.after(this.#latencyMs(), sender.life, 'input', () => {
       if (link.up?.sender === sender) sender.events.connected(asMemberId(link.to), protocolVersion);
     });
@@ -509,7 +527,7 @@ export class PeerNetwork {
     if (up === undefined) return;
     const kept = this.#raftMessages(up.sender, link, batch);
     const rest = kept === batch.raft ? batch : { ...batch, raft: kept };
-    const atMs = Math.max(this.#time.nowMs + this.#latencyMs(), link.lastArrivalMs);
+    const atMs = Math.max(this.#sentAtMs(link, rest) + this.#latencyMs(), link.lastArrivalMs);
     link.lastArrivalMs = atMs;
     const frames = this.#encodes ? encodeBatch(rest) : undefined;
     this.#time.at(atMs, up.receiver.life, 'input', () => {
@@ -522,6 +540,15 @@ export class PeerNetwork {
         up.receiver.events.received(asMemberId(link.from), up.sender.presence.incarnation, given);
       }
     });
+  }
+
+  /** Queues the batch on a narrow link. Returns when its last byte leaves. */
+  #sentAtMs(link: Link, batch: PeerBatch): number {
+    const { nowMs } = this.#time;
+    if (link.bytesPerSecond === Infinity) return nowMs;
+    const bytes = encodeBatch(batch).reduce((sum, { length }) => sum + length, 0);
+    link.busyUntilMs = Math.max(nowMs, link.busyUntilMs) + (1000 * bytes) / link.bytesPerSecond;
+    return Math.ceil(link.busyUntilMs);
   }
 
   /** The messages that travel with the batch. The others are lost, or delayed and sent by themselves. */
@@ -657,6 +684,9 @@ export class PeerNetwork {
     for (;;) {
       const part = await source.next();
       if (part === undefined) break;
+      // A snapshot has a connection of its own, so batches do not wait behind it.
+      const takesMs = (1000 * part.records.length) / this.#link(from, to).bytesPerSecond;
+      if (takesMs > 0) await pause(this.#time, life, takesMs);
       await this.#carryPart(from, life, to, (events) =>
         events.snapshotPart(asMemberId(from), { term, point: source.point, part }),
       );

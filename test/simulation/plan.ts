@@ -3,6 +3,7 @@
  * again. Random decisions during the run come from named streams, one per purpose, so leaving out one fault or agent does not
  * change what the others do.
  */
+import type { LivenessPlan } from './liveness/plan.ts';
 
 /**
  * A server, by its id or by its role when the fault begins. `newest` is the one that was added last, `damaged` one whose data
@@ -369,6 +370,8 @@ export interface Plan {
   /** How many programs need each other's values (dependents.ts). */
   readonly dependents?: number;
   readonly fleet?: FleetPlan;
+  /** With it, only a majority is healed (liveness/). */
+  readonly liveness?: LivenessPlan;
   /** Nodes that take turns: see turn-takers.ts. */
   readonly turnNodes?: number;
   readonly keys: number;

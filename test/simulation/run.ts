@@ -9,6 +9,7 @@ import { checkLinearizable, type HistoryOperation } from './checks/index.ts';
 import { trackCombinedSignals } from './combined-signals.ts';
 import { nobodyOverstays, oneConnectionEach } from './connection-phases.ts';
 import type { Fleet } from './fleet/fleet.ts';
+import { LivenessRun } from './liveness/run.ts';
 import { inOwnTurn } from './microtasks.ts';
 import { textOf, type Machine } from './machine.ts';
 import type { Plan, Restore } from './plan.ts';
@@ -100,8 +101,14 @@ const processorMs = (since: NodeJS.CpuUsage): number => {
 
 const phases = (world: World, healing: () => void): void => {
   world.begin();
+  const liveness = world.plan.liveness && new LivenessRun(world, world.plan.liveness);
   if (!world.runUntil(world.plan.durationMs)) return;
   healing();
+  if (liveness === undefined) healAll(world);
+  else if (liveness.finish()) explain(world);
+};
+
+const healAll = (world: World): void => {
   world.faults.heal();
   for (const agent of world.agents) agent.quiet = true;
   world.dependents.rest();

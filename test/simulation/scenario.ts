@@ -391,7 +391,7 @@ export const drawRelaysPlan = (seed: number, theme?: FleetTheme): Plan => {
   return withTurns(theme === undefined ? withLongFleet(cluster) : withFleetTheme(cluster, theme));
 };
 
-const drawBare = (seed: number, sizes = clusterSizes): Plan => {
+export const drawBare = (seed: number, sizes = clusterSizes): Plan => {
   const random = new Random(seed, 'scenario');
   const size = weighted(random, sizes);
   const electionTimeoutMs = random.pick([300, 500, 1000]);

@@ -114,6 +114,11 @@ export const shrink = async (
     0,
   );
   await shrinker.reduce(
+    ({ liveness }) => liveness?.faults ?? [],
+    (before, faults) => ({ ...before, ...(before.liveness && { liveness: { ...before.liveness, faults } }) }),
+    0,
+  );
+  await shrinker.reduce(
     ({ agents }) => agents,
     (before, agents) => ({ ...before, agents }),
     1,

@@ -72,6 +72,20 @@ export class Totals {
     );
   }
 
+  /** The last line of the output. */
+  verdict(failed: readonly number[]): { readonly ok: boolean; readonly text: string } {
+    const seeds = `${this.seeds} ${this.seeds === 1 ? 'seed' : 'seeds'}`;
+    const problem =
+      failed.length > 0 ? `${failed.length} of ${seeds} failed: ${failed.join(', ')}` : this.undecided;
+    if (problem !== undefined) return { ok: false, text: `FAILED: ${problem}` };
+    const minutes = (this.simulatedMs / 60_000).toFixed(1);
+    const seconds = (this.processorMs / 1000).toFixed(1);
+    return {
+      ok: true,
+      text: `PASSED: ${seeds}, ${minutes} simulated minutes in ${seconds} processor seconds`,
+    };
+  }
+
   /** All counts as a table of text. */
   table(realMs: number): string {
     const perProcessorSecond = this.processorMs === 0 ? 0 : this.simulatedMs / this.processorMs;

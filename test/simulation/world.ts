@@ -110,7 +110,7 @@ export class World {
   /** Filled in at the end of the run. */
   searched: Statistics['searched'] = { keys: 0, undecided: 0 };
   readonly #machineWorld: MachineWorld;
-  readonly #programs: ProgramWorld;
+  readonly programs: ProgramWorld;
   readonly #machineOf = new Map<Life, Machine>();
   /** For each process of a server: the last change of access that its gateway was notified of. */
   readonly #told = new Map<Life, Omit<Sending, 'to'>>();
@@ -230,7 +230,7 @@ export class World {
     this.dependents = new Dependents(programs);
     this.turnTakers = new TurnTakers(programs);
     this.transfers = new Transfers(programs, this.state.access);
-    this.#programs = programs;
+    this.programs = programs;
     this.copies = new Copies({ time, trace, network: this.agentNetwork, endpoints, random, fail });
     this.lists = new ServerLists({
       machines: this.#machines,
@@ -368,7 +368,7 @@ export class World {
     if (this.plan.fleet !== undefined) {
       const leader = (): Machine | undefined => this.#machineById.get(this.leader ?? 0);
       this.fleet = new Fleet(
-        { ...this.#programs, faults: this.faultCounts, leader },
+        { ...this.programs, faults: this.faultCounts, leader },
         this.plan.fleet,
         this.turnTakers,
       );
@@ -391,7 +391,7 @@ export class World {
     this.fleet?.restored();
     const member = { ...describePlace(1), id: 1, join: false };
     hold(
-      this.#programs,
+      this.programs,
       'restore',
       startRestoredServer(this.#machineWorld, member, snapshot, (entry, commands) =>
         this.fleet?.applied(entry, commands, this.time.nowMs),

@@ -218,6 +218,7 @@ export class FleetNode {
     const { time, network, endpoints, random: streams } = this.#world;
     const { life } = process;
     const { clock, disk } = this;
+    const timing = this.#world.plan.liveness === undefined && { connectTimeoutMs: 3000 };
     const random = streams(`fleet/${this.name}/${this.#starts}`);
     return {
       socket: '/relay.sock',
@@ -258,7 +259,7 @@ export class FleetNode {
           session.lost(id, why);
         };
         return new Client(
-          { ...options, session: { ...session, lost }, endpoints, name: this.name, connectTimeoutMs: 3000 },
+          { ...options, session: { ...session, lost }, endpoints, name: this.name, ...timing },
           clientEnvironment(network, this.agent, life, random, protobufCodec),
         );
       },

@@ -1,9 +1,17 @@
 import type { FleetTheme } from '../fleet/themes.ts';
+import type { LastingFault, LivenessPlan } from '../liveness/plan.ts';
 import type { AgentPlan, FaultKind, FleetPlan, NodeFault, Plan, StoreTheme } from '../plan.ts';
 
 /** Something that a scenario may have: a theme, a kind of fault, or an option that is set. */
 export type Feature =
-  StoreTheme | FaultKind | NodeFault['kind'] | keyof Plan | keyof AgentPlan | keyof FleetPlan;
+  | StoreTheme
+  | FaultKind
+  | NodeFault['kind']
+  | keyof Plan
+  | keyof AgentPlan
+  | keyof FleetPlan
+  | LastingFault['kind']
+  | keyof LivenessPlan;
 
 export interface Mutation {
   readonly name: string;
@@ -16,6 +24,8 @@ export interface Mutation {
   readonly replace: string;
   /** It is tried with the runs of `npm run simulate -- --relays`, or only with those of the theme that provokes it. */
   readonly relays?: true | FleetTheme;
+  /** It is tried with the runs of `npm run simulate -- --liveness`. */
+  readonly liveness?: true;
   /** Seeds whose scenario lacks one of these are skipped, because they can hardly reveal the bug. */
   readonly needs?: readonly Feature[];
   /** Found within a few seeds, so --short tries it too. */

@@ -1,20 +1,31 @@
 /** Chooses the seeds to try a mutation with. Generating a scenario is cheap and running it is not, so unsuitable seeds are skipped. */
+import { planOf, type Mode } from '../modes.ts';
 import type { Plan } from '../plan.ts';
-import { drawPlan, drawRelaysPlan } from '../scenario.ts';
 import type { Feature, Mutation } from './mutation.ts';
 
 /** Ends the search if no scenario combines the features that a mutation needs. */
 const seedsSearchedMax = 50_000;
 
 const hasFeature = (plan: Plan, feature: Feature): boolean => {
-  const options: Partial<Record<string, unknown>> = { ...plan.agents[0], ...plan.fleet, ...plan };
-  const faults = [...plan.faults, ...(plan.fleet?.faults ?? [])];
+  const options: Partial<Record<string, unknown>> = {
+    ...plan.agents[0],
+    ...plan.fleet,
+    ...plan.liveness,
+    ...plan,
+  };
+  const faults = [...plan.faults, ...(plan.fleet?.faults ?? []), ...(plan.liveness?.faults ?? [])];
   return plan.theme === feature || faults.some(({ kind }) => kind === feature) || Boolean(options[feature]);
 };
 
-const isSuitable = ({ relays, needs = [] }: Mutation, seed: number): boolean => {
-  const plan =
-    relays === undefined ? drawPlan(seed) : drawRelaysPlan(seed, relays === true ? undefined : relays);
+export const modeOf = ({ liveness, relays }: Mutation): Mode => ({
+  liveness,
+  relays: relays !== undefined,
+  theme: relays === true ? undefined : relays,
+});
+
+const isSuitable = (mutation: Mutation, seed: number): boolean => {
+  const { relays, needs = [] } = mutation;
+  const plan = planOf(seed, modeOf(mutation));
   // Nodes make a run several times slower, and rarely help to find a bug in the store.
   if (relays === undefined && plan.fleet !== undefined) return false;
   return needs.every((feature) => hasFeature(plan, feature));

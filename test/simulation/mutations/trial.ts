@@ -4,7 +4,8 @@
  */
 import { writeSync } from 'node:fs';
 import { fleetThemes } from '../fleet/themes.ts';
-import { drawPlan, drawRelaysPlan, run } from '../index.ts';
+import { run } from '../index.ts';
+import { planOf } from '../modes.ts';
 import type { Seeds, TrialLine } from './trial-process.ts';
 
 const problemCharactersMax = 2000;
@@ -14,7 +15,8 @@ const tell = (line: TrialLine): void => void writeSync(1, `${JSON.stringify(line
 
 const judge = async (seed: number): Promise<Seeds['failure']> => {
   const theme = fleetThemes.find((name) => process.argv.includes(name));
-  const result = await run(process.argv.includes('--relays') ? drawRelaysPlan(seed, theme) : drawPlan(seed));
+  const [relays, liveness] = ['--relays', '--liveness'].map((flag) => process.argv.includes(flag));
+  const result = await run(planOf(seed, { relays, liveness, theme }));
   if (result.failure === undefined) return undefined;
   const { check, problem } = result.failure;
   return { seed, check, problem: problem.slice(0, problemCharactersMax) };

@@ -3,7 +3,9 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { transformSync } from 'rolldown/utils';
+import { flagsOf } from '../modes.ts';
 import type { Mutation } from './mutation.ts';
+import { modeOf } from './seeds.ts';
 import { runTrial, type Seeds } from './trial-process.ts';
 
 /**
@@ -40,7 +42,7 @@ export class Workshop {
     const restore = this.#mutate(mutation);
     try {
       const unsound: number[] = [];
-      const flags = mutation.relays === undefined ? [] : ['--relays', String(mutation.relays)];
+      const flags = flagsOf(modeOf(mutation));
       let done = 0;
       while (done < seeds.length) {
         const { failure, seeds: begun } = await this.#run(this.#built, seeds.slice(done), flags);

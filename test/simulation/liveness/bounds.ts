@@ -1,0 +1,102 @@
+/** How long a client may have to wait, given the faults so far, and the waits that are measured against that. */
+import type { VirtualTime } from '../clock.ts';
+import type { Burden, ServerFault } from './plan.ts';
+
+/** For a request if a server is silent, or if none is faulty. */
+const silentServerMs = 5000;
+/** For a request if a server answers, but makes no progress. */
+export const stalledServerMs = 10_000;
+/** For a client that only awaits or subscribes. */
+const listenerMs = 15_000;
+/** The random phase may have left no majority, so clients may be in their longest pause between two attempts. */
+const recoveryMs = 10_000;
+/** A new client's write is two entries. Each waits for a sync and needs one, on the leader and on a follower. */
+const syncsPerRequest = 8;
+/** A new client needs five round trips for its first write. */
+const tripsPerRequest = 10;
+
+const silentKinds: ReadonlySet<string> = new Set<ServerFault['kind']>([
+  'killed',
+  'frozen',
+  'machine_lost',
+  'deaf_to_agents',
+  'mute_to_agents',
+]);
+
+interface Wait {
+  readonly what: () => string;
+  readonly kind: 'request' | 'news';
+  readonly sinceMs: number;
+}
+
+export class Bounds {
+  /** Until everybody has been served after the healing. */
+  isRecovering = true;
+  readonly #time: VirtualTime;
+  readonly #waits = new Set<Wait>();
+  readonly #msByServer = new Map<number, number>();
+  #slownessMs = 0;
+  /** Nothing is promised before the healing. */
+  #lastFaultAtMs = Infinity;
+
+  constructor(time: VirtualTime) {
+    this.#time = time;
+  }
+
+  healed(): void {
+    this.#lastFaultAtMs = this.#time.nowMs;
+  }
+
+  struck(server: number, kind: ServerFault['kind'] | 'unhealed'): void {
+    const boundMs = silentKinds.has(kind) ? silentServerMs : stalledServerMs;
+    this.#msByServer.set(server, Math.max(boundMs, this.#msByServer.get(server) ?? 0));
+    this.#lastFaultAtMs = this.#time.nowMs;
+  }
+
+  burdened(burden: Burden): void {
+    this.#lastFaultAtMs = this.#time.nowMs + (burden.kind === 'clients_pause' ? burden.forMs : 0);
+    if (burden.kind === 'all_disks_slow') this.#slownessMs += syncsPerRequest * burden.syncMs;
+    if (burden.kind === 'distant_agents') this.#slownessMs += tripsPerRequest * burden.latencyMs;
+  }
+
+  /** What slow disks or links add to every bound. An election needs as many syncs again as a request. */
+  get slownessMs(): number {
+    return this.#slownessMs * (1 + this.#msByServer.size);
+  }
+
+  /** A client may try one faulty server after the other, so their bounds add up. */
+  get #requestMs(): number {
+    const faultsMs = [...this.#msByServer.values()].reduce((sum, ms) => sum + ms, 0);
+    return Math.max(silentServerMs, faultsMs) + this.slownessMs + (this.isRecovering ? recoveryMs : 0);
+  }
+
+  /** By then every client has left the faulty servers, even one that only listens. */
+  get settledAtMs(): number {
+    const firstServerMs = Math.min(stalledServerMs, ...this.#msByServer.values());
+    return this.#lastFaultAtMs + listenerMs + Math.max(0, this.#requestMs - firstServerMs);
+  }
+
+  /** Returns the function that ends the wait. */
+  begin(kind: Wait['kind'], what: Wait['what']): () => void {
+    const wait = { kind, what, sinceMs: this.#time.nowMs };
+    this.#waits.add(wait);
+    return () => void this.#waits.delete(wait);
+  }
+
+  /** Whether all waits that began by then have ended. */
+  isServedUpTo(atMs: number): boolean {
+    return [...this.#waits].every(({ sinceMs }) => sinceMs > atMs);
+  }
+
+  /** The first wait that has exceeded its bound, in words. */
+  get overdue(): string | undefined {
+    const { nowMs } = this.#time;
+    for (const { kind, what, sinceMs } of this.#waits) {
+      const dueAtMs = Math.max(sinceMs, this.#lastFaultAtMs) + this.#requestMs;
+      if (nowMs <= dueAtMs || (kind === 'news' && nowMs <= this.settledAtMs)) continue;
+      const [waitedMs, afterMs] = [nowMs - sinceMs, nowMs - this.#lastFaultAtMs].map(Math.round);
+      return `${what()} has waited for ${waitedMs} ms, ${afterMs} ms after the last fault`;
+    }
+    return undefined;
+  }
+}

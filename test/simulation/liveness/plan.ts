@@ -1,0 +1,53 @@
+/** What a run of the liveness mode adds to its plan: faults that are never healed. */
+
+/** It strikes one server, which belongs to the faulty minority from then on. */
+export type ServerFault =
+  | {
+      readonly kind:
+        | 'killed'
+        /** The process stands still, but its kernel accepts connections. */
+        | 'frozen'
+        | 'machine_lost'
+        | 'disk_hangs'
+        | 'cannot_send'
+        | 'cannot_receive'
+        | 'isolated'
+        /** One direction to one peer is cut. */
+        | 'one_link_cut'
+        /** As after a clone of its machine has run. */
+        | 'refused_by_peers'
+        /** Packets from its agents, or to them, are dropped. */
+        | 'deaf_to_agents'
+        | 'mute_to_agents'
+        /** It trusts the wrong CA for agents, and still reports that it is ready. */
+        | 'refuses_agents';
+    }
+  | { readonly kind: 'disk_slow'; readonly syncMs: number }
+  | { readonly kind: 'narrow_links'; readonly bytesPerSecond: number }
+  /** It is down until it needs a snapshot, during whose transfer more is written than the log retains. */
+  | { readonly kind: 'returns_over_narrow_link' };
+
+/** It leaves all servers equally healthy, so it is no reason for an election or for agents to move. */
+export type Burden =
+  | { readonly kind: 'all_disks_slow'; readonly syncMs: number }
+  | { readonly kind: 'distant_agents'; readonly latencyMs: number }
+  | { readonly kind: 'clients_pause'; readonly forMs: number };
+
+export type LastingFault = {
+  /** The time since the fault before it, or since everybody was served after the healing. */
+  readonly afterMs: number;
+} & (
+  | Burden
+  /** If the minority is complete, the fault strikes one of its servers instead of the target. */
+  | (ServerFault & { readonly target: 'leader' | 'follower' })
+);
+
+export interface LivenessPlan {
+  /** Up to this many servers keep the faults that they have at the end of the random phase. */
+  readonly unhealed: number;
+  readonly faults: readonly LastingFault[];
+  /** The witnesses know only a load balancer, which chooses servers in this way. */
+  readonly balancer?: 'leastconn' | 'roundrobin';
+}
+
+export const minorityOf = (servers: number): number => Math.floor((servers - 1) / 2);

@@ -1,0 +1,111 @@
+/** Draws a run of the liveness mode: a short random phase with the default timing, and the faults that follow it. */
+import type { Fault, FaultKind, Plan } from '../plan.ts';
+import { Random, weighted } from '../random.ts';
+import { drawBare } from '../scenario.ts';
+import { returning } from './loads.ts';
+import { minorityOf, type LastingFault, type LivenessPlan, type ServerFault } from './plan.ts';
+
+const randomPhaseMsMax = 10_000;
+
+/** These would change which servers make a majority, or end sessions without any fault of the cluster. */
+const omitted: ReadonlySet<FaultKind> = new Set<FaultKind>([
+  'add_member',
+  'promote_member',
+  'remove_member',
+  'replace_member',
+  'flip_bit',
+  'wipe_disk',
+  'older_disk',
+  'earlier_disk',
+  'lying_disk',
+  'clock_jump',
+]);
+
+const drawSyncMs = (random: Random): number => random.pick([600, 1200, 1200, 2500]);
+
+const drawServerFault = (random: Random): LastingFault => ({
+  afterMs: random.whole(0, 4000),
+  target: random.pick(['leader', 'follower']),
+  ...weighted<ServerFault>(random, [
+    [{ kind: 'killed' }, 1],
+    [{ kind: 'frozen' }, 3],
+    [{ kind: 'machine_lost' }, 2],
+    [{ kind: 'disk_hangs' }, 3],
+    [{ kind: 'disk_slow', syncMs: random.pick([1200, 2500, 8000]) }, 2],
+    [{ kind: 'cannot_send' }, 2],
+    [{ kind: 'cannot_receive' }, 1],
+    [{ kind: 'isolated' }, 1],
+    [{ kind: 'one_link_cut' }, 1],
+    [{ kind: 'refused_by_peers' }, 1],
+    [{ kind: 'narrow_links', bytesPerSecond: random.pick([500, 5000]) }, 1],
+    [{ kind: 'deaf_to_agents' }, 1],
+    [{ kind: 'mute_to_agents' }, 1],
+  ]),
+});
+
+const drawLiveness = (random: Random, servers: number): LivenessPlan => {
+  const afterMs = random.whole(0, 2000);
+  const some = (least: number, most: number): LastingFault[] =>
+    Array.from({ length: random.whole(least, most) }, () => drawServerFault(random));
+  const allSlow: LastingFault = { afterMs, kind: 'all_disks_slow', syncMs: drawSyncMs(random) };
+  return {
+    unhealed: 0,
+    ...(random.chance(0.3) && { balancer: 'leastconn' }),
+    ...weighted<Partial<LivenessPlan> & Pick<LivenessPlan, 'faults'>>(random, [
+      [{ faults: some(1, 1) }, 8],
+      [{ faults: some(2, 3) }, 3],
+      [{ faults: some(0, 2), unhealed: random.whole(1, minorityOf(servers)) }, 5],
+      [{ faults: [allSlow] }, 2],
+      [
+        { faults: [allSlow, { afterMs: 5000, kind: random.pick(['killed', 'frozen']), target: 'leader' }] },
+        2,
+      ],
+      [{ faults: [{ afterMs, kind: 'returns_over_narrow_link', target: 'follower' }] }, 1],
+      // A backend that refuses has the fewest connections, so `leastconn` would choose no other.
+      [{ faults: [{ afterMs, kind: 'refuses_agents', target: 'follower' }], balancer: 'roundrobin' }, 1],
+      [{ faults: [{ afterMs, kind: 'distant_agents', latencyMs: random.pick([150, 400]) }] }, 1],
+      [{ faults: [{ afterMs, kind: 'clients_pause', forMs: random.whole(2000, 14_000) }] }, 1],
+    ]),
+  };
+};
+
+/** A fault that still lasts when the random phase ends, so that there is one to keep. */
+const drawLastFault = (random: Random, durationMs: number): Fault => {
+  const forMs = random.whole(100, 3000);
+  const common = { atMs: durationMs - forMs + 1, target: random.pick(['leader', 'follower'] as const) };
+  const shape = random.pick(['deaf_to', 'mute_to', 'one_way', 'alone', 'bridge', 'split'] as const);
+  return random.pick<Fault>([
+    { ...common, kind: 'crash', downMs: forMs, silent: random.chance(0.5), keepSome: true },
+    { ...common, kind: 'pause', forMs, timersFirst: true },
+    { ...common, kind: 'hung_disk', forMs },
+    { ...common, kind: 'partition', forMs, shape, salt: forMs },
+  ]);
+};
+
+export const drawLivenessPlan = (seed: number): Plan => {
+  const random = new Random(seed, 'liveness');
+  const drawn = drawBare(seed, [
+    [3, 7],
+    [4, 1],
+    [5, 2],
+  ]);
+  const liveness = drawLiveness(random, drawn.servers.length);
+  const durationMs = Math.min(drawn.durationMs, randomPhaseMsMax);
+  const isReturning = liveness.faults.some(({ kind }) => kind === 'returns_over_narrow_link');
+  return {
+    ...drawn,
+    liveness,
+    durationMs,
+    electionTimeoutMs: 1000,
+    heartbeatIntervalMs: 200,
+    raft: {},
+    logRetainBytes: isReturning ? returning.logRetainBytes : random.pick([20_000, 1_000_000]),
+    servers: drawn.servers.map((server) => ({ ...server, wallOffsetMs: server.wallOffsetMs % 100 })),
+    valueBytesMax: 100,
+    agents: drawn.agents.slice(0, 3).map((agent) => ({ ...agent, thinkMs: 1000 })),
+    faults: [
+      ...drawn.faults.filter(({ kind, atMs }) => atMs < durationMs && !omitted.has(kind)),
+      ...Array.from({ length: 2 * liveness.unhealed }, () => drawLastFault(random, durationMs)),
+    ],
+  };
+};
