@@ -74,11 +74,6 @@ export const gatewayLimits = {
   connectionsPerPrincipalMax: 1_000,
   /** For the first byte (and the PROXY header, if one is expected), and once more for the handshake. */
   tlsHandshakeMs: 5_000,
-  /**
-   * Handshakes that may begin between two iterations of the event loop. Each takes 3 ms of the thread that serves all
-   * agents.
-   */
-  handshakesPerIterationMax: 4,
   /** How long a handshake may stay queued. Clients give up after ten seconds. */
   handshakeWaitMs: 5_000,
   /** The length of the handshake queue. One core cannot do this many within `handshakeWaitMs`. */

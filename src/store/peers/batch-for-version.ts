@@ -6,6 +6,7 @@ import {
   foundingSince,
   policyChecksSince,
   policyDigestSince,
+  sessionHoldSince,
   unansweredHeartbeatsSince,
   waitsSince,
   wallTimeSince,
@@ -29,6 +30,10 @@ export const batchForVersion = (original: PeerBatch, version: number): PeerBatch
   if (version < wallTimeSince && batch.status !== undefined) {
     // Warnings were introduced together with the wall time.
     const { wallTimeMs: _time, warnings: _warnings, ...status } = batch.status;
+    batch = { ...batch, status };
+  }
+  if (version < sessionHoldSince && batch.status?.holdsSessions) {
+    const { holdsSessions: _holds, ...status } = batch.status;
     batch = { ...batch, status };
   }
   if (version < waitsSince && (batch.waitsQuestion !== undefined || batch.waitsAnswer !== undefined)) {

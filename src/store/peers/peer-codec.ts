@@ -308,6 +308,7 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   ...(message.warnings.length > 0 && { warnings: warningsOf(message.warnings) }),
   ...(message.policyDigest && { policyDigest: boundedString('a digest', message.policyDigest) }),
   ...(message.backupAtMs && { backupAtMs: asWhole(message.backupAtMs) }),
+  ...(message.holdsSessions && { holdsSessions: true }),
   ...(message.listed && { listed: memberIdsOf(message.listed) }),
 });
 

@@ -14,6 +14,8 @@ export interface PeerStatus {
   readonly version: string;
   /** The server accepts no agents, and leads only if no other server can. */
   readonly draining?: true;
+  /** The server is too busy to take all agents back, so no session should expire. Sent from protocol version 13 on. */
+  readonly holdsSessions?: true;
   /** The server's own clock, in milliseconds since 1970. Sent from protocol version 8 on, like `warnings`. */
   readonly wallTimeMs?: number;
   /** At most 16 warnings for operators. */

@@ -56,6 +56,9 @@ export const foundingSince = 12;
 /** From this version on, a server's status has the digest of its policy file. */
 export const policyDigestSince = 13;
 
+/** From this version on, an overloaded server can ask the leader to let no session expire. */
+export const sessionHoldSince = 13;
+
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */

@@ -20,6 +20,7 @@ import { DiskWriter, type Written } from './state/disk-writer.ts';
 import { Founding } from './members/founding.ts';
 import { Growth } from './members/growth.ts';
 import { Gateways } from './requests/gateways.ts';
+import { SessionHold } from './agents/session-hold.ts';
 import { Housekeeping } from './state/housekeeping.ts';
 import { knownOlderMemberProblem } from './members/known-versions.ts';
 import { Leadership } from './members/leadership.ts';
@@ -89,6 +90,8 @@ export class Components {
   readonly policyAgreement: PolicyAgreement;
   /** The leader's periodic tasks, such as proposing expiries. */
   readonly housekeeping: Housekeeping;
+  /** Keeps sessions from expiring while this server is too busy to take their agents back. */
+  readonly sessionHold: SessionHold;
   readonly compaction: CompactionPolicy;
   /** Transfers leadership to another server. */
   readonly leadership: Leadership;
@@ -140,6 +143,7 @@ export class Components {
       statuses: this.peerStatuses,
       store: () => this.state.store,
     });
+    this.sessionHold = new SessionHold(options);
     this.housekeeping = this.#createHousekeeping();
     this.compaction = new CompactionPolicy(options.logRetainBytes);
     this.#countRecoveredEntries();
@@ -250,6 +254,8 @@ export class Components {
     return new Housekeeping({
       commands: this.commands,
       others: () => this.membership.otherMemberIds,
+      areSessionsHeld: () =>
+        this.sessionHold.isActive || this.peerStatuses.holdSessions(environment.monotonicMs()),
       // A server that is silent for this long is declared lost, which detaches its clients' sessions.
       lostAfterMs: Math.max(5000, 5 * electionTimeoutMs),
       randomBytes: (count) => environment.randomBytes(count),
@@ -418,6 +424,7 @@ export class Components {
 
   #createSelfDescription(): SelfDescription {
     return new SelfDescription({
+      sessionHold: this.sessionHold,
       streams: this.streams,
       options: this.#options,
       raft: this.#parts.raft,
@@ -440,6 +447,7 @@ export class Components {
     const { membership, leadership } = this;
     const store = () => this.state.store;
     return new Gateways({
+      sessionHold: this.sessionHold,
       self: self.id,
       environment,
       metrics,

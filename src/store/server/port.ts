@@ -94,6 +94,8 @@ export type GatewayNotice =
   /** The connection accepts the streams that are addressed to `node`. If `node` is undefined, it has stopped accepting streams. */
   | { readonly kind: 'listening'; readonly connection: ConnectionId; readonly node: string | undefined }
   | StreamMessage
+  /** Sent about once a second while new connections are kept waiting for their handshakes. */
+  | { readonly kind: 'overloaded' }
   /** The client has left, because it knows another cluster with this one's id. */
   | { readonly kind: 'knows_other_cluster'; readonly connection: ConnectionId }
   /** The connection is closed, with all its requests and subscriptions. The grace period of `session` starts. */

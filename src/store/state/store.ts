@@ -412,12 +412,13 @@ export class Store {
   /**
    * The content of the next `expire` command: up to `limit` futures and sessions that are due at `nowMs`. Each is returned
    * once until `resetDue`. There may be fewer than `limit` although more are due, so ask again in the next iteration.
+   * A session is due only `sessionDelayMs` after the end of its grace period.
    */
-  due(nowMs: number, limit: number): Due {
+  due(nowMs: number, limit: number, sessionDelayMs = 0): Due {
     const futures: DueFuture[] = [];
     const sessions: DueSession[] = [];
     const tables = this.#tables;
-    tables.sessions.timers.visitDue(nowMs, limit, (row, atMs) => {
+    tables.sessions.timers.visitDue(nowMs - sessionDelayMs, limit, (row, atMs) => {
       const session = tables.sessions.at(row);
       assert(session !== undefined, 'a timer stands for a session that is not there');
       sessions.push({ session: session.id, atMs });

@@ -1,90 +1,126 @@
 import { describe, expect, test } from 'vitest';
 import { HandshakeQueue } from '../../../src/store/gateway/sockets/handshake-queue.ts';
+import { runStorm } from './storm-model.ts';
 
-interface Bench {
-  readonly line: HandshakeQueue<number>;
-  readonly begun: number[];
-  readonly late: number[];
-  nowMs: number;
-  /** Starts the next turn of the event loop. */
-  turn(): void;
+class Bench {
+  readonly begun: number[] = [];
+  readonly refused: string[] = [];
+  readonly queue: HandshakeQueue<number>;
+  readonly due: (() => void)[] = [];
+  overloads = 0;
+  nowMs = 0;
+
+  constructor(placesMax = 100) {
+    this.queue = new HandshakeQueue({
+      placesMax,
+      waitMs: 5_000,
+      nowMs: () => this.nowMs,
+      nextIteration: (callback) => this.due.push(callback),
+      begin: (socket) => this.begun.push(socket),
+      refuse: (socket, reason) => this.refused.push(`${socket} ${reason}`),
+      overloaded: () => (this.overloads += 1),
+    });
+  }
+
+  enter(...sockets: number[]): void {
+    for (const socket of sockets) this.queue.enter(socket, `host${socket}`);
+  }
+
+  iterate(count = 1): void {
+    for (let done = 0; done < count; done += 1) for (const callback of this.due.splice(0)) callback();
+  }
 }
 
-const lineOf = (placesMax = 100): Bench => {
-  let due: (() => void) | undefined;
-  const begun: number[] = [];
-  const late: number[] = [];
-  const bench: Bench = {
-    nowMs: 0,
-    begun,
-    late,
-    line: new HandshakeQueue<number>({
-      placesMax,
-      perIterationMax: 3,
-      waitMs: 1_000,
-      nowMs: () => bench.nowMs,
-      nextIteration: (callback) => {
-        expect(due).toBeUndefined();
-        due = callback;
-      },
-      begin: (socket) => begun.push(socket),
-      tooLate: (socket) => late.push(socket),
-    }),
-    turn: () => {
-      const callback = due;
-      due = undefined;
-      callback?.();
-    },
-  };
-  return bench;
-};
-
 describe('the queue for handshakes', () => {
-  test('a single handshake begins at once', () => {
-    const bench = lineOf();
-    bench.line.enter(1);
-    expect(bench.begun).toEqual([1]);
-    bench.turn();
-    bench.turn();
-    bench.line.enter(2);
+  test('serves a short burst in order, one in each iteration, and then rests', () => {
+    const bench = new Bench();
+    bench.enter(1, 2, 3);
+    bench.iterate(3);
     expect(bench.begun).toEqual([1, 2]);
+    bench.iterate();
+    expect(bench).toMatchObject({ begun: [1, 2, 3], due: [], overloads: 0 });
   });
 
-  test('only a few begin in one turn of the event loop, oldest first', () => {
-    const bench = lineOf();
-    for (let socket = 1; socket <= 10; socket += 1) bench.line.enter(socket);
-    const begun: number[] = [bench.begun.length];
-    for (let turns = 0; turns < 4; turns += 1) {
-      bench.turn();
-      begun.push(bench.begun.length);
-    }
-    expect(begun).toEqual([3, 6, 9, 10, 10]);
-    expect(bench.begun).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+  test('waits one iteration for the news that a client has left', () => {
+    const bench = new Bench();
+    bench.enter(1, 2);
+    bench.iterate();
+    bench.queue.leave(1);
+    bench.iterate(3);
+    expect(bench.begun).toEqual([2]);
   });
 
-  test('a socket that closes holds up no other', () => {
-    const bench = lineOf();
-    for (let socket = 1; socket <= 6; socket += 1) bench.line.enter(socket);
-    bench.line.leave(4);
-    bench.turn();
-    expect(bench.begun).toEqual([1, 2, 3, 5, 6]);
-  });
-
-  test('a socket that has waited too long is refused, and takes no turn', () => {
-    const bench = lineOf();
-    for (let socket = 1; socket <= 5; socket += 1) bench.line.enter(socket);
+  test('serves the newest first once it is long, and reports that once a second', () => {
+    const bench = new Bench();
+    bench.enter(1, 2, 3);
     bench.nowMs = 1_001;
-    for (let socket = 6; socket <= 8; socket += 1) bench.line.enter(socket);
-    bench.turn();
-    expect(bench.late).toEqual([4, 5]);
-    expect(bench.begun).toEqual([1, 2, 3, 6, 7, 8]);
+    bench.iterate(3);
+    expect(bench).toMatchObject({ begun: [3, 2], overloads: 1 });
+    bench.nowMs = 2_001;
+    bench.iterate();
+    expect(bench).toMatchObject({ begun: [3, 2, 1], overloads: 2 });
   });
 
-  test('refuses sockets when it is full', () => {
-    const bench = lineOf(2);
-    const entered = [1, 2, 3, 4, 5, 6].map((socket) => bench.line.enter(socket));
-    expect(entered).toEqual([true, true, true, true, true, false]);
-    bench.turn();
-    expect(bench.line.enter(7)).toBe(true);
+  test('refuses a socket that has waited too long', () => {
+    const bench = new Bench();
+    bench.enter(1);
+    bench.nowMs = 1;
+    bench.enter(2);
+    bench.nowMs = 5_001;
+    bench.iterate(2);
+    expect(bench).toMatchObject({ begun: [2], refused: ['1 late'] });
+  });
+
+  test('refuses the oldest socket when it is full', () => {
+    const bench = new Bench(2);
+    bench.enter(1, 2, 3);
+    expect(bench).toMatchObject({ refused: ['1 full'], overloads: 1 });
+  });
+
+  test('serves an address with many sockets last, and refuses it first', () => {
+    const bench = new Bench(20);
+    for (let socket = 1; socket <= 20; socket += 1) bench.queue.enter(socket, 'crowd');
+    bench.enter(100);
+    bench.iterate(11);
+    expect(bench).toMatchObject({ begun: [1, 2, 3, 4, 5, 6, 7, 8, 100, 10], refused: ['9 full'] });
+  });
+
+  test('lets accepting go first, but a flood of sockets takes only a fifth of the time', () => {
+    const bench = new Bench();
+    const flood = (untilMs: number): number => {
+      for (; bench.nowMs < untilMs; bench.nowMs += 10) {
+        bench.queue.accepted();
+        bench.enter(bench.nowMs);
+        bench.iterate();
+      }
+      return bench.begun.splice(0).length;
+    };
+    expect(flood(1_000)).toBe(0);
+    flood(2_000);
+    expect(flood(12_000)).toBe(800);
+  });
+});
+
+/** The backoff of release 0.2.0, with three servers. */
+const earlierPauseMs = (failures: number, _elapsedMs: number, random: number): number =>
+  random * (failures % 3 === 0 ? Math.min(10_000, 100 * 2 ** (failures / 3 - 1)) : 100);
+
+describe.each([
+  { from: 'their own addresses', addressOf: String },
+  { from: 'one address', addressOf: () => 'balancer' },
+])('a storm of agents from $from', ({ addressOf }) => {
+  test.each([
+    { agents: 300, slowness: 1, timeoutMs: 10_000 },
+    { agents: 2_000, slowness: 1, timeoutMs: 10_000 },
+    { agents: 2_000, slowness: 1, timeoutMs: 3_000 },
+    { agents: 20_000, slowness: 1, timeoutMs: 10_000 },
+    { agents: 5_000, slowness: 5, timeoutMs: 10_000 },
+    { agents: 100, slowness: 50, timeoutMs: 10_000 },
+    { agents: 300, slowness: 25, timeoutMs: 10_000 },
+  ])('is served at 70% of the capacity: %j', (storm) => {
+    const result = runStorm({ ...storm, addressOf, pauseMs: earlierPauseMs });
+    expect(result.efficiency).toBeGreaterThan(0.7);
+    expect(result.handshakes).toBeLessThan(1.05 * storm.agents);
+    expect(result.iterationMsMax).toBeLessThan(1_000);
   });
 });

@@ -15,15 +15,16 @@ afterEach(() => {
 test('silent sockets make room for new ones, but sockets that wait for a handshake do not', async () => {
   const connectionRefused: string[] = [];
   const handshakes = new PendingHandshakes({
-    // No handshake may begin.
     limits: {
       ...gatewayLimits,
       unauthenticatedMax: 2,
-      handshakesPerIterationMax: 0,
       handshakesWaitingMax: 4,
     },
     proxies: [],
     nowMs: () => 0,
+    // No handshake may begin.
+    nextIteration: () => undefined,
+    overloaded: () => undefined,
     unidentifiedElsewhere: () => 0,
     beginTls: () => expect.unreachable(),
     connectionRefused: (stage, problem) => connectionRefused.push(`${stage}: ${problem}`),
@@ -54,9 +55,9 @@ test('silent sockets make room for new ones, but sockets that wait for a handsha
     'capacity: too many connections are unauthenticated, and this one was the oldest',
   ]);
   // The queue is limited, too.
-  const late = await open('x');
-  await new Promise((resolve) => late.resume().once('close', resolve));
-  expect(closed).toEqual([]);
+  await open('x');
+  await once(clients[0] as Socket, 'close');
+  expect(closed).toHaveLength(1);
   expect(connectionRefused.at(-1)).toBe('capacity: too many connections are queued for a TLS handshake');
   expect(handshakes.queued).toBe(4);
 });

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
@@ -339,9 +340,24 @@ describe('a server with too many connections', () => {
     held.destroy();
   });
 
+  test('reports an overload to its server, and refuses with a TLS alert', async () => {
+    const rig = await start({ handshakesWaitingMax: 0 });
+    await expect(rig.agent()).rejects.toThrow('alert internal error');
+    expect(rig.port.notices).toEqual([{ kind: 'overloaded' }]);
+    expect(rig.counts.all).toEqual(['turned away capacity']);
+  });
+
+  test('spends no handshake on a client that left before it was accepted', async () => {
+    const rig = await start();
+    // This blocks the gateway's thread, so the client's bytes and their end wait in the kernel.
+    const client = `const socket = net.connect(${rig.tcpPort}, '127.0.0.1').end('\\x16', () => socket.destroy())`;
+    execFileSync(process.execPath, ['-e', client]);
+    await rig.log.until((lines) => lines.length > 0);
+    expect(rig.log.lines[0]?.fields['problem']).toBe('the client left before its TLS handshake');
+  });
+
   test('pitfall 54: serves many handshakes one after the other, and refuses none', async () => {
     const rig = await start({
-      handshakesPerIterationMax: 1,
       unauthenticatedMax: 20,
       handshakesWaitingMax: 100,
     });

@@ -139,6 +139,7 @@ const draining = fc.constantFrom(
   { wallTimeMs: 1_800_000_000_000, warnings: ['a certificate ends', 'the clock is wrong'] },
   { backupAtMs: 1_800_000_000_000 },
   { policyDigest: 'digest' },
+  { holdsSessions: true },
   { listed: [] },
   { listed: [1, 2, 7] },
 );

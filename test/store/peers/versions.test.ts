@@ -82,6 +82,7 @@ describe('a server of the first release', () => {
         warnings: ['a certificate ends'],
         backupAtMs: 9,
         policyDigest: 'a',
+        holdsSessions: true,
         listed: [1, 2],
       },
     });

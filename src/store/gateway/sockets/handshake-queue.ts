@@ -1,70 +1,161 @@
 /**
- * The sockets that wait for their TLS handshake, oldest first. A handshake costs as much as a hundred requests, and
- * thousands may come at once, for example after another server has died. So only a few begin in each iteration of the
- * event loop, and everybody else is served in between. A socket is refused only if the queue is longer than can be
- * served before clients give up.
+ * Decides which socket gets the next TLS handshake. A handshake costs as much as a hundred requests, and is wasted if its client gives up
+ * before the welcome. After an outage, more clients arrive at once than can be served within their timeout. So:
+ *
+ * - One handshake starts per iteration of the event loop. Connected agents, and handshakes that have started, are served in between.
+ * - Accepting comes first. Node.js accepts only one socket per iteration, so the queue would otherwise form in the kernel, where a socket's
+ *   age is unknown and the oldest comes first.
+ * - Once the queue is long, the newest socket comes first, because its client has the most time left.
+ * - The others are refused only after `waitMs`. A waiting socket costs no CPU time, and keeps its client from trying again.
+ * - An address with many waiting sockets comes after all others.
+ *
+ * The class has no clock or sockets of its own, so that storms can be tested in virtual time.
  */
+import { Counts } from '../../../lib/collections/index.ts';
+
 export interface HandshakeQueueOptions<Socket> {
   /** The queue's capacity. */
   readonly placesMax: number;
-  /** Handshakes that may begin in one iteration of the event loop. */
-  readonly perIterationMax: number;
   readonly waitMs: number;
   readonly nowMs: () => number;
-  /** Calls back in the next iteration of the event loop. */
+  /** Calls back once the event loop has polled its sockets, like `setImmediate`. */
   readonly nextIteration: (callback: () => void) => void;
   readonly begin: (socket: Socket) => void;
-  /** The socket has waited for longer than `waitMs`. */
-  readonly tooLate: (socket: Socket) => void;
+  /** The socket has waited for longer than `waitMs`, or must make room for a newer one. */
+  readonly refuse: (socket: Socket, reason: 'late' | 'full') => void;
+  /** Called about once a second while clients are kept waiting. */
+  readonly overloaded: () => void;
 }
+
+interface Place<Socket> {
+  readonly socket: Socket;
+  readonly address: string;
+  readonly sinceMs: number;
+  readonly iteration: number;
+  readonly line: Place<Socket>[];
+}
+
+/** A burst that is served within this time is served in order, and is no overload. */
+const shortWaitMs = 1_000;
+
+/** A node's relay and a few commands fit into this many places. */
+const placesPerAddress = 8;
+
+/** Accepting may delay handshakes for this long at once, and for this share of the time, so that a flood of sockets cannot stop them. */
+const acceptingMsMax = 1_000;
+const acceptingShare = 0.2;
 
 export class HandshakeQueue<Socket> {
   readonly #options: HandshakeQueueOptions<Socket>;
-  /** Maps each socket to its arrival time. */
-  readonly #waiting = new Map<Socket, number>();
-  #startedInIteration = 0;
-  #isNextIterationScheduled = false;
+  readonly #places = new Map<Socket, Place<Socket>>();
+  readonly #countsByAddress = new Counts<string>();
+  /** Both lines are in the order of arrival. The second has the sockets beyond `placesPerAddress`. */
+  readonly #firstLine: Place<Socket>[] = [];
+  readonly #secondLine: Place<Socket>[] = [];
+  #iteration = 0;
+  #iterationAtMs = -Infinity;
+  #isIterationScheduled = false;
+  #hasAcceptedInIteration = false;
+  /** Since when every iteration has accepted a socket, which means that more are waiting in the kernel. */
+  #acceptingSinceMs: number | undefined;
+  #acceptingBudgetMs = acceptingMsMax;
+  #isDelayingHandshakes = false;
+  #overloadReportedAtMs = -Infinity;
 
   constructor(options: HandshakeQueueOptions<Socket>) {
     this.#options = options;
   }
 
   get length(): number {
-    return this.#waiting.size;
+    return this.#places.size;
   }
 
-  /** Returns false if the queue is full. */
-  enter(socket: Socket): boolean {
-    const { placesMax, nowMs } = this.#options;
-    if (this.#waiting.size >= placesMax) return false;
-    this.#waiting.set(socket, nowMs());
-    this.#startHandshakes();
-    return true;
+  /** The listener has accepted a socket, or dropped one. */
+  accepted(): void {
+    this.#hasAcceptedInIteration = true;
+    this.#scheduleIteration();
   }
 
-  /** The socket has closed. */
-  leave(socket: Socket): void {
-    this.#waiting.delete(socket);
-  }
-
-  #startHandshakes(): void {
-    const { perIterationMax, waitMs, nowMs, begin, tooLate } = this.#options;
-    for (const [socket, sinceMs] of this.#waiting) {
-      if (this.#startedInIteration >= perIterationMax) break;
-      this.#waiting.delete(socket);
-      if (nowMs() - sinceMs > waitMs) {
-        tooLate(socket);
-        continue;
-      }
-      this.#startedInIteration += 1;
-      begin(socket);
+  /** The socket has sent the first bytes of its handshake. */
+  enter(socket: Socket, address: string): void {
+    const sinceMs = this.#options.nowMs();
+    const line = this.#countsByAddress.add(address) > placesPerAddress ? this.#secondLine : this.#firstLine;
+    const place = { socket, address, sinceMs, iteration: this.#iteration, line };
+    line.push(place);
+    this.#places.set(socket, place);
+    if (this.#places.size > this.#options.placesMax) {
+      this.#refuse(this.#secondLine[0] ?? this.#firstLine[0] ?? place, 'full');
+      this.#reportOverload(sinceMs);
     }
-    if (this.#isNextIterationScheduled || this.#startedInIteration === 0) return;
-    this.#isNextIterationScheduled = true;
-    this.#options.nextIteration(() => {
-      this.#isNextIterationScheduled = false;
-      this.#startedInIteration = 0;
-      this.#startHandshakes();
-    });
+    this.#scheduleIteration();
+  }
+
+  /** The socket's client has left. */
+  leave(socket: Socket): void {
+    const place = this.#places.get(socket);
+    if (place === undefined) return;
+    this.#places.delete(socket);
+    this.#countsByAddress.add(place.address, -1);
+    place.line.splice(place.line.indexOf(place), 1);
+  }
+
+  #scheduleIteration(): void {
+    if (this.#isIterationScheduled) return;
+    this.#isIterationScheduled = true;
+    this.#options.nextIteration(() => this.#endIteration());
+  }
+
+  #endIteration(): void {
+    const nowMs = this.#options.nowMs();
+    this.#isIterationScheduled = false;
+    this.#accountForAccepting(nowMs);
+    const [oldest] = this.#places.values();
+    const waitingSinceMs = Math.min(oldest?.sinceMs ?? nowMs, this.#acceptingSinceMs ?? nowMs);
+    if (nowMs - waitingSinceMs > shortWaitMs) this.#reportOverload(nowMs);
+    for (const place of this.#places.values()) {
+      if (nowMs - place.sinceMs <= this.#options.waitMs) break;
+      this.#refuse(place, 'late');
+    }
+    if (!this.#isDelayingHandshakes) this.#beginNext(nowMs);
+    this.#iteration += 1;
+    if (this.#places.size > 0 || this.#acceptingSinceMs !== undefined) this.#scheduleIteration();
+  }
+
+  /** Charges the past iteration to the budget for accepting, and decides whether the next one is for accepting too. */
+  #accountForAccepting(nowMs: number): void {
+    const elapsedMs = nowMs - this.#iterationAtMs;
+    const spentMs = this.#isDelayingHandshakes ? elapsedMs : 0;
+    const budgetMs = this.#acceptingBudgetMs + elapsedMs * acceptingShare - spentMs;
+    // The lower bound forgives the debt of a process that was suspended.
+    this.#acceptingBudgetMs = Math.max(-acceptingMsMax, Math.min(budgetMs, acceptingMsMax));
+    this.#isDelayingHandshakes = this.#hasAcceptedInIteration && budgetMs > 0;
+    this.#acceptingSinceMs = this.#hasAcceptedInIteration ? (this.#acceptingSinceMs ?? nowMs) : undefined;
+    this.#hasAcceptedInIteration = false;
+    this.#iterationAtMs = nowMs;
+  }
+
+  #beginNext(nowMs: number): void {
+    const next = this.#nextIn(this.#firstLine, nowMs) ?? this.#nextIn(this.#secondLine, nowMs);
+    if (next === undefined) return;
+    this.leave(next.socket);
+    this.#options.begin(next.socket);
+  }
+
+  #nextIn(line: readonly Place<Socket>[], nowMs: number): Place<Socket> | undefined {
+    // If a client has already left, the end of its stream is read one iteration after its first bytes.
+    const isStillThere = ({ iteration }: Place<Socket>): boolean => iteration < this.#iteration;
+    const isLong = nowMs - (line[0]?.sinceMs ?? nowMs) > shortWaitMs;
+    return isLong ? line.findLast(isStillThere) : line.find(isStillThere);
+  }
+
+  #refuse({ socket }: Place<Socket>, reason: 'late' | 'full'): void {
+    this.leave(socket);
+    this.#options.refuse(socket, reason);
+  }
+
+  #reportOverload(nowMs: number): void {
+    if (nowMs - this.#overloadReportedAtMs < shortWaitMs) return;
+    this.#overloadReportedAtMs = nowMs;
+    this.#options.overloaded();
   }
 }

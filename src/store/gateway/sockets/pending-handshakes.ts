@@ -1,7 +1,8 @@
 /**
  * Sockets between their accept and their TLS handshake. A silent socket costs next to nothing until its first byte;
  * if there are too many, the one that has waited longest is closed. The first bytes of a trusted load balancer are a
- * PROXY header with the agent's address. After that a socket waits in a queue for its handshake.
+ * PROXY header with the agent's address. After that a socket waits in a queue for its handshake. It is still read meanwhile,
+ * because only that shows when its client leaves.
  */
 import type { Socket } from 'node:net';
 import { Networks, UnidentifiedSockets } from '../../../lib/admission/index.ts';
@@ -20,46 +21,67 @@ export interface PendingHandshakesOptions {
   /** Load balancers whose connections begin with a PROXY header, as IP addresses and networks. */
   readonly proxies: readonly string[];
   readonly nowMs: () => number;
+  /** Like `setImmediate`. */
+  readonly nextIteration: (callback: () => void) => void;
   /** Sockets without an identity at the other gateways of this server. They count towards the same maximum. */
   readonly unidentifiedElsewhere: () => number;
   /** Begins the TLS handshake on a socket whose first bytes have not been read. */
   readonly beginTls: (socket: Socket) => void;
   readonly connectionRefused: (stage: RefusalStage, problem: string, remote: string | undefined) => void;
+  /** Called about once a second while clients are kept waiting. */
+  readonly overloaded: () => void;
 }
 
-/** A socket that has not sent the first byte of its handshake. */
-interface SilentSocket {
+/** A socket whose handshake has not begun. */
+interface PendingSocket {
   readonly socket: Socket;
+  /** For the first byte of the handshake. */
   readonly deadline: NodeJS.Timeout;
   /** The part of the PROXY header that has come. Undefined if none is expected, or all of it has been read. */
   header: Buffer | undefined;
+  /** What has come of the handshake. If it is defined, the socket is in the queue. */
+  handshake: Buffer | undefined;
   readonly onReadable: () => void;
+  readonly onEnd: () => void;
 }
+
+/** A queued socket is not read beyond this: one TLS record, which is much more than a ClientHello. */
+const handshakeBytesMax = 16 * 1024;
+
+/** The fatal TLS alert `internal_error`, which needs no handshake. Clients take it to mean that the server is busy, and back off. */
+const busyAlert = Uint8Array.of(21, 3, 3, 0, 2, 2, 80);
+
+const queueProblems = {
+  late: 'the connection was queued too long for a TLS handshake',
+  full: 'too many connections are queued for a TLS handshake',
+};
 
 export class PendingHandshakes {
   readonly #options: PendingHandshakesOptions;
   readonly #proxies: Networks;
   /** Open sockets without an identity, except for those in the queue. */
   readonly #unidentified: UnidentifiedSockets<Socket>;
-  readonly #silent = new Map<Socket, SilentSocket>();
+  readonly #pending = new Map<Socket, PendingSocket>();
   readonly #queue: HandshakeQueue<Socket>;
   /** The agents' addresses from PROXY headers, by the load balancer's address and port. */
   readonly #agentAddresses = new Map<string, string>();
 
   constructor(options: PendingHandshakesOptions) {
-    const { limits, proxies, nowMs } = options;
+    const { limits, proxies, nowMs, nextIteration, overloaded } = options;
     this.#options = options;
     this.#proxies = new Networks(proxies);
     this.#unidentified = new UnidentifiedSockets(limits.unauthenticatedMax);
     this.#queue = new HandshakeQueue({
       placesMax: limits.handshakesWaitingMax,
-      perIterationMax: limits.handshakesPerIterationMax,
       waitMs: limits.handshakeWaitMs,
       nowMs,
-      nextIteration: setImmediate,
+      nextIteration,
+      overloaded,
       begin: (socket) => this.#beginHandshake(socket),
-      tooLate: (socket) =>
-        this.#refuse(socket, 'capacity', 'the connection was queued too long for a TLS handshake'),
+      refuse: (socket, reason) => {
+        socket.write(busyAlert);
+        this.#refuse(socket, 'capacity', queueProblems[reason]);
+      },
     });
   }
 
@@ -73,8 +95,14 @@ export class PendingHandshakes {
     return this.#unidentified.size;
   }
 
+  /** The listener has accepted a socket, and closed it at once. */
+  dropped(): void {
+    this.#queue.accepted();
+  }
+
   /** Starts tracking a newly accepted socket, and waits for its first bytes. */
   enter(socket: Socket): void {
+    this.#queue.accepted();
     const name = addressAndPortOf(socket);
     socket.on('error', ignoreBrokenSocket);
     socket.once('close', () => {
@@ -85,14 +113,16 @@ export class PendingHandshakes {
     });
     this.#countUnidentified(socket);
     const { tlsHandshakeMs } = this.#options.limits;
-    const silent: SilentSocket = {
+    const pending: PendingSocket = {
       socket,
-      deadline: setTimeout(() => this.#refuseAfterTimeout(silent), tlsHandshakeMs),
+      deadline: setTimeout(() => this.#refuseAfterTimeout(pending), tlsHandshakeMs),
       header: this.#proxies.has(socket.remoteAddress) ? Buffer.alloc(0) : undefined,
-      onReadable: () => this.#readFirstBytes(silent),
+      handshake: undefined,
+      onReadable: () => this.#readFirstBytes(pending),
+      onEnd: () => this.#clientLeft(pending),
     };
-    this.#silent.set(socket, silent);
-    socket.on('readable', silent.onReadable);
+    this.#pending.set(socket, pending);
+    socket.on('readable', pending.onReadable).on('end', pending.onEnd);
   }
 
   /** Exempts the socket from the limit on unidentified sockets, because its agent has authenticated. */
@@ -118,19 +148,19 @@ export class PendingHandshakes {
     this.#options.connectionRefused('capacity', problem, this.remoteOf(evicted));
   }
 
-  #readFirstBytes(silent: SilentSocket): void {
-    const { socket } = silent;
-    // `null` at the end of the stream. The socket then closes by itself.
+  #readFirstBytes(pending: PendingSocket): void {
+    const { socket } = pending;
+    if ((pending.handshake?.length ?? 0) >= handshakeBytesMax) return;
+    // `null` at the end of the stream.
     const bytes = socket.read() as Buffer | null;
     if (bytes === null) return;
-    if (silent.header === undefined) {
-      // These bytes start the handshake, so put them back for TLS.
-      socket.unshift(bytes);
-      this.#enqueue(socket);
+    if (pending.header === undefined) {
+      if (pending.handshake === undefined) this.#enqueue(pending, bytes);
+      else pending.handshake = Buffer.concat([pending.handshake, bytes]);
       return;
     }
-    silent.header = Buffer.concat([silent.header, bytes]);
-    const header = readProxyHeader(silent.header);
+    pending.header = Buffer.concat([pending.header, bytes]);
+    const header = readProxyHeader(pending.header);
     switch (header.kind) {
       case 'incomplete':
         return;
@@ -140,11 +170,9 @@ export class PendingHandshakes {
       case 'complete': {
         const { client } = header;
         if (client !== undefined) this.#agentAddresses.set(addressAndPortOf(socket), client.address);
-        const rest = silent.header.subarray(header.bytes);
-        silent.header = undefined;
-        if (rest.length === 0) return;
-        socket.unshift(rest);
-        this.#enqueue(socket);
+        const rest = pending.header.subarray(header.bytes);
+        pending.header = undefined;
+        if (rest.length > 0) this.#enqueue(pending, rest);
         return;
       }
       default:
@@ -153,20 +181,32 @@ export class PendingHandshakes {
   }
 
   /** Queues the socket for its handshake. The wait is the server's doing, so the socket does not count as unidentified meanwhile. */
-  #enqueue(socket: Socket): void {
-    this.#stopReading(socket);
+  #enqueue(pending: PendingSocket, firstBytes: Buffer): void {
+    const { socket } = pending;
+    pending.handshake = firstBytes;
+    clearTimeout(pending.deadline);
     this.#unidentified.leave(socket);
-    if (this.#queue.enter(socket)) return;
-    this.#refuse(socket, 'capacity', 'too many connections are queued for a TLS handshake');
+    this.#queue.enter(socket, this.remoteOf(socket) ?? '');
+  }
+
+  #clientLeft({ socket, handshake }: PendingSocket): void {
+    this.#queue.leave(socket);
+    // A load balancer's health check leaves without a byte, and is not worth a log line.
+    if (handshake === undefined) socket.destroy();
+    else this.#refuse(socket, 'tls', 'the client left before its TLS handshake');
   }
 
   #beginHandshake(socket: Socket): void {
-    if (socket.destroyed) return;
+    const handshake = this.#pending.get(socket)?.handshake;
+    if (handshake === undefined || socket.destroyed) return;
+    this.#stopReading(socket);
+    // Put the bytes back for TLS.
+    socket.unshift(handshake);
     this.#countUnidentified(socket);
     this.#options.beginTls(socket);
   }
 
-  #refuseAfterTimeout({ socket, header }: SilentSocket): void {
+  #refuseAfterTimeout({ socket, header }: PendingSocket): void {
     const { tlsHandshakeMs } = this.#options.limits;
     if (header === undefined)
       this.#refuse(socket, 'tls', `no TLS handshake started within ${tlsHandshakeMs} ms`);
@@ -180,11 +220,11 @@ export class PendingHandshakes {
 
   /** The handshake is about to begin, or the socket has closed. */
   #stopReading(socket: Socket): void {
-    const silent = this.#silent.get(socket);
-    if (silent === undefined) return;
-    this.#silent.delete(socket);
-    clearTimeout(silent.deadline);
-    socket.off('readable', silent.onReadable);
+    const pending = this.#pending.get(socket);
+    if (pending === undefined) return;
+    this.#pending.delete(socket);
+    clearTimeout(pending.deadline);
+    socket.off('readable', pending.onReadable).off('end', pending.onEnd);
   }
 }
 

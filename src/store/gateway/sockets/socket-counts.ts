@@ -4,10 +4,11 @@
  * old.
  */
 
-/** For each gateway: all of its sockets, and those without an identity. */
-const fieldsPerGateway = 2;
+/** For each gateway: all of its sockets, those without an identity, and those that are queued for a handshake. */
+const fieldsPerGateway = 3;
 const openField = 0;
 const unidentifiedField = 1;
+const queuedField = 2;
 
 export class SocketCounts {
   readonly #numbers: Int32Array;
@@ -26,9 +27,10 @@ export class SocketCounts {
     return this.#numbers.length / fieldsPerGateway;
   }
 
-  publish(open: number, unidentified: number): void {
+  publish(open: number, unidentified: number, queued: number): void {
     Atomics.store(this.#numbers, this.#ownOffset + openField, open);
     Atomics.store(this.#numbers, this.#ownOffset + unidentifiedField, unidentified);
+    Atomics.store(this.#numbers, this.#ownOffset + queuedField, queued);
   }
 
   get openElsewhere(): number {
@@ -37,6 +39,10 @@ export class SocketCounts {
 
   get unidentifiedElsewhere(): number {
     return this.#sumOfOthers(unidentifiedField);
+  }
+
+  get queuedElsewhere(): number {
+    return this.#sumOfOthers(queuedField);
   }
 
   #sumOfOthers(field: number): number {

@@ -119,10 +119,13 @@ export class TlsListener implements AgentListener {
       limits: setup.limits,
       proxies: options.proxies ?? [],
       nowMs: () => setup.clock.nowMs(),
+      nextIteration: setImmediate,
       unidentifiedElsewhere: () => setup.sockets.unidentifiedElsewhere,
       beginTls: (socket) => {
         for (const listener of tlsStarters) listener.call(this.#server, socket);
+        this.#publishSocketCounts();
       },
+      overloaded: () => setup.port.notify([{ kind: 'overloaded' }]),
       connectionRefused: (stage, problem, remote) => this.#logRefusal(stage, problem, remote),
     });
     this.#addServerListeners();
@@ -267,7 +270,7 @@ export class TlsListener implements AgentListener {
       // Errors of `listen` itself are reported to its caller.
       if (this.#accepting) this.#setup.logger.error({ err: error }, 'failed to accept agent connections');
     });
-    this.#server.on('drop', (data) => this.#logRefusal('capacity', tooManyConnections, data?.remoteAddress));
+    this.#server.on('drop', (data) => this.#dropped(data?.remoteAddress));
     this.#server.on('tlsClientError', (error: Error & { code?: string }, socket) => {
       this.#logRefusal('tls', error.code ?? error.message, this.#pendingHandshakes.remoteOf(socket));
       socket.destroy();
@@ -294,7 +297,7 @@ export class TlsListener implements AgentListener {
       socket.once('close', () => this.#sockets.delete(socket));
       socket.on('error', ignoreBrokenSocket);
       socket.destroy();
-      this.#logRefusal('capacity', tooManyConnections, socket.remoteAddress);
+      this.#dropped(socket.remoteAddress);
       return;
     }
     this.#pendingHandshakes.enter(socket);
@@ -304,6 +307,11 @@ export class TlsListener implements AgentListener {
       this.#publishSocketCounts();
     });
     this.#publishSocketCounts();
+  }
+
+  #dropped(remote: string | undefined): void {
+    this.#pendingHandshakes.dropped();
+    this.#logRefusal('capacity', tooManyConnections, remote);
   }
 
   #socketsInAllThreads(): number {
@@ -317,7 +325,8 @@ export class TlsListener implements AgentListener {
   }
 
   #publishSocketCounts(): void {
-    this.#setup.sockets.publish(this.#sockets.size, this.#pendingHandshakes.unidentified);
+    const { unidentified, queued } = this.#pendingHandshakes;
+    this.#setup.sockets.publish(this.#sockets.size, unidentified, queued);
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -336,7 +345,9 @@ export class TlsListener implements AgentListener {
       this.#refuseUpgrade(socket, problem.status, problem.text);
       return;
     }
-    if (this.#socketsInAllThreads() > this.#setup.limits.connectionsMax) {
+    // Sockets that still wait for a handshake must not take the place of one that has had it.
+    const queued = this.#pendingHandshakes.queued + this.#setup.sockets.queuedElsewhere;
+    if (this.#socketsInAllThreads() - queued > this.#setup.limits.connectionsMax) {
       this.#refuseAtCapacity(socket);
       return;
     }

@@ -54,6 +54,13 @@ export class PeerStatuses {
     return this.#reports.get(member)?.status.draining === true;
   }
 
+  /** Whether a peer has recently asked that no session expires. */
+  holdSessions(nowMs: number): boolean {
+    for (const { status, atMs } of this.#reports.values())
+      if (status.holdsSessions && nowMs - atMs <= unreachableAfterMs) return true;
+    return false;
+  }
+
   /** How many agents the member has. undefined if it has not been heard lately. */
   agentsOf(member: number, nowMs: number): number | undefined {
     const report = this.#reports.get(member);
@@ -140,6 +147,7 @@ export const ownStatus = (
     readonly connections: number;
     readonly version: string;
     readonly draining: boolean;
+    readonly holdsSessions: boolean;
     readonly wallTimeMs: number;
     readonly warnings: readonly string[];
     readonly backupAtMs?: number | undefined;
@@ -152,6 +160,7 @@ export const ownStatus = (
   connections: details.connections,
   version: details.version,
   ...(details.draining && { draining: true }),
+  ...(details.holdsSessions && { holdsSessions: true }),
   wallTimeMs: Math.floor(details.wallTimeMs),
   ...(details.warnings.length > 0 && { warnings: details.warnings }),
   ...(details.backupAtMs !== undefined && { backupAtMs: details.backupAtMs }),

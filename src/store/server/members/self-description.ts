@@ -4,6 +4,7 @@ import type { PeerStatus } from '../../peers/index.ts';
 import type { ClusterStatus } from '../../../protocol/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { Store } from '../../state/index.ts';
+import type { SessionHold } from '../agents/session-hold.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { Gateways } from '../requests/gateways.ts';
 import type { Founding } from './founding.ts';
@@ -28,6 +29,7 @@ export interface SelfDescriptionParts {
   readonly commands: Commands;
   readonly feed: Feed;
   readonly streams: StreamRouter;
+  readonly sessionHold: SessionHold;
   readonly isDraining: () => boolean;
   readonly clusterMs: () => number;
 }
@@ -63,6 +65,7 @@ export class SelfDescription {
       connections: gateways().connections,
       version: options.version,
       draining: isDraining(),
+      holdsSessions: this.#parts.sessionHold.isActive,
       wallTimeMs: options.environment.wallMs(),
       warnings: [
         ...founding.warnings,

@@ -21,6 +21,7 @@ import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Command, CommandBody, CommandResult, Store, Subject, TicketKeys } from '../../state/index.ts';
 import type { AccessChangeRequest, AccessRequests } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
+import type { SessionHold } from '../agents/session-hold.ts';
 import type { Commands } from './commands.ts';
 import { DueReads } from './due-reads.ts';
 import type { ServerOptions } from '../options.ts';
@@ -89,6 +90,7 @@ export interface GatewaysOptions {
   /** Serves snapshots to clients. */
   readonly views: SnapshotViews;
   readonly streams: StreamRouter;
+  readonly sessionHold: SessionHold;
   /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
   readonly leaderlessSinceMs: () => number | undefined;
   /** Returns undefined unless this server is the leader. */
@@ -375,6 +377,10 @@ export class Gateways {
     for (const notice of notices) {
       if (notice.kind === 'progress_wanted') {
         this.#attached[gateway]?.progressWanted.push(...notice.connections);
+        continue;
+      }
+      if (notice.kind === 'overloaded') {
+        this.#options.sessionHold.gatewayOverloaded();
         continue;
       }
       // The gateway's reply when `ownAwaits` has asked who is behind some connections.

@@ -4,6 +4,7 @@
  */
 import { ticketKeyBytes } from '../../state/index.ts';
 import type { Store, TicketKeys } from '../../state/index.ts';
+import { sessionHoldMsMax } from '../agents/session-hold.ts';
 import type { Commands } from '../requests/commands.ts';
 
 /**
@@ -25,6 +26,8 @@ export interface HousekeepingOptions {
   readonly commands: Commands;
   /** The present other members. */
   readonly others: () => readonly number[];
+  /** Whether any server is too busy to take agents back. */
+  readonly areSessionsHeld: () => boolean;
   /** After this much silence a server counts as lost. */
   readonly lostAfterMs: number;
   /** Random bytes that are good enough for secrets. */
@@ -77,9 +80,10 @@ export class Housekeeping {
   }
 
   expire(store: Store, clusterMs: number): void {
+    const sessionDelayMs = this.#options.areSessionsHeld() ? sessionHoldMsMax : 0;
     while (this.#expiriesUnderWay.size < expiriesUnderWayMax) {
       // `store.due` returns each item only once, until `resetDue`.
-      const due = store.due(clusterMs, itemsPerExpiryMax);
+      const due = store.due(clusterMs, itemsPerExpiryMax, sessionDelayMs);
       if (due.futures.length === 0 && due.sessions.length === 0) return;
       const { number } = this.#options.commands.submit({ kind: 'expire', ...due });
       this.#expiriesUnderWay.add(number);

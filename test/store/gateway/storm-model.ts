@@ -1,0 +1,121 @@
+/**
+ * A storm in virtual time: the real handshake queue between a model of Node.js's event loop, the kernel's accept queue, and clients that
+ * time out and retry. Only the gateway's CPU time is scarce.
+ */
+import { Deadlines } from '../../../src/lib/collections/index.ts';
+import { gatewayLimits } from '../../../src/store/gateway/settings.ts';
+import { HandshakeQueue } from '../../../src/store/gateway/sockets/handshake-queue.ts';
+
+export interface StormOptions {
+  readonly agents: number;
+  /** Multiplies all costs. */
+  readonly slowness: number;
+  readonly timeoutMs: number;
+  /** A client's pause after this many failed attempts, `elapsedMs` after its first one. */
+  readonly pauseMs: (failures: number, elapsedMs: number, random: number) => number;
+  readonly addressOf: (agent: number) => string;
+}
+
+export interface StormResult {
+  /** The rate of served agents, as a share of the gateway's capacity. */
+  readonly efficiency: number;
+  readonly handshakes: number;
+  readonly attempts: number;
+  /** The longest time for which a connected agent would not have been served. */
+  readonly iterationMsMax: number;
+}
+
+interface Attempt {
+  readonly agent: number;
+  readonly failures: number;
+  isOver: boolean;
+}
+
+const costsMs = { iteration: 0.01, accept: 0.1, read: 0.05, close: 0.1, handshake: 5, upgrade: 3, hello: 1 };
+const connectionMs = Object.values(costsMs).reduce((sum, ms) => sum + ms) - costsMs.close;
+const kernelBacklog = 511;
+
+export const runStorm = ({ agents, slowness, timeoutMs, pauseMs, addressOf }: StormOptions): StormResult => {
+  let [nowMs, served, handshakes, attempts, iterationMsMax, seed] = [0, 0, 0, 0, 0, 1];
+  const random = (): number => (seed = (seed * 48_271) % 2_147_483_647) / 2_147_483_647;
+  const spend = (work: keyof typeof costsMs): void => void (nowMs += costsMs[work] * slowness);
+  const timers = new Deadlines<() => void>(() => true);
+  const backlog: Attempt[] = [];
+  const open = new Set<Attempt>();
+  const socketEvents: (() => void)[] = [];
+  const immediates: (() => void)[] = [];
+
+  const close = (attempt: Attempt): void => {
+    if (open.delete(attempt)) spend('close');
+    queue.leave(attempt);
+  };
+  const fail = (attempt: Attempt): void => {
+    if (attempt.isOver) return;
+    attempt.isOver = true;
+    socketEvents.push(() => close(attempt));
+    const failures = attempt.failures + 1;
+    timers.add(() => dial(attempt.agent, failures), nowMs + pauseMs(failures, nowMs, random()));
+  };
+  const sendSyn = (attempt: Attempt, repeatAfterMs: number): void => {
+    if (attempt.isOver) return;
+    if (backlog.length < kernelBacklog) backlog.push(attempt);
+    else timers.add(() => sendSyn(attempt, 2 * repeatAfterMs), nowMs + repeatAfterMs * (1 + random() / 10));
+  };
+  const dial = (agent: number, failures: number): void => {
+    const attempt = { agent, failures, isOver: false };
+    attempts += 1;
+    timers.add(() => fail(attempt), nowMs + timeoutMs);
+    sendSyn(attempt, 1_000);
+  };
+  /** Each step needs the client's answer to the previous one, and so another iteration. */
+  const advance = (attempt: Attempt, [step, ...later]: readonly (keyof typeof costsMs)[]): void => {
+    if (step === undefined) {
+      attempt.isOver = true;
+      served += 1;
+      return;
+    }
+    spend(step);
+    socketEvents.push(() => attempt.isOver || advance(attempt, later));
+  };
+  const accept = (attempt: Attempt): void => {
+    spend('accept');
+    queue.accepted();
+    socketEvents.push(() => {
+      spend('read');
+      open.add(attempt);
+      queue.enter(attempt, addressOf(attempt.agent));
+      if (attempt.isOver) socketEvents.push(() => close(attempt));
+    });
+  };
+  const queue = new HandshakeQueue<Attempt>({
+    placesMax: gatewayLimits.handshakesWaitingMax,
+    waitMs: gatewayLimits.handshakeWaitMs,
+    nowMs: () => nowMs,
+    nextIteration: (callback) => immediates.push(callback),
+    begin: (attempt) => {
+      handshakes += 1;
+      advance(attempt, ['handshake', 'upgrade', 'hello']);
+    },
+    refuse: (attempt) => {
+      close(attempt);
+      fail(attempt);
+    },
+    overloaded: () => undefined,
+  });
+
+  for (let agent = 0; agent < agents; agent += 1) dial(agent, 0);
+  const isRunning = (): boolean => served < agents && nowMs < 5 * agents * connectionMs * slowness;
+  while (isRunning()) {
+    const startMs = nowMs;
+    for (let due = timers.takePassed(nowMs); due !== undefined; due = timers.takePassed(nowMs)) due();
+    const isIdle = backlog.length + socketEvents.length + immediates.length === 0;
+    if (isIdle) nowMs += 5;
+    spend('iteration');
+    for (const event of socketEvents.splice(0)) event();
+    const next = backlog.shift();
+    if (next !== undefined) accept(next);
+    for (const callback of immediates.splice(0)) callback();
+    iterationMsMax = Math.max(iterationMsMax, nowMs - startMs);
+  }
+  return { efficiency: (served * connectionMs * slowness) / nowMs, handshakes, attempts, iterationMsMax };
+};

@@ -1,0 +1,83 @@
+import { describe, expect, test } from 'vitest';
+import { sessionHoldMsMax } from '../../../src/store/server/agents/session-hold.ts';
+import { ServerCluster } from './support/server-cluster.ts';
+
+const session = 'a'.repeat(32);
+const declare = { kind: 'declare', preconditions: {}, renew: false } as const;
+
+/** The producer's grace period is 5 s. */
+const withDetachedProducer = async (servers = 3): Promise<ServerCluster> => {
+  const cluster = await ServerCluster.start({ servers });
+  const producer = cluster.agent(1, session);
+  producer.open();
+  const tied = { ...declare, key: 'tied', tied: true };
+  await cluster.answer(
+    producer,
+    producer.write([tied, { ...declare, key: 'due', tied: false, deadlineMs: 8_000 }]),
+  );
+  producer.close();
+  return cluster;
+};
+
+const overload = async (cluster: ServerCluster, id: number, seconds: number): Promise<void> => {
+  const port = cluster.server(id).attachGateway({ connections: 0, deliver: () => undefined });
+  for (let second = 0; second < seconds; second += 1) {
+    port.notify([{ kind: 'overloaded' }]);
+    await cluster.time.run(1_000);
+  }
+};
+
+const stateOf = (cluster: ServerCluster, key: string): string | undefined =>
+  cluster
+    .server(cluster.leader as number)
+    .inspect()
+    .store.get(key)?.state;
+
+describe('while a server keeps new connections waiting', () => {
+  // Promise: lost-producers
+  test.each(['leader', 'follower'])('no session expires, but deadlines pass: the %s', async (role) => {
+    const cluster = await withDetachedProducer();
+    await overload(cluster, (role === 'leader' ? cluster.leader : cluster.followers[0]) as number, 20);
+    // The agent may still be backing off.
+    await cluster.time.run(40_000);
+    expect([stateOf(cluster, 'tied'), stateOf(cluster, 'due')]).toEqual(['pending', 'rejected']);
+    const back = cluster.agent(2, session);
+    expect(await cluster.answer(back, back.open(true))).toEqual({ kind: 'session_opened' });
+    await cluster.time.run(20_000);
+    expect(stateOf(cluster, 'tied')).toBe('pending');
+  });
+
+  test('a new leader lets none expire either, until the overload is over', async () => {
+    const cluster = await withDetachedProducer();
+    await overload(cluster, cluster.followers[0] as number, 20);
+    cluster.crash(cluster.leader as number);
+    await cluster.time.run(40_000);
+    expect(stateOf(cluster, 'tied')).toBe('pending');
+    await cluster.time.run(7_000);
+    expect(stateOf(cluster, 'tied')).toBe('rejected');
+  });
+
+  test('the hold ends when that server dies', async () => {
+    const cluster = await withDetachedProducer();
+    const [busy] = cluster.followers as [number];
+    await overload(cluster, busy, 20);
+    cluster.crash(busy);
+    await cluster.time.run(7_000);
+    expect(stateOf(cluster, 'tied')).toBe('rejected');
+  });
+
+  test('a brief overload holds sessions only briefly', async () => {
+    const cluster = await withDetachedProducer(1);
+    await overload(cluster, 1, 2);
+    await cluster.time.run(9_000);
+    expect(stateOf(cluster, 'tied')).toBe('rejected');
+  });
+
+  test('an endless overload does not hide a lost producer for ever', async () => {
+    const cluster = await withDetachedProducer(1);
+    await overload(cluster, 1, sessionHoldMsMax / 1000);
+    expect(stateOf(cluster, 'tied')).toBe('pending');
+    await overload(cluster, 1, 6);
+    expect(stateOf(cluster, 'tied')).toBe('rejected');
+  });
+});
