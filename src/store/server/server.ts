@@ -549,7 +549,7 @@ export class Server {
     // If the cluster may have taken this server for lost, its clients' sessions are attached to it again. All committed entries must be
     // applied first, because they may have moved sessions to other servers.
     if (state.takeReattachDue()) {
-      gateways.attachSessionsAgain();
+      gateways.sessions.attachAgain();
       this.#wakeAndScheduleIteration();
     }
   }

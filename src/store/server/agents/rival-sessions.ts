@@ -36,7 +36,7 @@ interface Conflict {
   reportedAtMs: number | undefined;
 }
 
-type Sessions = ReturnType<Gateways['sessions']>;
+type Sessions = ReturnType<Gateways['sessions']['all']>;
 type LocalSession = Sessions extends Iterator<infer Value> ? Value : never;
 
 const isReportDue = ({ sinceMs, reportedAtMs }: Conflict, nowMs: number): boolean => {
@@ -66,7 +66,7 @@ export class RivalSessions {
   tick(nowMs: number): void {
     if (this.#uncheckedSessions === undefined) {
       if (nowMs < this.#nextRoundMs) return;
-      this.#uncheckedSessions = this.#options.gateways().sessions();
+      this.#uncheckedSessions = this.#options.gateways().sessions.all();
       this.#nextRoundMs = nowMs + roundMs;
     }
     const round = this.#uncheckedSessions;

@@ -2,8 +2,7 @@
  * The server's side of its gateways. It takes their requests, passes each to the part of the server that can answer it,
  * watches the timeouts, and delivers answers and changes at the end of an iteration.
  *
- * A gateway holds agents' connections. An iteration is one pass of the server's loop. A session is attached to the connection that the
- * log last recorded for it. A subject is a client's principal together with its credential.
+ * A gateway holds agents' connections. An iteration is one pass of the server's loop.
  *
  * `#dispatch` sends a request one of three ways:
  * - A change becomes a command for the log, and `answerCommand` answers it once that is applied.
@@ -18,11 +17,13 @@ import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, ClusterStatus, Failure, RequestOf, RequestWith } from '../../../protocol/index.ts';
 import type { LogIndex } from '../../raft/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
-import type { Command, CommandBody, CommandResult, Store, Subject, TicketKeys } from '../../state/index.ts';
+import type { Command, CommandBody, CommandResult, Store, TicketKeys } from '../../state/index.ts';
 import type { AccessChangeRequest, AccessRequests } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
 import type { SessionHold } from '../agents/session-hold.ts';
 import type { Commands } from './commands.ts';
+import { connectionIdOf, connectionNumber, gatewaysMax } from './connection-numbers.ts';
+import { SessionAttachments } from './session-attachments.ts';
 import { DueReads } from './due-reads.ts';
 import type { ServerOptions } from '../options.ts';
 import type { Environment, ServerMetrics } from '../environment.ts';
@@ -42,22 +43,13 @@ import type {
 } from '../port.ts';
 import type { PolicyChecks } from './policy-checks.ts';
 import type { Reads } from './reads.ts';
-import { Requests, type AttachedSession, type InFlight } from './in-flight.ts';
+import { Requests, type InFlight } from './in-flight.ts';
 import type { SnapshotViews } from '../state/snapshot-views.ts';
 import type { StreamRouter } from '../stream-router.ts';
 import type { OwnAwaits } from './own-awaits.ts';
 import type { WaitsRequests } from './waits-requests.ts';
 import { GatewayStatus } from './gateway-status.ts';
 import { RequestTimeouts } from './request-timeouts.ts';
-
-/** The most gateways of a server. */
-const gatewaysMax = 64;
-
-/** A `ConnectionId` is unique only within its gateway. The log combines both into one number, which is unique within the server. */
-const connectionNumber = (gateway: number, connection: ConnectionId): number =>
-  connection * gatewaysMax + gateway;
-const gatewayOf = (numberInLog: number): number => numberInLog % gatewaysMax;
-const connectionIdOf = (numberInLog: number): ConnectionId => Math.floor(numberInLog / gatewaysMax);
 
 type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
 type WriteCommand = Extract<CommandBody, { readonly kind: 'write' }>;
@@ -116,6 +108,7 @@ interface GatewayState {
 }
 
 export class Gateways {
+  readonly sessions: SessionAttachments;
   readonly #options: GatewaysOptions;
   readonly #requests = new Requests();
   /** The gateways, by their numbers. */
@@ -127,6 +120,10 @@ export class Gateways {
 
   constructor(options: GatewaysOptions) {
     this.#options = options;
+    this.sessions = new SessionAttachments(this.#requests, {
+      ...options,
+      submitCommand: (command, waiter) => this.#submitCommand(command, waiter),
+    });
     this.#statuses = new GatewayStatus(options);
     this.#dueReads = new DueReads(options.environment);
     this.#timeouts = new RequestTimeouts(options, this.#requests, (inFlight, failure) =>
@@ -180,10 +177,10 @@ export class Gateways {
     const { reads } = this.#options;
     switch (request.kind) {
       case 'session_open':
-        this.#openSession(inFlight, request);
+        this.sessions.open(inFlight, request);
         return;
       case 'session_close':
-        this.#closeSession(inFlight, request);
+        this.sessions.close(inFlight, request);
         return;
       case 'write':
         this.#write(inFlight, request);
@@ -400,7 +397,7 @@ export class Gateways {
           feed.delivered(gateway, connection, notice.bytes);
           break;
         case 'identified':
-          this.#credentialRenewed(gateway, connection, notice.subject);
+          this.sessions.credentialRenewed(gateway, connection, notice.subject);
           break;
         // The connection is a node's relay, and accepts streams.
         case 'listening':
@@ -434,70 +431,7 @@ export class Gateways {
     if (inFlight.commandNumber !== undefined) this.#options.commands.take(inFlight.commandNumber);
   }
 
-  // ---- sessions
-
-  #openSession(inFlight: InFlight, request: GatewayRequestOf<'session_open'>): void {
-    const { gateway } = inFlight;
-    const { session, principal, graceMs, resume, subject } = request;
-    this.#requests.setSession(gateway, request.connection, { id: session, principal, graceMs, subject });
-    const connection = connectionNumber(gateway, request.connection);
-    const subjectField = this.#subjectField(subject);
-    const askedAtMs = Math.max(0, Math.floor(this.#options.clusterMs()));
-    this.#submitCommand(
-      { kind: 'session_open', session, principal, graceMs, resume, connection, askedAtMs, ...subjectField },
-      inFlight,
-    );
-  }
-
-  #closeSession(inFlight: InFlight, request: GatewayRequestOf<'session_close'>): void {
-    const { connection, session, principal } = request;
-    this.#requests.setSession(inFlight.gateway, connection, undefined);
-    this.#submitCommand({ kind: 'session_close', session, principal }, inFlight);
-  }
-
-  /** Records a client's new credential in its session, and in the log if that needs it. */
-  #credentialRenewed(gateway: number, connection: ConnectionId, subject: Subject): void {
-    const current = this.#requests.session(gateway, connection);
-    if (current === undefined) return;
-    const session = { ...current, subject };
-    this.#requests.setSession(gateway, connection, session);
-    if (this.#logNeedsSubjects()) this.#reattachSession(session, connectionNumber(gateway, connection));
-  }
-
-  /** Only policies and revocations use a session's subject, so the log omits it while the replicated state has neither. */
-  #logNeedsSubjects(): boolean {
-    return this.#options.store().access !== undefined;
-  }
-
-  #subjectField(subject: Subject): { readonly subject?: Subject } {
-    return this.#logNeedsSubjects() ? { subject } : {};
-  }
-
-  /**
-   * Tells the cluster again which sessions are connected here. It is needed if the cluster may have taken this server for
-   * lost.
-   */
-  attachSessionsAgain(): void {
-    const store = this.#options.store();
-    for (const { gateway, connection, session } of this.#requests.sessions()) {
-      // Skip a session whose agent has moved to another server: the connection here is dead, but not closed yet.
-      if (store.hasMovedAway(session.id, this.#options.self)) continue;
-      this.#reattachSession(session, connectionNumber(gateway, connection));
-    }
-  }
-
-  #reattachSession({ id, principal, graceMs, subject }: AttachedSession, connection: number): void {
-    const subjectField = this.#subjectField(subject);
-    this.#submitCommand({
-      kind: 'session_open',
-      session: id,
-      principal,
-      graceMs,
-      resume: true,
-      connection,
-      ...subjectField,
-    });
-  }
+  // ---- events about sessions
 
   /**
    * Tells the gateways that a session was opened at another server. Call it in the order of the log, before the results that
@@ -527,29 +461,6 @@ export class Gateways {
   sessionDetached(gateway: number, numberInLog: number, session: string): void {
     this.#emit(gateway, { kind: 'session_detached', connection: connectionIdOf(numberInLog), session });
     this.#options.schedule();
-  }
-
-  /** Takes an applied `session_open` command, and detaches its session if the connection has closed meanwhile. */
-  detachIfGone({ session, connection }: { readonly session: string; readonly connection: number }): void {
-    const currentSession = this.#requests.session(gatewayOf(connection), connectionIdOf(connection));
-    if (currentSession?.id === session) return;
-    // The session may have moved to another connection of this server.
-    for (const other of this.#requests.sessions()) if (other.session.id === session) return;
-    this.#submitCommand({ kind: 'session_detach', session, connection });
-  }
-
-  /** The sessions that are connected here. */
-  *sessions(): IterableIterator<{
-    readonly gateway: number;
-    readonly session: string;
-    readonly principal: string;
-    /** The connection's number in the log. */
-    readonly connection: number;
-  }> {
-    for (const { gateway, connection, session } of this.#requests.sessions()) {
-      const { id, principal } = session;
-      yield { gateway, session: id, principal, connection: connectionNumber(gateway, connection) };
-    }
   }
 
   // ---- answers and events for the gateways

@@ -214,7 +214,7 @@ export class AppliedState {
     const pending = this.#listeners.commands.take(command.origin.request);
     if (pending === undefined) {
       // The command was in the log twice, or its request was given up. The connection may be gone.
-      if (command.kind === 'session_open') this.#listeners.gateways.detachIfGone(command);
+      if (command.kind === 'session_open') this.#listeners.gateways.sessions.detachIfGone(command);
       return;
     }
     this.#waitingSinceMs = this.#options.environment.monotonicMs();
