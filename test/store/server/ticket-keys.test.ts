@@ -37,6 +37,7 @@ describe('keys for TLS session tickets', () => {
     const housekeeping = new Housekeeping({
       commands: { submit: (body: CommandBody) => ({ number: commands.push(body) }) } as unknown as Commands,
       others: () => [],
+      areSessionsHeld: () => false,
       lostAfterMs: 5000,
       randomBytes: (count) => new Uint8Array(count).fill(commands.length),
     });
