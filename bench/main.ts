@@ -26,6 +26,7 @@ interface Options {
   readonly quick?: boolean;
   readonly alone?: boolean;
   readonly rounds?: string;
+  readonly agents?: string;
   readonly node?: string;
   readonly parts?: boolean;
   readonly json?: string;
@@ -41,6 +42,7 @@ const program = new Command('npm run bench --')
   .option('--node <file>', 'also measure this build with its servers on another Node (path of the program)')
   .option('--parts', 'also measure what sockets, TLS, codec and disks need for a write by themselves')
   .option('--rounds <n>', 'rounds of each workload (default 3, or 1 if a round takes minutes)')
+  .option('--agents <n>', 'agents in connect-storm (default 5000)')
   .option('--json <file>', 'write all results to this file')
   .option('--markdown <file>', 'write the tables to this file, for a page of documentation')
   .option('--svg <file>', 'draw the ratios to etcd into this file')
@@ -52,6 +54,9 @@ const unknown = program.args.find((name) => !workloads.some((workload) => worklo
 if (unknown !== undefined) program.error(`there is no workload '${unknown}'`);
 if (asked !== undefined && (!Number.isInteger(asked) || asked < 1))
   program.error(`--rounds: ${String(options.rounds)} is no number of rounds`);
+const agents = options.agents === undefined ? undefined : Number(options.agents);
+if (agents !== undefined && (!Number.isInteger(agents) || agents < 1))
+  program.error(`--agents: ${String(options.agents)} is not a number of agents`);
 
 const mainNode = await bundledNode().catch((error: unknown) => {
   console.log(
@@ -90,7 +95,7 @@ const runOnSystems = async (workload: SystemsWorkload): Promise<SystemRounds[]> 
     for (let round = 0; round < rounds; round += 1) {
       for (const one of started) {
         writeAllToDisk();
-        one.rounds.push(await one.system.round({ quick, round }));
+        one.rounds.push(await one.system.round({ quick, round, agents }));
       }
     }
   } finally {

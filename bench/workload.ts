@@ -8,6 +8,8 @@ import type { RunningKeyValue } from './systems/system.ts';
 export interface Conditions {
   /** A shorter run, for a first look. */
   readonly quick: boolean;
+  /** The size of a connection storm, if the command gives it. */
+  readonly agents?: number | undefined;
   /** Counted from 0. Each round uses its own keys. */
   readonly round: number;
   /** Set before the measured rounds: the load of this part of the warm-up, instead of the workload's own. */

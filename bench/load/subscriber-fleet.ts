@@ -3,21 +3,11 @@ import { createSecureContext } from 'node:tls';
 import { textOf } from '../../src/client/index.ts';
 import { AgentIssuer } from '../../test/agents/certificates.ts';
 import { patternOf, planAgents } from '../../test/agents/plan.ts';
-import { LightClient, machineMs } from '../../test/support/light-client.ts';
+import { LightClient } from '../../test/support/light-client.ts';
 import { sleep } from '../../test/support/process-cluster.ts';
 import { Turnstile } from '../../test/support/turnstile.ts';
 import type { Fleet, FleetOptions } from './fleet.ts';
 import { ToldTimes } from './told-times.ts';
-
-export interface FleetProgress {
-  readonly served: number;
-  /** How many agents each server serves, in the order of the servers. */
-  readonly servedBy: readonly number[];
-  /** How many of the served agents resumed an earlier TLS session. */
-  readonly resumed: number;
-  /** When the last of the served agents was first served, by `machineMs`. */
-  readonly lastServedAtMs: number;
-}
 
 const problemsMax = 10;
 
@@ -69,26 +59,12 @@ export class SubscriberFleet implements Fleet {
     }
   }
 
-  /** Lets all agents connect. Returns the time at which they began, by `machineMs`. */
-  async start(): Promise<number> {
-    const startedAtMs = machineMs();
-    for (const agent of this.#agents) agent.start();
-    return startedAtMs;
-  }
-
   async connect(): Promise<void> {
-    await this.start();
-    while (this.#progress().served < this.#agents.length) await sleep(50);
-  }
-
-  /** Drops all connections at once. Resolves when they are closed. */
-  async drop(): Promise<void> {
-    for (const agent of this.#agents) agent.stop();
-    while (!this.#agents.every(({ isClosed }) => isClosed)) await sleep(10);
-  }
-
-  async progress(): Promise<FleetProgress> {
-    return this.#progress();
+    for (const agent of this.#agents) agent.start();
+    while (this.#agents.some(({ servedAtMs }) => servedAtMs === undefined)) {
+      this.#throwProblems();
+      await sleep(50);
+    }
   }
 
   async told(): Promise<number> {
@@ -98,22 +74,6 @@ export class SubscriberFleet implements Fleet {
 
   async toldAfterMs(): Promise<Float64Array> {
     return this.#times.ms;
-  }
-
-  #progress(): FleetProgress {
-    this.#throwProblems();
-    const servedBy = this.#options.endpoints.map(() => 0);
-    let served = 0;
-    let resumed = 0;
-    let lastServedAtMs = -Infinity;
-    for (const { server, servedAtMs, isResumed } of this.#agents) {
-      if (server === undefined || servedAtMs === undefined) continue;
-      served += 1;
-      servedBy[server] = (servedBy[server] ?? 0) + 1;
-      if (isResumed) resumed += 1;
-      lastServedAtMs = Math.max(lastServedAtMs, servedAtMs);
-    }
-    return { served, servedBy, resumed, lastServedAtMs };
   }
 
   /** Wrong data at an agent make the measurement worthless, so they are errors. */

@@ -5,7 +5,7 @@
 import process from 'node:process';
 import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
-import { command, ProcessCluster } from '../../test/support/process-cluster.ts';
+import { command, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { KeyValueEndpoint } from '../load/key-value-client.ts';
 import { versionOf } from './programs.ts';
 import type { RunningSystem, System } from './system.ts';
@@ -86,6 +86,17 @@ export const another = ({ cluster }: RunningFuturestore, servers?: number): Prom
 export const clientOf = (system: RunningFuturestore, index: number): Client => {
   const profile = loadProfile(system.profile);
   return connect({ ...profile, endpoints: [system.endpoints[index] ?? ''] });
+};
+
+/** The highest term of the running servers. It grows with each election. */
+export const highestTerm = async (cluster: ProcessCluster): Promise<number> => {
+  const running = cluster.ids.filter((id) => cluster.isRunning(id));
+  let terms: readonly (number | undefined)[] = [];
+  await eventually('all servers report their terms', async () => {
+    terms = await Promise.all(running.map((id) => cluster.metric(id, 'futurestore_term')));
+    return terms.every((one) => one !== undefined);
+  });
+  return Math.max(...terms.map((one) => one ?? Number.NaN));
 };
 
 /** The index of another server, if there are three. */

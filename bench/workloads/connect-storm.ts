@@ -1,134 +1,85 @@
-/**
- * Many agents connect at once: first all of them, then all again with TLS tickets, and then those of one server after that
- * server was killed.
- */
+/** Agents with the client library connect a few at a time, and then all at once. Then a follower is killed, and then all servers. */
+import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { createAuthority } from '../../src/lib/issuing/index.ts';
-import { loadProfile } from '../../src/client/index.ts';
-import { machineMs } from '../../test/support/light-client.ts';
-import { eventually, sleep, type ProcessCluster } from '../../test/support/process-cluster.ts';
-import { waitedForProcessorMs } from '../../test/support/processor-wait.ts';
-import type { ProcessObject } from '../../test/support/process-object.ts';
-import type { FleetOptions } from '../load/fleet.ts';
-import { subscriberFleet } from '../load/fleet-processes.ts';
-import type { FleetProgress, SubscriberFleet } from '../load/subscriber-fleet.ts';
-import type { RunningFuturestore } from '../systems/futurestore.ts';
+import { ProcessCluster } from '../../test/support/process-cluster.ts';
+import { Crowd, failAfter } from '../load/crowd.ts';
+import { highestTerm } from '../systems/futurestore.ts';
 import { giveScopes } from '../systems/scopes.ts';
 import type { Measured, SystemsWorkload } from '../workload.ts';
 
 const figures = {
-  cold: 'cold',
-  again: 'with TLS sessions of before',
-  resumed: 'sessions taken up again',
-  killed: 'kill → all served again',
-  elections: 'elections',
-  waited: 'a server without a processor',
+  paced: 'paced',
+  storm: 'all at once',
+  share: 'all at once, of the paced rate',
+  killed: 'kill a follower → all served again',
+  elections: 'elections until then',
+  restarted: 'restart all servers → all served again',
+  lost: 'living producers reported as lost',
 } as const;
 
-type Agents = ProcessObject<SubscriberFleet, FleetOptions>;
+/** Enough to keep three servers busy, and too few for a queue. */
+const pacedAtOnce = 30;
 
-/** If a storm takes longer, the round has failed. */
-const patienceMs = 180_000;
+const measure = async (cluster: ProcessCluster, crowd: Crowd, agents: number): Promise<Measured> => {
+  await crowd.call('prepare');
+  // The paced rate is the yardstick, so it must not include the time to compile the code.
+  await crowd.connect(pacedAtOnce);
+  await crowd.call('disconnect');
+  const termBefore = await highestTerm(cluster);
+  const pacedSeconds = await crowd.connect(pacedAtOnce);
+  await crowd.call('disconnect');
+  const stormSeconds = await crowd.connect();
 
-const until = async (
-  what: string,
-  fleet: Agents,
-  holds: (progress: FleetProgress) => boolean,
-): Promise<FleetProgress> => {
-  const endMs = performance.now() + patienceMs;
-  for (;;) {
-    const progress = await fleet.call('progress');
-    if (holds(progress)) return progress;
-    if (performance.now() > endMs)
-      throw new Error(`${what}: not within ${patienceMs} ms: ${JSON.stringify(progress)}`);
-    await sleep(50);
-  }
+  const follower = ((await cluster.someLeader()) % cluster.ids.length) + 1;
+  const killedAtMs = performance.now();
+  await cluster.kill(follower);
+  await crowd.countLost();
+  const killedMs = performance.now() - killedAtMs;
+  const elections = (await highestTerm(cluster)) - termBefore;
+
+  await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
+  const restartedAtMs = performance.now();
+  for (const id of cluster.ids) cluster.startServer(id);
+  const lost = await crowd.countLost();
+  return {
+    [figures.paced]: agents / pacedSeconds,
+    [figures.storm]: agents / stormSeconds,
+    [figures.share]: (100 * pacedSeconds) / stormSeconds,
+    [figures.killed]: killedMs,
+    [figures.elections]: elections,
+    [figures.restarted]: performance.now() - restartedAtMs,
+    [figures.lost]: lost,
+  };
 };
 
-interface Storm {
-  readonly perSecond: number;
-  /** The share of the agents that resumed an earlier TLS session. */
-  readonly resumed: number;
-}
-
-const storm = async (fleet: Agents, agents: number): Promise<Storm> => {
-  const startedAtMs = await fleet.call('start');
-  const { lastServedAtMs, resumed } = await until(
-    'all agents are connected',
-    fleet,
-    ({ served }) => served === agents,
-  );
-  return { perSecond: agents / ((lastServedAtMs - startedAtMs) / 1000), resumed: resumed / agents };
-};
-
-/** The highest term of the running servers. It grows with each election. */
-const term = async (cluster: ProcessCluster): Promise<number> => {
-  const running = cluster.ids.filter((id) => cluster.isRunning(id));
-  let terms: readonly (number | undefined)[] = [];
-  await eventually('all servers tell their terms', async () => {
-    terms = await Promise.all(running.map((id) => cluster.metric(id, 'futurestore_term')));
-    return terms.every((one) => one !== undefined);
-  });
-  return Math.max(...terms.map((one) => one ?? Number.NaN));
-};
-
-/** The longest time that one of the servers waited for a processor. An election may then be the machine's fault. */
-const longestWaitMs = (pids: readonly number[], before: readonly number[]): number =>
-  Math.max(...pids.map((pid, index) => waitedForProcessorMs(pid) - (before[index] ?? 0)));
-
-const onFuturestore = async (system: RunningFuturestore, agents: number): Promise<Measured> => {
-  const { cluster, endpoints, pids } = system;
+/** Starts a cluster with gateway threads, which `init` turns off for servers that share a machine. */
+const onOwnCluster = async (node: string, agents: number): Promise<Measured> => {
+  const settings = { gateway: { workers: 1 } };
+  const cluster = await ProcessCluster.start({ node, env: serverMallocVariables, settings });
   const authority = await createAuthority('agents', Date.now());
-  await giveScopes(cluster, authority);
-  const { ca } = loadProfile(system.profile);
-  const handshakesAtOnce = agents;
-  const fleet = subscriberFleet({ agents, endpoints, ca, authority, handshakesAtOnce, changes: 0 });
+  const crowd = new Crowd(cluster, authority, 0, agents);
   try {
-    await fleet.call('prepare');
-    const termBefore = await term(cluster);
-    const waitedBefore = pids.map(waitedForProcessorMs);
-    const cold = await storm(fleet, agents);
-    await fleet.call('drop');
-    const again = await storm(fleet, agents);
-    const follower = ((await system.leader()) + 1) % endpoints.length;
-    const killedAtMs = machineMs();
-    await system.kill(follower);
-    const { lastServedAtMs } = await until(
-      'all agents are served again',
-      fleet,
-      ({ served, servedBy }) => served === agents && servedBy[follower] === 0,
-    );
-    const elections = (await term(cluster)) - termBefore;
-    // Without the killed server, whose waiting time can no longer be read.
-    const waited = longestWaitMs(
-      pids.filter((_, index) => index !== follower),
-      waitedBefore.filter((_, index) => index !== follower),
-    );
-    await system.restart(follower);
-    return {
-      [figures.cold]: cold.perSecond,
-      [figures.again]: again.perSecond,
-      [figures.resumed]: again.resumed * 100,
-      [figures.killed]: lastServedAtMs - killedAtMs,
-      [figures.elections]: elections,
-      [figures.waited]: waited,
-    };
+    await giveScopes(cluster, authority);
+    return await Promise.race([measure(cluster, crowd, agents), failAfter(600_000 + 200 * agents)]);
   } finally {
-    await fleet.close();
+    await crowd.close();
+    await cluster.close();
   }
 };
 
 export const connectStormWorkload: SystemsWorkload = {
   name: 'connect-storm',
   about:
-    '2,000 agents (--quick: 300) with a certificate and a subscription each connect at once, until all are served; all are cut off and come again; then a follower is killed',
-  warm: 'round',
+    '5,000 agents (--quick: 300; or --agents) with the client library, each with a certificate, a subscription and a tied future, connect to servers with a gateway thread',
+  rounds: 1,
   figures: [
-    { name: figures.cold, unit: '/s', better: 'more' },
-    { name: figures.again, unit: '/s', better: 'more' },
-    { name: figures.resumed, unit: '%', better: 'more' },
+    { name: figures.paced, unit: '/s', better: 'more' },
+    { name: figures.storm, unit: '/s', better: 'more' },
+    { name: figures.share, unit: '%', better: 'more', limit: 70 },
     { name: figures.killed, unit: 'ms', better: 'less' },
     { name: figures.elections, unit: '', better: 'less', limit: 0, everyRound: true },
-    { name: figures.waited, unit: 'ms', better: 'less' },
+    { name: figures.restarted, unit: 'ms', better: 'less' },
+    { name: figures.lost, unit: '', better: 'less', limit: 0, everyRound: true },
   ],
-  futurestore: (system, { quick }) => onFuturestore(system, quick ? 300 : 2_000),
+  futurestore: ({ cluster }, { quick, agents = quick ? 300 : 5_000 }) => onOwnCluster(cluster.node, agents),
 };

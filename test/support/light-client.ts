@@ -65,7 +65,6 @@ export class LightClient {
   #server: number;
   readonly #tickets = new Map<number, Buffer>();
   #ws: WebSocket | undefined;
-  #tls: TLSSocket | undefined;
   #connectedTo: number | undefined;
   #leave: (() => void) | undefined;
   #retry: NodeJS.Timeout | undefined;
@@ -100,19 +99,9 @@ export class LightClient {
     return this.#connectedTo;
   }
 
-  /** The present connection took up a TLS session of an earlier one. */
-  get isResumed(): boolean {
-    return this.#connectedTo !== undefined && this.#tls?.isSessionReused() === true;
-  }
-
-  /** Again after `stop`, once `isClosed`: with the servers' tickets of before. */
   start(): void {
     this.#stopped = false;
     void this.#connect();
-  }
-
-  get isClosed(): boolean {
-    return this.#ws === undefined;
   }
 
   /** Reads nothing more, whatever comes. */
@@ -177,7 +166,6 @@ export class LightClient {
     socket.on('session', (ticket: Buffer) => {
       this.#tickets.set(server, ticket);
     });
-    this.#tls = socket;
     return socket;
   }
 
@@ -269,7 +257,6 @@ export class LightClient {
     this.#connectedTo = undefined;
     this.#servedAtMs = undefined;
     this.#ws = undefined;
-    this.#tls = undefined;
     this.#subscription = undefined;
     const isOver = !this.#stopped && !mayReconnect(code);
     if (wasConnected || isOver) this.#events.closed(code);
