@@ -88,7 +88,9 @@ export class Core {
   pendingSnapshot: PendingSnapshot | undefined;
   /** The index up to which a leader has reported the configurations as settled: a quorum has recorded their commit on disk. */
   settledTo = asLogIndex(0);
-  /** The answers in the present campaign. */
+  /** The answers to the present pre-vote. */
+  readonly preVotes = new Map<MemberId, boolean>();
+  /** The answers to this member's candidacy in the present term. They outlast a pre-vote for the next term. */
   readonly votes = new Map<MemberId, boolean>();
   /** Whether the leader asked for the present campaign, to hand over. */
   campaignIsTransfer = false;

@@ -9,6 +9,9 @@
  * report costs no more than a pre-vote: members that still hear the leader refuse it, and the leader's next message makes
  * the mistaken member a follower again.
  *
+ * A vote needs two disk writes, which may take any time. So a member's timer stops while it writes its vote, and it refuses
+ * pre-votes meanwhile. A candidate whose timer runs out starts a pre-vote, but still counts the votes that arrive.
+ *
  * A reluctant member is one that should lead only if no other can, such as a server that is being drained.
  */
 
@@ -78,21 +81,28 @@ const campaignForReal = (core: Core, isTransfer: boolean): void => {
   requestVotes(core, 'vote_request');
 };
 
+const countPreVotes = (core: Core): void => {
+  const result = voteResult(core.configuration, (id) => core.preVotes.get(id));
+  if (result === 'lost') becomeFollower(core, core.term, undefined);
+  else if (result === 'won') campaignForReal(core, /* isTransfer */ false);
+};
+
 const countVotes = (core: Core): void => {
   const result = voteResult(core.configuration, (id) => core.votes.get(id));
-  if (result === 'pending') return;
-  if (result === 'lost') becomeFollower(core, core.term, undefined);
-  else if (core.role === 'pre_candidate') campaignForReal(core, /* isTransfer */ false);
-  else becomeLeader(core);
+  if (result === 'won') becomeLeader(core);
+  else if (result === 'lost' && core.role === 'candidate') becomeFollower(core, core.term, undefined);
 };
+
+const isWritingVote = (core: Core): boolean =>
+  core.leader === undefined && core.vote !== undefined && !core.hardStateIsDurable;
 
 /** Begins with a pre-vote, which asks whether this member could win. Does nothing if it may not campaign. */
 export const campaign = (core: Core): void => {
   if (!mayCampaign(core)) return;
   becomePreCandidate(core);
   requestVotes(core, 'pre_vote_request');
-  core.votes.set(core.id, true);
-  countVotes(core);
+  core.preVotes.set(core.id, true);
+  countPreVotes(core);
 };
 
 /** The leader hands over to this member. There is no pre-vote: the others still hear the leader and would refuse it. */
@@ -108,6 +118,7 @@ export const countOwnVote = (core: Core): void => {
 };
 
 export const tickElection = (core: Core): void => {
+  if (isWritingVote(core)) return;
   core.electionElapsed += 1;
   if (core.electionElapsed < core.electionTimeout) return;
   if (mayCampaign(core) && !leavesElectionToOthers(core)) return campaign(core);
@@ -145,13 +156,16 @@ export const processEnded = (core: Core, peer: MemberId): void => {
 /** Answered whatever the sender's term is, so that a sender with an old term learns the present one and can win next time. */
 export const handlePreVoteRequest = (core: Core, message: MessageOf<'pre_vote_request'>): void => {
   const { campaignTerm, lastIndex, lastTerm } = message;
-  const granted = campaignTerm > core.term && !hearsLeader(core) && core.log.isUpToDate(lastIndex, lastTerm);
+  const mayWin = campaignTerm > core.term && !hearsLeader(core) && core.log.isUpToDate(lastIndex, lastTerm);
+  const granted = mayWin && !isWritingVote(core);
   core.send(message.from, { kind: 'pre_vote_response', campaignTerm, granted });
 };
 
 export const handlePreVoteResponse = (core: Core, message: MessageOf<'pre_vote_response'>): void => {
   if (core.role !== 'pre_candidate' || message.campaignTerm !== core.term + 1) return;
-  recordVote(core, message.from, message.granted);
+  if (core.preVotes.has(message.from)) return;
+  core.preVotes.set(message.from, message.granted);
+  countPreVotes(core);
 };
 
 /** Whether the message asks for a vote against a leader that this member still hears. It is ignored, and so is its term. */
@@ -170,13 +184,10 @@ export const handleVoteRequest = (core: Core, message: MessageOf<'vote_request'>
   core.send(message.from, { kind: 'vote_response', granted });
 };
 
-export const handleVoteResponse = (core: Core, message: MessageOf<'vote_response'>): void => {
-  if (core.role === 'candidate') recordVote(core, message.from, message.granted);
-};
-
 /** Only the first answer of each member counts. */
-const recordVote = (core: Core, from: MemberId, granted: boolean): void => {
-  if (core.votes.has(from)) return;
+export const handleVoteResponse = (core: Core, { from, granted }: MessageOf<'vote_response'>): void => {
+  const isStanding = core.role === 'candidate' || core.votes.has(core.id);
+  if (!isStanding || core.votes.has(from)) return;
   core.votes.set(from, granted);
   countVotes(core);
 };

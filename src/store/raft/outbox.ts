@@ -35,15 +35,19 @@ interface Write {
   readonly snapshot: SnapshotPoint | undefined;
 }
 
-/** Whether the later answer makes the earlier one unnecessary: it acknowledges at least the same entries. */
-const isSupersededBy = (earlier: Message | undefined, later: Message): boolean =>
-  earlier?.kind === 'append_response' &&
-  later.kind === 'append_response' &&
-  earlier.to === later.to &&
-  earlier.term === later.term &&
-  earlier.outcome.accepted &&
-  later.outcome.accepted &&
-  earlier.outcome.matchIndex <= later.outcome.matchIndex;
+/** Whether the later answer makes the earlier one unnecessary. Otherwise answers would pile up behind a write that hangs. */
+const isSupersededBy = (earlier: Message | undefined, later: Message): boolean => {
+  if (earlier?.to !== later.to || earlier.term !== later.term) return false;
+  if (earlier.kind === 'heartbeat_response' && later.kind === 'heartbeat_response')
+    return earlier.readRound <= later.readRound;
+  return (
+    earlier.kind === 'append_response' &&
+    later.kind === 'append_response' &&
+    earlier.outcome.accepted &&
+    later.outcome.accepted &&
+    earlier.outcome.matchIndex <= later.outcome.matchIndex
+  );
+};
 
 const acknowledgesEntry = (message: Message, index: LogIndex): boolean =>
   message.kind === 'append_response' && message.outcome.accepted && message.outcome.matchIndex >= index;

@@ -30,6 +30,8 @@ export class Progress {
   readRound = 0;
   /** In state `probe`: whether the one append is in flight. */
   probeSent = false;
+  /** In state `probe`: whether entries were sent. A slow peer may still be receiving or writing them, so further probes are empty. */
+  probedWithEntries = false;
   /** Whether a periodic heartbeat is unanswered. Heartbeats that confirm reads do not set this. */
   #awaitsHeartbeatAnswer = false;
   /**
@@ -146,6 +148,7 @@ export class Progress {
   #become(state: PeerProgress['state']): void {
     this.#state = state;
     this.probeSent = false;
+    this.probedWithEntries = false;
     this.needsLossCheck = false;
     this.commitSent = asLogIndex(0);
     this.inflights.reset();

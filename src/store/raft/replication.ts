@@ -86,6 +86,7 @@ const sendAppend = (core: Core, peer: Progress, withEntries: boolean): boolean =
   if (commitSent > peer.commitSent) peer.commitSent = commitSent;
   if (peer.state === 'probe') {
     peer.probeSent = true;
+    peer.probedWithEntries ||= entries.length > 0;
   } else if (entries.length > 0) {
     let bytes = 0;
     for (const entry of entries) bytes += entry.payload.byteLength;
@@ -116,7 +117,7 @@ export const replicate = (core: Core): void => {
   for (const peer of leadership.peers) {
     switch (peer.state) {
       case 'probe':
-        if (!peer.probeSent) sendAppend(core, peer, /* withEntries */ true);
+        if (!peer.probeSent) sendAppend(core, peer, /* withEntries */ !peer.probedWithEntries);
         break;
       case 'replicate':
         sendPipelined(core, peer);

@@ -74,7 +74,7 @@ export const becomePreCandidate = (core: Core): void => {
   core.role = 'pre_candidate';
   core.leader = undefined;
   core.campaignIsTransfer = false;
-  core.votes.clear();
+  core.preVotes.clear();
   core.startCampaignTimer();
 };
 
@@ -98,7 +98,8 @@ const newProgress = (core: Core, id: MemberId): Progress => {
 
 /** The new leader appends an empty entry. Committing it also commits the entries of earlier terms (Raft §5.4.2, §8). */
 export const becomeLeader = (core: Core): void => {
-  if (core.role !== 'candidate') violated(`a ${core.role} would become leader of term ${core.term}`);
+  if (core.vote !== core.id || core.role === 'follower' || core.role === 'leader')
+    violated(`a ${core.role} that is not standing would become leader of term ${core.term}`);
   if (!core.hardStateIsDurable) violated(`term ${core.term} would be led before it is on this disk`);
   core.role = 'leader';
   core.leader = core.id;

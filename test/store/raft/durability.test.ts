@@ -106,7 +106,9 @@ describe('durability', () => {
     const cluster = listCluster(1);
     cluster.disk(1).automatic = false;
     cluster.step(1, { kind: 'campaign' });
-    for (let i = 0; i < 20 && cluster.status(1).term === 1; i += 1) cluster.tick(1);
+    cluster.tick(1, 40);
+    expect(cluster.status(1).term).toBe(1);
+    cluster.step(1, { kind: 'campaign' });
     expect(cluster.disk(1).outstanding).toHaveLength(2);
     cluster.completeWrites(1, 1);
     expect(cluster.status(1)).toMatchObject({ role: 'candidate', term: 2 });

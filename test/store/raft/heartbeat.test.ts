@@ -44,3 +44,28 @@ describe('heartbeats of a leader at rest', () => {
     }
   });
 });
+
+describe('heartbeats to a member whose disk hangs', () => {
+  test('do not pile up answers behind the write of its term', () => {
+    const cluster = listCluster(3);
+    cluster.disk(3).automatic = false;
+    cluster.elect(1);
+    cluster.run(100);
+    cluster.completeWrites(3);
+    expect(cluster.sentOf('heartbeat_response', 3)).toHaveLength(1);
+  });
+
+  test('do not make the leader send the same entries again and again', () => {
+    const cluster = listCluster(3);
+    cluster.elect(1);
+    cluster.disk(3).automatic = false;
+    cluster.step(1, { kind: 'unreachable', peer: cluster.status(3).id });
+    cluster.sent.length = 0;
+    cluster.propose(1, 'a');
+    cluster.run(100);
+    const withEntries = cluster.sent.filter(
+      (message) => message.kind === 'append_request' && message.to === 3 && message.entries.length > 0,
+    );
+    expect(withEntries).toHaveLength(2);
+  });
+});
