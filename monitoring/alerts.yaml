@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: The Futurestore server {{ $labels.instance }} has no leader
           description: It cannot reach a majority of the servers. Run futurestore status.
+      - alert: FuturestoreServerStalled
+        expr: futurestore_ready == 0 and futurestore_has_leader == 1 and futurestore_draining == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The Futurestore server {{ $labels.instance }} is running, but cannot serve agents
+          description: Its disk may hang, or its peers may not hear it. Run futurestore doctor there.
       - alert: FuturestoreCertificateExpires
         # A short-lived one is renewed late, so it must also be in the last fifth of its life.
         expr: >-

@@ -167,6 +167,9 @@ export interface MemberStatus {
   readonly backupAtMs?: number;
 }
 
+/** Begins the warning of a server that cannot serve agents. */
+export const notReadyPrefix = 'not ready: ';
+
 export interface ClusterStatus {
   readonly clusterId: string;
   readonly epoch: number;

@@ -87,8 +87,8 @@ export interface StartMemberOptions extends Pick<
   readonly onLoaded?: (keys: number) => void;
 }
 
-/** After this many election timeouts without a leader, agents are sent to another server. Most elections take one or two. */
-const leaderlessTimeouts = 5;
+/** After this many election timeouts of silence from the main thread, the gateway's threads send their agents to other servers. */
+const serverSilenceTimeouts = 5;
 
 const descriptionOf = ({ id, name, peers, agents }: MemberAddresses): MemberDescription => ({
   id,
@@ -262,7 +262,7 @@ class MemberParts {
       unauthenticatedMax: settings.unauthenticatedConnectionsMax,
       bytesPerPrincipalMax: settings.bytesPerPrincipalMax,
       connectionMaxAgeMs,
-      leaderlessMs: leaderlessTimeouts * settings.electionTimeoutMs,
+      serverSilenceMs: serverSilenceTimeouts * settings.electionTimeoutMs,
     };
     const listener = { listen, origins, proxies, advertise, ...files.agents };
     const common = { policies: files.policies, limits, logger, metrics: this.#metrics };
@@ -295,6 +295,7 @@ class MemberParts {
       } = server.status();
       return {
         ...otherGauges,
+        ready: server.readiness().ready,
         hasLeader: leader !== undefined,
         isLeader: role === 'leader',
         proposalsPending: pendingCommands,

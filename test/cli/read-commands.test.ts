@@ -1,5 +1,7 @@
 import { FutureRejectedError } from '../../src/client/index.ts';
 import { describe, expect, test, vi } from 'vitest';
+import { checkStatus } from '../../src/cli/doctor/cluster.ts';
+import { failed, warning } from '../../src/cli/doctor/findings.ts';
 import { unavailableErrorFor } from '../../src/cli/command/command-options.ts';
 import type { FuturesClient } from '../../src/cli/command/environment.ts';
 import { IdentityUnavailableError } from '../../src/client/errors.ts';
@@ -504,6 +506,28 @@ describe('status', () => {
     );
   });
 
+  test.each([
+    [['leader', 'follower', 'unreachable'], /^$/],
+    [['follower', 'candidate', 'unreachable'], /^No leader: server-2 cannot serve/],
+    [['unreachable', 'candidate', 'unreachable'], /^No majority: server-2 reaches 1 of 3 servers/],
+    [['learner', 'candidate', 'unreachable'], /^No majority: server-2 reaches 1 of 2 servers/],
+  ])('says in words if nothing can be served, and still exits with 0: %j', async (roles, words) => {
+    const members = roles.map((role, at) => member(at + 1, role));
+    const { code, stdout } = await runCommand(['status'], {
+      client: { status: () => Promise.resolve({ ...status, members }) },
+    });
+    expect(code).toBe(0);
+    expect(stdout.split('\n')[5]).toMatch(words);
+  });
+
+  test('of a server that is not ready is a failure for doctor, unlike another warning', () => {
+    const warnings = ['not ready: it has fallen behind', 'a certificate expires'];
+    expect(checkStatus({ ...status, members: [{ ...member(1, 'leader'), warnings }] }).slice(1)).toEqual([
+      failed('server-1: not ready: it has fallen behind'),
+      warning('server-1: a certificate expires'),
+    ]);
+  });
+
   test('--json prints the whole answer', async () => {
     expect(JSON.parse((await runCommand(['status', '--json'], { client })).stdout)).toEqual({
       ...status,
@@ -512,7 +536,7 @@ describe('status', () => {
   });
 
   test('says below the table what operators should see to', async () => {
-    const warned = { ...member(2, 'follower'), warnings: ['the clock is wrong', 'a certificate\nends'] };
+    const warned = { ...member(2, 'leader'), warnings: ['the clock is wrong', 'a certificate\nends'] };
     const given = { client: { status: () => Promise.resolve({ ...status, members: [warned] }) } };
     const { stdout } = await runCommand(['status'], given);
     expect(stdout.split('\n').slice(3)).toEqual([
@@ -524,7 +548,10 @@ describe('status', () => {
 
   test('names the servers that are behind another one, or behind the command', async () => {
     const printed = async (versions: readonly string[], ...options: string[]): Promise<string> => {
-      const members = versions.map((version, index) => ({ ...member(index + 1, 'follower'), version }));
+      const members = versions.map((version, index) => ({
+        ...member(index + 1, index === 0 ? 'leader' : 'follower'),
+        version,
+      }));
       const given = { client: { status: () => Promise.resolve({ ...status, members }) } };
       return (await runCommand(['status', ...options], given)).stdout;
     };

@@ -64,8 +64,6 @@ const ofGateway = (idle: Idle): number => {
       status: {
         identity: { clusterId: 'c0ffee', epoch: 1, serverId: 1, serverName: 'one', endpoints: [] },
         revision: 1,
-        leaderlessMs: 0,
-        cutOff: false,
       },
     };
   });

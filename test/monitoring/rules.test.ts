@@ -14,6 +14,8 @@ const day = 24 * hour;
 const healthy: Series = {
   up: 1,
   build_info: 1,
+  ready: 1,
+  draining: 0,
   has_leader: 1,
   is_leader: 1,
   certificate_expiration_timestamp_seconds: 22 * day,
@@ -50,7 +52,9 @@ const cases: readonly (readonly [what: string, series: Series, alert?: string])[
   ['a server restarts', { up: lately(1, 1, 0), has_leader: lately(1, 1, 0) }],
   ['a server is down', { up: lately(2, 1, 0) }, 'ServerDown'],
   ['the job has another name', { up: absent }, 'NotScraped'],
-  ['there is no leader', { has_leader: lately(2, 1, 0) }, 'WithoutLeader'],
+  ['there is no leader', { has_leader: lately(2, 1, 0), ready: lately(2, 1, 0) }, 'WithoutLeader'],
+  ['a disk hangs', { ready: lately(2, 1, 0) }, 'ServerStalled'],
+  ['a server is drained', { ready: 0, draining: 1 }],
   ['a certificate expires', { certificate_expiration_timestamp_seconds: 20 * day }, 'CertificateExpires'],
   ['a list expires', { revocation_list_expiration_timestamp_seconds: day }, 'RevocationListExpires'],
   ...(

@@ -298,7 +298,6 @@ export class Machine {
       policies,
       port,
       limits: {
-        leaderlessMs: 5 * plan.electionTimeoutMs,
         ...(plan.connectionMaxAgeMs !== undefined && {
           connectionMaxAgeMs: plan.connectionMaxAgeMs,
           connectionMaxAgeGraceMs,

@@ -40,6 +40,6 @@ export const slowFiles: readonly string[] = [
   'store/peers/{codec,membership,snapshots,transport}',
   'store/raft/{availability,random}',
   'store/server/{access,cluster-clock,compaction,faults,membership,outdated-disk,rest,restore,server}',
-  'store/server/sessions-opened',
+  'store/server/{health,sessions-opened}',
   'store/state/{expiry,key-order,properties,record-memory,revision-order,strict-quotas,structures}',
 ].map((name) => `test/${name}.test.ts`);

@@ -206,6 +206,16 @@ const backupCell = (
   return backupAtMs === undefined ? 'none' : `${roughDuration(nowMs - backupAtMs)} ago`;
 };
 
+/** An unreachable member may be a learner, so only the missing leader shows that there is no majority. */
+const outageOf = (status: ClusterStatus, answering: string): string | undefined => {
+  if (leaderOf(status) !== undefined) return undefined;
+  const voters = status.members.filter(({ role }) => role !== 'learner');
+  const reached = voters.filter(({ role }) => role !== 'unreachable').length;
+  return reached * 2 > voters.length
+    ? `No leader: ${answering} cannot serve reads or writes until it reaches one. If this lasts, check the servers' disks and peer ports.`
+    : `No majority: ${answering} reaches ${reached} of ${voters.length} servers, including itself, and cannot serve reads or writes. Start the others, or check their peer ports.`;
+};
+
 /** Prints the output of `status`. */
 export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {
   const answering =
@@ -214,6 +224,8 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: 
     `cluster ${status.clusterId}  revision ${status.revision}  leader ${leaderOf(status)?.name ?? 'none'}  answered by ${answering}\n`,
   );
   writeStatusTable(output, status, nowMs);
+  const outage = outageOf(status, escapeForTerminal(answering));
+  if (outage !== undefined) output.write(`${outage}\n`);
   for (const { name, warnings = [] } of status.members)
     for (const warning of warnings)
       output.write(`${escapeForTerminal(name)}: ${escapeForTerminal(warning)}\n`);

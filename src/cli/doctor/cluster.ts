@@ -2,7 +2,7 @@
 import { isDown, problemOfServer, scopeIn } from '../../dashboard/index.ts';
 import { probeNode } from '../../orchestration/operations/index.ts';
 import { readNodeRecord, type NodeRecord } from '../../orchestration/plans/index.ts';
-import { hasErrorCode, type ClusterStatus } from '../../protocol/index.ts';
+import { hasErrorCode, notReadyPrefix, type ClusterStatus } from '../../protocol/index.ts';
 import { nodeKey, nodeRecordKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { nodeWrittenKeys, parsePrincipal } from '../../protocol/scopes/index.ts';
 import { readOrderSettings } from '../../relay/index.ts';
@@ -25,7 +25,9 @@ const checkMember = (member: ClusterStatus['members'][number]): readonly Finding
   const { name, role, warnings = [] } = member;
   const problem = problemOfServer(member);
   const hasReported = role !== '';
-  const findings = warnings.map((text) => warning(`${name}: ${text}`));
+  const findings = warnings.map((text) =>
+    (text.startsWith(notReadyPrefix) ? failed : warning)(`${name}: ${text}`),
+  );
   if (problem !== undefined) {
     const text = `${name}: ${problem}: run futurestore doctor there`;
     findings.push(isDown(member) ? failed(text) : warning(text));

@@ -35,7 +35,7 @@ import type {
   CreateListener,
   SharedSocket,
 } from './sockets/listener.ts';
-import { LeaderlessRedirect } from './balancing/leaderless-redirect.ts';
+import { RedirectRounds } from './balancing/redirect-rounds.ts';
 import { ConnectionAges } from './balancing/connection-ages.ts';
 import { TlsListener } from './sockets/tls-listener.ts';
 import type { Identity } from './identity/identity.ts';
@@ -88,7 +88,6 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   readonly #setup: GatewaySetup;
   #access: AccessInForce;
   #status: LocalStatus;
-  #statusReportedAtMs: number;
   readonly #admission: ConnectionAdmission;
   readonly #rechecks: AccessRechecks;
   readonly #revocationChecks: RevocationChecks;
@@ -109,8 +108,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   #greetedCount = 0;
   /** Set while the server delivers: notices are collected and sent together at the end. */
   #batchedNotices: GatewayNotice[] | undefined;
-  /** Decides when to send the agents elsewhere because this server has no leader. */
-  readonly #leaderlessRedirect: LeaderlessRedirect;
+  readonly #redirectRounds = new RedirectRounds();
   /** Asks agents to reconnect when their connections reach the maximum age. */
   readonly #connectionAges: ConnectionAges;
   #stopTicking: (() => void) | undefined;
@@ -126,8 +124,6 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     this.#admission = new ConnectionAdmission(this.#setup, () => this.#access, this.#revocationChecks);
     this.#rechecks = new AccessRechecks(this.#setup.clock);
     this.#status = options.port.status;
-    this.#statusReportedAtMs = this.#setup.clock.nowMs();
-    this.#leaderlessRedirect = new LeaderlessRedirect(this.#setup.limits.leaderlessMs);
     this.#connectionAges = new ConnectionAges(this.#setup.limits);
     this.pageBudget = new PageBudget(this.#setup.limits.listPagesPerPrincipalMax);
     this.#gradualClosing = new GradualClosing(this.#setup.clock, (count) => this.#closeDownTo(count));
@@ -173,8 +169,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
           break;
         case 'status':
           this.#status = event.status;
-          this.#statusReportedAtMs = this.#setup.clock.nowMs();
-          this.#redirectIfLeaderless();
+          this.#redirectIfStalled();
           break;
         case 'sessions_opened':
           this.#admission.closeReplacedBy(event.sessions);
@@ -416,7 +411,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     // In a drain all agents have already been asked to leave, and none can reconnect here.
     const mayAskToReconnect = !this.#draining;
     this.#connectionAges.tick(nowMs, mayAskToReconnect);
-    this.#redirectIfLeaderless();
+    this.#redirectIfStalled();
   }
 
   /** Pings the agents, and asks the server which revision their subscriptions have reached. It replies with a `progress` event. */
@@ -431,25 +426,25 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
       this.#setup.port.notify([{ kind: 'progress_wanted', connections: subscribers }]);
   }
 
-  #redirectIfLeaderless(): void {
-    if (this.#draining) return;
-    const { leaderlessMs: reportedMs, cutOff } = this.#status;
-    const hasLeader = reportedMs === 0;
-    const leaderlessMs = hasLeader ? 0 : reportedMs + this.#setup.clock.nowMs() - this.#statusReportedAtMs;
-    if (!this.#leaderlessRedirect.startRoundIfDue(leaderlessMs, cutOff)) return;
-    const staying = [...this.#connections.values()].filter(({ greeted, sentAway }) => greeted && !sentAway);
-    if (staying.length === 0) return;
+  #redirectIfStalled(): void {
+    const problem = this.#status.redirectReason;
+    const rounds = this.#redirectRounds;
+    if (problem === undefined) return rounds.reset();
+    const nowMs = this.#setup.clock.nowMs();
+    if (this.#draining || !rounds.isDue(nowMs)) return;
+    // The first round includes agents that were asked for another reason, which may have left them more time.
+    const staying = [...this.#connections.values()].filter(
+      ({ greeted, sentAway }) => greeted && !(sentAway && rounds.hasStarted),
+    );
     // Allow time for the agents of all gateway threads, which redirect at the same moment.
-    const graceMs = this.#leaderlessRedirect.graceMs(staying.length * this.#setup.sockets.gateways, cutOff);
-    const problem = cutOff
-      ? 'cannot reach a majority of the servers'
-      : `has had no leader for ${Math.round(leaderlessMs / 1000)} s`;
-    const reason = `the server ${problem}: connect to another one`;
+    const graceMs = rounds.start(nowMs, staying.length * this.#setup.sockets.gateways);
+    if (staying.length === 0) return;
     this.#setup.logger.warn(
-      { agents: staying.length, graceMs, leaderlessMs },
+      { agents: staying.length, graceMs, problem },
       'redirecting agents to other servers',
     );
-    for (const connection of staying) connection.goaway(graceMs, reason);
+    for (const connection of staying)
+      connection.goaway(graceMs, `the server ${problem}: connect to another one`);
   }
 
   #closeDownTo(count: number): void {

@@ -95,8 +95,8 @@ export const gatewayLimits = {
   stallMs: 10_000,
   /** … plus the time to send the unsent bytes at this speed, because progress within a large write cannot be seen. */
   stallBytesPerSecond: 64 * 1024,
-  /** A server without a leader for this long sends its agents to other servers. An election takes much less. */
-  leaderlessMs: 5_000,
+  /** A gateway thread that hears nothing from its server for this long sends its agents to other servers. */
+  serverSilenceMs: 5_000,
   frameBytesBeforeHelloMax: limits.frameBytesBeforeHelloMax,
   frameBytesMax: limits.frameBytesMax,
   /** While writes of this size are in flight, nothing more is read from the connection. */

@@ -13,6 +13,7 @@ import type { GatewayThreadState } from './thread-gauges.ts';
 
 /** Read at every scrape. */
 interface ServerGauges {
+  readonly ready: boolean;
   readonly hasLeader: boolean;
   readonly isLeader: boolean;
   readonly term: number;
@@ -68,6 +69,7 @@ const roundTripBuckets = [0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.0
 type GaugeName = Exclude<keyof ServerGauges, 'streamedBytes'>;
 
 const gaugeTexts: Readonly<Record<GaugeName, readonly [name: string, help: string]>> = {
+  ready: ['ready', 'Whether this server can serve agents, as /readyz reports'],
   hasLeader: ['has_leader', 'Whether this server knows a leader'],
   isLeader: ['is_leader', 'Whether this server is the leader'],
   term: ['term', 'The current Raft term'],

@@ -4,6 +4,7 @@ import type { PeerBatch } from './types.ts';
 import {
   backupsSince,
   foundingSince,
+  healthSince,
   policyChecksSince,
   policyDigestSince,
   sessionHoldSince,
@@ -25,6 +26,10 @@ export const batchForVersion = (original: PeerBatch, version: number): PeerBatch
   }
   if (version < policyDigestSince && batch.status?.policyDigest !== undefined) {
     const { policyDigest: _digest, ...status } = batch.status;
+    batch = { ...batch, status };
+  }
+  if (version < healthSince && batch.status?.health !== undefined) {
+    const { health: _health, ...status } = batch.status;
     batch = { ...batch, status };
   }
   if (version < wallTimeSince && batch.status !== undefined) {

@@ -116,11 +116,15 @@ const warningsMax = 16;
 // ---- encoding
 
 const statusToMessage = ({
+  health,
   warnings,
   listed,
   ...status
 }: PeerStatus): messages.peer.PeerStatus.$Properties => ({
   ...status,
+  ...(health && {
+    health: { ...health, hears: { ids: [...health.hears] }, reaches: { ids: [...health.reaches] } },
+  }),
   ...(listed && { listed: { ids: [...listed] } }),
   ...(warnings && {
     warnings: warnings.slice(0, warningsMax).map((warning) => warning.slice(0, textLengthMax)),
@@ -304,6 +308,14 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   connections: asWhole(message.connections),
   version: boundedString('a version', message.version),
   ...(message.draining && { draining: true }),
+  ...(message.health && {
+    health: {
+      serves: message.health.serves === true,
+      hears: memberIdsOf(message.health.hears ?? {}),
+      reaches: memberIdsOf(message.health.reaches ?? {}),
+      delayMs: asWhole(message.health.delayMs ?? 0),
+    },
+  }),
   ...(message.wallTimeMs && { wallTimeMs: asWhole(message.wallTimeMs) }),
   ...(message.warnings.length > 0 && { warnings: warningsOf(message.warnings) }),
   ...(message.policyDigest && { policyDigest: boundedString('a digest', message.policyDigest) }),

@@ -3,6 +3,17 @@ import type { MemberId, Message, SnapshotPoint, Term } from '../raft/index.ts';
 import type { OpenAwait, RoutedPacket } from '../../protocol/index.ts';
 import type { SnapshotPart } from '../disk/index.ts';
 
+export interface PeerHealth {
+  /** The server reaches a leader, and keeps up with the log. */
+  readonly serves: boolean;
+  /** The peers whose messages arrive, sorted. */
+  readonly hears: readonly number[];
+  /** Those of them that also get this server's messages. */
+  readonly reaches: readonly number[];
+  /** Its longest recent disk write or event loop pause. */
+  readonly delayMs: number;
+}
+
 export interface PeerStatus {
   readonly name: string;
   readonly role: string;
@@ -18,6 +29,8 @@ export interface PeerStatus {
   readonly holdsSessions?: true;
   /** The server's own clock, in milliseconds since 1970. Sent from protocol version 8 on, like `warnings`. */
   readonly wallTimeMs?: number;
+  /** Sent from protocol version 13 on. */
+  readonly health?: PeerHealth;
   /** At most 16 warnings for operators. */
   readonly warnings?: readonly string[];
   /** When it saved its newest scheduled snapshot, in milliseconds since 1970. */

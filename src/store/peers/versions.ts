@@ -59,6 +59,9 @@ export const policyDigestSince = 13;
 /** From this version on, an overloaded server can ask the leader to let no session expire. */
 export const sessionHoldSince = 13;
 
+/** From this version on, a server's status has its health. */
+export const healthSince = 13;
+
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */

@@ -21,6 +21,7 @@ import { Founding } from './members/founding.ts';
 import { Growth } from './members/growth.ts';
 import { Gateways } from './requests/gateways.ts';
 import { SessionHold } from './agents/session-hold.ts';
+import { Health } from './health/health.ts';
 import { Housekeeping } from './state/housekeeping.ts';
 import { knownOlderMemberProblem } from './members/known-versions.ts';
 import { Leadership } from './members/leadership.ts';
@@ -49,8 +50,6 @@ const leaderlessTimeouts = 3;
 export interface Loop {
   /** Raft's current role, term and leader. */
   readonly raftState: () => SoftState;
-  /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
-  readonly leaderlessSinceMs: () => number | undefined;
   readonly isRunning: () => boolean;
   readonly stepRaft: (input: Parameters<Raft['step']>[0]) => void;
   /** A received snapshot is on disk beside the current state, and raft has to decide whether to install it. */
@@ -83,6 +82,8 @@ export class Components {
   readonly reads = new Reads();
   readonly peerStatuses = new PeerStatuses();
   readonly membership: Membership;
+  /** Decides whether this server makes progress. */
+  readonly health: Health;
   /** Decides whether an empty server founds a cluster. */
   readonly founding: Founding;
   /** On the leader, adds the servers that the configuration file lists. */
@@ -130,6 +131,13 @@ export class Components {
     this.outgoing = this.#createOutgoing();
     this.commands = this.#createCommands();
     this.membership = this.#createMembership();
+    this.health = new Health({
+      ...options,
+      self: options.self.id,
+      raft: parts.raft,
+      membership: this.membership,
+      statuses: this.peerStatuses,
+    });
     this.founding = this.#createFounding();
     this.growth = new Growth({
       membership: this.membership,
@@ -279,6 +287,7 @@ export class Components {
       raftState: this.#loop.raftState,
       membership: this.membership,
       statuses: this.peerStatuses,
+      ownHealth: () => this.health.report,
       outgoing: this.outgoing,
       isDraining: this.#isDraining,
       answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
@@ -433,6 +442,7 @@ export class Components {
       founding: this.founding,
       growth: this.growth,
       policyAgreement: this.policyAgreement,
+      health: this.health,
       statuses: this.peerStatuses,
       gateways: () => this.gateways,
       commands: this.commands,
@@ -443,7 +453,7 @@ export class Components {
   }
 
   #createGateways(): Gateways {
-    const { self, environment, metrics, electionTimeoutMs } = this.#options;
+    const { self, environment, metrics } = this.#options;
     const { membership, leadership } = this;
     const store = () => this.state.store;
     return new Gateways({
@@ -481,14 +491,12 @@ export class Components {
       waits: this.waitsRequests,
       views: this.snapshotViews,
       streams: this.streams,
-      leaderlessSinceMs: this.#loop.leaderlessSinceMs,
+      redirectReason: () => (this.health.stall?.redirects ? this.health.stall.problem : undefined),
       leading: () => {
         if (this.#loop.raftState().role !== 'leader') return undefined;
         // A leader's status also says whether a member's version is too old to have an orchestrator.
         return { olderMember: knownOlderMemberProblem({ self: self.id, membership }, orchestratorSince) };
       },
-      hasHeardMajoritySince: (sinceMs) => membership.hasHeardMajoritySince(sinceMs),
-      electionTimeoutMs,
       schedule: this.#loop.schedule,
       guard: this.#loop.guard,
     });
@@ -515,6 +523,7 @@ export class Components {
       logger,
       metrics,
       configurationAt: raft.configurationAt,
+      compaction: this.compaction,
       onSent: (peer, ok) => this.#loop.stepRaft({ kind: 'snapshot_sent', peer, ok }),
       onStaged: (from, term, snapshot) =>
         this.#loop.snapshotStaged({

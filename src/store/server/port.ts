@@ -233,18 +233,13 @@ export interface LocalStatus {
   readonly identity: ServerIdentity;
   /** The revision of this server's state. */
   readonly revision: number;
-  /** How long the server had been without a leader when it sent this, or 0 if it had one. That holds until the next status arrives. */
-  readonly leaderlessMs: number;
   /** Set if this server leads. */
   readonly leading?: {
     /** A member that runs an older version, and what to do about it. */
     readonly olderMember: string | undefined;
   };
-  /**
-   * True if the server has no leader and cannot reach a majority, so the other servers may have a leader without it. False during an
-   * ordinary election, when the server reaches a majority and no other server has a leader either.
-   */
-  readonly cutOff: boolean;
+  /** Set while agents should move to another server. It completes "the server …". */
+  readonly redirectReason?: string;
 }
 
 export interface ServerIdentity {

@@ -74,8 +74,6 @@ export class Server {
   /** When a tick last did all periodic work, and not only heartbeats. */
   #lastFullTickMs = -Infinity;
   #statusSentMs = -Infinity;
-  /** When a leader was last known. Valid only while there is none. */
-  #leaderKnownAtMs: number;
   /** Output that was taken from Raft between iterations. The next iteration processes it. */
   #pendingReady: Ready | undefined;
   /** `onData` has been called, which reports once that the store is no longer empty. */
@@ -91,7 +89,6 @@ export class Server {
     this.#transport = serverParts.transport;
     this.#raft = serverParts.raft;
     this.#incarnation = serverParts.incarnation;
-    this.#leaderKnownAtMs = options.environment.monotonicMs();
     const { role, term, leader } = this.#raft.status();
     this.#raftState = { role, term, leader };
     this.#parts = new Components(options, serverParts, this.#loopCallbacks());
@@ -105,7 +102,6 @@ export class Server {
   #loopCallbacks(): Loop {
     return {
       raftState: () => this.#raftState,
-      leaderlessSinceMs: () => (this.#raftState.leader === undefined ? this.#leaderKnownAtMs : undefined),
       isRunning: () => this.#lifecycle === 'running',
       stepRaft: (input) => this.#stepRaft(input),
       snapshotStaged: (message) => {
@@ -153,6 +149,8 @@ export class Server {
     if (this.#parts.drain.isDraining) reasons.push('the server is drained: it accepts no agents');
     if (this.#raftState.leader === undefined)
       reasons.push('no leader is known: a majority of the members may be unreachable');
+    const { stall } = this.#parts.health;
+    if (stall !== undefined) reasons.push(`the server ${stall.problem}: ${stall.advice}`);
     const { waitingFor } = this.#parts.founding;
     if (waitingFor !== undefined) reasons.push(waitingFor);
     if (!this.#parts.state.caughtUp)
@@ -324,7 +322,10 @@ export class Server {
     // Retry the reads and commands that Raft or a link did not accept.
     parts.reads.unpause();
     parts.commands.unpause();
-    parts.leadership.tick(nowMs, { lateMs, diskBusyMs: parts.writer.busyMs(nowMs) });
+    const timing = { lateMs, diskBusyMs: parts.writer.busyMs(nowMs), lastSyncMs: parts.writer.lastSyncMs };
+    const hasHealthChanged = parts.health.tick(nowMs, timing);
+    parts.leadership.tick(nowMs, timing);
+    parts.compaction.tick(this.#raft, (peer) => parts.membership.isReachable(peer));
     parts.drain.tick(nowMs);
     parts.agentsRequests.tick(nowMs);
     parts.waitsRequests.tick(nowMs);
@@ -335,10 +336,11 @@ export class Server {
     parts.founding.tick(nowMs);
     if (this.#raftState.role === 'leader') this.#tickAsLeader(nowMs);
     const areCommandsOverdue = parts.state.takeResendDue(nowMs);
-    if (areCommandsOverdue) parts.commands.sendAgain();
+    // A stalled server would not see the results either, and would fill the log with repetitions.
+    if (areCommandsOverdue && parts.health.stall === undefined) parts.commands.sendAgain();
     parts.gateways.tick();
     parts.supersededConnections.tick(nowMs);
-    if (nowMs - this.#statusSentMs >= statusIntervalMs) this.#reportStatus(nowMs);
+    if (hasHealthChanged || nowMs - this.#statusSentMs >= statusIntervalMs) this.#reportStatus(nowMs);
   }
 
   #queuePeriodicWrites(): void {
@@ -433,6 +435,7 @@ export class Server {
     const nowMs = this.#options.environment.monotonicMs();
     this.#deliverElapsedTicks();
     housekeeping.heard(from, nowMs);
+    this.#parts.health.heard(from, batch, nowMs);
     membership.heard(from, incarnation, batch);
     if (batch.status) {
       const wallMs = this.#options.environment.wallMs();
@@ -617,7 +620,6 @@ export class Server {
     const before = this.#raftState;
     this.#raftState = soft;
     const nowMs = this.#options.environment.monotonicMs();
-    if (before.leader !== undefined) this.#leaderKnownAtMs = nowMs;
     if (soft.role === 'leader' && before.role !== 'leader') {
       clock.lead(state.store.timeMs);
       housekeeping.lead(state.store, nowMs);

@@ -232,17 +232,17 @@ describe('a gateway in a thread', () => {
     blocker.close();
   });
 
-  test('treats a silent server as one without a leader, until it hears from it again', async () => {
+  test('redirects the agents of a silent server, until it hears from it again', async () => {
     const { greeted, log, clock } = await start();
     const one = await greeted();
     const rounds = (): number =>
       log.lines.filter(({ message }) => message === 'redirecting agents to other servers').length;
     // The clock jumps, so nothing that is sent on the way arrives before the end.
-    clock.advance(gatewayLimits.leaderlessMs + 1000);
+    clock.advance(gatewayLimits.serverSilenceMs + 1000);
     expect((await one.frame()).goaway).toBeDefined();
     expect(rounds()).toBe(1);
     await greeted();
-    clock.advance(gatewayLimits.leaderlessMs - 1000);
+    clock.advance(gatewayLimits.serverSilenceMs - 1000);
     expect(rounds()).toBe(1);
   });
 });

@@ -102,11 +102,11 @@ export class FakePort implements GatewayPort {
     this.#waiters.changed();
   }
 
-  readonly status = { identity: this.identity, revision: 41, leaderlessMs: 0, cutOff: false };
+  readonly status = { identity: this.identity, revision: 41 };
 
-  /** The server reports that it has known no leader for this long. */
-  withoutLeader(leaderlessMs: number, cutOff = false): void {
-    this.deliver([{ kind: 'status', status: { ...this.status, leaderlessMs, cutOff } }]);
+  /** The server reports why its agents should move, or that they need not. */
+  redirect(redirectReason?: string): void {
+    this.deliver([{ kind: 'status', status: { ...this.status, ...(redirectReason && { redirectReason }) } }]);
   }
 
   until(holds: (port: this) => boolean): Promise<void> {

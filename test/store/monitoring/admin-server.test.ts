@@ -134,6 +134,7 @@ describe('the admin port', () => {
 
 describe('metrics', () => {
   const gauges = {
+    ready: true,
     hasLeader: true,
     isLeader: false,
     term: 7,

@@ -140,6 +140,8 @@ const draining = fc.constantFrom(
   { backupAtMs: 1_800_000_000_000 },
   { policyDigest: 'digest' },
   { holdsSessions: true },
+  { health: { serves: true, hears: [1, 2], reaches: [2], delayMs: 1200 } },
+  { health: { serves: false, hears: [], reaches: [], delayMs: 0 } },
   { listed: [] },
   { listed: [1, 2, 7] },
 );

@@ -83,6 +83,7 @@ describe('a server of the first release', () => {
         backupAtMs: 9,
         policyDigest: 'a',
         holdsSessions: true,
+        health: { serves: true, hears: [2], reaches: [2], delayMs: 1 },
         listed: [1, 2],
       },
     });

@@ -66,6 +66,6 @@ describe('heartbeats to a member whose disk hangs', () => {
     const withEntries = cluster.sent.filter(
       (message) => message.kind === 'append_request' && message.to === 3 && message.entries.length > 0,
     );
-    expect(withEntries).toHaveLength(2);
+    expect(withEntries).toHaveLength(1);
   });
 });

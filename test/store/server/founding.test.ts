@@ -185,7 +185,7 @@ describe('a longer list', () => {
 });
 
 describe('with a CA that also signs clients', () => {
-  test('a server that missed an addition follows the new leader only once it lists it', async () => {
+  test('a server that missed an addition refuses the new leader, which hands over to one that it knows', async () => {
     const cluster = await ServerCluster.start({ servers: 3, sharesCaWithClients: true });
     await cluster.time.run(3000);
     await cluster.stop(3);
@@ -197,12 +197,13 @@ describe('with a CA that also signs clients', () => {
     await cluster.time.run(5000);
     expect(cluster.leads).toBe(4);
     await cluster.start(3, { file: three });
-    await cluster.time.run(10_000);
+    await cluster.time.run(2500);
     expect(cluster.status(3).leader).toBeUndefined();
     expect(cluster.network.refusals.at(-1)).toMatch(
       /member 4 is unknown to server-3.*add it to cluster.members there/,
     );
-    relist(cluster, 3, [1, 2, 3, 4]);
+    await cluster.time.run(5000);
+    expect(cluster.status(3).leader).toBeOneOf([1, 2]);
     await expectVoters(cluster, [1, 2, 3, 4]);
   });
 });

@@ -74,7 +74,8 @@ describe('leadership', () => {
       await cluster.time.run(2000);
       const clock = cluster.clocks.get(leader);
       if (clock) clock.stoppedUntilMs = cluster.time.nowMs + stoppedMs;
-      await cluster.time.run(stoppedMs + 150);
+      // The peers' next reports show that they were not suspended too.
+      await cluster.time.run(stoppedMs + 2000);
       expect(cluster.leader !== leader).toBe(handsOver);
       expect(cluster.server(leader).status().term).toBe(handsOver ? term + 1 : term);
     }

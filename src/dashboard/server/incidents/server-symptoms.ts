@@ -1,4 +1,5 @@
 /** Symptoms (observed problems) for servers that are down or lagging, and for a cluster without a leader. */
+import { notReadyPrefix } from '../../../protocol/index.ts';
 import type { Facts } from '../facts/facts.ts';
 import type { Symptom } from './symptom.ts';
 import { nameRangesText, pluralize } from './texts.ts';
@@ -76,6 +77,7 @@ const warningSymptom = (serverId: number, serverName: string, warning: string): 
   what: `${serverName}: ${warning}`,
   effect: '',
   advice: 'Nothing has failed yet, but address this soon.',
+  ...(warning.startsWith(notReadyPrefix) && { severity: 'bad', advice: 'Run futurestore doctor there.' }),
 });
 
 /** How near the cluster is to losing its majority. Empty if the majority is already lost. */

@@ -111,7 +111,7 @@ class GatewayThread {
     this.#clock = clock;
     this.#serverHeardAtMs = clock.nowMs();
     const limits = { ...gatewayLimits, ...data.limits };
-    this.#serverSilenceMsMax = limits.leaderlessMs;
+    this.#serverSilenceMsMax = limits.serverSilenceMs;
     const server = new RemoteServer(port);
     this.#server = server;
     this.#principals = new RemotePrincipals(server, data.principalMemory);
@@ -213,13 +213,15 @@ class GatewayThread {
 
   /**
    * A server whose event loop is blocked cannot report any problem. Its agents still get pings from this thread, and would wait for ever.
-   * So this thread tells the gateway that the server has had no leader since it fell silent.
+   * So this thread redirects them itself.
    */
   #checkServerSilence(): void {
     const silentMs = this.#clock.nowMs() - this.#serverHeardAtMs;
     if (this.#isServerSilent || silentMs < this.#serverSilenceMsMax) return;
     this.#isServerSilent = true;
-    this.#gateway.deliver([{ kind: 'status', status: { ...this.#lastStatus, leaderlessMs: silentMs } }]);
+    this.#gateway.deliver([
+      { kind: 'status', status: { ...this.#lastStatus, redirectReason: 'does not respond' } },
+    ]);
   }
 
   #markServerAlive(): void {

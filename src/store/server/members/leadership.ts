@@ -1,11 +1,14 @@
 /**
- * Hands leadership over to another server: when an operator asks for it, when this server stops or is drained, and when its
- * disk or its loop is too slow to lead.
+ * Hands leadership over to another server: when an operator asks for it, when this server stops or is drained, and when
+ * another server is doing better.
  *
  * A drained server is one that is moving its agents elsewhere, for maintenance or a stop. It leads only if no other server can.
  */
 import type { AnswerBody } from '../../../protocol/index.ts';
-import { asMemberId, type MemberId, type Raft, type SoftState } from '../../raft/index.ts';
+import { asMemberId, type MemberId, type Raft, type RaftStatus, type SoftState } from '../../raft/index.ts';
+import { BetterLeader } from '../health/better-leader.ts';
+import type { Timing } from '../health/health.ts';
+import type { PeerHealth } from '../../peers/index.ts';
 import type { Environment, Logger } from '../environment.ts';
 import { allVoters } from './member-directory.ts';
 import type { Membership } from './membership.ts';
@@ -16,7 +19,7 @@ import type { PeerStatuses } from './peer-statuses.ts';
 /** An operator's request fails after this many election timeouts. */
 const electionTimeoutsMax = 3;
 
-/** A server that has handed over because it was slow does not do so again for this many election timeouts. */
+/** A server that has handed over to a better one does not do so again for this many election timeouts. */
 const cooldownElections = 5;
 
 /** A drained server hands over only to a member that lacks at most this many entries, so that writes wait only for a moment. */
@@ -33,11 +36,7 @@ interface TransferRequest {
   retryAtMs: number;
 }
 
-interface PeerProgress {
-  readonly id: MemberId;
-  /** The last log index that the peer is known to have. */
-  readonly match: number;
-}
+type PeerProgress = RaftStatus['progress'][number];
 
 export interface LeadershipOptions {
   readonly self: number;
@@ -46,6 +45,7 @@ export interface LeadershipOptions {
   readonly raftState: () => SoftState;
   readonly membership: Membership;
   readonly statuses: PeerStatuses;
+  readonly ownHealth: () => PeerHealth;
   readonly outgoing: Outgoing;
   /** Whether a member is drained, and should lead only if no other one can. `member` may be this server. */
   readonly isDraining: (member: number) => boolean;
@@ -62,7 +62,8 @@ export class Leadership {
   readonly #options: LeadershipOptions;
   #requests: TransferRequest[] = [];
   #stepDownWaiters: (() => void)[] = [];
-  #slowTransferAtMs = -Infinity;
+  #betterLeader: BetterLeader | undefined;
+  #yieldedAtMs = -Infinity;
 
   constructor(options: LeadershipOptions) {
     this.#options = options;
@@ -158,31 +159,26 @@ export class Leadership {
     return true;
   }
 
-  /**
-   * Advances operators' requests, and transfers leadership if this server is too slow. `lateMs` is the tick's delay, and `diskBusyMs`
-   * the duration of the current write so far.
-   */
-  tick(
-    nowMs: number,
-    { lateMs, diskBusyMs }: { readonly lateMs: number; readonly diskBusyMs: number },
-  ): void {
-    const { electionTimeoutMs, raftState, raft, logger } = this.#options;
+  /** Advances operators' requests, and transfers leadership if another server is doing better. */
+  tick(nowMs: number, timing: Timing): void {
+    const { electionTimeoutMs, raft, logger } = this.#options;
     this.#advanceRequests(nowMs);
-    const isTooSlow = Math.max(lateMs, diskBusyMs) > electionTimeoutMs / 2;
-    if (raftState().role !== 'leader' || !isTooSlow) return;
-    // The others would not replace a slow leader while its heartbeats arrive, so it hands over, once per cooldown.
-    if (nowMs - this.#slowTransferAtMs < cooldownElections * electionTimeoutMs) return;
-    const target = this.#mostUpToDateVoter()?.id;
-    if (target === undefined) return;
-    this.#slowTransferAtMs = nowMs;
+    if (this.#betterLeader === undefined) return;
+    const status = raft.status();
+    const successor = this.#betterLeader.find(nowMs, timing, status, this.#rankedVoters(status));
+    if (successor === undefined || nowMs - this.#yieldedAtMs < cooldownElections * electionTimeoutMs) return;
+    this.#yieldedAtMs = nowMs;
     logger.warn(
-      { lateMs, diskBusyMs, to: target },
-      'this server is too slow to lead: transferring leadership',
+      { ...timing, to: successor.id, advantage: successor.advantage },
+      successor.advantage === 'connections'
+        ? 'this server reaches too few others to lead: transferring leadership'
+        : 'this server is too slow to lead: transferring leadership',
     );
-    raft.step({ kind: 'transfer_leader', target });
+    raft.step({ kind: 'transfer_leader', target: successor.id });
   }
 
   roleChanged({ role }: SoftState): void {
+    this.#betterLeader = role === 'leader' ? new BetterLeader(this.#options) : undefined;
     if (role !== 'leader') {
       const waiting = this.#stepDownWaiters;
       this.#stepDownWaiters = [];
@@ -211,25 +207,21 @@ export class Leadership {
 
   // ---- choosing the next leader ----
 
-  /** The leader's choice: the best of the responsive voters that are not being removed. */
+  /** The leader's choice: the best of the responsive voters. */
   #mostUpToDateVoter(): PeerProgress | undefined {
-    const { membership, raft } = this.#options;
-    const voters = allVoters(membership.configuration);
-    const desiredVoters = membership.desiredMembers.voters;
-    let best: PeerProgress | undefined;
-    for (const peer of raft.status().progress) {
-      const isEligible = peer.recentlyActive && voters.includes(peer.id) && desiredVoters.includes(peer.id);
-      if (isEligible && (best === undefined || this.#isBetterLeader(peer, best))) best = peer;
-    }
-    return best;
+    return this.#rankedVoters(this.#options.raft.status()).find(({ recentlyActive }) => recentlyActive);
   }
 
-  /** An undrained member beats a drained one. Otherwise the longer log wins. */
-  #isBetterLeader(peer: PeerProgress, rival: PeerProgress): boolean {
-    const isRivalDrained = this.#options.isDraining(rival.id);
-    const isPeerDrained = this.#options.isDraining(peer.id);
-    if (isPeerDrained === isRivalDrained) return peer.match > rival.match;
-    return isRivalDrained;
+  /** The voters that are in contact and not being removed. An undrained one beats a drained one, and otherwise the longer log wins. */
+  #rankedVoters({ progress }: RaftStatus): readonly PeerProgress[] {
+    const { membership, ownHealth } = this.#options;
+    const voters = allVoters(membership.configuration);
+    const desiredVoters = membership.desiredMembers.voters;
+    const { reaches } = ownHealth();
+    return progress
+      .filter(({ id, recentlyActive }) => recentlyActive || reaches.includes(id))
+      .filter(({ id }) => voters.includes(id) && desiredVoters.includes(id))
+      .sort((a, b) => this.#drainPenalty(a.id) - this.#drainPenalty(b.id) || b.match - a.match);
   }
 
   /** A follower does not know the others' logs, so it compares the applied indexes that they have reported. */

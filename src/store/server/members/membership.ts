@@ -323,13 +323,6 @@ export class Membership {
     );
   }
 
-  /** Whether a majority of the voters was heard since then. */
-  hasHeardMajoritySince(sinceMs: number): boolean {
-    return this.isMajority(
-      (id) => id === this.#options.self || (this.#heardMs.get(id) ?? -Infinity) >= sinceMs,
-    );
-  }
-
   /** Whether these members are a majority of the voters, in both halves of a joint configuration. */
   isMajority(includes: (member: number) => boolean): boolean {
     const { voters, votersOutgoing } = this.#configuration;

@@ -1,5 +1,5 @@
 /** The status that each peer has reported, for operators and their requests. Raft never relies on it. */
-import type { PeerStatus } from '../../peers/index.ts';
+import type { PeerHealth, PeerStatus } from '../../peers/index.ts';
 import type { ClusterStatus, MemberStatus } from '../../../protocol/index.ts';
 import type { RaftStatus, Role } from '../../raft/index.ts';
 import type { MemberDescription } from './member-directory.ts';
@@ -31,6 +31,12 @@ export class PeerStatuses {
     return [...this.#reports.values()].flatMap(({ atMs, clockAheadMs }) =>
       clockAheadMs === undefined || nowMs - atMs > unreachableAfterMs ? [] : [clockAheadMs],
     );
+  }
+
+  /** The member's last report, unless that arrived before `sinceMs`. */
+  statusOf(member: number, sinceMs = -Infinity): PeerStatus | undefined {
+    const report = this.#reports.get(member);
+    return report !== undefined && report.atMs >= sinceMs ? report.status : undefined;
   }
 
   /** The member's unapplied entries at its last report. Undefined if it has never reported. */
@@ -148,6 +154,7 @@ export const ownStatus = (
     readonly version: string;
     readonly draining: boolean;
     readonly holdsSessions: boolean;
+    readonly health: PeerHealth;
     readonly wallTimeMs: number;
     readonly warnings: readonly string[];
     readonly backupAtMs?: number | undefined;
@@ -159,6 +166,7 @@ export const ownStatus = (
   keys: details.keys,
   connections: details.connections,
   version: details.version,
+  health: details.health,
   ...(details.draining && { draining: true }),
   ...(details.holdsSessions && { holdsSessions: true }),
   wallTimeMs: Math.floor(details.wallTimeMs),

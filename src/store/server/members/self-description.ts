@@ -1,12 +1,13 @@
 /** The status that a server reports to its gateways, its peers and operators. */
 import type { Feed } from '../../feed/index.ts';
 import type { PeerStatus } from '../../peers/index.ts';
-import type { ClusterStatus } from '../../../protocol/index.ts';
+import { notReadyPrefix, type ClusterStatus } from '../../../protocol/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { Store } from '../../state/index.ts';
 import type { SessionHold } from '../agents/session-hold.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { Gateways } from '../requests/gateways.ts';
+import type { Health } from '../health/health.ts';
 import type { Founding } from './founding.ts';
 import type { Growth } from './growth.ts';
 import type { Membership } from './membership.ts';
@@ -24,6 +25,7 @@ export interface SelfDescriptionParts {
   readonly founding: Founding;
   readonly growth: Growth;
   readonly policyAgreement: PolicyAgreement;
+  readonly health: Health;
   readonly statuses: PeerStatuses;
   readonly gateways: () => Gateways;
   readonly commands: Commands;
@@ -57,6 +59,9 @@ export class SelfDescription {
   statusForPeers(): PeerStatus {
     const { options, raft, store, membership, founding, growth, policyAgreement, gateways, isDraining } =
       this.#parts;
+    const { stall, report } = this.#parts.health;
+    const stallWarnings =
+      stall === undefined ? [] : [`${notReadyPrefix}it ${stall.problem}: ${stall.advice}`];
     const raftStatus = raft.status();
     const growthWarnings = raftStatus.role === 'leader' ? growth.warnings : [];
     return ownStatus(raftStatus, membership.isLearner, {
@@ -66,8 +71,10 @@ export class SelfDescription {
       version: options.version,
       draining: isDraining(),
       holdsSessions: this.#parts.sessionHold.isActive,
+      health: report,
       wallTimeMs: options.environment.wallMs(),
       warnings: [
+        ...stallWarnings,
         ...founding.warnings,
         ...growthWarnings,
         ...policyAgreement.warnings,

@@ -83,13 +83,9 @@ export interface GatewaysOptions {
   readonly views: SnapshotViews;
   readonly streams: StreamRouter;
   readonly sessionHold: SessionHold;
-  /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
-  readonly leaderlessSinceMs: () => number | undefined;
+  readonly redirectReason: () => LocalStatus['redirectReason'];
   /** Returns undefined unless this server is the leader. */
   readonly leading: () => LocalStatus['leading'];
-  /** Whether a majority of the voters was heard since then. */
-  readonly hasHeardMajoritySince: (sinceMs: number) => boolean;
-  readonly electionTimeoutMs: number;
   /** Another iteration of the loop is needed. */
   readonly schedule: () => void;
   /** Runs the work of a gateway or a timer. An exception in it ends the server. */

@@ -130,6 +130,7 @@ export class DiskWriter {
   #writesStarted = 0;
   #writesFinished = 0;
   #startedMs = 0;
+  #lastSyncMs = 0;
   #isInstallingSnapshot = false;
   #writeWaiters: (() => void)[] = [];
   /** Set when a write has failed. Nothing is written after that. */
@@ -263,7 +264,8 @@ export class DiskWriter {
     this.#writesFinished += 1;
     this.#isInstallingSnapshot = false;
     if (batch.sync) {
-      this.#options.metrics.diskSynced((this.#options.environment.monotonicMs() - startedMs) / 1000);
+      this.#lastSyncMs = this.#options.environment.monotonicMs() - startedMs;
+      this.#options.metrics.diskSynced(this.#lastSyncMs / 1000);
     }
     this.#options.onWritten({
       sequence: batch.sequence,
@@ -289,6 +291,11 @@ export class DiskWriter {
   /** Everything is on disk. */
   get isIdle(): boolean {
     return !this.#writing && this.#stateStatus === 'written' && this.#nextBatch.empty;
+  }
+
+  /** How long the last synced write took. */
+  get lastSyncMs(): number {
+    return this.#lastSyncMs;
   }
 
   /** How long the present write has taken so far. 0 if there is none. */

@@ -10,6 +10,7 @@ import type { SnapshotStaging, Storage } from '../../disk/index.ts';
 import { Store, type StoreOptions } from '../../state/index.ts';
 import type { Environment, Logger, ServerMetrics } from '../environment.ts';
 import { ProgressLog } from '../progress-log.ts';
+import type { CompactionPolicy } from './compaction.ts';
 
 export interface SnapshotsOptions {
   readonly environment: Environment;
@@ -19,6 +20,7 @@ export interface SnapshotsOptions {
   readonly logger: Logger;
   readonly metrics: ServerMetrics;
   readonly configurationAt: (index: LogIndex) => Configuration;
+  readonly compaction: CompactionPolicy;
   readonly onSent: (peer: MemberId, ok: boolean) => void;
   /** The whole snapshot is staged. Raft decides whether it is used. */
   readonly onStaged: (from: MemberId, term: Term, point: SnapshotPoint) => void;
@@ -55,6 +57,10 @@ export class Snapshots {
   }
 
   async #stream(to: MemberId, term: Term): Promise<void> {
+    const { compaction } = this.#options;
+    let sentBytes = 0;
+    // The snapshot's index is not known yet.
+    compaction.hold(to, 0, sentBytes);
     const reader = await this.#options.storage.openSnapshot(this.#options.configurationAt);
     try {
       this.#options.logger.info({ peer: to, index: reader.point.index }, 'sending a snapshot');
@@ -63,7 +69,10 @@ export class Snapshots {
         point: reader.point,
         next: async () => {
           const part = await reader.next();
-          if (part !== undefined) progressLog.report(() => ({ peer: to, parts: part.number }));
+          if (part === undefined) return undefined;
+          sentBytes += part.records.length;
+          compaction.hold(to, reader.point.index, sentBytes);
+          progressLog.report(() => ({ peer: to, parts: part.number }));
           return part;
         },
       });
@@ -75,6 +84,7 @@ export class Snapshots {
   #finishSending(to: MemberId, error: unknown): void {
     this.#sending.delete(to);
     const ok = error === undefined;
+    if (!ok) this.#options.compaction.release(to);
     if (ok) this.#options.logger.info({ peer: to }, 'the peer accepted the snapshot');
     else this.#options.logger.warn({ peer: to, err: error }, 'failed to send a snapshot; retrying');
     this.#options.metrics.snapshotSent(ok);

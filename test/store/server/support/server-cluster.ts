@@ -125,17 +125,12 @@ class TestGateway implements Gateway {
   readonly agents = new Map<number, Agent>();
   readonly port: GatewayPort;
   readonly ticketKeys: Uint8Array[] = [];
-  /** The last status, and when it was reported. */
   status: LocalStatus;
-  statusAtMs: number;
-  readonly #nowMs: () => number;
   readonly sessionsOpened: OpenedSession[] = [];
 
-  constructor(server: Server, nowMs: () => number) {
-    this.#nowMs = nowMs;
+  constructor(server: Server) {
     this.port = server.attachGateway(this);
     this.status = this.port.status;
-    this.statusAtMs = nowMs();
   }
 
   get connections(): number {
@@ -157,7 +152,6 @@ class TestGateway implements Gateway {
       } else if (event.kind === 'ticket_keys') this.ticketKeys.push(event.keys);
       else if (event.kind === 'status') {
         this.status = event.status;
-        this.statusAtMs = this.#nowMs();
       } else if (event.kind === 'progress') {
         for (const connection of event.connections) this.agents.get(connection)?.received(event);
       } else if (event.kind === 'sessions_opened') this.sessionsOpened.push(...event.sessions);
@@ -290,7 +284,7 @@ export class ServerCluster {
       },
     });
     if (presence === undefined) throw new Error(`server ${id} has made no transport`);
-    const gateway = new TestGateway(server, () => this.time.nowMs);
+    const gateway = new TestGateway(server);
     this.#running.set(id, { server, gateway, presence, admission });
   }
 
@@ -305,12 +299,7 @@ export class ServerCluster {
 
   /** The server's standing as its gateway knows it. */
   localStatus(id: number): LocalStatus {
-    const { status, statusAtMs } = this.#get(id).gateway;
-    const { leaderlessMs } = status;
-    return {
-      ...status,
-      leaderlessMs: leaderlessMs === 0 ? 0 : leaderlessMs + this.time.nowMs - statusAtMs,
-    };
+    return this.#get(id).gateway.status;
   }
 
   /** The ticket keys that the server has sent to its gateway, in order. */
@@ -345,6 +334,13 @@ export class ServerCluster {
     this.network.crash(id, withMachine);
     this.disks.get(id)?.crash();
     this.#running.delete(id);
+  }
+
+  /** From now on, each of the server's synced writes takes as long as `syncMs` returns. */
+  slowDisk(id: number, syncMs: () => number): void {
+    const disk = this.disks.get(id) as MemoryDisk;
+    disk.manual = true;
+    disk.onPending = (_bytes, sync) => this.time.after(sync ? syncMs() : 0, () => disk.completeNext());
   }
 
   server(id: number): Server {

@@ -49,6 +49,8 @@ export class VirtualNetwork {
   delayMs = 1;
   /** How long after a link is open its sender is notified. It can send at once. */
   tellAfterMs = 0;
+  /** How long each part of a snapshot travels. */
+  snapshotPartMs = 0;
   snapshotsSent = 0;
 
   constructor(time: VirtualTime) {
@@ -216,6 +218,10 @@ export class VirtualNetwork {
         for (;;) {
           const part = await source.next();
           if (!part) break;
+          if (this.snapshotPartMs > 0)
+            await new Promise<void>((resolve) => {
+              this.#time.after(this.snapshotPartMs, resolve);
+            });
           if (!alive() || !this.#isOpen(self, to)) throw new Error('the link is cut');
           await this.#sides
             .get(to)

@@ -1,0 +1,225 @@
+/**
+ * Decides whether this server makes progress. Readiness, the redirection of agents and the status for operators all follow from that.
+ *
+ * A server has a *stall* if it cannot serve for longer than an election explains. Slowness is judged against the peers, so servers that are
+ * all equally slow have none. A server's *delay* is its longest recent disk write or event loop pause.
+ */
+import type { PeerBatch, PeerHealth } from '../../peers/index.ts';
+import type { Raft, RaftStatus } from '../../raft/index.ts';
+import type { Logger } from '../environment.ts';
+import type { Membership } from '../members/membership.ts';
+import type { PeerStatuses } from '../members/peer-statuses.ts';
+import { Contacts } from './contacts.ts';
+import { IndexTimes } from './index-times.ts';
+
+/** One server is doing better than another if it is this many times faster. Equal disks differ by less, even with a queued write. */
+export const betterFactor = 4;
+
+/** Limits in election timeouts, each of at least a second, because peers report once a second. */
+const timeouts = {
+  silence: 2.5,
+  /** Enough for the peers to report that they hear this server again. */
+  cutOff: 0.75,
+  /** The other servers are probably starting too. */
+  cutOffAtStart: 5,
+  /** By then, the peers have noticed too if the leader is gone. */
+  leftOut: 2,
+  behind: 3,
+  stuck: 30,
+  delayRemembered: 10,
+} as const;
+
+export interface Stall {
+  /** Completes "the server …". */
+  readonly problem: string;
+  readonly advice: string;
+  /** Whether agents may be better off on another server. */
+  readonly redirects: boolean;
+}
+
+const stalls = {
+  cutOff: {
+    problem: 'cannot reach a majority of the servers',
+    advice: 'check that they are running, and look for "cannot reach a peer" in its log',
+    redirects: true,
+  },
+  leftOut: {
+    problem: 'cannot reach the leader',
+    advice: 'look for "cannot reach a peer" in the logs of both',
+    redirects: true,
+  },
+  behind: {
+    problem: 'has fallen behind the other servers',
+    advice: 'unless it is catching up, check its disk, CPU and network',
+    redirects: true,
+  },
+  stuck: {
+    problem: 'has writes that do not complete',
+    advice: 'check the disks of all servers',
+    redirects: false,
+  },
+} as const satisfies Record<string, Stall>;
+
+export interface Timing {
+  /** How late the tick is. */
+  readonly lateMs: number;
+  /** The duration of the current disk write so far. */
+  readonly diskBusyMs: number;
+  readonly lastSyncMs: number;
+}
+
+export interface HealthOptions {
+  readonly self: number;
+  readonly raft: Raft;
+  readonly membership: Membership;
+  readonly statuses: PeerStatuses;
+  readonly electionTimeoutMs: number;
+  readonly logger: Logger;
+}
+
+/** Measures how long a condition has held without a break. */
+export class Streak {
+  #sinceMs: number | undefined;
+
+  durationMs(holds: boolean, nowMs: number): number {
+    this.#sinceMs = holds ? (this.#sinceMs ?? nowMs) : undefined;
+    return nowMs - (this.#sinceMs ?? nowMs);
+  }
+}
+
+export class Health {
+  readonly #options: HealthOptions;
+  readonly #timeoutMs: number;
+  readonly #contacts: Contacts;
+  #stall: Stall | undefined;
+  #reachesLeader = false;
+  #hadLeader = false;
+  #delay = { ms: 0, atMs: 0 };
+  #reported = '';
+
+  #lastTickMs: number | undefined;
+  /** A clock that omits this process's suspensions, after which it must first read the messages that have arrived. */
+  #runningMs = 0;
+  /** Like `#runningMs`, but it also stops during elections, when no server can catch up. */
+  #ledMs = 0;
+  readonly #withoutLeader = new Streak();
+  readonly #leftOut = new Streak();
+  readonly #withoutApplying = new Streak();
+  /** By `#ledMs`. */
+  readonly #appliedByPeers = new IndexTimes();
+  #applied = 0;
+  /** The leader has received this server's acknowledgements up to here. */
+  #acknowledged = 0;
+
+  constructor(options: HealthOptions) {
+    const { self, membership, statuses, electionTimeoutMs } = options;
+    this.#options = options;
+    this.#timeoutMs = Math.max(1000, electionTimeoutMs);
+    this.#contacts = new Contacts({
+      self,
+      peers: () => membership.otherMemberIds,
+      isLinked: (peer) => membership.versionOf(peer) !== undefined,
+      statusOf: (peer) => statuses.statusOf(peer),
+      silenceMsMax: timeouts.silence * this.#timeoutMs,
+    });
+  }
+
+  get stall(): Stall | undefined {
+    return this.#stall;
+  }
+
+  get report(): PeerHealth {
+    const { hears, reaches } = this.#contacts;
+    const serves = this.#reachesLeader && this.#stall === undefined;
+    return { serves, hears, reaches, delayMs: Math.round(this.#delay.ms) };
+  }
+
+  heard(peer: number, { raft }: PeerBatch, nowMs: number): void {
+    this.#contacts.heard(peer, nowMs);
+    // A heartbeat's commit index never exceeds what its receiver has acknowledged.
+    for (const message of raft)
+      if (message.kind === 'heartbeat_request')
+        this.#acknowledged = Math.max(this.#acknowledged, message.commit);
+  }
+
+  /** Returns true if the report has news that the peers should get at once. */
+  tick(nowMs: number, { lateMs, diskBusyMs, lastSyncMs }: Timing): boolean {
+    const status = this.#options.raft.status();
+    const suspendedMs = Math.max(0, lateMs - this.#timeoutMs / 2);
+    const elapsedMs = Math.max(0, nowMs - (this.#lastTickMs ?? nowMs) - suspendedMs);
+    this.#lastTickMs = nowMs;
+    this.#runningMs += elapsedMs;
+    if (status.leader !== undefined) this.#ledMs += elapsedMs;
+    this.#contacts.update(nowMs, suspendedMs);
+    this.#recordDelay(Math.max(lateMs, diskBusyMs, lastSyncMs), nowMs);
+    // Both keep their timers, so both must run.
+    const ofContact = this.#contactStall(status);
+    const ofLog = this.#logStall(status);
+    this.#setStall(ofContact ?? ofLog);
+
+    const before = this.#reported;
+    const { serves, hears, reaches } = this.report;
+    this.#reported = `${serves} ${hears.join()} ${reaches.join()}`;
+    return this.#reported !== before;
+  }
+
+  #recordDelay(ms: number, nowMs: number): void {
+    const isForgotten = nowMs - this.#delay.atMs > timeouts.delayRemembered * this.#timeoutMs;
+    if (ms >= this.#delay.ms || isForgotten) this.#delay = { ms, atMs: nowMs };
+  }
+
+  #contactStall({ leader, configuration }: RaftStatus): Stall | undefined {
+    const { self, membership } = this.#options;
+    const { reaches } = this.#contacts;
+    const isReached = (member: number): boolean => member === self || reaches.includes(member);
+    this.#reachesLeader = leader !== undefined && isReached(leader);
+    this.#hadLeader ||= this.#reachesLeader;
+    const withoutLeaderMs = this.#withoutLeader.durationMs(!this.#reachesLeader, this.#runningMs);
+    const isLeftOut = !this.#reachesLeader && reaches.some((peer) => this.#serves(peer));
+    const leftOutMs = this.#leftOut.durationMs(isLeftOut, this.#runningMs);
+
+    if (withoutLeaderMs < this.#timeoutMs * (this.#hadLeader ? timeouts.cutOff : timeouts.cutOffAtStart))
+      return undefined;
+    if (configuration.voters.length === 0 || !membership.isMajority(isReached)) return stalls.cutOff;
+    // If nobody in this majority serves, no other majority does either. An election is running, however slowly.
+    return leftOutMs >= timeouts.leftOut * this.#timeoutMs ? stalls.leftOut : undefined;
+  }
+
+  #serves(peer: number): boolean {
+    const status = this.#options.statuses.statusOf(peer);
+    return status !== undefined && (status.health?.serves ?? status.role !== 'candidate');
+  }
+
+  #logStall({ role, leader, applied, lastIndex }: RaftStatus): Stall | undefined {
+    const isWaiting = lastIndex > applied && applied === this.#applied;
+    const waitingMs = this.#withoutApplying.durationMs(isWaiting, this.#ledMs);
+    this.#applied = applied;
+    if (role === 'leader' || leader === undefined) this.#acknowledged = Math.max(this.#acknowledged, applied);
+    // Without its acknowledgements, the leader does not get this server's requests either.
+    if (this.#isBehind(Math.min(applied, this.#acknowledged))) return stalls.behind;
+    return waitingMs > timeouts.stuck * this.#timeoutMs ? stalls.stuck : undefined;
+  }
+
+  /** Whether a peer applied the entry after `index` longer ago than that peer's own slowness would explain. */
+  #isBehind(index: number): boolean {
+    let bestDelayMs = Infinity;
+    for (const peer of this.#contacts.hears) {
+      const status = this.#options.statuses.statusOf(peer);
+      if (status === undefined || status.appliedIndex <= index) continue;
+      this.#appliedByPeers.record(status.appliedIndex, this.#ledMs);
+      bestDelayMs = Math.min(bestDelayMs, status.health?.delayMs ?? 0);
+    }
+    const behindMs = this.#ledMs - (this.#appliedByPeers.firstAfter(index) ?? this.#ledMs);
+    const limitMs = Math.max(timeouts.behind * this.#timeoutMs, betterFactor * bestDelayMs);
+    // A server near the limit must not attract agents and send them away in turn.
+    return behindMs > (this.#stall === stalls.behind ? limitMs / 2 : limitMs);
+  }
+
+  #setStall(stall: Stall | undefined): void {
+    if (stall === this.#stall) return;
+    this.#stall = stall;
+    const { logger } = this.#options;
+    if (stall === undefined) logger.info({}, 'this server is no longer stalled');
+    else logger.warn({ problem: stall.problem, advice: stall.advice }, 'this server cannot serve agents');
+  }
+}
