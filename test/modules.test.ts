@@ -11,6 +11,7 @@ const lib = [
   'lib/collections',
   'lib/garbage',
   'lib/issuing',
+  'lib/leveldb',
   'lib/text',
   'lib/values',
 ];
@@ -31,6 +32,7 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/collections': [],
   'lib/garbage': [],
   'lib/issuing': ['lib/certificates'],
+  'lib/leveldb': [],
   'lib/text': [],
   'lib/values': [],
   protocol: ['lib/values', 'protocol/scopes'],

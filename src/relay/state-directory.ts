@@ -4,6 +4,7 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { Level } from 'level';
+import { withoutSnapshot } from '../lib/leveldb/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 
@@ -65,8 +66,16 @@ export const openLevel = async (directory: string): Promise<Database> => {
   }
   let hasUnsyncedWrites = false;
   return {
-    get: (name) => database.get(name),
-    entries: (prefix) => database.iterator({ gte: prefix, lt: `${prefix}\uffff` }),
+    get: async (name) => {
+      const [text] = await withoutSnapshot(database, (snapshot) =>
+        database.values({ gte: name, lte: name, limit: 1, snapshot }),
+      ).all();
+      return text;
+    },
+    entries: (prefix) =>
+      withoutSnapshot(database, (snapshot) =>
+        database.iterator({ gte: prefix, lt: `${prefix}\uffff`, snapshot }),
+      ),
     write: async (changes, options) => {
       const batch = database.batch();
       for (const [name, text] of changes) {

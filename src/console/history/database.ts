@@ -146,6 +146,11 @@ export class HistoryDatabase {
   #lastReopen: Promise<unknown> = Promise.resolve();
   /** The latest write. It never rejects. */
   #lastWrite: Promise<unknown> = Promise.resolve();
+  /**
+   * Each read holds a LevelDB snapshot, which must be gone before a later write reaches a table (see `lib/leveldb`). Only the next write or
+   * `compact` can move a write there, so these wait for the reads that started before them.
+   */
+  readonly #reads = new Set<Promise<unknown>>();
   /** The names in the indexes of nodes, plans and people, for searches that ignore case. */
   readonly #spellings = new Spellings();
 
@@ -200,12 +205,14 @@ export class HistoryDatabase {
     this.#mustReopen = false;
   }
 
-  /** Runs a read, and repeats it if `recover` has interrupted it. */
+  /** Runs a short read, and repeats it if `recover` has interrupted it. */
   async reading<Result>(read: (level: Level) => Promise<Result>): Promise<Result> {
     const reopenBeforeRead = this.#lastReopen;
     await reopenBeforeRead;
     try {
-      return await read(this.#level);
+      const reading = read(this.#level);
+      this.#reads.add(reading);
+      return await reading.finally(() => this.#reads.delete(reading));
     } catch (error) {
       const wasReopenedMeanwhile = this.#lastReopen !== reopenBeforeRead;
       if (!wasReopenedMeanwhile) throw error;
@@ -223,6 +230,7 @@ export class HistoryDatabase {
       const batch = this.#level.batch();
       try {
         await fill(batch);
+        await Promise.allSettled(this.#reads);
         await batch.write(options);
       } catch (error) {
         this.#mustReopen = true;
@@ -233,9 +241,14 @@ export class HistoryDatabase {
     return writing;
   }
 
-  /** Frees the space of the deleted keys in this range. */
+  /** Frees the space of the deleted keys in this range. It runs between commits, because a concurrent one can make LevelDB skip a flush. */
   compact(from: string, before: string): Promise<void> {
-    return this.reading((level) => (level as NativeLevel).compactRange(from, before));
+    const compacting = this.#lastWrite.then(async () => {
+      await Promise.allSettled(this.#reads);
+      await this.reading((level) => (level as NativeLevel).compactRange(from, before));
+    });
+    this.#lastWrite = compacting.catch(() => undefined);
+    return compacting;
   }
 
   async #read<Value>(key: string): Promise<Value | undefined> {
@@ -361,7 +374,9 @@ export class HistoryDatabase {
   /** Deletes some of the entries that started before this time, and records that period as a gap. Returns whether more may be left. */
   async prune(beforeMs: number): Promise<boolean> {
     const range = { gt: 's/', lt: `s/${timePrefix(beforeMs)}`, limit: prunedAtOnce };
-    const summaries = (await this.#level.values(range).all()).map((json) => JSON.parse(json) as EntrySummary);
+    const summaries = (await this.reading((level) => level.values(range).all())).map(
+      (json) => JSON.parse(json) as EntrySummary,
+    );
     const gaps = await this.gaps();
     const obsoleteKeys = gaps.filter(({ untilMs }) => untilMs < beforeMs).map(gapKey);
     for (const summary of summaries) {

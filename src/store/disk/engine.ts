@@ -30,7 +30,7 @@ export interface Cursor {
 export interface View {
   /**
    * The rows under `prefix`, in order, with the prefix removed. Each page is valid until the next is requested. Throws DATA_DAMAGED for
-   * malformed data. The caller must verify the rows' checksums.
+   * malformed data. The caller must verify the rows' checksums, and read one prefix at a time.
    */
   rows(prefix: string): AsyncIterable<PackedRecords>;
   close(): Promise<void>;
@@ -44,7 +44,7 @@ export interface Engine {
   lastKey(range: KeyRange): Promise<string | undefined>;
   /** A consistent view with every batch that completed before the call, and perhaps some that complete during it. */
   view(): Promise<View>;
-  /** Makes all earlier writes durable, including unsynced ones. If this fails, the next write fails. */
+  /** Makes all earlier writes durable, including unsynced ones. If it cannot, either it or the next write fails. */
   flush(): Promise<void>;
   /** Removes a range, in any number of batches without a sync. */
   clear(range: KeyRange): Promise<void>;

@@ -394,6 +394,7 @@ export class KeyValueStorage implements Storage {
     configuration: Configuration | ((applied: LogIndex) => Configuration),
   ): Promise<SnapshotReader> {
     assert(!this.#closed, 'a snapshot was opened after the storage was closed');
+    const written = this.#applied.index;
     // Wait for the current write, so that the snapshot includes it. If it fails, the disk's content is unknown.
     await this.#writeInProgress?.catch(() => undefined);
     if (this.#failure !== undefined) throw this.#failure;
@@ -404,6 +405,8 @@ export class KeyValueStorage implements Storage {
       if (generation === noGeneration) throw damaged(where, `the record "${keys.generation}" is missing`);
       const { index, term } =
         (await readRecord(view, where, keys.applied, decodePosition)) ?? emptyLogPosition;
+      if (index < written)
+        throw damaged(where, `its state is at entry ${index}, but entry ${written} was written`);
       const point = {
         index,
         term,

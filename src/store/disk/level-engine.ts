@@ -2,6 +2,7 @@
 import { access, constants, mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Level } from 'level';
+import { withoutSnapshot } from '../../lib/leveldb/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { damaged } from './damage.ts';
@@ -9,7 +10,8 @@ import type { Cursor, Engine, EngineBatch, View } from './engine.ts';
 import type { KeyRange } from './keyspaces.ts';
 import { LevelCursor } from './level-cursor.ts';
 import { checkLevelFiles, discardHalfCreatedDatabase } from './level-files.ts';
-import { flushToTable, openLevelView } from './level-view.ts';
+import { LevelFlusher } from './level-flush.ts';
+import { openLevelView } from './level-view.ts';
 import { SyncedMark } from './synced-mark.ts';
 
 type Database = Level<string, Buffer>;
@@ -46,8 +48,10 @@ const filesOpenMax = 74;
 
 class LevelBatch implements EngineBatch {
   readonly #batch: ReturnType<Database['batch']>;
+  readonly #flusher: LevelFlusher;
 
-  constructor(database: Database) {
+  constructor(database: Database, flusher: LevelFlusher) {
+    this.#flusher = flusher;
     this.#batch = database.batch();
   }
 
@@ -64,7 +68,7 @@ class LevelBatch implements EngineBatch {
   }
 
   write(sync: boolean): Promise<void> {
-    return this.#batch.write({ sync });
+    return this.#flusher.write(() => this.#batch.write({ sync }));
   }
 }
 
@@ -143,12 +147,14 @@ const throwIfLocked = async (directory: string): Promise<void> => {
 export class LevelEngine implements Engine {
   readonly where: string;
   readonly #database: Database;
+  readonly #flusher: LevelFlusher;
   /** A file beside the database with the number of the last synced batch, to detect lost writes. A new directory has none. */
   readonly #mark: SyncedMark;
 
   private constructor(directory: string, database: Database, mark: SyncedMark) {
     this.where = directory;
     this.#database = database;
+    this.#flusher = new LevelFlusher(database);
     this.#mark = mark;
   }
 
@@ -198,7 +204,7 @@ export class LevelEngine implements Engine {
   }
 
   batch(): EngineBatch {
-    return new LevelBatch(this.#database);
+    return new LevelBatch(this.#database, this.#flusher);
   }
 
   cursor(range: KeyRange): Cursor {
@@ -206,20 +212,25 @@ export class LevelEngine implements Engine {
   }
 
   async lastKey({ from, below }: KeyRange): Promise<string | undefined> {
-    const [key] = await this.#database.keys({ gte: from, lt: below, reverse: true, limit: 1 }).all();
+    const [key] = await withoutSnapshot(this.#database, (snapshot) =>
+      this.#database.keys({ gte: from, lt: below, reverse: true, limit: 1, snapshot }),
+    ).all();
     return key;
   }
 
   view(): Promise<View> {
-    return openLevelView(this.where, this.#database);
+    return openLevelView(this.#database, this.#flusher);
   }
 
-  flush(): Promise<void> {
-    return flushToTable(this.#database);
+  async flush(): Promise<void> {
+    if (!(await this.#flusher.flush()))
+      throw new Error(`LevelDB cannot write its log to a table in ${this.where}`);
   }
 
   clear({ from, below }: KeyRange): Promise<void> {
-    return this.#database.clear({ gte: from, lt: below });
+    return withoutSnapshot(this.#database, (snapshot) =>
+      this.#database.clear({ gte: from, lt: below, snapshot }),
+    );
   }
 
   markSynced(batchNumber: number): void {

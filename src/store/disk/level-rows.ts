@@ -4,7 +4,7 @@
  *
  * A table is a file of sorted rows. LevelDB's manifest lists the tables that are in use, and the file CURRENT names the manifest.
  */
-import { open, readdir, readFile, stat, type FileHandle } from 'node:fs/promises';
+import { open, readdir, readFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { tableName, tablesIn, type LiveTable } from './level-format.ts';
 import type { RowsToRead } from './level-merge.ts';
@@ -30,13 +30,6 @@ const mayHavePrefix = ({ first, last }: LiveTable, prefix: Buffer): boolean => {
   const startsAfterPrefix = first.subarray(0, prefix.length).compare(prefix) > 0;
   const endsBeforePrefix = last.compare(prefix) < 0;
   return !startsAfterPrefix && !endsBeforePrefix;
-};
-
-/** Whether LevelDB has written everything from its log to tables, as it does when it opens. */
-export const isLogEmpty = async (directory: string): Promise<boolean> => {
-  const logs = (await readdir(directory)).filter((name) => name.endsWith('.log'));
-  const sizes = await Promise.all(logs.map(async (name) => (await stat(join(directory, name))).size));
-  return sizes.every((size) => size === 0);
 };
 
 /**

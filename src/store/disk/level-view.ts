@@ -2,14 +2,16 @@
  * A consistent view of an open database's rows. It reads LevelDB's table files directly, because LevelDB's iterator takes three times as
  * long. LevelDB also maps the tables that it reads into memory, and those pages then count as the process's memory.
  */
+import assert from 'node:assert/strict';
 import type { Level } from 'level';
 import type { PackedRecords } from '../../protocol/index.ts';
 import { damaged } from './damage.ts';
 import type { View } from './engine.ts';
-import { rangeOf } from './keyspaces.ts';
+import { rangeOf, wholeRange } from './keyspaces.ts';
 import { LevelCursor } from './level-cursor.ts';
+import type { LevelFlusher } from './level-flush.ts';
 import { isTableDamage, mergedRows } from './level-merge.ts';
-import { isLogEmpty, LevelRows } from './level-rows.ts';
+import { LevelRows } from './level-rows.ts';
 import { packedRows } from './page-packer.ts';
 
 type Database = Level<string, Buffer>;
@@ -36,53 +38,38 @@ class TablesView implements View {
   }
 }
 
-/** The fallback through LevelDB's iterator, if the tables cannot all be opened. */
-class SnapshotView implements View {
-  readonly #database: Database;
-  readonly #snapshot: ReturnType<Database['snapshot']>;
+/** The fallback if the tables are incomplete or cannot all be opened. It has a single iterator, because several would need a snapshot. */
+class IteratorView implements View {
+  readonly #cursor: LevelCursor;
+  #isReading = false;
 
   constructor(database: Database) {
-    this.#database = database;
-    this.#snapshot = database.snapshot();
+    this.#cursor = new LevelCursor(database, wholeRange);
   }
 
   async *rows(prefix: string): AsyncGenerator<PackedRecords, void, undefined> {
-    const cursor = new LevelCursor(this.#database, rangeOf(prefix), this.#snapshot);
+    assert(!this.#isReading, 'two prefixes of a view were read at the same time');
+    this.#isReading = true;
     try {
-      yield* packedRows(cursor, prefix.length);
+      await this.#cursor.moveTo(rangeOf(prefix));
+      yield* packedRows(this.#cursor, prefix.length);
     } finally {
-      await cursor.close();
+      this.#isReading = false;
     }
   }
 
   close(): Promise<void> {
-    return this.#snapshot.close();
+    return this.#cursor.close();
   }
 }
 
-interface Compacting {
-  compactRange(start: string, end: string): Promise<void>;
-}
-
-/** The types of `level` omit `compactRange`, because databases in a browser do not have it. */
-const canCompact = (database: object): database is Compacting => 'compactRange' in database;
-
-/** A key that sorts after all stored keys. */
-const beyondAllKeys = rangeOf('').below;
-
-/** Flushes the memtable to a synced table. Compacting an empty range is the only way to request that. */
-export const flushToTable = async (database: Database): Promise<void> => {
-  if (canCompact(database)) await database.compactRange(beyondAllKeys, beyondAllKeys);
-};
-
 /** `filesMax` overrides the system's limit on open files. */
 export const openLevelView = async (
-  directory: string,
   database: Database,
+  flusher: LevelFlusher,
   filesMax?: number,
 ): Promise<View> => {
   // Rows that are only in LevelDB's write-ahead log would be missing from the table files.
-  if (!(await isLogEmpty(directory))) await flushToTable(database);
-  const tables = await LevelRows.open(directory, filesMax);
-  return tables === undefined ? new SnapshotView(database) : new TablesView(directory, tables);
+  const tables = (await flusher.flush()) ? await LevelRows.open(database.location, filesMax) : undefined;
+  return tables === undefined ? new IteratorView(database) : new TablesView(database.location, tables);
 };

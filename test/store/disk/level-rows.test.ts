@@ -4,6 +4,7 @@ import { Level } from 'level';
 import { expect, test } from 'vitest';
 import { allRows } from '../../../src/store/disk/engine.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
+import { LevelFlusher } from '../../../src/store/disk/level-flush.ts';
 import { tablesIn } from '../../../src/store/disk/level-format.ts';
 import { mergedRows } from '../../../src/store/disk/level-merge.ts';
 import { LevelRows } from '../../../src/store/disk/level-rows.ts';
@@ -92,7 +93,7 @@ test.each([
       await database.put('state/1/a', Buffer.from(`${number}`));
       await database.put(`state/1/b${number}`, Buffer.from('added'));
       added.push(`b${number}=added`);
-      const view = await openLevelView(directory, database, filesMax);
+      const view = await openLevelView(database, new LevelFlusher(database), filesMax);
       await database.put('state/1/a', Buffer.from('later'));
       const rows: string[] = [];
       for await (const page of view.rows('state/1/'))
