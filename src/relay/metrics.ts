@@ -22,6 +22,7 @@ export interface RelayCertificate {
 interface Sources {
   readonly version: string;
   readonly certificates: () => readonly RelayCertificate[];
+  readonly droppedLogLines: () => number;
   readonly gauges: () => Promise<Gauges>;
 }
 
@@ -56,7 +57,7 @@ export class RelayMetrics {
 }
 
 const registryOf = async (
-  { version, certificates, gauges }: Sources,
+  { version, certificates, droppedLogLines, gauges }: Sources,
   counted: ReadonlyMap<string, Requests>,
 ): Promise<Registry> => {
   const { Counter, Gauge, Registry, collectDefaultMetrics } = await import('prom-client');
@@ -71,6 +72,15 @@ const registryOf = async (
     collect: (): void => {
       requests.reset();
       for (const { route, status, count } of counted.values()) requests.inc({ route, status }, count);
+    },
+  });
+  const dropped = new Counter({
+    name: 'futurestore_relay_log_lines_dropped_total',
+    help: 'Log lines that were dropped, because their reader or disk did not take them',
+    registers,
+    collect: (): void => {
+      dropped.reset();
+      dropped.inc(droppedLogLines());
     },
   });
   const gauge = (name: string, help: string, read: (gauges: Gauges) => number): void => {

@@ -57,6 +57,7 @@ export interface RelayOptions {
   /** If absent, the relay publishes no node record and executes no orders. */
   readonly node?: NodeOptions;
   readonly logger: RelayLogger;
+  readonly droppedLogLines?: () => number;
   /** Called when a disk write fails. The process must exit, since the state on disk is then unknown. */
   readonly onFatal: (error: unknown) => void;
   readonly limits?: Partial<RelayLimits>;
@@ -236,6 +237,7 @@ const httpServicesOf = (parts: ApiParts, options: RelayOptions): RelayServices =
   const metrics = new RelayMetrics({
     version: options.version,
     certificates: options.certificates ?? (() => []),
+    droppedLogLines: options.droppedLogLines ?? (() => 0),
     gauges: async () => {
       await uplink.check();
       return {

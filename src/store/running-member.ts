@@ -103,7 +103,7 @@ export interface RunningMember {
   /** Lets a part of this process talk to the server as the gateways of agents do. */
   attachGateway(gateway: Gateway): GatewayPort;
   /** Adds a counter to the metrics of the server. Returns the function that counts. */
-  addCounter(name: string, help: string): () => void;
+  addCounter(name: string, help: string): (amount?: number) => void;
   addGauge(gauge: AddedGauge): void;
   /** The settings now list these members. This server's own entry must be unchanged. */
   replaceMembers(members: MemberSettings['members']): void;

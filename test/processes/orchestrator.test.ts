@@ -71,7 +71,9 @@ test('after an error in it, the server lives, the log says why, and plans contin
   const process = cluster.processId(1);
   await sabotage('fail');
   await order('afterwards');
-  expect(cluster.log(1)).toMatch(/"level":"error".*as the test wants.*the orchestrator failed/);
+  await expect
+    .poll(() => cluster.log(1))
+    .toMatch(/"level":"error".*as the test wants.*the orchestrator failed/);
   expect(await cluster.metric(1, 'futurestore_orchestrator_failures_total')).toBe(1);
   expect(cluster.processId(1)).toBe(process);
 });

@@ -249,6 +249,7 @@ describe('the metrics', () => {
     const relay = await new RelayMetrics({
       version: '',
       certificates: () => [],
+      droppedLogLines: () => 0,
       gauges: () =>
         Promise.resolve({
           connected: true,

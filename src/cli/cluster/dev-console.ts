@@ -11,7 +11,8 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { oneLine } from '../command/exit-codes.ts';
 import { readConsoleSettings } from '../configuration/console/read.ts';
 import { addConsoleToFile } from '../console/policy-file.ts';
-import { createLogger, fileOutput } from '../daemons/logger.ts';
+import { LogOutput } from '../daemons/log-output.ts';
+import { createLogger } from '../daemons/logger.ts';
 import { serversMax } from './cluster-directory.ts';
 import { adminProfileOf } from './cluster-files.ts';
 
@@ -43,7 +44,7 @@ const settingsText = (directory: string): string => {
 export class DevConsole {
   readonly #directory: string;
   readonly #settings: ConsoleSettings;
-  #logFd: number | undefined;
+  #closeLog: (() => void) | undefined;
   #running: RunningConsole | undefined;
 
   /** Adds the console to the policy file, so it must be called before the servers start. */
@@ -65,10 +66,12 @@ export class DevConsole {
     const client = connectWithProfile(adminProfileOf(this.#directory));
     try {
       await this.#addToAppliedPolicies(client);
-      this.#logFd = openSync(join(this.#directory, 'console.log'), 'a', 0o600);
+      const descriptor = openSync(join(this.#directory, 'console.log'), 'a', 0o600);
+      const output = new LogOutput({ descriptor, mayBlock: true });
+      this.#closeLog = () => output.end(() => closeSync(descriptor));
       this.#running = await startConsole({
         settings,
-        logger: createLogger({ level: 'info' }, fileOutput(this.#logFd)),
+        logger: createLogger({ level: 'info' }, output),
       });
       if (plan !== undefined)
         await publishPlans(this.#operationContext(client), { plan }).catch((error: unknown) => {
@@ -115,6 +118,6 @@ export class DevConsole {
 
   async close(): Promise<void> {
     await this.#running?.close();
-    if (this.#logFd !== undefined) closeSync(this.#logFd);
+    this.#closeLog?.();
   }
 }

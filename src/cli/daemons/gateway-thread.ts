@@ -3,17 +3,17 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { runGatewayThread } from '../../store/gateway/index.ts';
 import type { GatewayThreadData } from '../../store/gateway/index.ts';
 import { createLogger } from './logger.ts';
-import type { LogOptions } from './logger.ts';
+import { threadOutput, type ThreadLog } from './log-threads.ts';
 import { useSmallBufferPool } from './server-memory.ts';
 
 /** The thread's `workerData`. */
 export interface GatewayWorkerData {
   readonly gateway: GatewayThreadData;
-  readonly log: LogOptions;
+  readonly log: ThreadLog;
 }
 
 if (parentPort === null) throw new Error('this file runs only in a server thread');
 useSmallBufferPool();
 const { gateway, log } = workerData as GatewayWorkerData;
 // Each thread has its own connection numbers, so log lines include the thread's index.
-runGatewayThread(parentPort, gateway, createLogger(log).child({ thread: gateway.index }));
+runGatewayThread(parentPort, gateway, createLogger(log, threadOutput(log)).child({ thread: gateway.index }));

@@ -1,11 +1,11 @@
 /** The log of a server, of each of its threads, and of a relay: lines of JSON on standard output. */
-import { writeSync } from 'node:fs';
 import { pino } from 'pino';
 import type { DestinationStream, Logger } from 'pino';
 import type { ClientLogger } from '../../client/index.ts';
 import { withoutUnprintable } from '../../lib/text/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { withSources } from '../command/stack-sources.ts';
+import { openStandardOutput } from './log-output.ts';
 
 /** Values, keys and tokens are kept out of the log, whatever a module passes to its logger. */
 const redactedFields = [
@@ -29,39 +29,6 @@ export interface LogOptions {
   readonly server?: string;
 }
 
-const standardOutput = 1;
-
-/** How long to wait for a reader that is slower than the log. */
-const busyMs = 10;
-
-const isBusy = (error: unknown): boolean =>
-  error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
-
-/**
- * Each line is written at once and whole, so that threads can share the process's output. A line that cannot be written is
- * lost: a full disk for logs, or a reader that has ended, must not end a server.
- */
-export const fileOutput = (descriptor: number): DestinationStream => {
-  /** Only a part of the last line was written, so the next one must start with a newline. */
-  let isLineIncomplete = false;
-  return {
-    write: (line) => {
-      const bytes = Buffer.from(isLineIncomplete ? `\n${line}` : line);
-      let written = 0;
-      while (written < bytes.length) {
-        try {
-          written += writeSync(descriptor, bytes, written);
-        } catch (error) {
-          if (!isBusy(error)) break;
-          // Sleep synchronously, then retry.
-          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, busyMs);
-        }
-      }
-      if (written > 0) isLineIncomplete = written < bytes.length;
-    },
-  };
-};
-
 /** Counts the errors that are logged. */
 export const countingErrors = (
   logger: Logger,
@@ -83,7 +50,7 @@ const describeError = (error: Error): unknown => {
 
 export const createLogger = (
   { level, server }: LogOptions,
-  output: DestinationStream = fileOutput(standardOutput),
+  output: DestinationStream = openStandardOutput(server),
 ): Logger =>
   pino(
     {

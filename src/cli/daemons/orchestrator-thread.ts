@@ -8,10 +8,10 @@ import {
 } from '../../orchestration/orchestrator/index.ts';
 import { RemoteServer, toServer } from '../../store/threads/index.ts';
 import { countingErrors, createLogger } from './logger.ts';
-import type { LogOptions } from './logger.ts';
+import { threadOutput, type ThreadLog } from './log-threads.ts';
 
 export interface OrchestratorThreadStart extends Pick<OrchestratorOptions, 'firstConnection' | 'policies'> {
-  readonly log: LogOptions;
+  readonly log: ThreadLog;
   /** Shared with the server: the thread increments it, so that the server notices if the thread is blocked. */
   readonly heartbeat: Int32Array;
 }
@@ -42,7 +42,9 @@ const orchestrator = startOrchestrator({
     },
   },
   // The server's main thread turns these two into metrics.
-  logger: countingErrors(createLogger(log).child({ thread: 'orchestrator' }), () => send({ kind: 'error' })),
+  logger: countingErrors(createLogger(log, threadOutput(log)).child({ thread: 'orchestrator' }), () =>
+    send({ kind: 'error' }),
+  ),
   onRerunSummary: (summary) => send({ kind: 'reruns', summary }),
 });
 // The first callback gets the store's answers and changes. The second gets any other message, and none is expected.

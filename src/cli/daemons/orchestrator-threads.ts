@@ -9,7 +9,7 @@ import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import { nodeEnvironment, RemoteGateway } from '../../store/index.ts';
 import type { GatewayEvent, RunningMember } from '../../store/index.ts';
 import { countingErrors } from './logger.ts';
-import type { LogOptions } from './logger.ts';
+import type { ThreadLogs } from './log-threads.ts';
 import type { OrchestratorMessage, OrchestratorThreadStart } from './orchestrator-thread.ts';
 import { addRerunMetrics } from './rerun-metrics.ts';
 
@@ -19,8 +19,7 @@ export interface OrchestratorThreadsOptions {
   /** The policies in the policy file. */
   readonly policies: PolicyDocument;
   readonly logger: Logger;
-  /** For the log of the thread. */
-  readonly log: LogOptions;
+  readonly threadLogs: ThreadLogs;
 }
 
 /** A small young generation makes V8 collect sooner, which frees the buffers of the order results that pass through the thread. */
@@ -37,7 +36,7 @@ export const orchestrateInThreads = ({
   member,
   policies,
   logger,
-  log,
+  threadLogs,
 }: OrchestratorThreadsOptions): Supervisor => {
   const countError = member.addCounter(
     'orchestrator_failures_total',
@@ -52,9 +51,14 @@ export const orchestrateInThreads = ({
     start: ({ port, ...options }, onExit) => {
       // The thread increments this counter regularly, so that the supervisor notices if it is blocked.
       const heartbeat = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+      const log = threadLogs.open();
       const workerData: OrchestratorThreadStart = { ...options, log, heartbeat };
       const script = new URL(`./orchestrator-thread${extname(import.meta.url)}`, import.meta.url);
-      const worker = new Worker(script, { workerData, resourceLimits: { maxYoungGenerationSizeMb } });
+      const worker = new Worker(script, {
+        workerData,
+        transferList: [log.port],
+        resourceLimits: { maxYoungGenerationSizeMb },
+      });
       // The thread talks to the server as a gateway does. Its other messages are for the metrics.
       const threadLink = new RemoteGateway(worker, port, ([, item]) => {
         const message = item as OrchestratorMessage;

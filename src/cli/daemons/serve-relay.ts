@@ -16,6 +16,7 @@ import {
 import { certificateBlocks, certificateFacts } from '../../lib/certificates/index.ts';
 import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { openStandardOutput } from './log-output.ts';
 import { clientLogger, createLogger } from './logger.ts';
 import type { LogOptions } from './logger.ts';
 import { futureAsJson } from '../command/output.ts';
@@ -65,7 +66,8 @@ const watchCertificates = (profile: string, logger: Logger): CertificateWatch =>
 
 /** Rejects if the relay cannot start. A fatal error later ends the process with code 1. */
 export const serveRelay = async (options: ServeRelayOptions, interruption: AbortSignal): Promise<void> => {
-  const logger = createLogger({ level: options.logLevel });
+  const logOutput = openStandardOutput();
+  const logger = createLogger({ level: options.logLevel }, logOutput);
   const onFatal = (error: unknown): void => {
     logger.fatal({ err: error }, 'fatal error: the relay is exiting; accepted writes are on disk');
     process.exit(1);
@@ -111,6 +113,7 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
         untilMs: facts.untilMs,
       })),
     logger,
+    droppedLogLines: () => logOutput.droppedLines,
     onFatal,
   });
   const { socket, readOnlySocket, stateDirectory } = options;

@@ -15,6 +15,8 @@ import { formatHostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import type { GatewayWorkerData } from './gateway-thread.ts';
 import { writeHasDataMarkers, refuseIfDataIsMissing } from './data-marks.ts';
+import { openStandardOutput } from './log-output.ts';
+import { ThreadLogs } from './log-threads.ts';
 import { createLogger, removedText } from './logger.ts';
 import type { LogOptions } from './logger.ts';
 import { DataLossDetector } from './lost-history.ts';
@@ -106,7 +108,10 @@ export interface ServeOptions {
 }
 
 const startGatewayThread = (start: GatewayWorkerData): Worker =>
-  new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), { workerData: start });
+  new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), {
+    workerData: start,
+    transferList: [start.log.port],
+  });
 
 const whenAborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
@@ -198,7 +203,9 @@ export const serve = async (
   tuneMemoryManagement();
   const configuration = readServerConfiguration(file, dataIn);
   const files = readServerFiles(configuration, Date.now());
-  const logger = createLogger(logOptionsOf(configuration));
+  const logOutput = openStandardOutput(configuration.self.name);
+  const logger = createLogger(logOptionsOf(configuration), logOutput);
+  const threadLogs = new ThreadLogs(logOptionsOf(configuration), logOutput);
   // Invalid names in the policy file's bindings cause only a warning, because the first release accepted them.
   for (const { place, problem } of bindingNameProblems(files.policies.document))
     logger.warn({ place }, `${configuration.policyFile}: ${place}: ${problem}`);
@@ -246,7 +253,7 @@ export const serve = async (
       backupAtMs: () => backups?.newestAtMs,
       adminActions: recoveryActions(configuration, policyKeeper),
       credentials: () => serverWarnings.credentials,
-      startGatewayThread: (gateway) => startGatewayThread({ gateway, log: logOptionsOf(configuration) }),
+      startGatewayThread: (gateway) => startGatewayThread({ gateway, log: threadLogs.open() }),
       onData: () => writeHasDataMarkers(configuration),
       onOtherHistory: (evidence) => dataLoss.clientKnowsMore(evidence),
       onLoaded: collectGarbageOfLoading,
@@ -257,6 +264,12 @@ export const serve = async (
     serverWarnings.watch(member);
     policyKeeper.watch(member);
     addConfigurationGauges(member, policyKeeper);
+    logOutput.onDropped(
+      member.addCounter(
+        'log_lines_dropped_total',
+        'Log lines that were dropped, because their reader or disk did not take them',
+      ),
+    );
     jobs = new JobThreads(member);
     backups?.start(member, jobs);
     addSurveyMetrics(member, jobs, logger);
@@ -264,7 +277,7 @@ export const serve = async (
       member,
       policies: files.policies.document,
       logger,
-      log: logOptionsOf(configuration),
+      threadLogs,
     });
     stopReloading = startReloading(member, configuration, logger, onHangup);
   } catch (error) {

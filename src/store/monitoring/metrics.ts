@@ -55,7 +55,7 @@ export interface Metrics extends ServerMetrics {
   /** Reported once a second by each thread that serves agents. */
   gatewayThread(thread: number, state: GatewayThreadState): void;
   /** A counter of another part of the process. Returns the function that counts. */
-  addCounter(name: string, help: string): () => void;
+  addCounter(name: string, help: string): (amount?: number) => void;
   addGauge(gauge: AddedGauge): void;
 }
 
@@ -257,9 +257,9 @@ class PrometheusMetrics implements Metrics {
     this.#threads.record(thread, state);
   }
 
-  addCounter(name: string, help: string): () => void {
+  addCounter(name: string, help: string): (amount?: number) => void {
     const counter = this.#counter(name, help);
-    return () => counter.inc();
+    return (amount = 1) => counter.inc(amount);
   }
 
   addGauge(added: AddedGauge): void {
