@@ -32,7 +32,7 @@ export const slowFiles: readonly string[] = [
   'relay/{offline-node,order-start,orders,processes,programs,puppet-tasks,queue,reboot,requests}',
   'relay/{runner-processes,signed-plans,silent-servers,streams,turns}',
   'simulation/**/*',
-  'store/disk/{contract,crashes,damage,encrypted-file,level-engine,level-rows,power-failures}',
+  'store/disk/{contract,crashes,damage,encrypted-file,level-engine,level-faults,level-rows,power-failures}',
   'store/disk/{snapshot-file,torn-tails}',
   'store/feed/model',
   'store/gateway/{bad-input,flow,held-memory,hidden-keys,hostile-sockets,identity,outbox,page-budget}',
