@@ -155,6 +155,7 @@ export class Client {
       identity,
       connectTimeoutMs,
       reconnectPauseMs,
+      closeWhenRefused: options.closeWhenRefused ?? false,
       sessionGraceMs,
       token: options.token,
       logger,

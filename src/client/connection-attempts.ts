@@ -26,8 +26,10 @@ interface FullEndpoint {
 export interface AttemptHistory {
   /** The number of failed attempts, across all endpoints. */
   readonly attempt: number;
-  /** Endpoints whose last attempt refused this client. When all of them have, trying again is pointless. */
+  /** Endpoints whose last attempt refused this client. */
   readonly refusedBy: readonly string[];
+  /** How many of the latest attempts in a row were refused. */
+  readonly refusals: number;
   /**
    * A server has accepted this client before. So an endpoint that hangs up is overloaded, and does not refuse the
    * client.
@@ -49,6 +51,7 @@ export interface RetryInputs {
 export const emptyHistory: AttemptHistory = {
   attempt: 0,
   refusedBy: [],
+  refusals: 0,
   wasEverAccepted: false,
   fullEndpoints: [],
 };
@@ -61,6 +64,9 @@ const stableAfterMs = 10_000;
  * endpoints do this for this many rounds of attempts, which take about a second, the client's identity is considered refused.
  */
 const suspectedRoundsMin = 5;
+
+/** A client that was accepted before needs this many refusals in a row, because one endpoint may lead to several servers. */
+const refusalsAfterAcceptanceMin = 5;
 
 export const endpointsFullAt = ({ fullEndpoints }: AttemptHistory, nowMs: number): readonly string[] =>
   fullEndpoints.filter(({ untilMs }) => untilMs > nowMs).map(({ endpoint }) => endpoint);
@@ -80,21 +86,20 @@ function fullEndpointsAfter(
 interface FailedDial {
   readonly endpoint: string;
   readonly history: AttemptHistory;
-  /** A server recommended the endpoint. It may be none of the configured ones, so its refusal is not counted. */
-  readonly isRecommended?: true;
 }
 
 export function historyAfterFailedDial(
-  { endpoint, history, isRecommended }: FailedDial,
+  { endpoint, history }: FailedDial,
   problem: LinkProblem,
   inputs: RetryInputs,
 ): AttemptHistory {
   const { wasEverAccepted } = history;
   const isRefusal = problem.verdict === 'refused' || (problem.verdict === 'suspected' && !wasEverAccepted);
   const refusedBy = history.refusedBy.filter((other) => other !== endpoint);
-  if (isRefusal && isRecommended !== true) refusedBy.push(endpoint);
+  if (isRefusal) refusedBy.push(endpoint);
   const fullEndpoints = fullEndpointsAfter(history, endpoint, problem, inputs);
-  return { attempt: history.attempt + 1, refusedBy, wasEverAccepted, fullEndpoints };
+  const refusals = isRefusal ? history.refusals + 1 : 0;
+  return { attempt: history.attempt + 1, refusedBy, refusals, wasEverAccepted, fullEndpoints };
 }
 
 interface LostConnection {
@@ -112,7 +117,7 @@ export function historyAfterDisconnect(
   const wasStable = inputs.nowMs - sinceMs >= stableAfterMs;
   const attempt = wasStable ? 1 : history.attempt + 1;
   const fullEndpoints = fullEndpointsAfter(history, endpoint, problem, inputs);
-  return { attempt, refusedBy: [], wasEverAccepted: true, fullEndpoints };
+  return { attempt, refusedBy: [], refusals: 0, wasEverAccepted: true, fullEndpoints };
 }
 
 /** Whether all endpoints have refused the client. A refusal that is only suspected must have lasted for several rounds. */
@@ -122,6 +127,7 @@ export function isRefusedEverywhere(
   { endpointCount }: RetryInputs,
 ): boolean {
   if (history.refusedBy.length < endpointCount) return false;
+  if (history.wasEverAccepted) return history.refusals >= refusalsAfterAcceptanceMin;
   if (lastProblem.verdict === 'suspected') return history.attempt >= suspectedRoundsMin * endpointCount;
   return true;
 }

@@ -3,13 +3,15 @@
  * carries out its effects on sockets and timers.
  *
  * A link is one socket. The client's first frame on it is a hello, and the server's a welcome. The link is then adopted: it carries the
- * client's requests. While no link does, the requests are orphaned. In the state `moving`, the server has asked the client to leave, and
+ * client's requests. While no link does, the requests are orphaned. In the state `moving`, the client is leaving its server, and
  * the old link carries the requests until the next one is adopted.
  */
 import { strict as assert } from 'node:assert';
 import { FuturestoreError, closeCodes } from '../protocol/index.ts';
 import type { ReceivedServerFrame, Welcome } from '../protocol/index.ts';
 import { fullJitter, reconnectBackoff } from './backoff.ts';
+import { dialOf } from './dialing.ts';
+import type { Search } from './dialing.ts';
 import { endpointProblem, isSameEndpoint } from './endpoints.ts';
 import { alarmAtMs, initialTransition, transition } from './connection-state.ts';
 import type {
@@ -27,12 +29,14 @@ import type { ServerMemory } from './known-servers.ts';
 import { problemOfClose } from './link-problems.ts';
 import { Link } from './link.ts';
 import type { ClientIdentity } from './link.ts';
-import type { Timed, Timers } from './timers.ts';
+import { SilenceWatch } from './silence-watch.ts';
+import { CallbackTimer } from './timers.ts';
+import type { Timers } from './timers.ts';
 import { currentToken, tokenError } from './tokens.ts';
 import type { TokenSource } from './tokens.ts';
 
-/** Servers ping every 15 s. After three missed pings the connection counts as dead. */
-const silenceMsMax = 45_000;
+/** How long after its start an abandoned dial may still be admitted by a slow server. */
+const twinLifeMs = 45_000;
 /** How long the server may take to confirm a close. */
 const closeTimeoutMs = 1_000;
 const normalClosure = 1000;
@@ -47,6 +51,8 @@ export interface ConnectionHandlers {
   received(frame: ReceivedServerFrame): void;
   /** The socket's buffer has room again. */
   drained(): void;
+  /** Whether any request but an await is in flight. */
+  isAnswerDue(): boolean;
   changed(state: ConnectionState): void;
 }
 
@@ -56,19 +62,10 @@ export interface ConnectionOptions {
   readonly identity: ClientIdentity;
   readonly connectTimeoutMs: number;
   readonly reconnectPauseMs: number;
+  readonly closeWhenRefused: boolean;
+  readonly sessionGraceMs: number;
   readonly token: TokenSource | undefined;
   readonly logger: ClientLogger | undefined;
-}
-
-/** A callback that `Timers` can schedule. `Timers` maintains the two numbers. */
-class Alarm implements Timed {
-  dueAtMs = 0;
-  heapIndex = -1;
-  readonly due: (nowMs: number) => void;
-
-  constructor(due: (nowMs: number) => void) {
-    this.due = due;
-  }
 }
 
 export class Connection {
@@ -77,12 +74,12 @@ export class Connection {
   readonly #options: ConnectionOptions;
   readonly #handlers: ConnectionHandlers;
   readonly #links = new Map<LinkId, Link>();
-  readonly #stateAlarm = new Alarm(() => {
+  readonly #stateAlarm = new CallbackTimer(() => {
     this.#dispatch({ kind: 'alarm' });
   });
-  readonly #silenceAlarm = new Alarm((nowMs) => {
-    this.#checkSilence(nowMs);
-  });
+  readonly #silence: SilenceWatch;
+  /** The present link's server has left a request unanswered for too long. */
+  #isStalled = false;
   readonly #servers: KnownServers;
   #state: ConnectionState;
   #endpointIndex = 0;
@@ -100,6 +97,17 @@ export class Connection {
     this.#timers = timers;
     this.#options = options;
     this.#handlers = handlers;
+    this.#silence = new SilenceWatch(environment, timers, options.sessionGraceMs, {
+      isAnswerDue: () => handlers.isAnswerDue(),
+      suspected: (link, silentMs) => this.#doubt(silenceError(link, silentMs)),
+      recovered: () => this.#reassureUnlessInDoubt(),
+      dead: (link, silentMs) => {
+        this.#links.delete(link.id);
+        link.terminate();
+        const problem: LinkProblem = { verdict: 'retry', error: silenceError(link, silentMs) };
+        this.#dispatch({ kind: 'lost', link: link.id, problem });
+      },
+    });
     // Shuffled once, so that agents with the same configuration spread over the servers.
     this.#servers = new KnownServers(shuffled(options.endpoints, environment), options.serverMemory);
     this.#initialTransition = initialTransition(this.#transitionInputs());
@@ -133,6 +141,37 @@ export class Connection {
     this.#dropLink(state.link, { verdict: 'retry', error }, normalClosure);
   }
 
+  /** How long a server may take to answer a ping. It is longer after signs of a slow link or busy servers. */
+  get patienceMs(): number {
+    return this.#silence.patienceMs;
+  }
+
+  requestsSent(): void {
+    this.#silence.requestsSent();
+  }
+
+  /** Looks for another server until `unstalled`, and keeps the present connection meanwhile. `what` follows the endpoint in a message. */
+  stalled(what: string): void {
+    const state = this.#state;
+    if (state.kind !== 'connected' && state.kind !== 'moving') return;
+    this.#isStalled = true;
+    this.#doubt(new FuturestoreError('UNAVAILABLE', `${state.endpoint} ${what}`));
+  }
+
+  unstalled(): void {
+    this.#isStalled = false;
+    this.#reassureUnlessInDoubt();
+  }
+
+  #doubt(error: FuturestoreError): void {
+    this.#options.logger?.warn({ problem: error.message }, 'looking for another server');
+    this.#dispatch({ kind: 'doubted', error });
+  }
+
+  #reassureUnlessInDoubt(): void {
+    if (!this.#isStalled && !this.#silence.isSuspected) this.#dispatch({ kind: 'reassured' });
+  }
+
   #transitionInputs(): TransitionInputs {
     const environment = this.#environment;
     const backoff = { ...reconnectBackoff, capMs: this.#options.reconnectPauseMs };
@@ -141,11 +180,12 @@ export class Connection {
       endpointCount: this.#endpoints.length,
       connectTimeoutMs: this.#options.connectTimeoutMs,
       closeTimeoutMs,
+      closeWhenRefused: this.#options.closeWhenRefused,
       nextLink: () => {
         this.#linkCount += 1;
         return this.#linkCount;
       },
-      nextEndpoint: (leaving, full) => this.#nextEndpoint(leaving, full),
+      nextEndpoint: (leaving, avoided) => this.#nextEndpoint(leaving, avoided),
       backoffMs: (attempt) => fullJitter(backoff, attempt, environment.random()),
       // How long to avoid a server that has asked for a pause, with jitter.
       stayAwayMs: (retryAfterMs) => retryAfterMs * (1 + environment.random() / 2),
@@ -154,10 +194,10 @@ export class Connection {
     };
   }
 
-  /** Round robin. If possible, skips the endpoints that are at capacity (`full`), and the one that the client is `leaving`. */
-  #nextEndpoint(leaving: string | undefined, full: readonly string[]): string {
+  /** Round robin. If possible, skips the `avoided` endpoints, and the one that the client is `leaving`. */
+  #nextEndpoint(leaving: string | undefined, avoided: readonly string[]): string {
     const rotation = this.#endpoints.map((_, offset) => this.#endpointAt(offset));
-    const available = rotation.filter((endpoint) => !full.includes(endpoint));
+    const available = rotation.filter((endpoint) => !avoided.includes(endpoint));
     const endpoint =
       available.find((candidate) => candidate !== leaving) ?? available[0] ?? this.#endpointAt(0);
     this.#endpointIndex += rotation.indexOf(endpoint) + 1;
@@ -186,7 +226,7 @@ export class Connection {
     else this.#timers.set(this.#stateAlarm, dueAtMs);
     for (const effect of next.effects) this.#perform(effect);
     this.#log(before, next.state);
-    if (!isStepWithinAttempt(before, next.state)) this.#handlers.changed(next.state);
+    if (!isInternalStep(before, next.state)) this.#handlers.changed(next.state);
   }
 
   #perform(effect: ConnectionEffect): void {
@@ -203,16 +243,17 @@ export class Connection {
       case 'adopt': {
         const link = this.#links.get(effect.link);
         if (link === undefined) return;
-        this.#timers.set(this.#silenceAlarm, link.heardAtMs + silenceMsMax);
+        this.#isStalled = false;
+        this.#silence.start(link);
         this.#handlers.adopted(link, effect.server);
         return;
       }
       case 'orphan':
-        this.#timers.clear(this.#silenceAlarm);
+        this.#silence.stop();
         this.#handlers.linkLost();
         return;
       case 'fail':
-        this.#timers.clear(this.#silenceAlarm);
+        this.#silence.stop();
         this.#handlers.failed(effect.error);
         return;
       default:
@@ -223,18 +264,19 @@ export class Connection {
   #open(id: LinkId, endpoint: string): void {
     const environment = this.#environment;
     const link = new Link(id, endpoint, environment.codec, this.#options.identity, environment.now());
+    this.#markTwins(link);
     this.#links.set(id, link);
     link.socket = environment.openSocket(endpoint, {
       onOpen: () => {
-        this.#dispatch({ kind: 'reached', link: id });
+        this.#dispatch({ kind: 'reached', link: id, awaits: 'token' });
         this.#fetchTokenAndSendHello(link);
       },
       onMessage: (bytes, binary) => {
         this.#received(link, bytes, binary);
       },
       onActivity: () => {
-        link.heardAtMs = environment.now();
-        if (this.#state.kind === 'connecting') this.#dispatch({ kind: 'reached', link: id });
+        if (link.isWelcomeReceived) this.#silence.heard(link);
+        else this.#dispatch({ kind: 'reached', link: id });
       },
       onDrain: () => {
         this.#handlers.drained();
@@ -242,9 +284,26 @@ export class Connection {
       onClose: (code, reason, failure) => {
         this.#links.delete(id);
         const problem = problemOfClose(endpoint, code, reason, failure, this.#options.token);
-        this.#dispatch({ kind: 'lost', link: id, problem });
+        const mayBeOwnDoing = code === closeCodes.replaced && environment.now() - link.twinAtMs < twinLifeMs;
+        this.#dispatch({
+          kind: 'lost',
+          link: id,
+          problem: mayBeOwnDoing ? { ...problem, verdict: 'retry' } : problem,
+        });
       },
     });
+  }
+
+  /**
+   * If a principal may have only one connection, the server closes the older of two as replaced. That must not end a client that has made
+   * both itself. Two dials can be admitted in either order.
+   */
+  #markTwins(link: Link): void {
+    for (const other of this.#links.values()) {
+      if (other.endpoint !== link.endpoint) continue;
+      other.twinAtMs = link.dialedAtMs;
+      if (!other.isWelcomeReceived) link.twinAtMs = link.dialedAtMs;
+    }
   }
 
   /** A token function is called for each connection, because the last token may have expired. */
@@ -273,18 +332,17 @@ export class Connection {
   #sendHello(link: Link): void {
     const state = this.#state;
     const isMainAttempt = state.kind === 'connecting' && state.link === link.id;
-    // A second endpoint is tried in parallel if the first one's host does not answer.
-    const isParallelAttempt = state.kind === 'connecting' && state.second?.link === link.id;
-    const isMoveAttempt =
-      state.kind === 'moving' && state.next.kind === 'connecting' && state.next.link === link.id;
+    const search = searchOf(state);
+    if (search === undefined || dialOf(search, link.id) === undefined) return;
+    this.#dispatch({ kind: 'reached', link: link.id, awaits: 'welcome' });
     // Requests accompany the hello only on the main attempt, and only to a configured address. An address that was learned from the
     // cluster must first show with its welcome that it still belongs to that cluster.
     if (isMainAttempt && this.#servers.isTrusted(link.endpoint)) this.#handlers.dialed(link);
-    else if (isMainAttempt || isParallelAttempt || isMoveAttempt) link.send(/* requests */ []);
+    else link.send(/* requests */ []);
   }
 
   #received(link: Link, bytes: Uint8Array, binary: boolean): void {
-    link.heardAtMs = this.#environment.now();
+    this.#silence.heard(link);
     let frame: ReceivedServerFrame;
     try {
       frame = this.#decode(link, bytes, binary);
@@ -364,23 +422,6 @@ export class Connection {
     this.#dispatch({ kind: 'lost', link: id, problem });
   }
 
-  /** Gives up the connection if the server has been silent for too long. */
-  #checkSilence(nowMs: number): void {
-    const state = this.#state;
-    if (state.kind !== 'connected' && state.kind !== 'moving') return;
-    const link = this.#links.get(state.link);
-    if (link === undefined) return;
-    if (nowMs - link.heardAtMs < silenceMsMax) {
-      this.#timers.set(this.#silenceAlarm, link.heardAtMs + silenceMsMax);
-      return;
-    }
-    const text = `${link.endpoint} has sent nothing for ${String(silenceMsMax / 1000)} s`;
-    this.#links.delete(link.id);
-    link.terminate();
-    const error = new FuturestoreError('UNAVAILABLE', text);
-    this.#dispatch({ kind: 'lost', link: link.id, problem: { verdict: 'retry', error } });
-  }
-
   #log(before: ConnectionState, after: ConnectionState): void {
     const { logger } = this.#options;
     if (logger === undefined || before.kind === after.kind) return;
@@ -393,10 +434,23 @@ export class Connection {
   }
 }
 
-/** Whether one attempt to connect has merely progressed, for example by a first answer from the host. The user is not notified of that. */
-function isStepWithinAttempt(before: ConnectionState, after: ConnectionState): boolean {
+const silenceError = ({ endpoint }: Link, silentMs: number): FuturestoreError =>
+  new FuturestoreError(
+    'UNAVAILABLE',
+    `${endpoint} has sent nothing for ${String(Math.floor(silentMs / 1000))} s`,
+  );
+
+function searchOf(state: ConnectionState): Search | undefined {
+  if (state.kind === 'moving') return state.next;
+  return state.kind === 'connecting' ? state : undefined;
+}
+
+/** Whether an attempt to connect or to move has merely progressed, or a move was called off. The user is not notified of that. */
+function isInternalStep(before: ConnectionState, after: ConnectionState): boolean {
   // `start` applies the state that the constructor has already set. That begins the first attempt.
   if (before === after) return false;
+  if (after.kind === 'moving') return true;
+  if (before.kind === 'moving' && after.kind === 'connected') return before.link === after.link;
   return before.kind === 'connecting' && after.kind === 'connecting' && before.link === after.link;
 }
 

@@ -5,7 +5,7 @@
  * The engine connects three parts:
  * - `Connection` provides the link, which is the socket that currently carries requests.
  * - `Outbox` queues requests for that link, and fills frames. A control is a request of the client itself, such as a cancel.
- * - `Session` makes writes idempotent. It must be opened on each link, and is then `attached`.
+ * - `Session` makes writes idempotent. `SessionRecovery` opens it on each link, and it is then `attached`.
  *
  * `#pending` has every unsettled request, oldest first. Writes get their sequence numbers in this order, and are resent in this order.
  */
@@ -15,7 +15,6 @@ import type {
   AnswerBody,
   Failure,
   ReceivedServerFrame,
-  Request,
   RequestBody,
   SubscriptionStart,
   Welcome,
@@ -23,27 +22,26 @@ import type {
 import { fullJitter, requestBackoff } from './backoff.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import { Connection } from './connection.ts';
+import type { ConnectionOptions } from './connection.ts';
 import type { ConnectionState } from './connection-state.ts';
-import type { ClientEnvironment, ClientLogger } from './environment.ts';
+import type { ClientEnvironment } from './environment.ts';
 import { CancelledError, clientClosed, errorOf, outcomeUnknown } from './errors.ts';
-import type { ServerMemory } from './known-servers.ts';
-import type { ClientIdentity, Link } from './link.ts';
+import type { Link } from './link.ts';
 import { requestTimeoutError } from './not-answered.ts';
 import { decryptEvent } from './opened-values.ts';
 import { Outbox } from './outbox.ts';
 import type { ControlRequest } from './outbox.ts';
-import { abortError, clientFailureError, refusalError } from './request-errors.ts';
+import { abortError, clientFailureError, isTransient, refusalError } from './request-errors.ts';
 import { Pending, PendingRequest, checkRequest, contentBytes, tooLarge } from './requests.ts';
 import type { RequestContent, PendingOwner, WriteOptions } from './requests.ts';
 import { Session } from './session.ts';
 import type { LastingSession } from './session.ts';
+import { SessionRecovery } from './session-recovery.ts';
 import { Streams } from './streams/streams.ts';
 import { Subscription } from './subscription.ts';
 import type { SubscriptionOwner } from './subscription.ts';
-import { Timers } from './timers.ts';
-import type { Timed } from './timers.ts';
+import { CallbackTimer, Timers, isScheduled } from './timers.ts';
 import { TokenRenewal } from './token-renewal.ts';
-import type { TokenSource } from './tokens.ts';
 
 /** If the socket has more than this to send, requests stay in their queues, where they take less memory. */
 const socketBufferedBytesMax = 4 * 1024 * 1024;
@@ -54,15 +52,7 @@ const helloBytes = 512;
 /** How long `close` waits for the answer to `close_session`. */
 const closeSessionTimeoutMs = 1_000;
 
-export interface EngineOptions {
-  readonly endpoints: readonly string[];
-  readonly serverMemory: ServerMemory | undefined;
-  readonly identity: ClientIdentity;
-  readonly connectTimeoutMs: number;
-  readonly reconnectPauseMs: number;
-  readonly sessionGraceMs: number;
-  readonly token: TokenSource | undefined;
-  readonly logger: ClientLogger | undefined;
+export interface EngineOptions extends ConnectionOptions {
   changed(state: ConnectionState): void;
   /**
    * Set if the session is to outlive this process. It is then opened without waiting for a write, and never closed. The caller can give
@@ -70,22 +60,6 @@ export interface EngineOptions {
    */
   readonly session: LastingSession | undefined;
 }
-
-/** `Timers` keeps `Timed` objects in a heap. Requests and subscriptions are their own timers; this class serves all other uses. */
-class CallbackTimer implements Timed {
-  dueAtMs = 0;
-  heapIndex = -1;
-  readonly due: () => void;
-
-  constructor(due: () => void) {
-    this.due = due;
-  }
-}
-
-const isScheduled = (timer: Timed): boolean => timer.heapIndex >= 0;
-
-const isTransient = (failure: Failure): boolean =>
-  failure.code === 'UNAVAILABLE' || failure.code === 'TOO_MANY_REQUESTS' || failure.code === 'RATE_LIMITED';
 
 /** Request ids start at 1. */
 const noRequest = 0;
@@ -105,6 +79,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   readonly #timers: Timers;
   readonly #connection: Connection;
   readonly #session: Session;
+  readonly #recovery: SessionRecovery;
   readonly #lastingSession: LastingSession | undefined;
   readonly #tokenRenewal: TokenRenewal;
   readonly #pending = new Set<Pending>();
@@ -122,13 +97,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#isFlushScheduled = false;
     this.#send();
   };
-  readonly #sessionRetryTimer = new CallbackTimer(() => {
-    this.#scheduleFlush();
-  });
   readonly #closeDeadline = new CallbackTimer(() => {
     this.#connection.close(clientClosed());
   });
-  #sessionRetries = 0;
 
   constructor(environment: ClientEnvironment, options: EngineOptions) {
     this.#environment = environment;
@@ -169,9 +140,25 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       drained: () => {
         this.#scheduleFlush();
       },
+      isAnswerDue: () => this.#outbox.isAnswerDue,
       changed: (state) => {
         this.#onStateChange(state);
       },
+    });
+    this.#recovery = new SessionRecovery({
+      environment,
+      timers: this.#timers,
+      session: this.#session,
+      lastingSession: options.session,
+      outbox: this.#outbox,
+      connection: this.#connection,
+      logger: options.logger,
+      pending: this.#pending,
+      fail: (pending, error) => {
+        this.#cancelAtServer(pending);
+        this.#settleFailed(pending, error);
+      },
+      scheduleFlush: () => this.#scheduleFlush(),
     });
     environment.defer(() => {
       this.#connection.start();
@@ -326,6 +313,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       this.#useLink(link);
     }
     this.#outbox.welcomed(server);
+    this.#recovery.watchOpening();
     this.streams.linked(link, server);
     this.#scheduleFlush();
   }
@@ -342,8 +330,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.streams.unlinked();
     for (const subscription of this.#subscriptionsByRequest.values()) subscription.detach();
     this.#subscriptionsByRequest.clear();
-    this.#timers.clear(this.#sessionRetryTimer);
-    this.#session.detached(this.#environment.now());
+    this.#recovery.linkLost();
     if (this.#closing !== undefined) this.#closing.closeSessionRequest = noRequest;
   }
 
@@ -413,11 +400,12 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       const bytesLeft = isFirstFrame
         ? protocolLimits.frameBytesBeforeHelloMax - helloBytes - link.tokenBytes
         : this.#outbox.limits.frameBytesMax;
-      this.#abandonSessionIfUnsafe(nowMs);
-      const openSessionRequest = this.#startOpeningSession();
+      this.#recovery.abandonIfUnsafe(nowMs);
+      const openSessionRequest = this.#recovery.startOpening();
       const requests = this.#outbox.nextRequests(openSessionRequest, bytesLeft, nowMs);
       if (requests.length === 0 && !isFirstFrame) return;
       link.send(requests);
+      this.#connection.requestsSent();
     }
   }
 
@@ -473,13 +461,13 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     }
     // The caller chose the number, and another process has used it in the same lasting session. The two cannot share that session.
     this.#settleFailed(pending, errorOf(failure));
-    this.#abandonSessionAndReconnect('another process has written in this session');
+    this.#recovery.abandonAndReconnect('another process has written in this session');
   }
 
   #onWriteSessionExpired(pending: Pending, failure: Failure): void {
     if (this.#session.state.kind === 'attached') {
       // This also fails the write.
-      this.#abandonSessionAndReconnect('the session has expired');
+      this.#recovery.abandonAndReconnect('the session has expired');
     } else {
       // The answer is about an earlier session of this connection, so the write has not happened.
       this.#retryLater(pending, failure);
@@ -518,102 +506,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       if (body.kind === 'failed') this.#tokenRenewal.refused(body.failure.message);
       return;
     }
-    if (request.body.kind === 'open_session') this.#onOpenSessionAnswer(request, body);
+    if (request.body.kind === 'open_session') this.#recovery.onOpenAnswer(request, body);
     else if (this.#closing !== undefined && request.id === this.#closing.closeSessionRequest) {
       this.#connection.close(clientClosed());
-    }
-  }
-
-  // ---- the session
-
-  /**
-   * Abandons a session that the cluster may have forgotten and recreated, because a resent write could then be applied twice. Once the
-   * link has asked for the session, it cannot switch to another, so `#onSessionOpened` handles that case by reconnecting.
-   */
-  #abandonSessionIfUnsafe(nowMs: number): void {
-    if (this.#session.state.kind === 'detached' && this.#session.isUnsafeToResume(nowMs))
-      this.#abandonSession('the session was disconnected for too long to be resumed safely');
-  }
-
-  /** If the session must be opened or resumed now, marks it as `opening` and returns the request to send. */
-  #startOpeningSession(): Request | undefined {
-    const isBackingOff = isScheduled(this.#sessionRetryTimer);
-    if (this.#session.state.kind === 'retrying' && isBackingOff) return undefined;
-    const id = this.#outbox.takeId();
-    const opensWithoutWrites = this.#lastingSession !== undefined && !isBackingOff;
-    const body = this.#session.open(id, this.#outbox.hasWrites || opensWithoutWrites);
-    return body === undefined ? undefined : { id, body };
-  }
-
-  #onOpenSessionAnswer(request: Request, body: AnswerBody): void {
-    const { state } = this.#session;
-    if (state.kind !== 'opening' || state.request !== request.id) return;
-    const { id, confirmed: wasResuming } = state.identity;
-    if (body.kind === 'session_opened') this.#onSessionOpened(id);
-    else if (body.kind === 'failed') this.#onOpenSessionFailed(body.failure, wasResuming);
-  }
-
-  #onSessionOpened(id: string): void {
-    this.#sessionRetries = 0;
-    if (this.#session.isUnsafeToResume(this.#environment.now())) {
-      this.#abandonSessionAndReconnect('the session was resumed too late to be used safely');
-      return;
-    }
-    this.#session.opened();
-    this.#lastingSession?.opened(id);
-  }
-
-  #onOpenSessionFailed(failure: Failure, wasResuming: boolean): void {
-    if (failure.code === 'SESSION_EXPIRED' && wasResuming) {
-      this.#abandonSession('the session has expired');
-    } else if (isTransient(failure) || failure.code === 'TIMED_OUT') {
-      this.#session.postponed();
-      this.#retrySession(failure.retryAfterMs);
-    } else this.#onSessionRefused(errorOf(failure));
-  }
-
-  /** Writes that were sent fail with OUTCOME_UNKNOWN. Others are sent in a new session. */
-  #abandonSession(reason: string): void {
-    this.#forgetSession(new FuturestoreError('SESSION_EXPIRED', reason));
-    const sent = this.#outbox.unansweredWrites;
-    this.#options.logger?.warn(
-      { unanswered: sent.length },
-      `${reason}: pending futures tied to it are rejected`,
-    );
-    for (const pending of sent) {
-      this.#cancelAtServer(pending);
-      this.#settleFailed(pending, outcomeUnknown(reason));
-    }
-    this.#scheduleFlush();
-  }
-
-  #abandonSessionAndReconnect(reason: string): void {
-    this.#abandonSession(reason);
-    // On the same connection, a late answer to a write of the old session could detach the new session.
-    this.#connection.reconnect(new FuturestoreError('SESSION_EXPIRED', `${reason}: opening a new session`));
-  }
-
-  #retrySession(notBeforeMs = 0): void {
-    const jitterMs = fullJitter(requestBackoff, this.#sessionRetries, this.#environment.random());
-    this.#sessionRetries += 1;
-    this.#timers.set(this.#sessionRetryTimer, this.#environment.now() + notBeforeMs + jitterMs);
-  }
-
-  #forgetSession(reason: FuturestoreError): void {
-    const { id } = this.#session;
-    this.#session.lost();
-    if (id !== undefined) this.#lastingSession?.lost(id, reason);
-  }
-
-  /** Without a session no write is possible, so all writes fail. */
-  #onSessionRefused(error: FuturestoreError): void {
-    this.#forgetSession(error);
-    if (this.#lastingSession !== undefined) this.#retrySession();
-    for (const pending of this.#pending) {
-      if (pending.content.kind !== 'write') continue;
-      this.#cancelAtServer(pending);
-      // A write with a sequence number has been sent, so it may have taken effect.
-      this.#settleFailed(pending, pending.sequence !== 0 ? outcomeUnknown(error.message) : error);
     }
   }
 

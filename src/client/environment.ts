@@ -28,7 +28,10 @@ export interface SocketHandlers {
   onOpen(): void;
   /** The socket may reuse the bytes afterwards. */
   onMessage(bytes: Uint8Array, binary: boolean): void;
-  /** The server's host has accepted the connection, or the server has sent something else, such as a ping. */
+  /**
+   * A sign of life: the host has accepted the connection, the TLS handshake is done, or a ping or pong has arrived. It is also called
+   * repeatedly while a large message makes progress, in either direction.
+   */
   onActivity(): void;
   /** The socket has sent enough of its buffer to take more. */
   onDrain(): void;
@@ -40,6 +43,8 @@ export interface ClientSocket {
   send(bytes: Uint8Array): void;
   /** Bytes that were passed to `send` and are not sent yet. */
   readonly bufferedBytes: number;
+  /** Sends a WebSocket ping. Without this method, a silent server is noticed only after 45 s. */
+  ping?(): void;
   /** Closes with a closing handshake. `onClose` follows within about a second, even if the server is silent. */
   close(code: number, reason: string): void;
   /** Closes the socket at once. `onClose` follows. */

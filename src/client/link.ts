@@ -1,5 +1,5 @@
 /**
- * One socket to one server: it encodes frames, and knows when the server was last heard from.
+ * One socket to one server, for which it encodes frames.
  *
  * The client's first frame carries `hello`, which identifies it. The server answers with `welcome`.
  */
@@ -22,7 +22,9 @@ export class Link {
   isHelloSent = false;
   /** The server's welcome was received. Only then more frames may follow the first. */
   isWelcomeReceived = false;
-  heardAtMs: number;
+  readonly dialedAtMs: number;
+  /** When this client last had another dial to the same endpoint under way. */
+  twinAtMs = -Infinity;
   /** Sent with hello. */
   token: string | undefined;
 
@@ -31,7 +33,7 @@ export class Link {
     this.endpoint = endpoint;
     this.#codec = codec;
     this.#identity = identity;
-    this.heardAtMs = nowMs;
+    this.dialedAtMs = nowMs;
   }
 
   set socket(socket: ClientSocket) {
@@ -62,6 +64,14 @@ export class Link {
   #hello(): Hello {
     const { token } = this;
     return token === undefined ? this.#identity : { ...this.#identity, token };
+  }
+
+  get canPing(): boolean {
+    return this.#socket?.ping !== undefined;
+  }
+
+  ping(): void {
+    this.#socket?.ping?.();
   }
 
   close(code: number, reason: string): void {

@@ -284,6 +284,7 @@ class NodeEnvironment implements ClientEnvironment {
     });
     socket.once('secureConnect', () => {
       progress.secured = true;
+      handlers.onActivity();
     });
     socket.on('session', (ticket: Buffer) => {
       if (this.#ticketsContext === secureContext) this.#tickets.set(endpoint, ticket);

@@ -1,4 +1,5 @@
 /** Adapts a WebSocket of the `ws` package to the client's socket interface, and classifies why a connection failed. */
+import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
 import { retryAfterMsOfField } from '../protocol/index.ts';
 import type { ClientSocket, SocketFailure, SocketHandlers } from './environment.ts';
@@ -7,6 +8,8 @@ import type { ClientSocket, SocketFailure, SocketHandlers } from './environment.
 const closeTimeoutMs = 1_000;
 /** When the socket has less than this to send, the client may send more. */
 const drainedBelowBytes = 1024 * 1024;
+/** A ping waits behind all data before it. With one after every so many bytes, the pongs show that a slow upload makes progress. */
+const bytesBetweenPings = 32 * 1024;
 /** The code that ws reports if there was no close frame. */
 const abnormalClosure = 1006;
 
@@ -21,6 +24,8 @@ export class NodeSocket implements ClientSocket {
   readonly #handlers: SocketHandlers;
   #failure: SocketFailure | undefined;
   #isBufferFull = false;
+  #bytesUntilPing = bytesBetweenPings;
+  #stream: Duplex | undefined;
   #closeTimer: NodeJS.Timeout | undefined;
   readonly #onSent = (): void => {
     if (!this.#isBufferFull || this.#socket.bufferedAmount > drainedBelowBytes) return;
@@ -32,16 +37,18 @@ export class NodeSocket implements ClientSocket {
     this.#socket = socket;
     this.#handlers = handlers;
     let opened = false;
+    socket.on('upgrade', (response) => {
+      this.#stream = response.socket;
+    });
     socket.on('open', () => {
       opened = true;
+      // Pings, pongs, and each part of a message that takes long to arrive.
+      this.#stream?.on('data', () => handlers.onActivity());
       handlers.onOpen();
     });
     socket.on('message', (data, binary) => {
       // Always true with the default binaryType.
       if (Buffer.isBuffer(data)) handlers.onMessage(data, binary);
-    });
-    socket.on('ping', () => {
-      handlers.onActivity();
     });
     socket.on('unexpected-response', (request, response) => {
       this.#failure = failureOfStatus(response.statusCode ?? 0, response.headers['retry-after']);
@@ -66,8 +73,23 @@ export class NodeSocket implements ClientSocket {
 
   send(bytes: Uint8Array): void {
     if (this.#socket.readyState !== WebSocket.OPEN) return;
-    this.#socket.send(bytes, { binary: true }, this.#onSent);
+    let rest = bytes;
+    // All fragments and pings go out in one write.
+    this.#stream?.cork();
+    while (rest.length > this.#bytesUntilPing) {
+      this.#socket.send(rest.subarray(0, this.#bytesUntilPing), { binary: true, fin: false });
+      rest = rest.subarray(this.#bytesUntilPing);
+      this.ping();
+    }
+    this.#bytesUntilPing -= rest.length;
+    this.#socket.send(rest, { binary: true }, this.#onSent);
+    this.#stream?.uncork();
     this.#isBufferFull ||= this.#socket.bufferedAmount > drainedBelowBytes;
+  }
+
+  ping(): void {
+    this.#bytesUntilPing = bytesBetweenPings;
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping();
   }
 
   close(code: number, reason: string): void {

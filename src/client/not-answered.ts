@@ -35,6 +35,8 @@ export function requestTimeoutError(
       ? new UnansweredError('UNAVAILABLE', text)
       : new FuturestoreError('UNAVAILABLE', text);
   }
-  const connectionProblem = state.kind === 'waiting' ? `: ${state.lastError.message}` : '';
+  const doubt = state.kind === 'moving' ? state.doubt : undefined;
+  const problem = state.kind === 'waiting' ? state.lastError : doubt;
+  const connectionProblem = problem === undefined ? '' : `: ${problem.message}`;
   return new TimedOutError(`${what}${connectionProblem}${caveat}`, pending.mayHaveHappened);
 }

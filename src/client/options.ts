@@ -33,6 +33,11 @@ export interface ClientOptions {
    */
   readonly reconnectPauseMs?: number;
   /**
+   * Close the client if all servers keep refusing it, even though it has been connected before. For programs that then make a new client.
+   * Default false: it keeps trying, and `state.lastError` says why it is not connected.
+   */
+  readonly closeWhenRefused?: boolean;
+  /**
    * A JWT, for clients without a certificate, or for claims that their certificate does not have. A function is called for
    * each connection, and again before the token expires. With a fixed text, the client ends for good when it expires.
    */

@@ -64,6 +64,11 @@ export class Outbox {
     this.#limits = server.limits;
   }
 
+  /** Whether any request but an await is in flight. */
+  get isAnswerDue(): boolean {
+    return this.#inFlight.size > this.#awaitsInFlight;
+  }
+
   get hasWrites(): boolean {
     return firstQueued(this.#writes) !== undefined;
   }

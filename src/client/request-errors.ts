@@ -28,3 +28,6 @@ export const refusalError = (pending: Pending, failure: Failure): FuturestoreErr
   const reason = `${failure.message} (${failure.code}), but the response to an earlier attempt was lost`;
   return outcomeUnknown(reason, describeRequest(pending.content));
 };
+
+export const isTransient = (failure: Failure): boolean =>
+  failure.code === 'UNAVAILABLE' || failure.code === 'TOO_MANY_REQUESTS' || failure.code === 'RATE_LIMITED';

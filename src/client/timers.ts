@@ -10,6 +10,19 @@ export interface Timed {
   due(nowMs: number): void;
 }
 
+/** Requests and subscriptions are their own timers. This class serves all other uses. */
+export class CallbackTimer implements Timed {
+  dueAtMs = 0;
+  heapIndex = -1;
+  readonly due: (nowMs: number) => void;
+
+  constructor(due: (nowMs: number) => void) {
+    this.due = due;
+  }
+}
+
+export const isScheduled = (timer: Timed): boolean => timer.heapIndex >= 0;
+
 export class Timers {
   readonly #environment: ClientEnvironment;
   readonly #heap: Timed[] = [];

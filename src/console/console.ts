@@ -88,6 +88,8 @@ export const startConsole = async (options: ConsoleOptions): Promise<RunningCons
       token: () => key.token(name, roles, actor),
       reconnectPauseMs,
       onStateChange,
+      // A person's requests then fail with the reason, and the next one makes a new client.
+      closeWhenRefused: true,
     });
   // The console's own connection, for sessions and background work.
   const own = persistentPerson(noCommandOptions, (onStateChange) =>

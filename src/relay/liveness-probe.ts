@@ -1,6 +1,6 @@
 /**
- * Detects within seconds that the cluster is not responding. The client itself closes a silent connection only after 45 s,
- * because an idle connection carries only a ping every 15 s.
+ * Detects within seconds that the cluster is not responding. The client leaves a silent server, but counts as connected to it for up
+ * to 45 s if it finds no other, and does not notice a cluster without a majority.
  *
  * The cluster is probed only when a local program makes a request, so an idle machine causes no load.
  */

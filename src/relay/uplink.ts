@@ -18,7 +18,9 @@ import type { StateDirectory } from './state-directory.ts';
 import { systemTimers } from './timers.ts';
 import type { Cancel, Timers } from './timers.ts';
 
-export type UplinkOptions = Required<Pick<ClientOptions, 'onStateChange' | 'session' | 'sessionGraceMs'>>;
+export type UplinkOptions = Required<
+  Pick<ClientOptions, 'onStateChange' | 'session' | 'sessionGraceMs' | 'closeWhenRefused'>
+>;
 
 /**
  * The client without its write methods, for everything but the sender. A write that bypassed the queue would use up one of the session's
@@ -200,9 +202,9 @@ export class Uplink {
     return this.connected === undefined && !this.#refusedSinceLastConnection;
   }
 
-  /** The latest error, if it is a refusal of this relay's identity. Every request then fails with it at once. */
+  /** The latest error, if all servers refuse this relay's identity. Every request then fails with it at once. */
   get refusal(): FuturestoreError | undefined {
-    return this.connected === undefined && this.#lastError instanceof IdentityRefusedError
+    return this.#refusedSinceLastConnection && this.#lastError instanceof IdentityRefusedError
       ? this.#lastError
       : undefined;
   }
@@ -246,6 +248,8 @@ export class Uplink {
     try {
       this.#client = this.#makeClient({
         sessionGraceMs: this.#sessionGraceMs,
+        // Local programs then get the refusal instead of waiting, and the next client reads the whole profile again.
+        closeWhenRefused: true,
         onStateChange: (state) => this.#onStateChange(state),
         session: {
           ...(savedSessionId === undefined ? {} : { id: savedSessionId }),

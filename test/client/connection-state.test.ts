@@ -17,8 +17,9 @@ function worldOf(): TransitionInputs & { nowMs: number; nextEndpoint: Transition
     endpointCount: 2,
     connectTimeoutMs: 1_000,
     closeTimeoutMs: 100,
+    closeWhenRefused: false,
     nextLink: () => (links += 1),
-    nextEndpoint: () => (links % 2 === 0 ? 'a' : 'b'),
+    nextEndpoint: () => (links % 2 === 0 ? 'b' : 'a'),
     backoffMs: (attempt) => 100 * 2 ** attempt,
     stayAwayMs: (toldMs) => toldMs + 7,
     spreadMs: (graceMs) => graceMs / 2,
@@ -92,7 +93,7 @@ const table = {
     welcomed: 'moving',
     lost: 'connecting orphan',
     goaway: 'moving',
-    alarm: 'moving terminate',
+    alarm: 'moving',
     close: 'closing terminate,close,fail',
     fatal: 'connecting orphan',
   },
@@ -214,10 +215,10 @@ test('suspected refusals count only after five rounds in which all endpoints gav
   expect(new Set(run(later, lost, 20))).toEqual(new Set(['waiting']));
 });
 
-test('at most two links are open, one of them carries the requests, and every wait has an alarm', () => {
+test('at most three dials and one connection are open, one of them carries the requests, and every wait has an alarm', () => {
   for (let seed = 0; seed < 300; seed += 1) {
     const random = randomOf(seed);
-    const world = worldOf();
+    const world = { ...worldOf(), connectTimeoutMs: 10_000, endpointCount: 1 + (seed % 2) };
     const open = new Set<number>();
     let serving: number | undefined;
     let current = initialTransition(world);
@@ -229,7 +230,9 @@ test('at most two links are open, one of them carries the requests, and every wa
         else serving = undefined;
       }
       const { state } = current;
-      expect(open.size).toBeLessThanOrEqual(state.kind === 'moving' || state.kind === 'connecting' ? 2 : 1);
+      expect(open.size).toBeLessThanOrEqual(
+        state.kind === 'moving' ? 4 : state.kind === 'connecting' ? 3 : 1,
+      );
       expect(serving).toBe(state.kind === 'connected' || state.kind === 'moving' ? state.link : undefined);
       const alarmless = state.kind === 'connected' || state.kind === 'closed';
       expect(alarmAtMs(state) === undefined).toBe(alarmless);
@@ -242,6 +245,8 @@ test('at most two links are open, one of them carries the requests, and every wa
         event = { kind: 'lost', link, problem: random() < 0.1 ? fatal : random() < 0.2 ? refused : retry };
       } else if (draw < 0.6 && link !== serving) event = { kind: 'welcomed', link, server: welcome };
       else if (draw < 0.65) event = { kind: 'reached', link };
+      else if (draw < 0.69) event = { kind: 'doubted', error };
+      else if (draw < 0.72) event = { kind: 'reassured' };
       else if (draw < 0.75) event = { kind: 'goaway', link, graceMs: 1_000 };
       else if (draw < 0.99) {
         world.nowMs = alarmAtMs(state) ?? world.nowMs;
@@ -286,7 +291,7 @@ describe('a server that sends goaway with "here"', () => {
   });
 });
 
-test("a refusal by an endpoint that a goaway named does not count as one of the client's own endpoints", () => {
+test('a refusal after a goaway does not end the client', () => {
   const outcomeOf = (hint: { readonly hint?: string }): ConnectionState => {
     const world = { ...worldOf(), endpointCount: 1 };
     const told = transition(connected(world), { kind: 'goaway', link: 1, graceMs: 1_000, ...hint }, world);
@@ -295,7 +300,7 @@ test("a refusal by an endpoint that a goaway named does not count as one of the 
     const alone = transition(dialed.state, { kind: 'lost', link: 1, problem: retry }, world);
     return transition(alone.state, { kind: 'lost', link: 2, problem: refused }, world).state;
   };
-  expect(outcomeOf({}).kind).toBe('closed');
+  expect(outcomeOf({}).kind).toBe('waiting');
   expect(outcomeOf({ hint: 'c' }).kind).toBe('waiting');
 });
 

@@ -130,14 +130,6 @@ describe('reconnecting', () => {
     expect(world.dials).toHaveLength(3);
   });
 
-  test('a busy server, whose host answers, is not left for another one', async () => {
-    const world = new World();
-    for (const name of ['wss://a', 'wss://b']) world.server(name).welcome = undefined;
-    world.client();
-    await world.advance(9_000);
-    expect(world.dials).toHaveLength(1);
-  });
-
   test('only a connection that lasted resets the waits', async () => {
     const world = new World();
     const server = world.server('wss://a');
@@ -169,23 +161,6 @@ describe('reconnecting', () => {
     await world.advance(2_200);
     expect(new Set(world.dials.slice(0, 2).map(({ endpoint }) => endpoint)).size).toBe(2);
     expect(get.state).toBe('pending');
-  });
-
-  test('45 s without a ping or frame end a connection', async () => {
-    const world = new World();
-    const server = world.server('wss://a');
-    world.client();
-    for (let round = 0; round < 4; round += 1) {
-      await world.advance(40_000);
-      if (round % 2 === 0) server.connection.ping();
-      else server.connection.sendFrame({ revision: 11 });
-    }
-    expect(server.connections).toHaveLength(1);
-    await world.advance(44_999);
-    expect(server.connections).toHaveLength(1);
-    await world.advance(500);
-    expect(server.connections).toHaveLength(2);
-    expect(server.open).toHaveLength(1);
   });
 
   test.each([

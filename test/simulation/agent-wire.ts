@@ -21,6 +21,9 @@ export const abnormal = 1006;
 const closeTimeoutMs = 1000;
 const drainedBelowBytes = 64 * 1024;
 
+/** Stands for a client's ping among its messages. */
+const pingFrame = Buffer.alloc(0);
+
 type Listener = (...parameters: never[]) => void;
 type OnMessage = (data: RawData, isBinary: boolean) => void;
 type OnClose = (code: number) => void;
@@ -143,6 +146,11 @@ class ClientEnd implements ClientSocket {
     wire.toGateway(() => wire.gatewayEnd.arrived(copy));
   }
 
+  ping(): void {
+    const wire = this.#wire;
+    if (!wire.clientOver) wire.toGateway(() => wire.gatewayEnd.arrived(pingFrame));
+  }
+
   taken(bytes: number): void {
     const wire = this.#wire;
     wire.toGatewayBytes -= bytes;
@@ -174,6 +182,7 @@ class ClientEnd implements ClientSocket {
 class GatewayEnd implements AgentWebSocket, AgentStream {
   readonly #wire: Wire;
   #message: OnMessage | undefined;
+  #ping: OnNothing | undefined;
   #pong: OnNothing | undefined;
   #close: OnClose | undefined;
   #drain: OnNothing | undefined;
@@ -199,6 +208,9 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     switch (event) {
       case 'message':
         this.#message = listener as OnMessage;
+        break;
+      case 'ping':
+        this.#ping = listener;
         break;
       case 'pong':
         this.#pong = listener;
@@ -236,7 +248,19 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     this.#read(bytes);
   }
 
+  #answerPing(): void {
+    const wire = this.#wire;
+    if (this.ended) return;
+    this.#ping?.();
+    const leave = (): void =>
+      wire.toClient(() => {
+        if (!wire.clientOver) wire.handlers.onActivity();
+      });
+    this.#buffer.give({ bytes: 0, leave });
+  }
+
   #read(bytes: Buffer): void {
+    if (bytes === pingFrame) return this.#answerPing();
     this.#wire.clientEnd.taken(bytes.length);
     this.#message?.(bytes, this.#wire.codec.binary);
     this.#data?.(bytes);

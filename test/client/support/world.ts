@@ -106,6 +106,15 @@ export class World implements ClientEnvironment {
     } while (this.#deferred.length > 0);
   }
 
+  /** The client's process stands still. Afterwards its timers fire before it reads any socket. */
+  pause(ms: number): void {
+    this.#nowMs += ms;
+    for (const timer of [...this.#timers].filter(({ atMs }) => atMs <= this.#nowMs)) {
+      this.#timers.delete(timer);
+      timer.callback();
+    }
+  }
+
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms;
     for (;;) {
@@ -147,6 +156,9 @@ export class Server {
   failure: SocketFailure | undefined;
   /** Sockets are never opened. */
   silent = false;
+  /** The host accepts connections, but the server reads nothing. */
+  frozen = false;
+  pongMs = 0;
   welcome: Welcome | undefined = welcome;
   /** Called for every request; what it returns is the answer. */
   handle: (request: Request, connection: ServerConnection) => AnswerBody | undefined = () => undefined;
@@ -172,6 +184,7 @@ export class Server {
     if (this.failure === undefined && !this.silent) this.connections.push(connection);
     this.#world.defer(() => {
       if (this.failure !== undefined) connection.end(1006, '', this.failure);
+      else if (this.frozen) handlers.onActivity();
       else if (!this.silent) handlers.onOpen();
     });
     return connection;
@@ -190,6 +203,7 @@ export class ServerConnection implements ClientSocket {
   /** What the client closed it with. */
   closedWith: number | undefined;
   bufferedBytes = 0;
+  pings = 0;
 
   constructor(world: World, server: Server, handlers: SocketHandlers) {
     this.#world = world;
@@ -202,8 +216,16 @@ export class ServerConnection implements ClientSocket {
   send(bytes: Uint8Array): void {
     const copy = Uint8Array.from(bytes);
     this.#world.defer(() => {
-      if (this.open) this.#receive(copy);
+      if (this.open && !this.#server.frozen) this.#receive(copy);
     });
+  }
+
+  ping(): void {
+    this.pings += 1;
+    const { pongMs, frozen } = this.#server;
+    if (frozen) return;
+    if (pongMs === 0) this.#world.defer(() => this.showLife());
+    else this.#world.setTimer(pongMs, () => this.showLife());
   }
 
   close(code: number, reason: string): void {
@@ -232,8 +254,9 @@ export class ServerConnection implements ClientSocket {
     this.end(1006, '', { kind: 'unreachable', text: 'read ECONNRESET' });
   }
 
-  ping(): void {
-    this.#handlers.onActivity();
+  /** A ping, or a part of a message. */
+  showLife(): void {
+    if (this.open) this.#handlers.onActivity();
   }
 
   drain(): void {

@@ -101,6 +101,7 @@ export class Balancer {
         return socket?.bufferedBytes ?? 0;
       },
       close: (code, reason) => (socket === undefined ? hangUp() : socket.close(code, reason)),
+      ping: () => socket?.ping?.(),
       terminate: () => (socket === undefined ? hangUp() : socket.terminate()),
     };
   }

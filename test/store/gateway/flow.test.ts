@@ -274,6 +274,12 @@ describe('large writes', () => {
     await rig.port.until(() => writes().length >= 2);
     await othersAreServed(other, 2);
     expect(writes().length).toBeLessThan(6);
+    // The agent's pings are not read meanwhile, so the server shows that it is alive.
+    for (let second = 0; second < 3; second++) {
+      const ping = once(agent.ws, 'ping');
+      rig.clock.advance(1_000);
+      await ping;
+    }
     const failure = { code: 'ALREADY_SETTLED', message: 'it is' } as const;
     const answer = (request: number): void =>
       rig.gateway.deliver([{ kind: 'answer', connection: 1, request, body: { kind: 'failed', failure } }]);
@@ -317,6 +323,18 @@ describe('heartbeats', () => {
     }
     expect((await dead.closed).code).toBe(4008);
     expect(rig.gateway.connections).toBe(1);
+  });
+
+  test('need no answer from an agent that sends pings, as it does during a slow upload', async () => {
+    await start();
+    const agent = await rig.greeted();
+    Reflect.set(agent.ws, '_autoPong', false);
+    for (let round = 0; round < 4; round++) {
+      agent.ws.ping();
+      await once(agent.ws, 'pong');
+      rig.clock.advance(15_000);
+      expect(rig.gateway.connections).toBe(1);
+    }
   });
 
   // Promise: authentication

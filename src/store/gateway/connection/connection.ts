@@ -54,7 +54,7 @@ export interface ConnectionOwner extends RequestsOwner {
   readonly status: LocalStatus;
   /** The agent has been identified. The gateway then calls `setIdentity`, or closes the connection. */
   identified(connection: AgentConnection, identity: Identity): void;
-  /** So much is unsent that the connection must be checked every second, until `congestionEnded`. */
+  /** Much is unsent, or reading is paused. The connection must be checked every second, until `congestionEnded`. */
   congested(connection: AgentConnection): void;
   congestionEnded(connection: AgentConnection): void;
   ended(connection: AgentConnection): void;
@@ -203,9 +203,12 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
         this.#closeAfterBug(error);
       }
     });
-    this.#ws.on('pong', () => {
+    const heard = (): void => {
       this.#lastHeardAtMs = this.#setup.clock.nowMs();
-    });
+    };
+    this.#ws.on('pong', heard);
+    // During a slow upload, the agent's pongs wait behind its data, but its pings are spread through it.
+    this.#ws.on('ping', heard);
     this.#ws.on('close', (code) => {
       this.#end(code);
       this.#owner.socketClosed(this);
@@ -300,15 +303,15 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       // Pages of `list` answers count against the principal's budget until the socket's buffer has drained.
       if (!this.#outbox.congested) this.#requests.releaseSentPages();
       this.#streams?.flush();
-      this.#trackCongestion();
       this.#applyBackpressure();
+      this.#trackCongestion();
     } catch (error) {
       this.#closeAfterBug(error);
     }
   }
 
   #trackCongestion(): void {
-    const congested = this.#outbox.congested;
+    const congested = this.#outbox.congested || this.#isReadingPaused;
     if (congested === this.#isCongested) return;
     this.#isCongested = congested;
     if (congested) {
@@ -423,6 +426,8 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   /** Called once a second while the connection is congested. */
   checkStalled(nowMs: number): void {
     this.flush();
+    // The agent's pings are not read, and it would take this server for frozen.
+    if (!this.ended && this.#isReadingPaused && !this.unsent) this.#ping();
     if (this.ended || !this.#outbox.checkStalled(nowMs)) return;
     const seconds = Math.round((nowMs - this.#outbox.progressAtMs) / 1000);
     const advice =
@@ -446,12 +451,16 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       return false;
     }
     if (this.#outbox.congested) return false;
+    this.#ping();
+    return this.#requests.subscriptions.size > 0;
+  }
+
+  #ping(): void {
     try {
       this.#ws.ping();
     } catch (error) {
       this.#closeAfterBug(error);
     }
-    return this.#requests.subscriptions.size > 0;
   }
 
   // Asking the agent to reconnect.

@@ -9,7 +9,7 @@ import type { GatewaySetup } from '../setup.ts';
 export interface AgentWebSocket {
   readonly bufferedAmount: number;
   on(event: 'message', listener: (data: RawData, isBinary: boolean) => void): unknown;
-  on(event: 'pong', listener: () => void): unknown;
+  on(event: 'ping' | 'pong', listener: () => void): unknown;
   on(event: 'close', listener: (code: number) => void): unknown;
   on(event: 'error', listener: (error: Error) => void): unknown;
   send(data: Uint8Array, options: { readonly binary: boolean; readonly compress: boolean }): void;

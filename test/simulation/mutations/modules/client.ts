@@ -30,9 +30,9 @@ export const clientMutations: readonly Mutation[] = [
   {
     name: 'sent-again-in-a-new-session',
     rule: 'A write whose session is lost is not sent again, because it may have happened.',
-    file: 'client/engine.ts',
-    find: 'const sent = this.#outbox.unansweredWrites;',
-    replace: 'const sent = this.#outbox.unansweredWrites.slice(0, 0);',
+    file: 'client/session-recovery.ts',
+    find: 'const sent = this.#parts.outbox.unansweredWrites;',
+    replace: 'const sent = this.#parts.outbox.unansweredWrites.slice(0, 0);',
     needs: ['lost-sessions'],
   },
   {
@@ -47,9 +47,9 @@ export const clientMutations: readonly Mutation[] = [
   {
     name: 'no-way-back',
     rule: 'A client that is asked to leave, and finds no other server, reconnects to the same one before it is closed.',
-    file: 'client/connection-state.ts',
-    find: 'if (here === undefined || (attempt + 1)',
-    replace: 'if (attempt >= 0 || here === undefined || (attempt + 1)',
+    file: 'client/dialing.ts',
+    find: 'if (leaving?.here && isLastOfRound',
+    replace: 'if (attempt < 0 && leaving?.here && isLastOfRound',
     needs: ['oneServerEach'],
   },
 ];

@@ -1,0 +1,148 @@
+/**
+ * Notices that the server of the present connection has fallen silent, as it does when it is frozen or its machine is lost.
+ *
+ * A quiet connection is pinged. If no byte arrives within the client's patience after that, the server is suspected: the client looks for
+ * another one, but keeps the connection. Servers answer pings without their disk or their peers, so a slow cluster is not suspected.
+ *
+ * Patience grows with each sign that the link or the servers are slow, and fades with time.
+ */
+import type { ClientEnvironment } from './environment.ts';
+import type { Link } from './link.ts';
+import { CallbackTimer } from './timers.ts';
+import type { Timers } from './timers.ts';
+
+/** How long a connection may be quiet before it is pinged, while an answer is due. */
+const busyQuietMs = 1_000;
+/** The same while none is due. Servers ping every 15 s, so this adds one ping to each of theirs. */
+const idleQuietMs = 8_000;
+/** Allows for a few lost packets. */
+const patienceMsMin = 1_500;
+const patienceMsMax = 20_000;
+const patienceHalfLifeMs = 30_000;
+/** After three missed pings of the server, the connection is given up even if there is no other. */
+const silenceMsMax = 45_000;
+/** If a new connection falls silent this soon, the link is probably too narrow for what the client resends. */
+const youngLinkMs = 2_000;
+
+export interface SilenceOwner {
+  /** Whether a request is in flight that a server answers without waiting for other clients. */
+  isAnswerDue(): boolean;
+  suspected(link: Link, silentMs: number): void;
+  /** The suspected server has sent something. */
+  recovered(): void;
+  dead(link: Link, silentMs: number): void;
+}
+
+interface Watched {
+  readonly link: Link;
+  readonly sinceMs: number;
+  heardAtMs: number;
+  answerDueSinceMs: number | undefined;
+  /** The ping since which nothing has arrived. */
+  ping: { readonly atMs: number; readonly patienceMs: number; isOverdue: boolean } | undefined;
+}
+
+export class SilenceWatch {
+  readonly #environment: ClientEnvironment;
+  readonly #timers: Timers;
+  readonly #owner: SilenceOwner;
+  readonly #idleQuietMs: number;
+  // After a pause of this process, timers fire before the sockets are read. So what has arrived meanwhile is read first.
+  readonly #timer = new CallbackTimer((firedAtMs) => this.#environment.defer(() => this.#check(firedAtMs)));
+  #watched: Watched | undefined;
+  #raised = { patienceMs: 0, atMs: -Infinity };
+
+  constructor(environment: ClientEnvironment, timers: Timers, sessionGraceMs: number, owner: SilenceOwner) {
+    this.#environment = environment;
+    this.#timers = timers;
+    this.#owner = owner;
+    // A session must reach another server within its grace period.
+    this.#idleQuietMs = Math.min(idleQuietMs, Math.max(busyQuietMs, sessionGraceMs / 4));
+  }
+
+  get isSuspected(): boolean {
+    return this.#watched?.ping?.isOverdue === true;
+  }
+
+  /** How long a server may take to answer a ping at present. */
+  get patienceMs(): number {
+    const halfLives = (this.#environment.now() - this.#raised.atMs) / patienceHalfLifeMs;
+    return Math.max(patienceMsMin, this.#raised.patienceMs / 2 ** halfLives);
+  }
+
+  /** Watches a link whose welcome has just arrived, instead of the previous one. */
+  start(link: Link): void {
+    this.stop();
+    const nowMs = this.#environment.now();
+    this.#raisePatience(nowMs - link.dialedAtMs);
+    this.#watched = { link, sinceMs: nowMs, heardAtMs: nowMs, answerDueSinceMs: nowMs, ping: undefined };
+    this.#arm(this.#watched);
+  }
+
+  stop(): void {
+    const watched = this.#watched;
+    if (watched?.ping?.isOverdue === true && watched.heardAtMs - watched.sinceMs < youngLinkMs)
+      this.#raisePatience(2 * watched.ping.patienceMs);
+    this.#watched = undefined;
+    this.#timers.clear(this.#timer);
+  }
+
+  requestsSent(): void {
+    const watched = this.#watched;
+    if (watched === undefined || watched.answerDueSinceMs !== undefined) return;
+    watched.answerDueSinceMs = this.#environment.now();
+    this.#arm(watched);
+  }
+
+  heard(link: Link): void {
+    const watched = this.#watched;
+    if (watched?.link !== link) return;
+    watched.heardAtMs = this.#environment.now();
+    const { ping } = watched;
+    if (ping === undefined) return;
+    watched.ping = undefined;
+    this.#raisePatience(2 * (watched.heardAtMs - ping.atMs));
+    this.#arm(watched);
+    if (ping.isOverdue) this.#owner.recovered();
+  }
+
+  #raisePatience(patienceMs: number): void {
+    if (patienceMs <= this.patienceMs) return;
+    this.#raised = { patienceMs: Math.min(patienceMsMax, patienceMs), atMs: this.#environment.now() };
+  }
+
+  #nextStepAtMs({ link, heardAtMs, answerDueSinceMs = Infinity, ping }: Watched): number {
+    if (!link.canPing) return heardAtMs + silenceMsMax;
+    if (ping === undefined)
+      return Math.min(heardAtMs + this.#idleQuietMs, Math.max(heardAtMs, answerDueSinceMs) + busyQuietMs);
+    // Both count from the ping, because the silence before it may have been this process's own pause.
+    if (!ping.isOverdue) return ping.atMs + ping.patienceMs;
+    return Math.max(heardAtMs + silenceMsMax, ping.atMs + patienceMsMax);
+  }
+
+  #arm(watched: Watched): void {
+    this.#timers.set(this.#timer, this.#nextStepAtMs(watched));
+  }
+
+  #check(firedAtMs: number): void {
+    const watched = this.#watched;
+    if (watched === undefined) return;
+    if (!this.#owner.isAnswerDue()) watched.answerDueSinceMs = undefined;
+    if (firedAtMs >= this.#nextStepAtMs(watched)) this.#takeNextStep(watched);
+    if (this.#watched === watched) this.#arm(watched);
+  }
+
+  #takeNextStep(watched: Watched): void {
+    const { link, heardAtMs, ping } = watched;
+    const nowMs = this.#environment.now();
+    if (!link.canPing || ping?.isOverdue === true) {
+      this.#owner.dead(link, nowMs - heardAtMs);
+    } else if (ping === undefined) {
+      watched.ping = { atMs: nowMs, patienceMs: this.patienceMs, isOverdue: false };
+      link.ping();
+    } else {
+      ping.isOverdue = true;
+      this.#owner.suspected(link, nowMs - heardAtMs);
+    }
+  }
+}

@@ -1,0 +1,251 @@
+import { describe, expect, test } from 'vitest';
+import type { ClientOptions } from '../../src/client/index.ts';
+import { closeCodes } from '../../src/protocol/index.ts';
+import { World, watch, written } from './support/world.ts';
+import type { Server } from './support/world.ts';
+
+const serve: Server['handle'] = ({ body }) => {
+  if (body.kind === 'open_session') return { kind: 'session_opened' };
+  if (body.kind === 'get') return { kind: 'got', revision: 1, future: undefined };
+  return body.kind === 'write' ? written(1) : undefined;
+};
+const sendAway: Server['handle'] = (_request, connection) => {
+  connection.sendFrame({ goaway: { graceMs: 500, reason: 'no progress' } });
+  return undefined;
+};
+const ignore = (): undefined => undefined;
+const refusal = { kind: 'identity_refused', text: 'ERR_SSL_TLSV1_ALERT_UNKNOWN_CA' } as const;
+
+/** A client that tries a, b and c in this order. With `balanced`, it knows only a balancer, which chooses these servers in rotation. */
+function cluster(balanced?: string, options: Partial<ClientOptions> = {}) {
+  const world = new World();
+  const servers = [world.server('wss://a'), world.server('wss://b'), world.server('wss://c')] as const;
+  for (const server of servers) server.handle = serve;
+  const endpoints = balanced === undefined ? [...world.servers.keys()] : ['wss://balancer'];
+  world.server('wss://balancer').accept = (handlers) => {
+    const chosen = world.servers.get(`wss://${balanced?.[(world.dials.length - 1) % balanced.length]}`);
+    if (chosen === undefined) throw new Error('the balancer has no such server');
+    return chosen.accept(handlers);
+  };
+  world.random = () => 0.3;
+  const states: string[] = [];
+  const client = world.client({ endpoints, onStateChange: ({ kind }) => states.push(kind), ...options });
+  const [a, b, c] = servers;
+  return { world, client, servers, a, b, c, states };
+}
+
+describe.each([
+  ['directly', undefined],
+  ['behind a balancer that chooses it twice more', 'aaab'],
+])('a client leaves a bad server %s', (_, balanced) => {
+  test('frozen: a write is resent under its number within 5 s', async () => {
+    const { world, client, a, b, states } = cluster(balanced);
+    watch(client.resolve('first', 'x'));
+    await world.advance(20_000);
+    a.frozen = true;
+    const write = watch(client.resolve('k', 'x'));
+    await world.advance(4_500);
+    expect(write.state).toBe('fulfilled');
+    expect(b.connection.of('open_session')).toMatchObject([{ body: { resume: true } }]);
+    expect(b.connection.of('write')).toMatchObject([{ body: { sequence: 2 } }]);
+    expect(a.open).toEqual([]);
+    expect(states).toEqual(['connecting', 'connected', 'connected']);
+  });
+
+  test.each([
+    [60_000, 11_500],
+    [8_000, 5_500],
+  ])('frozen: with a session grace of %i ms, an await moves in %i ms', async (sessionGraceMs, withinMs) => {
+    const { world, client, a, b } = cluster(balanced, { sessionGraceMs });
+    watch(client.await('k'));
+    await world.settle();
+    a.frozen = true;
+    await world.advance(withinMs);
+    expect(b.connection.of('await')).toHaveLength(1);
+  });
+
+  test('a server that sends everybody away and answers nothing', async () => {
+    const { world, client, a, b } = cluster(balanced);
+    a.handle = sendAway;
+    const requests = watch(Promise.all([client.resolve('k', 'x'), client.get('k')]));
+    await world.advance(1_000);
+    expect(requests.state).toBe('fulfilled');
+    await world.advance(600_000);
+    expect([a.open.length, b.open.length]).toEqual([0, 1]);
+  });
+});
+
+describe('finding a server', () => {
+  test.each([undefined, 'abc'])('a new client gets past two frozen ones (balancer: %s)', async (balanced) => {
+    const { world, client, a, b } = cluster(balanced);
+    a.frozen = b.frozen = true;
+    const write = watch(client.resolve('k', 'x'));
+    await world.advance(3_000);
+    expect(write.state).toBe('fulfilled');
+    expect([...a.open, ...b.open]).toEqual([]);
+  });
+
+  test('a server that answers pings, but opens no session, is left', async () => {
+    const { world, client, a } = cluster();
+    a.handle = ignore;
+    const write = watch(client.resolve('k', 'x'));
+    await world.advance(6_000);
+    expect(write.state).toBe('fulfilled');
+  });
+
+  test.each(['silence', 'a shorter grace'])(
+    '%s cuts a long drain short, even past a frozen server',
+    async (cause) => {
+      const { world, client, a, b } = cluster();
+      await world.advance(20_000);
+      a.connection.sendFrame({ goaway: { graceMs: 3_600_000, reason: 'drain' } });
+      a.handle = ignore;
+      b.frozen = true;
+      if (cause === 'silence') a.frozen = true;
+      else a.connection.sendFrame({ goaway: { graceMs: 500, reason: 'disk' } });
+      const get = watch(client.get('k'));
+      await world.advance(4_000);
+      expect(get.state).toBe('fulfilled');
+    },
+  );
+
+  test('a silent connection is kept for 45 s if there is no other', async () => {
+    const { world, client, servers } = cluster();
+    await world.settle();
+    for (const server of servers) server.frozen = true;
+    const get = watch(client.get('k', { timeoutMs: 5_000 }));
+    await world.advance(44_999);
+    expect(String(get.error)).toContain('wss://a has sent nothing');
+    expect(client.state.kind).toBe('connected');
+    await world.advance(1);
+    expect(client.state.kind).not.toBe('connected');
+  });
+});
+
+describe('no false alarms', () => {
+  test("an idle client adds one ping to each of the server's", async () => {
+    const { world, client, a } = cluster();
+    watch(client.await('k'));
+    for (let beat = 0; beat < 20; beat += 1) {
+      await world.advance(15_000);
+      a.connection.showLife();
+    }
+    expect([a.connection.pings, world.dials.length]).toEqual([20, 1]);
+  });
+
+  test('a write may take minutes on a busy server that answers pings', async () => {
+    const { world, client, a } = cluster();
+    watch(client.resolve('first', 'x'));
+    await world.settle();
+    a.handle = ignore;
+    a.pongMs = 1_400;
+    watch(client.resolve('k', 'x'));
+    await world.advance(300_000);
+    expect(world.dials).toHaveLength(1);
+  });
+
+  test('if all servers are slow, the client stays, and stops looking', async () => {
+    const { world, client, a, b, c, states } = cluster();
+    a.handle = ignore;
+    a.pongMs = 3_000;
+    b.frozen = c.frozen = true;
+    watch(client.get('k'));
+    await world.advance(300_000);
+    expect(world.dials).toHaveLength(3);
+    expect([a, b, c].map(({ open }) => open.length)).toEqual([1, 0, 0]);
+    expect(states).toEqual(['connecting', 'connected']);
+  });
+
+  test('on a very narrow link, the client soon stops starting over', async () => {
+    const { world, client, servers } = cluster();
+    for (const server of servers) Object.assign(server, { handle: ignore, pongMs: 8_000 });
+    watch(client.get('k'));
+    await world.advance(300_000);
+    expect(world.dials).toHaveLength(4);
+  });
+
+  test('if no server opens a session, the moves get rarer', async () => {
+    const { world, client, servers } = cluster();
+    for (const server of servers) server.handle = ignore;
+    watch(client.resolve('k', 'x'));
+    await world.advance(180_000);
+    expect(world.dials).toHaveLength(5);
+  });
+
+  test('if all servers send newcomers away, the moves get rarer', async () => {
+    const { world, client, servers } = cluster();
+    for (const server of servers) server.handle = sendAway;
+    watch(client.await('k'));
+    await world.advance(60_000);
+    expect(world.dials.length).toBeLessThan(30);
+  });
+
+  test.each([500, 1_000])(
+    "the client's own pause, %i ms after a request, is not silence",
+    async (afterMs) => {
+      const { world, client, a } = cluster();
+      a.handle = ignore;
+      a.pongMs = 10;
+      watch(client.get('k'));
+      await world.advance(afterMs);
+      world.pause(120_000);
+      await world.advance(10_000);
+      expect(world.dials).toHaveLength(1);
+    },
+  );
+
+  test('no handshake with a busy server is abandoned before its deadline', async () => {
+    const { world, servers } = cluster();
+    for (const server of servers) server.frozen = true;
+    await world.advance(9_999);
+    expect(world.dials).toHaveLength(3);
+    expect(servers.map(({ open }) => open.length)).toEqual([1, 1, 1]);
+  });
+
+  test('a client that has replaced itself with a second dial continues, but yields to a rival', async () => {
+    const { world, client, a } = cluster('a');
+    a.frozen = true;
+    await world.advance(500);
+    a.frozen = false;
+    await world.advance(500);
+    a.connection.end(closeCodes.replaced, '');
+    await world.advance(500);
+    expect(client.state.kind).toBe('connected');
+    a.connection.end(closeCodes.replaced, '');
+    expect(client.state.kind).toBe('closed');
+  });
+});
+
+describe('refusals', () => {
+  test('a client that has been connected keeps trying, and reports why', async () => {
+    const { world, client, a } = cluster('a');
+    await world.settle();
+    a.failure = refusal;
+    a.connection.break();
+    const get = watch(client.get('k'));
+    await world.advance(600_000);
+    expect(client.state).toMatchObject({ kind: 'waiting', lastError: { code: 'UNAUTHENTICATED' } });
+    a.failure = undefined;
+    await world.advance(10_000);
+    expect(get.state).toBe('fulfilled');
+  });
+
+  test.each([
+    ['abbbbc', 'connected'],
+    ['abbbbbc', 'closed'],
+  ])('with closeWhenRefused, the servers %s leave it %s', async (balanced, kind) => {
+    const { world, client, a, b } = cluster(balanced, { closeWhenRefused: true });
+    await world.settle();
+    b.failure = refusal;
+    a.connection.break();
+    await world.advance(10_000);
+    expect(client.state.kind).toBe(kind);
+  });
+
+  test('a first connection fails at once', async () => {
+    const { world, client, a } = cluster('a');
+    a.failure = refusal;
+    await world.settle();
+    expect(client.state.kind).toBe('closed');
+  });
+});
