@@ -2,7 +2,7 @@
  * The search for a server: which endpoints (server addresses) are being dialed, and when the next one is. These functions are pure.
  *
  * A frozen server's kernel accepts connections, and so does a load balancer in front of a lost one. Neither can be told from a busy server.
- * So a dial that makes no progress is kept until its deadline, and an extra one starts beside it. The first welcome ends the others.
+ * So a dial that makes no progress is kept, and an extra one starts beside it. The first welcome ends the others.
  */
 import { FuturestoreError } from '../protocol/index.ts';
 import { endpointsFullAt, historyAfterFailedDial, nextAttemptAtMs } from './connection-attempts.ts';
@@ -11,13 +11,15 @@ import type { AttemptHistory, LinkProblem, RetryInputs } from './connection-atte
 /** The number that connection.ts gives to a socket. It is never reused. */
 export type LinkId = number;
 
+const stages = ['nobody', 'host', 'server'] as const;
+
 export interface Dial {
   readonly link: LinkId;
   readonly endpoint: string;
   /** The socket must be open, and the welcome received, by then. */
   readonly deadlineAtMs: number;
   /** Who has answered. The first sign of life may come from the host's kernel, but a second one needs a running server. */
-  readonly reached: 'nobody' | 'host' | 'server';
+  readonly reached: (typeof stages)[number];
 }
 
 /** The inherited fields describe the oldest dial. */
@@ -224,8 +226,11 @@ export function afterAlarm(search: Search, inputs: DialInputs, leaving?: Leaving
   if (inputs.nowMs < search.deadlineAtMs) return dialExtra(search, inputs, leaving);
   const text = `${search.endpoint} did not answer within ${String(inputs.connectTimeoutMs)} ms`;
   const problem: LinkProblem = { verdict: 'retry', error: new FuturestoreError('UNAVAILABLE', text) };
-  return {
-    state: afterFailure(search, search.link, problem, inputs, leaving),
-    effects: [terminate(search.link)],
-  };
+  // Dials that have got no further end with it. Otherwise they would overlap for ever, and the client would neither pause nor report why.
+  const ended = dialsOf(search).filter(
+    ({ reached }) => stages.indexOf(reached) <= stages.indexOf(search.reached),
+  );
+  let state: Search = search;
+  for (const { link } of ended) state = afterFailure(state, link, problem, inputs, leaving);
+  return { state, effects: ended.map(({ link }) => terminate(link)) };
 }

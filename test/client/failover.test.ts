@@ -109,6 +109,20 @@ describe('finding a server', () => {
     },
   );
 
+  test.each([undefined, 'a'])(
+    'if all are frozen, the client pauses and reports it (balancer: %s)',
+    async (balanced) => {
+      const { world, client, servers } = cluster(balanced);
+      for (const server of servers) server.frozen = true;
+      await world.advance(10_000);
+      expect(client.state).toMatchObject({
+        kind: 'waiting',
+        lastError: { message: expect.stringContaining('did not answer within 10000 ms') },
+      });
+      expect(servers.flatMap(({ open }) => open)).toEqual([]);
+    },
+  );
+
   test('a silent connection is kept for 45 s if there is no other', async () => {
     const { world, client, servers } = cluster();
     await world.settle();
@@ -194,7 +208,7 @@ describe('no false alarms', () => {
     },
   );
 
-  test('no handshake with a busy server is abandoned before its deadline', async () => {
+  test('no handshake with a busy server is abandoned before the connect timeout', async () => {
     const { world, servers } = cluster();
     for (const server of servers) server.frozen = true;
     await world.advance(9_999);
