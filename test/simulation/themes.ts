@@ -492,6 +492,23 @@ const pausedLeader: Theme = (plan, random) => {
 
 // ---- the servers' lists grow, shrink and change order, one machine at a time, also while the first server is down ----
 
+/** Two empty servers are listed beside one that has a history, but cannot add them until they could have held an election. */
+const outnumbered = (random: Random): Fault[] => {
+  const [atMs, forMs, places] = [4000, 10_000, [1, 2, 3]];
+  return [
+    random.chance(0.5)
+      ? { atMs, kind: 'hung_disk', target: 1, forMs }
+      : { atMs, kind: 'crash', target: 1, downMs: forMs, silent: true, keepSome: true },
+    ...places.map((place): Fault => ({
+      atMs: atMs + 100 * place,
+      kind: 'change_list',
+      place,
+      places,
+      restarts: false,
+    })),
+  ];
+};
+
 const changingLists: Theme = (plan, random) => {
   const count = random.pick([1, 1, 3]);
   const base = {
@@ -500,6 +517,8 @@ const changingLists: Theme = (plan, random) => {
     servers: withServers(plan, count, count),
     foundWith: 'all',
   } as const;
+  const outnumbering = new Random(plan.seed, 'outnumbered');
+  if (count === 1 && outnumbering.chance(0.5)) return { ...base, faults: outnumbered(outnumbering) };
   const upTo = (last: number): number[] => Array.from({ length: last }, (_, at) => at + 1);
   const shuffled = (places: readonly number[]): number[] =>
     places

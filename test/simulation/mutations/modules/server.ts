@@ -146,13 +146,20 @@ export const serverMutations: readonly Mutation[] = [
     likelySeed: 35,
   },
   {
+    name: 'founds-beside-a-history',
+    rule: 'An empty server never founds a cluster once a listed peer has answered that it has a history.',
+    file: 'store/server/members/founding.ts',
+    find: 'if (commitIndex === 0) this.#answers',
+    replace: 'if (commitIndex >= 0) this.#answers',
+    needs: ['changing-lists', 'hung_disk'],
+  },
+  {
     name: 'founds-without-asking',
     rule: 'While a listed peer cannot be asked, an empty server founds a cluster only if it is told to.',
     file: 'store/server/members/founding.ts',
     find: "this.#options.foundWith === 'majority' && this.#askedForMs >= askMs",
-    replace: 'this.#askedForMs >= 0',
-    needs: ['changing-lists'],
-    likelySeed: 115,
+    replace: 'this.#askedForMs >= askMs',
+    needs: ['changing-lists', 'crash'],
   },
   {
     name: 'copy-of-the-same-start-welcome',
