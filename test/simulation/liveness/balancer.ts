@@ -83,8 +83,17 @@ export class Balancer {
       if (isSilent || !agentNetwork.listens(id))
         return later(isSilent ? connectTimeoutMs : 1, () => dispatch(attempt + 1, backend));
       backend.connections += 1;
+      let isOpen = false;
       socket = agentNetwork.openSocket(caller, AgentNetwork.endpointOf(id), {
         ...handlers,
+        // The client does not see that the backend's kernel accepts the connection.
+        onActivity: () => {
+          if (isOpen) handlers.onActivity();
+        },
+        onOpen: () => {
+          isOpen = true;
+          handlers.onOpen();
+        },
         onClose: (...how) => {
           backend.connections -= 1;
           handlers.onClose(...how);
