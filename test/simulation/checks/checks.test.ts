@@ -393,7 +393,12 @@ describe('the checks of consensus', () => {
       'acknowledged entries',
     );
     checks.observe(view(1, 2, 2, 0, 'follower'));
-    expect(checkOf(() => checks.wrote(1, batch([], 2)))).toBe('nothing');
+    write(checks, 1, { ...batch([]), hardState: inTerm(2) });
+    checks.sent(message(1, 3, 2, { kind: 'append_response', outcome: { accepted: true, matchIndex: 1 } }));
+    expect(checkOf(() => checks.wrote(1, { ...batch([], 1), hardState: inTerm(2) }))).toBe(
+      'acknowledged entries',
+    );
+    expect(checkOf(() => checks.wrote(1, { ...batch([], 2), hardState: inTerm(2) }))).toBe('nothing');
   });
 });
 

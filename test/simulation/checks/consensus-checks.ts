@@ -45,7 +45,8 @@ class MemberLog {
   /** The term and entries that others were notified of. They must still be there after a restart. */
   toldTerm = 0;
   acknowledged = 0;
-  acknowledgedInTerm = 0;
+  /** What the latest leader was told. It may replace entries that were only acknowledged to earlier ones. */
+  latestAcknowledged = { term: 0, index: 0 };
   /** The state that was given to the disk, and the state that is known to be synced. */
   handed: Durable = { term: 0, vote: undefined, last: 0 };
   durable: Durable = { term: 0, vote: undefined, last: 0 };
@@ -65,6 +66,13 @@ class MemberLog {
 
   checksumAt(index: number): number | undefined {
     return this.checksums[index - this.baseIndex - 1];
+  }
+
+  acknowledge(term: number, index: number): void {
+    this.acknowledged = Math.max(this.acknowledged, index);
+    const latest = this.latestAcknowledged;
+    if (term > latest.term || (term === latest.term && index > latest.index))
+      this.latestAcknowledged = { term, index };
   }
 
   truncateFrom(index: number): void {
@@ -177,7 +185,7 @@ export class ConsensusChecks {
     }
     log.toldTerm = before.toldTerm;
     log.acknowledged = before.acknowledged;
-    log.acknowledgedInTerm = before.acknowledgedInTerm;
+    log.latestAcknowledged = before.latestAcknowledged;
   }
 
   /** Called when a server begins to write a batch to its disk, in the order of writes. */
@@ -263,8 +271,7 @@ export class ConsensusChecks {
         break;
       case 'append_response':
         if (!message.outcome.accepted) break;
-        log.acknowledged = Math.max(log.acknowledged, this.#heldOf(message.outcome.matchIndex, message, log));
-        log.acknowledgedInTerm = Math.max(log.acknowledgedInTerm, message.term);
+        log.acknowledge(message.term, this.#heldOf(message.outcome.matchIndex, message, log));
         break;
       default:
     }
@@ -395,10 +402,11 @@ export class ConsensusChecks {
   /** Only a later leader may cut off entries that were acknowledged to a leader. */
   #checkTruncation(member: number, log: MemberLog, batch: WriteBatch, from: number): void {
     const term = Math.max(batch.hardState?.term ?? 0, log.previous?.term ?? 0);
-    if (from > log.acknowledged || term > log.acknowledgedInTerm || term === 0) return;
+    const latest = log.latestAcknowledged;
+    if (from > latest.index || term > latest.term || term === 0) return;
     violated(
       'acknowledged entries',
-      `member ${member} cuts off its log from ${from} on in term ${term}, in which it acknowledged ${log.acknowledged}`,
+      `member ${member} cuts off its log from ${from} on in term ${term}, in which it acknowledged ${latest.index}`,
     );
   }
 
