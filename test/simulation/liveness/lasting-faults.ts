@@ -13,6 +13,8 @@ const peerSilenceMs = 6000;
 
 export class LastingFaults {
   readonly minority = new Set<Machine>();
+  /** The servers that have a reason not to lead: the minority, and both ends of a single link that is cut. */
+  readonly disadvantaged = new Set<number>();
   /** The server that has to catch up, and how many snapshots it had installed before. */
   returned: { readonly machine: Machine; readonly installs: number } | undefined;
   readonly #world: World;
@@ -40,8 +42,7 @@ export class LastingFaults {
     for (const { machine, kept } of unhealed) {
       trace.say(`FAULT server ${machine.id} is not healed: ${[...kept.keys()].join(', ')}`);
       faultCounts.add('lasting: not healed');
-      this.minority.add(machine);
-      this.#bounds.struck(machine.id, 'unhealed');
+      this.#addToMinority(machine, 'unhealed');
       for (const renew of kept.values()) renew();
     }
   }
@@ -61,8 +62,19 @@ export class LastingFaults {
     if (slowness > 1) present.set('slow disk', () => (disk.slowness = slowness));
     if (lookTakesMs > 0) present.set('slow processor', () => (clock.lookTakesMs = lookTakesMs));
     for (const [from, to] of this.#linksOf(id))
-      if (peers.isBlocked(from, to)) present.set(`cut ${from}→${to}`, () => peers.block(from, to));
+      if (peers.isBlocked(from, to)) present.set(`cut ${from}→${to}`, () => this.#cutLink(from, to));
     return present;
+  }
+
+  #addToMinority(machine: Machine, kind: ServerFault['kind'] | 'unhealed'): void {
+    this.minority.add(machine);
+    this.disadvantaged.add(machine.id);
+    this.#bounds.struck(machine.id, kind);
+  }
+
+  #cutLink(from: number, to: number): void {
+    this.#world.peers.block(from, to);
+    this.disadvantaged.add(from).add(to);
   }
 
   #linksOf(server: number): (readonly [from: number, to: number])[] {
@@ -81,8 +93,7 @@ export class LastingFaults {
     }
     const machine = this.#victim(fault.target);
     trace.say(`FAULT of server ${machine.id} ${JSON.stringify(fault)}`);
-    this.minority.add(machine);
-    this.#bounds.struck(machine.id, fault.kind);
+    this.#addToMinority(machine, fault.kind);
     this.#strike(machine, fault);
   }
 
@@ -142,7 +153,7 @@ export class LastingFaults {
       case 'isolated':
         return cut(links);
       case 'one_link_cut':
-        return cut([this.#random.pick(links)]);
+        return this.#cutLink(...this.#random.pick(links));
       case 'refused_by_peers':
         peers.shunned.add(id);
         return outgoing.forEach((link) => peers.reset(...link));

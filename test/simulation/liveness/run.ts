@@ -109,25 +109,17 @@ export class LivenessRun {
     return world.failure === undefined;
   }
 
-  /** A faulty leader stays in office while it reaches a majority, which may leave out a healthy server. */
   #mustBeReady(machine: Machine): boolean {
     const { minority } = this.#faults;
-    const { peers, leader = machine.id } = this.#world;
-    if (this.#phase === 'recovery' || minority.has(machine)) return false;
-    if (minority.size === 0) return true;
-    return (
-      this.#phase === 'rest' && !peers.isBlocked(leader, machine.id) && !peers.isBlocked(machine.id, leader)
-    );
+    return this.#phase === 'rest' ? !minority.has(machine) : this.#phase === 'faults' && minority.size === 0;
   }
 
   #checkLeader(): void {
-    if (this.#leader === undefined) return;
+    if (this.#leader === undefined || this.#presentLeader()?.term === this.#leader.term) return;
     const { machine, term } = this.#leader;
-    if (this.#faults.minority.has(machine) || this.#presentLeader()?.term === term) return;
-    this.#world.fail(
-      'no election without cause',
-      `server ${machine.id} is healthy, but its term ${term} has ended`,
-    );
+    if (this.#phase === 'faults' && this.#faults.disadvantaged.has(machine.id)) return;
+    const problem = `server ${machine.id} no longer leads term ${term} in the phase "${this.#phase}"`;
+    this.#world.fail('no election without cause', problem);
   }
 
   #checkReconnects(): void {
