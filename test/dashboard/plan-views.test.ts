@@ -240,6 +240,39 @@ describe('a run of a plan', () => {
     ]);
   });
 
+  const check = { kind: 'command', command: 'check-disk' } as const;
+  const script = { kind: 'script', name: 'check.sh', arguments: ['/'], sum: 'a'.repeat(64) } as const;
+  const restart = { kind: 'restart', service: 'nginx' } as const;
+  test.each([
+    ['another command', 'command', check, 'command', { ...check, command: 'uptime' }, 1],
+    ['the same command', 'command', check, 'command', check, 0],
+    ['a rerun of the command', 'command', check, 'rerun', check, 0],
+    ['other arguments', 'script', script, 'script', { ...script, arguments: ['/var'] }, 1],
+    ['the corrected script', 'script', script, 'script', { ...script, sum: 'b'.repeat(64) }, 0],
+    ['another service', 'restart', restart, 'restart', { ...restart, service: 'cron' }, 1],
+    ['a restart after Puppet', 'run', work, 'restart', restart, 1],
+    ['a part of the catalog', 'run', work, 'run', { ...work, tags: ['motd'] }, 1],
+    ['the whole catalog', 'run', { ...work, tags: ['motd'] }, 'run', work, 0],
+  ] as const)(
+    'that is ad hoc stays an incident unless its work is repeated: %s',
+    (_, name, failed, laterName, later, count) => {
+      facts = withRelays();
+      snapshot = snapshotOf(facts, allRights);
+      ends(run, planOfWork(name, failed, ['web1', 'web2'], {}));
+      const key = planRunKey(laterName, '20261220-0800-aaaaaa');
+      const value = writePlanRun({ plan: planOfWork(laterName, later, ['web2'], {}), noop: false, skip: [] });
+      const newer = { changedAtMs: nowMs, revision: 3 };
+      facts.addPlanPart({ ...resolved(key, value), ...newer });
+      const steps = [{ name: laterName, outcome: 'changed', done: ['web2'], leftOut: {} }] as const;
+      facts.addPlanPart({
+        ...resolved(`${key}/result`, writePlanResult({ outcome: 'ok', steps })),
+        ...newer,
+        revision: 4,
+      });
+      expect(incidents()).toHaveLength(count);
+    },
+  );
+
   test('that has failed is wrong now, and can be resumed by who may', () => {
     facts.addRun('web2', 'r1', { outcome: 'failed', cause: 'no space' }, nowMs - 60_000);
     plays('web2', 1, { outcome: 'failed', cause: 'no space', runs: ['r1'] });

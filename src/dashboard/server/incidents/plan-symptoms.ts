@@ -20,7 +20,7 @@ import type { RunningPlan } from './incidents.ts';
 import type { Symptom } from './symptom.ts';
 import { nameRangesText } from './texts.ts';
 import { turnSubject } from './turn-symptoms.ts';
-import { adHocPlans, unfinishedNodesOf, unresolvedFailedRuns } from './unresolved-runs.ts';
+import { unfinishedNodesOf, unresolvedFailedRuns } from './unresolved-runs.ts';
 
 type Inputs = Pick<Snapshot, 'facts' | 'plans' | 'offers'>;
 
@@ -85,6 +85,9 @@ const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: bool
     ? 'Resume the run to finish the remaining work now. If a schedule started it, the next scheduled run will do so.'
     : 'Fix the cause, then resume the run. Work that succeeded is not repeated.';
 };
+
+/** The plan names of ad hoc commands, such as `futurestore run`. */
+const adHocPlans: ReadonlySet<string> = new Set(['run', 'rerun', 'restart', 'reboot', 'update']);
 
 /** The symptom of a run that has finished with a failure. */
 const failedRunSymptom = (

@@ -1,12 +1,15 @@
 /** Decides which failed plan runs still need attention. */
-import { autoRerunPlanName, type StepResult } from '../../../orchestration/plans/index.ts';
+import {
+  autoRerunPlanName,
+  isAdHoc,
+  type Step,
+  type StepResult,
+} from '../../../orchestration/plans/index.ts';
 import { stepsAfter, toneOfWorkStatus, type PlansSnapshot, type RunState } from '../views/plans-snapshot.ts';
+import { idsRepeating, workId } from './repeated-work.ts';
 
 /** Older failures are shown only in the list of plan runs. */
 const recentMs = 24 * 3600 * 1000;
-
-/** The plan names of ad hoc commands, such as `futurestore run`. */
-export const adHocPlans: ReadonlySet<string> = new Set(['run', 'rerun', 'restart', 'reboot', 'update']);
 
 interface UnfinishedNodes {
   readonly failed: readonly string[];
@@ -59,57 +62,92 @@ const wasNotApproved = (run: RunState): boolean =>
 /** The tone `bad` covers every outcome except success and cancellation. */
 const hasFailed = (run: RunState): boolean => run.tone === 'bad' && !wasNotApproved(run);
 
-/** What the newer runs of one plan have found out. A run that was merely requested, or refused, adds nothing. */
-class NewerResults {
-  #hasAny = false;
+/** What newer runs of the same plan, or of the same ad hoc work, have found out. */
+interface Findings {
   /** The nodes that have finished a whole run, or whose new failure replaces the older one. */
-  readonly #nodes = new Set<string>();
-  /** By step: the nodes on which it has succeeded. */
-  readonly #nodesByStep = new Map<string, Set<string>>();
+  readonly nodes: Set<string>;
+  /** By step of a plan: the nodes on which it has succeeded. */
+  readonly nodesByStep: Map<string, Set<string>>;
+}
+
+/** Undefined for a plan from a file, whose runs all count as the same work. */
+const adHocWorkOf = ({ facts: { run } }: RunState, step: string | undefined): Step['work'] | undefined =>
+  isAdHoc(run.plan) ? run.plan.steps.find(({ name }) => name === step)?.work : undefined;
+
+const wholePlan = '';
+
+/** The results of the newer runs of one plan, or of all ad hoc commands. A run that was merely requested, or refused, adds nothing. */
+class NewerResults {
+  /** By `workId`, or under `wholePlan`. */
+  readonly #findings = new Map<string, Findings>();
 
   add(run: RunState): void {
-    const { result, plan, run: stored } = run.facts;
-    if (run.tone === 'good' || hasFailed(run)) this.#hasAny = true;
+    const { result, run: stored } = run.facts;
     if (run.tone === 'good') {
-      for (const { targets } of stored.plan.steps) for (const node of targets) this.#nodes.add(node);
-      return;
+      for (const { name, targets } of stored.plan.steps) this.#addFinished(run, name, targets);
+    } else if (result === undefined) {
+      for (const { name, targets } of run.view().steps)
+        for (const { node, status } of targets) {
+          if (status === 'changed' || status === 'unchanged') this.#addSuccess(run, name, node);
+          else if (isFailure(status)) this.#addFinished(run, name, [node]);
+        }
+    } else {
+      for (const { name, done } of result.steps) for (const node of done) this.#addSuccess(run, name, node);
+      if (!hasFailed(run)) return;
+      // A failure without nodes also replaces an earlier one.
+      this.#addFinished(run, stored.plan.steps[0]?.name, []);
+      for (const { step, node, outcome } of unfinishedTargetsOf(run))
+        if (isFailure(outcome)) this.#addFinished(run, step, [node]);
     }
+  }
+
+  #ensureFindings(run: RunState, step: string | undefined): Findings {
+    const work = adHocWorkOf(run, step);
+    const id = work === undefined ? wholePlan : workId(work);
+    const findings = this.#findings.get(id) ?? { nodes: new Set(), nodesByStep: new Map() };
+    this.#findings.set(id, findings);
+    return findings;
+  }
+
+  #addFinished(run: RunState, step: string | undefined, finished: readonly string[]): void {
+    const { nodes } = this.#ensureFindings(run, step);
+    for (const node of finished) nodes.add(node);
+  }
+
+  #addSuccess(run: RunState, step: string, node: string): void {
+    const { nodes, nodesByStep } = this.#ensureFindings(run, step);
     // The steps of ad hoc commands have different names for the same work.
-    const addSuccess = (step: string, node: string): void => {
-      this.#hasAny = true;
-      const nodes = this.#nodesByStep.get(step) ?? new Set();
-      if (adHocPlans.has(plan)) this.#nodes.add(node);
-      else this.#nodesByStep.set(step, nodes.add(node));
-    };
-    if (result !== undefined) {
-      for (const { name, done } of result.steps) for (const node of done) addSuccess(name, node);
-      if (hasFailed(run)) for (const node of unfinishedNodesOf(run).failed) this.#nodes.add(node);
-      return;
-    }
-    for (const { name, targets } of run.view().steps)
-      for (const { node, status } of targets) {
-        if (status === 'changed' || status === 'unchanged') addSuccess(name, node);
-        else if (isFailure(status)) this.#nodes.add(node);
-      }
+    if (isAdHoc(run.facts.run.plan)) nodes.add(node);
+    else nodesByStep.set(step, (nodesByStep.get(step) ?? new Set()).add(node));
+  }
+
+  #repetitionsOf(run: RunState, step: string | undefined): readonly Findings[] {
+    const work = adHocWorkOf(run, step);
+    return (work === undefined ? [wholePlan] : idsRepeating(work)).flatMap(
+      (id) => this.#findings.get(id) ?? [],
+    );
   }
 
   /** Whether each failure of the older run has been repeated since, with any outcome. */
   supersede(run: RunState): boolean {
     const failures = unfinishedTargetsOf(run).filter(({ outcome }) => isFailure(outcome));
-    if (failures.length === 0) return this.#hasAny;
-    return failures.every(
-      ({ step, node }) => this.#nodes.has(node) || this.#nodesByStep.get(step)?.has(node),
+    if (failures.length === 0) return this.#repetitionsOf(run, run.facts.run.plan.steps[0]?.name).length > 0;
+    return failures.every(({ step, node }) =>
+      this.#repetitionsOf(run, step).some(
+        ({ nodes, nodesByStep }) => nodes.has(node) || nodesByStep.get(step)?.has(node),
+      ),
     );
   }
 }
 
-/** Recently failed runs, except those that newer runs of the same plan have superseded. */
+/** Recently failed runs, except those whose work newer runs have repeated. */
 export const unresolvedFailedRuns = ({ runs }: PlansSnapshot, nowMs: number): readonly RunState[] => {
   // Failed reruns appear as failed Puppet runs, which are grouped by cause.
   const isRecentFailure = (run: RunState): boolean =>
     run.facts.plan !== autoRerunPlanName && (run.facts.endedAtMs ?? 0) > nowMs - recentMs && hasFailed(run);
-  // All ad hoc commands count as one plan.
-  const planOf = ({ facts }: RunState): string => (adHocPlans.has(facts.plan) ? 'run' : facts.plan);
+  // Ad hoc commands can repeat each other, as `rerun` does.
+  const planOf = ({ facts }: RunState): string =>
+    facts.plan !== autoRerunPlanName && isAdHoc(facts.run.plan) ? 'ad hoc' : facts.plan;
   const failures = new Set(runs.filter(isRecentFailure));
   const resultsByPlan = new Map(
     [...failures].map((run) => [planOf(run), { all: new NewerResults(), real: new NewerResults() }]),
