@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContext, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { rerunPauseKey } from '../../src/protocol/keys/index.ts';
 import type { Client } from '../../src/client/index.ts';
 import { chromiumFile } from '../support/chromium.ts';
 import { startDashboard, type RunningDashboard } from '../support/dashboard.ts';
@@ -197,6 +198,22 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await page.goto(new URL('/#/nodes/web1', link).href);
     await expect.poll(text).toMatch(/Inputs of its catalog[^]*nodes\/db1\/out\/address/);
     expect(await faults()).toEqual([]);
+
+    // Back closes a dialog.
+    await page.getByRole('button', { name: 'Pause reruns' }).click();
+    await page.getByRole('dialog').waitFor();
+    await page.goBack();
+    await expect.poll(() => page.getByRole('dialog').count()).toBe(0);
+
+    await admin.resolve(rerunPauseKey('web1'), 'paused');
+    const resume = page.getByRole('row', { name: 'web1' }).getByRole('button', { name: 'Resume reruns' });
+    await resume.waitFor();
+    expect(await faults()).toEqual([]);
+    await resume.click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Resume reruns' }).click();
+    await page.getByRole('button', { name: 'Close' }).click();
+    await expect.poll(() => resume.count()).toBe(0);
+    expect(await admin.get(rerunPauseKey('web1'))).toBeUndefined();
   });
 
   test('a new link also works in the tab that asks for one', async () => {

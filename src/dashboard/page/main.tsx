@@ -126,6 +126,12 @@ function Dashboard(): JSX.Element {
 /** Provides the connection to all components, and shows the confirmation dialog of the action that the user has chosen. */
 function Root(): JSX.Element {
   const [action, setAction] = useState<Action | undefined>(undefined);
+  // A dialog belongs to the page on which it was opened.
+  useEffect(() => {
+    const close = (): void => setAction(undefined);
+    addEventListener('hashchange', close);
+    return () => removeEventListener('hashchange', close);
+  }, []);
   const services = useMemo<PageServices>(() => ({ live, openActionDialog: setAction }), []);
   // The context holds a getter, so that its default can throw if there is no provider.
   const getServices = useCallback(() => services, [services]);

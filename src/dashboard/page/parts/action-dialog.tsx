@@ -49,7 +49,7 @@ interface ActionDialogProps {
   readonly close: () => void;
 }
 
-/** Stays open until it is closed, whatever changes on the page behind it. */
+/** Stays open until it is closed or the user navigates, whatever changes on the page behind it. */
 export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element {
   const { live } = usePage();
   const dialog = useRef<HTMLDialogElement>(null);

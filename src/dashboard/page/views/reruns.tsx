@@ -36,17 +36,21 @@ const statusOf = ({ tone, status, run }: RerunRow): JSX.Element => (
   </Status>
 );
 
+/** A node is paused on its own page, or every row would have a button. */
 const nodeColumns: Columns<RerunRow> = [
   { title: 'Node', kind: 'name', cell: ({ id }) => <NodeLink node={id} /> },
   { ...statusColumn, cell: statusOf },
   {
     title: 'Why',
     kind: 'text',
-    cell: ({ reason, detail }) => (
-      <>
-        <bdi>{detail === '' ? reason : detail}</bdi>
-        {detail !== '' && reason !== '' && <bdi class="about">{reason}</bdi>}
-      </>
+    cell: ({ reason, detail, actions }) => (
+      <div class="why">
+        <div>
+          <bdi>{detail === '' ? reason : detail}</bdi>
+          {detail !== '' && reason !== '' && <bdi class="about">{reason}</bdi>}
+        </div>
+        <Actions actions={actions.filter(({ request }) => request.name !== 'pause-reruns')} />
+      </div>
     ),
   },
   { title: 'Outdated', kind: 'time', cell: ({ outdatedSinceMs }) => age(outdatedSinceMs) },
