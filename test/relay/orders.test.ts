@@ -518,8 +518,8 @@ test('a node record ends a week after its node was last there, and each day rene
 describe('a node refuses', () => {
   const refused = async (settings: Partial<Node['settings']> | undefined, work: Work): Promise<string> => {
     await site.relay(node.with({ settings: settings && { ...node.settings, ...settings } }));
-    const { outcome, cause = '' } = await node.result(await node.give(work));
-    expect([outcome, node.runs]).toEqual(['failed', []]);
+    const { outcome, refusal, cause = '' } = await node.result(await node.give(work));
+    expect([outcome, refusal, node.runs]).toEqual(['failed', 'not_allowed', []]);
     return cause;
   };
 
@@ -542,6 +542,7 @@ describe('a node refuses', () => {
     expect(await node.result(begun)).toMatchObject({ outcome: 'lost', cause });
     expect(await node.result(await node.give(classOf('changes')))).toMatchObject({
       outcome: 'failed',
+      refusal: 'insecure_state',
       cause: `web1 does not accept orders: ${cause}`,
     });
     expect(node.runs).toHaveLength(1);

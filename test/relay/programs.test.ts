@@ -108,6 +108,22 @@ describe('a command', () => {
     });
   });
 
+  test('reports the checksum of an output that is longer than the stored end', async () => {
+    await relay();
+    const long = '(echo FAIL; seq 1500)';
+    const { output } = await node.result(await node.give(command(long)));
+    const summed = await node.result(await node.give(command(`${long} | sha256sum`)));
+    expect(summed.output?.text).toBe(`${output?.sum}  -\n`);
+  });
+
+  test('gives a cause without control sequences, also if the last line has nothing else', async () => {
+    await relay();
+    const work = command(String.raw`printf '10%%\r\033[K\033[1;31mError:\033[0m locked\r\n\033[0m'; exit 1`);
+    expect(await node.result(await node.give(work))).toMatchObject({
+      cause: 'exited with code 1: Error: locked',
+    });
+  });
+
   test('keeps stdout apart from stderr, however much is printed there', async () => {
     await relay();
     const short = await node.result(await node.give(command('echo out; echo err >/dev/stderr')));

@@ -4,4 +4,4 @@ export { onOneLine, printableJson, withoutUnprintable } from './printable-json.t
 export { decodeTextFile, encodingProblem, isDer, placeOfPath, readTokenText } from './text-files.ts';
 export { parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
 export { amountOfBytes } from './amounts.ts';
-export { escapeForTerminal } from './visible.ts';
+export { escapeForTerminal, withoutColours } from './visible.ts';

@@ -1,4 +1,5 @@
 /** Puppet runs: what a node is doing now, the outcomes of its last Puppet runs, and the values that they read. */
+import { withoutColours } from '../../lib/text/index.ts';
 import { isObject } from '../../lib/values/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { parseNodeKey, parseTurnKey } from '../../protocol/keys/index.ts';
@@ -115,7 +116,14 @@ export const nodeRun = (future: Future, waiting: StoredRecord | undefined): Node
         return { ...base, isRunning: false, status: 'unknown', detail: 'the outcome cannot be read' };
       // The field `outcome` is the module's conclusion. The fallback, `status`, comes from Puppet's own report.
       const status = stringOrEmpty(outcome['outcome']) || stringOrEmpty(outcome['status']) || 'unknown';
-      return { ...base, isRunning: false, status, detail: causeOf(outcome), used: usedBy(outcome), outcome };
+      return {
+        ...base,
+        isRunning: false,
+        status,
+        detail: withoutColours(causeOf(outcome)),
+        used: usedBy(outcome),
+        outcome,
+      };
     }
     default:
       return future.state satisfies never;

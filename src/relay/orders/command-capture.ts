@@ -110,7 +110,12 @@ export class CommandCapture {
     if (!this.#isReportedInResult) return {};
     const exit = exitCode === null ? {} : { exitCode };
     if (this.#isStreamedToCaller) return exit;
-    const combined = { text: this.#readEndOfFile(reportedBytesMax), bytes: this.#output.size };
+    const { size: bytes, sum } = this.#output;
+    const combined = {
+      text: this.#readEndOfFile(reportedBytesMax),
+      bytes,
+      ...(bytes > reportedBytesMax && { sum }),
+    };
     if (this.#stderrTail.size === 0) return { output: combined, ...exit };
     return { output: { ...combined, stdout: this.#stdoutTail.text, stderr: this.#stderrTail.text }, ...exit };
   }

@@ -1,4 +1,5 @@
 /** Picks the part of a failed program's output that explains the failure. */
+import { stripVTControlCharacters } from 'node:util';
 
 /** What follows the indentation in a line of a backtrace. */
 const backtraceFormats = [
@@ -14,7 +15,12 @@ const backtraceFormats = [
 const anyBacktraceFormat = backtraceFormats.map(({ source }) => source).join('|');
 const backtraceLine = new RegExp(`^[ \\t]+(?:${anyBacktraceFormat})$`, 'gm');
 
-const lastLine = (text: string): string => text.trim().split('\n').at(-1) ?? '';
+/** As a terminal would show it, without colours. A carriage return overwrites a line. */
+export const lastLineOf = (text: string): string =>
+  stripVTControlCharacters(text)
+    .trim()
+    .split(/[\r\n]/)
+    .at(-1) ?? '';
 
 interface Printed {
   /** Where a program explains an ordinary failure: a task's stdout, or another program's last line on either stream. */
@@ -26,9 +32,11 @@ interface Printed {
 
 /** Normally the last line of `text`. If the program has crashed, or `text` is empty, it is stderr without the backtrace. */
 export const causeIn = ({ text, stderr, directory }: Printed, lengthMax: number): string => {
-  const withoutBacktrace = stderr.replaceAll(backtraceLine, '');
-  const hasCrashed = withoutBacktrace !== stderr;
-  if (!hasCrashed && text.trim() !== '') return lastLine(text).slice(0, lengthMax);
+  const plainStderr = stripVTControlCharacters(stderr);
+  const withoutBacktrace = plainStderr.replaceAll(backtraceLine, '');
+  const hasCrashed = withoutBacktrace !== plainStderr;
+  const lastLine = lastLineOf(text);
+  if (!hasCrashed && lastLine !== '') return lastLine.slice(0, lengthMax);
   const cause = withoutBacktrace
     .replaceAll(`${directory}/`, '')
     .split('\n')

@@ -2,6 +2,7 @@
  * An order's output on the node's disk: the last 12 to 16 MiB, in files named by the offset of their first byte. An order can
  * therefore print any amount.
  */
+import { createHash } from 'node:crypto';
 import {
   closeSync,
   existsSync,
@@ -31,6 +32,7 @@ const filesMax = 4;
 export class OutputWriter {
   readonly #directory: string;
   readonly #fileOffsets: number[] = [];
+  readonly #hash = createHash('sha256');
   #file: number | undefined;
   /** The number of bytes printed, including discarded ones. */
   size = 0;
@@ -50,6 +52,12 @@ export class OutputWriter {
     let writtenBytes = 0;
     while (writtenBytes < bytes.length) writtenBytes += writeSync(file, bytes, writtenBytes);
     this.size += bytes.length;
+    this.#hash.update(bytes);
+  }
+
+  /** The checksum of all bytes printed, including discarded ones. */
+  get sum(): string {
+    return this.#hash.copy().digest('hex');
   }
 
   /**

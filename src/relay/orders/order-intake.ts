@@ -16,7 +16,7 @@ import {
   jsonText,
   withdrawnResult,
 } from '../../orchestration/plans/index.ts';
-import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
+import type { Order, OrderResult, RefusalCode } from '../../orchestration/plans/index.ts';
 import { until } from '../notifier.ts';
 import { puppetBusyCause, isLocked } from './catalog-lock.ts';
 import { ClaimedOrders } from './claimed-orders.ts';
@@ -149,7 +149,7 @@ export class OrderIntake {
       const { signedStepRefusal } = await import('./signed-plans.ts');
       const refusal = await signedStepRefusal(this.#relay, order, signedStep, nowMs);
       if (refusal !== undefined) {
-        await this.#refuse(key, 'failed', refusal);
+        await this.#refuse(key, 'failed', refusal, 'not_allowed');
         return;
       }
     }
@@ -164,7 +164,8 @@ export class OrderIntake {
     });
     // A string is the reason why the order is not allowed.
     if (typeof allowed === 'string') {
-      await this.#refuse(key, 'failed', allowed);
+      const code = this.#relay.stateDirectoryProblem === undefined ? 'not_allowed' : 'insecure_state';
+      await this.#refuse(key, 'failed', allowed, code);
       return;
     }
     const isRealReboot = order.work.kind === 'reboot' && !order.noop;
@@ -259,10 +260,15 @@ export class OrderIntake {
     return 'idle';
   }
 
-  async #refuse(key: string, outcome: OrderResult['outcome'], why: string): Promise<void> {
+  async #refuse(
+    key: string,
+    outcome: OrderResult['outcome'],
+    why: string,
+    refusal?: RefusalCode,
+  ): Promise<void> {
     const { cause } = withShortCause({ cause: why });
     this.#relay.logger.warn({ order: key, cause }, 'order refused');
-    await this.#relay.results.refuse(key, outcome, cause);
+    await this.#relay.results.refuse(key, { outcome, cause, ...(refusal && { refusal }), runs: [] });
     this.#relay.records.set(key, { phase: 'done' });
   }
 

@@ -107,8 +107,7 @@ export class OrderResultWriter {
   }
 
   /** Settles the result of an order that will not be executed. An earlier process may have declared the result already. */
-  async refuse(order: string, outcome: OrderResult['outcome'], cause: string): Promise<void> {
-    const result = { outcome, cause, runs: [] };
+  async refuse(order: string, result: OrderResult): Promise<void> {
     const written = await this.#writeUntilKnown(this.#settleOperation(order, result, { ifAbsent: true }));
     if (written.outcome.state !== 'failed') return;
     // The result probably exists. If it is this node's claim, settle that instead.

@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CommandCapture } from './command-capture.ts';
 import type { ProgramReport } from './command-capture.ts';
-import { causeIn } from './failure-cause.ts';
+import { causeIn, lastLineOf } from './failure-cause.ts';
 import type { OutputWriter } from './kept-output.ts';
 import { prepareLaunch } from './other-user.ts';
 import { betweenTransactions } from './package-transactions.ts';
@@ -105,8 +105,6 @@ const spawnProgram = (
   for (const pipe of capture.pipes) pipe.closeWriteEnd();
   return child;
 };
-
-const lastLineOf = (text: string): string => text.trim().split('\n').at(-1) ?? '';
 
 const whenAborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {

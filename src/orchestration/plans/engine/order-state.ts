@@ -3,6 +3,7 @@
  *
  * offered → claimed → started → ended or lost. An order that never runs is withdrawn, missed or refused instead.
  */
+import { withoutColours } from '../../../lib/text/index.ts';
 import { noBytes } from '../../../lib/values/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
@@ -33,7 +34,7 @@ export type FinishedOrderState =
   | (Finished & { readonly kind: 'withdrawn' })
   /** The orchestrator ended it before the node had claimed it. */
   | (Finished & { readonly kind: 'missed' })
-  /** The relay's profile does not allow this work. */
+  /** The relay does not accept this work, usually because of its profile. */
   | (Finished & { readonly kind: 'refused' })
   /** The work's outcome is unknown. `mayStillRun`: the node's session expired, so nobody has seen the work stop. */
   | (Finished & { readonly kind: 'lost'; readonly mayStillRun: boolean })
@@ -52,13 +53,14 @@ export const wasNeverBegun = ({ kind }: OrderState): boolean => kind === 'withdr
 export const orderStatusOf = (state: OrderState): OrderResult['outcome'] | 'ordered' | 'working' =>
   state.result?.outcome ?? (state.kind === 'offered' ? 'ordered' : 'working');
 
-/** A result has no code for a refusal. These words are from `checkOrder`; an old relay with other words has simply failed. */
+/** For relays before 0.3.0, whose results have no `refusal`. With other words, the order has simply failed. */
 const refusalWords =
-  /does not accept \w+ orders|it is not listed in orders\.\w+|only with an operator's signature/;
+  /does not accept \w+ orders|it is not listed in orders\.\w+|has no "orders" section|refused the \w+: .* is outside orders\.directories|refused to pass input|only with an operator's signature/;
 
 /** A program that ran can print anything, and its output may be quoted in the cause. */
-const isRefusal = ({ outcome, cause = '', output, runs }: OrderResult): boolean =>
-  outcome === 'failed' && output === undefined && runs.length === 0 && refusalWords.test(cause);
+const isRefusal = ({ outcome, cause = '', refusal, output, runs }: OrderResult): boolean =>
+  outcome === 'failed' &&
+  (refusal !== undefined || (output === undefined && runs.length === 0 && refusalWords.test(cause)));
 
 /** The state of an order that has this result. `producer` is that of the result's future. */
 export const finishedOrderState = (
@@ -89,7 +91,10 @@ const resultWith = (outcome: OrderResult['outcome'], cause: string): OrderResult
 const resultIn = ({ state, value = noBytes, rejection }: Future): OrderResult => {
   if (state === 'resolved') {
     const read = readOrderResult(value);
-    return read.ok ? read.value : resultWith('failed', words.unreadable('result', read.problem));
+    if (!read.ok) return resultWith('failed', words.unreadable('result', read.problem));
+    // A task's error, Puppet's messages and the causes of older relays can have colours.
+    const { cause } = read.value;
+    return cause === undefined ? read.value : { ...read.value, cause: withoutColours(cause) };
   }
   if (rejection?.code === rejectionCodes.deadlineExceeded) return resultWith('timed_out', rejection.message);
   return resultWith('failed', rejection?.message ?? words.resultExpired);

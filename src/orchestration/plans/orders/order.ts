@@ -43,10 +43,15 @@ export const isOk = (outcome: Outcome): boolean => outcome === 'changed' || outc
 /** The prefix of the cause if a dry run changed something, through a resource with `noop => false`. */
 export const changedInSpiteOfNoop = 'changed in spite of noop';
 
+/** `not_allowed`: the order does not pass the checks of the relay's profile. `insecure_state`: other users could change the relay's files. */
+export type RefusalCode = 'not_allowed' | 'insecure_state';
+
 export interface OrderResult {
   readonly outcome: Outcome;
   /** A sentence that says why, for people. */
   readonly cause?: string;
+  /** A `RefusalCode`, or that of a newer relay, if the relay refused the order. Older relays give only a cause. */
+  readonly refusal?: string;
   /** The ids of the order's Puppet runs (`nodes/NODE/runs/RUN`), one for each class or catalog that it applied. */
   readonly runs: readonly string[];
   /** Only for commands, scripts and tasks. */
@@ -92,6 +97,8 @@ export interface OrderOutput {
   readonly text: string;
   /** The size of the full output. */
   readonly bytes: number;
+  /** SHA-256 of the full output, in hexadecimal digits. Absent if `text` is all of it, or if the relay is older. */
+  readonly sum?: string;
   /** The end of each stream. Both are absent if nothing was printed on stderr, or if the relay is older. Read them with `streamsOf`. */
   readonly stdout?: string;
   readonly stderr?: string;

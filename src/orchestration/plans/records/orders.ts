@@ -63,10 +63,19 @@ export const writeOrder = (order: Order): Uint8Array => encodeValidated('order',
 const resultSchema = object({
   outcome: oneOf(outcomes),
   cause: optional(text),
+  refusal: optional(text),
   /** The ids of the order's Puppet runs. */
   runs: list(segment),
   /** `text` is the tail of stdout and stderr combined, and `bytes` the size of the full output. */
-  output: optional(object({ text, bytes: integerFromZero, stdout: optional(text), stderr: optional(text) })),
+  output: optional(
+    object({
+      text,
+      bytes: integerFromZero,
+      sum: optional(text),
+      stdout: optional(text),
+      stderr: optional(text),
+    }),
+  ),
   exitCode: optional(integerFromZero),
   /** A task's result. */
   data: optional(dictionary(jsonData)),
