@@ -136,7 +136,7 @@ describe('What nodes have printed', () => {
     expect(groups[0]?.lines.map(({ text }) => text)).toEqual(['failed', '<b>no\ufffd space']);
   });
 
-  test('is asked of the node if the store has only the end of it, but only when this node is chosen', async () => {
+  test('is asked of the node if the store has only the end of it', async () => {
     const snapshot = siteOf(uptime, {
       web1: said('end\n', { output: { text: 'end\n', bytes: 10 } }),
       web2: said(''),
@@ -147,6 +147,57 @@ describe('What nodes have printed', () => {
     const shown = () => outputView(snapshot, { ...topic, node: 'web1' }, output).groups[0];
     await expect.poll(() => shown()?.lines.map(({ text }) => text)).toEqual(['begin', 'end']);
     expect(shown()?.isTruncated).toBe(false);
+  });
+
+  const endOf = (text: string, sum?: string): OrderResult =>
+    said('', { output: { text: 'end\n', bytes: text.length, ...(sum !== undefined && { sum }) } });
+
+  test('is grouped by its checksum, and with a warning if an older relay gives none', () => {
+    const [pass, fail, old] = [endOf('PASS\nend\n', 'a'), endOf('FAIL\nend\n', 'b'), endOf('????\nend\n')];
+    const snapshot = siteOf(uptime, { web1: pass, web2: fail, web3: pass, web4: old, web5: old });
+    const { groups } = outputView(snapshot, topic, lookAt(nobody).output);
+    expect(groups.map(({ nodes, note }) => [nodes.first, note])).toEqual([
+      [['web1', 'web3'], undefined],
+      [['web2'], undefined],
+      [['web4', 'web5'], expect.stringContaining('may differ')],
+    ]);
+  });
+
+  test('is not grouped if it differs only in what the page omits', async () => {
+    const wide = siteOf(uptime, {
+      web1: said(`${'.'.repeat(1000)}PASS`),
+      web2: said(`${'.'.repeat(1000)}FAIL`),
+    });
+    expect(outputView(wide, topic, lookAt(nobody).output).groups).toHaveLength(2);
+
+    const done = { outcome: 'changed', runs: [] } as const;
+    const long = siteOf({ kind: 'agent', tags: [] }, { web1: done, web2: done, web3: done });
+    const { output } = lookAt({
+      batch: () => Promise.resolve(),
+      await: (keys, options) => {
+        const verdict = keys.anyOf.join().includes('web2') ? 'FAIL' : 'PASS';
+        return new PrintingNode([verdict + '\nsame'.repeat(200)], true).await(keys, options);
+      },
+    });
+    await expect
+      .poll(() => outputView(long, topic, output).groups.map(({ nodes }) => nodes.first))
+      .toEqual([['web1', 'web3'], ['web2']]);
+  });
+
+  test.each([
+    [false, { id: 202, text: 'more' }],
+    [true, { id: 0, text: 'WARNING' }],
+  ])('is read from one node of a group, and only then numbered (searched: %s)', async (isSearched, first) => {
+    const text = `WARNING\n${'more\n'.repeat(300)}end\n`;
+    const snapshot = siteOf(uptime, { web1: endOf(text, 'a'), web2: endOf(text, 'a') });
+    const { output } = lookAt(new PrintingNode([text], true));
+    const shown = () => outputView(snapshot, { ...topic, isSearched }, output).groups;
+    expect(shown()).toMatchObject([{ lines: [{ text: 'end' }], isNumbered: false }]);
+    await expect
+      .poll(shown)
+      .toMatchObject([{ nodes: { total: 2 }, isNumbered: true, isTruncated: !isSearched }]);
+    expect(shown()[0]?.lines[0]).toEqual(first);
+    expect(output.cached(`nodes/web2/orders/${run}/command.1`)).toBeUndefined();
   });
 
   test('is the stored end if the node has lost that', async () => {

@@ -60,6 +60,7 @@ const groupByOutput = (
       const groupKey = JSON.stringify({
         newOutput,
         fullBytes: output?.bytes,
+        fullSum: wasShown ? undefined : output?.sum,
         step: isPlan ? step : undefined,
         failure: succeeded ? undefined : [status, exitCode],
         reason: newOutput === '' ? reason : undefined,
@@ -104,11 +105,14 @@ const titleOf = (group: OutputGroup, isPlan: boolean): string => {
 };
 
 /** If the result has only the tail of the output: a line that says how to get all of it. */
-const truncationNote = (target: TargetView, commandLineReference: string): readonly string[] => {
+const truncationNote = ({ targets }: OutputGroup, commandLineReference: string): readonly string[] => {
+  const [target] = targets;
   const fullBytes = target.output?.bytes ?? 0;
   if (fullBytes <= Buffer.byteLength(outputText(target))) return [];
   const command = `futurestore output ${escapeForTerminal(commandLineReference)} ${escapeForTerminal(target.node)}`;
-  return [`(last part of ${amountOfBytes(fullBytes)}; full output: ${command})`];
+  // Older relays report no checksum.
+  const doubt = targets.length > 1 && target.output?.sum === undefined ? ', the rest may differ' : '';
+  return [`(last part of ${amountOfBytes(fullBytes)}${doubt}; full output: ${command})`];
 };
 
 const renderGroup = (
@@ -116,7 +120,7 @@ const renderGroup = (
   { isPlan, commandLineReference }: OutputOptions,
 ): readonly string[] => {
   const title = titleOf(group, isPlan);
-  const lines = [...truncationNote(group.targets[0], commandLineReference), ...group.lines];
+  const lines = [...truncationNote(group, commandLineReference), ...group.lines];
   if (lines.length === 0) return [title];
   if (lines.length === 1) return [`${title}: ${lines[0]}`];
   return [`${title}:`, ...lines.map((line) => `  ${line}`)];

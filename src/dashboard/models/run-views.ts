@@ -72,6 +72,8 @@ export interface NodeOutputGroup {
   readonly title?: string;
   /** The last lines. */
   readonly lines: readonly PrintedLine[];
+  /** The lines' ids count from the start of the output. */
+  readonly isNumbered: boolean;
   /** Why there are no lines. */
   readonly none?: string;
   /** What is missing from the lines, and why. */

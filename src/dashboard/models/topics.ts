@@ -49,6 +49,8 @@ export type Topic =
       readonly run: string;
       readonly step: string;
       readonly node?: string;
+      /** Asks for more lines of each group of nodes. */
+      readonly isSearched?: boolean;
     }
   /** The same run as a net. */
   | { readonly kind: 'plan-net'; readonly plan: string; readonly run: string }

@@ -45,6 +45,7 @@ export const topicSchema = v.variant('kind', [
     run: text,
     step: text,
     node: v.exactOptional(text),
+    isSearched: v.exactOptional(v.boolean()),
   }),
   v.strictObject({ kind: v.literal('plan-net'), plan: text, run: text }),
   v.strictObject({ kind: v.literal('net-game') }),

@@ -7,13 +7,17 @@ import { MemoizedRow } from './long-list.tsx';
 
 interface LogProps {
   readonly lines: readonly PrintedLine[];
+  readonly isNumbered: boolean;
   readonly label: string;
   readonly pattern: RegExp | undefined;
 }
 
 /** The number is drawn by CSS, so that copying the text omits it. */
-const drawLine = (line: PrintedLine, pattern: RegExp | undefined): JSX.Element => (
-  <span class={hasMatch(line, pattern) ? 'log-line found' : 'log-line'} data-number={line.id + 1}>
+const drawLine = (line: PrintedLine, isNumbered: boolean, pattern: RegExp | undefined): JSX.Element => (
+  <span
+    class={hasMatch(line, pattern) ? 'log-line found' : 'log-line'}
+    data-number={isNumbered ? line.id + 1 : undefined}
+  >
     <bdi>
       {markedParts(line, pattern).map(({ text, style, isMatch }, index) => {
         if (isMatch) return <mark key={index}>{text}</mark>;
@@ -31,7 +35,7 @@ const drawLine = (line: PrintedLine, pattern: RegExp | undefined): JSX.Element =
 );
 
 /** Scrolls along with new lines, unless the user has scrolled up. A search scrolls to its first match. */
-export function Log({ lines, label, pattern }: LogProps): JSX.Element {
+export function Log({ lines, isNumbered, label, pattern }: LogProps): JSX.Element {
   const element = useRef<HTMLPreElement>(null);
   const isAtEnd = useRef(true);
   useLayoutEffect(() => {
@@ -39,11 +43,13 @@ export function Log({ lines, label, pattern }: LogProps): JSX.Element {
     if (current !== null && isAtEnd.current && pattern === undefined)
       current.scrollTop = current.scrollHeight;
   }, [lines]);
+  // The first match may arrive after the search has started.
+  const isFound = lines.some((line) => hasMatch(line, pattern));
   useLayoutEffect(() => {
     const first = element.current?.querySelector<HTMLElement>('.found');
     if (first) element.current?.scrollTo(0, first.offsetTop - 2 * first.offsetHeight);
-  }, [pattern]);
-  const draw = useCallback((line: PrintedLine) => drawLine(line, pattern), [pattern]);
+  }, [pattern, isFound]);
+  const draw = useCallback((line: PrintedLine) => drawLine(line, isNumbered, pattern), [isNumbered, pattern]);
   return (
     <pre
       ref={element}

@@ -57,12 +57,26 @@ const matchesText = ({ groups, others }: OutputView, pattern: RegExp): string =>
 function StepOutput({ of }: Pick<OutputProps, 'of'>): JSX.Element {
   const [chosen, choose] = useState('');
   const [search, setSearch] = useState('');
+  const [isSearched, setIsSearched] = useState(false);
   const pattern = useMemo(() => searchPattern(search), [search]);
   const container = useRef<HTMLDivElement>(null);
-  const shown = useTopic<'output'>({ kind: 'output', ...of, ...(chosen !== '' && { node: chosen }) });
+  const shown = useTopic<'output'>({
+    kind: 'output',
+    ...of,
+    ...(chosen !== '' && { node: chosen }),
+    ...(isSearched && { isSearched }),
+  });
   const view = shown.kind === 'view' ? shown.view : undefined;
   const canChoose = of.node === undefined && (chosen !== '' || (view?.nodes.length ?? 0) > 1);
   const canSearch = search !== '' || view?.groups.some(({ lines }) => lines.length > 0) === true;
+  const searchNeedsMore =
+    search !== '' &&
+    canChoose &&
+    chosen === '' &&
+    view?.groups.some(({ isTruncated }) => isTruncated) === true;
+  useEffect(() => {
+    if (searchNeedsMore) setIsSearched(true);
+  }, [searchNeedsMore]);
   return (
     <div ref={container}>
       <div class="log-tools">
@@ -150,7 +164,7 @@ interface GroupProps extends Pick<OutputProps, 'of'> {
 }
 
 function Group({ of, group, pattern, choose }: GroupProps): JSX.Element {
-  const { id, nodes, tone, status, title, lines, none: whyEmpty, note, isTruncated } = group;
+  const { id, nodes, tone, status, title, lines, isNumbered, none: whyEmpty, note, isTruncated } = group;
   const [firstNode = ''] = nodes.first;
   const isAttempt = title !== undefined && choose === undefined;
   return (
@@ -168,7 +182,12 @@ function Group({ of, group, pattern, choose }: GroupProps): JSX.Element {
       )}
       {note !== undefined && <p class="note">{note}</p>}
       {whyEmpty === undefined ? (
-        <Log lines={lines} label={`Output of ${id} in step ${of.step} of run ${of.run}`} pattern={pattern} />
+        <Log
+          lines={lines}
+          isNumbered={isNumbered}
+          label={`Output of ${id} in step ${of.step} of run ${of.run}`}
+          pattern={pattern}
+        />
       ) : (
         <p class="note">{whyEmpty}</p>
       )}

@@ -50,6 +50,8 @@ export interface ArchivedOutput {
     readonly attempt: number;
     /** As printed, with any control characters. */
     readonly text: string;
+    /** How much is missing before `text`. */
+    readonly omittedBytes: number;
     readonly note?: string;
   }[];
   readonly note?: string;

@@ -1,4 +1,5 @@
 /** Streams the output of orders for one page, from the page's request until it closes. `order` is always an order's key. */
+import { createHash } from 'node:crypto';
 import { FuturestoreError } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { OutputReader, type OutputClient } from '../../../orchestration/outputs/index.ts';
@@ -9,6 +10,10 @@ export interface OrderOutput {
   readonly lines: readonly PrintedLine[];
   /** Earlier lines were dropped. */
   readonly isTruncated: boolean;
+  /** Some of the output was never read, so the lines' numbers are unknown. */
+  readonly hasGap?: boolean;
+  /** A checksum of all that was read, including what `lines` omits. */
+  readonly sum?: string;
   /** No more lines will follow. */
   readonly isFinished: boolean;
   /** The byte offset up to which the node has sent the output. */
@@ -45,7 +50,7 @@ export class FollowedOutput {
   request(order: string, from: number, linesMax: number): OrderOutput {
     const cached = this.#orders.get(order);
     if (cached !== undefined) return cached;
-    const initial: OrderOutput = { ...emptyOutput, isTruncated: from > 0 };
+    const initial: OrderOutput = { ...emptyOutput, isTruncated: from > 0, hasGap: from > 0 };
     this.#orders.set(order, initial);
     void this.#read(order, from, linesMax);
     return initial;
@@ -57,6 +62,7 @@ export class FollowedOutput {
       this.#orders.set(order, { ...(this.#orders.get(order) ?? emptyOutput), ...changes });
       changed();
     };
+    const hash = createHash('sha256');
     try {
       for await (const { omittedBytes, offset, lines: texts, isLast } of this.#reader.lines(
         order,
@@ -66,8 +72,11 @@ export class FollowedOutput {
       )) {
         const { lines: before, isTruncated } = this.#orders.get(order) ?? emptyOutput;
         const lines = appendLines(before, texts, linesMax);
+        for (const text of texts) hash.update(`${text}\n`);
         update({
           lines,
+          sum: hash.copy().digest('hex'),
+          ...(omittedBytes > 0 && { hasGap: true }),
           offset,
           isTruncated: isTruncated || omittedBytes > 0 || lines.length < before.length + texts.length,
           isFinished: isLast,

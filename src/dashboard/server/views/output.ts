@@ -12,9 +12,10 @@ import type { Snapshot } from './snapshot.ts';
 import { archivedRunOf, runStateOf, toneOfWorkStatus, type RunState } from './plans-snapshot.ts';
 import { nameSampleOf } from './rows.ts';
 import {
+  beyondTail,
   outputLimits,
   requestedOutputs,
-  storedOutput,
+  tailOf,
   type OutputSources,
   type OutputTarget,
   type ShownOutput,
@@ -89,10 +90,10 @@ const archivedTargets = (archived: ArchivedRun | undefined, step: string): StepT
   };
 };
 
-/** With `node`, or if the step has only one, the view shows more of the output. */
+/** With `node`, or if the step has only one, the view shows more of the output. In a search, the groups share as many lines. */
 export const outputView = (
   { plans }: Snapshot,
-  { plan, run, step, node }: Extract<Topic, { readonly kind: 'output' }>,
+  { plan, run, step, node, isSearched = false }: Extract<Topic, { readonly kind: 'output' }>,
   streams: OutputSources['streams'],
   archive?: Pick<FollowedArchive, 'run' | 'output'>,
 ): ViewOf<'output'> => {
@@ -102,19 +103,22 @@ export const outputView = (
   const targets = started
     .filter((target) => node === undefined || target.node === node)
     .toSorted((a, b) => sortRank[toneOfWorkStatus(a.status)] - sortRank[toneOfWorkStatus(b.status)]);
+  const isSingleNode = node !== undefined || names.length === 1;
   const sources: OutputSources = {
     step,
-    isSingleNode: node !== undefined || names.length === 1,
+    isSingleNode,
+    limit: outputLimits[isSingleNode || isSearched ? 'single' : 'listed'],
     streams,
     archive: archived === undefined || archived.status === 'running' ? undefined : archive,
   };
   const groups = sources.isSingleNode ? attemptsOf(targets, sources) : groupOutputs(targets, sources);
+  const linesMax = Math.floor(sources.limit.lines / (isSearched && !isSingleNode ? groups.length : 1));
   return {
     kind: 'output',
     others: sources.isSingleNode
       ? 0
       : targets.length - groups.reduce((sum, { nodes }) => sum + nodes.length, 0),
-    groups: groups.map((group) => groupView(group, sources)),
+    groups: groups.map((group) => groupView(group, linesMax)),
     nodes: names.slice(0, suggestedNodesMax),
   };
 };
@@ -133,7 +137,7 @@ const groupOutputs = (targets: readonly OutputTarget[], sources: OutputSources):
   const groups = new Map<string, Group>();
   let requestedNodes = 0;
   for (const target of targets) {
-    let output = storedOutput(target, sources);
+    let output = tailOf(target);
     if (output === undefined && requestedNodes < requestedNodesMax) {
       requestedNodes += 1;
       output = requestedOutputs(target, sources).at(-1);
@@ -144,16 +148,23 @@ const groupOutputs = (targets: readonly OutputTarget[], sources: OutputSources):
     if (group !== undefined) group.nodes.push(target.node);
     else if (groups.size < groupsMax) groups.set(id, { nodes: [target.node], firstTarget: target, output });
   }
-  return [...groups.values()];
+  return [...groups.values()].map((group) => completed(group, sources));
 };
 
-const groupView = (
-  { nodes, firstTarget, output }: Group,
-  { isSingleNode }: OutputSources,
-): NodeOutputGroup => {
+/** Shows more than the tail, from the group's first node, and says so if the rest could not be compared. */
+const completed = (group: Group, sources: OutputSources): Group => {
+  const { nodes, firstTarget } = group;
+  const output = beyondTail(firstTarget, sources) ?? group.output;
+  const isFullyCompared = group.output.hasGap !== true || firstTarget.live?.target.output?.sum !== undefined;
+  if (nodes.length === 1 || isFullyCompared || output.lines.length === 0) return { ...group, output };
+  const doubt = `This is the output of ${firstTarget.node}. The others end alike, but their earlier lines may differ.`;
+  return { ...group, output: { ...output, note: `${output.note ?? ''} ${doubt}`.trim() } };
+};
+
+const groupView = ({ nodes, firstTarget, output }: Group, linesMax: number): NodeOutputGroup => {
   const { node, status, exitCode = 0 } = firstTarget;
   const { title, note, problem } = output;
-  const lines = isSingleNode ? output.lines : output.lines.slice(-outputLimits.listed.lines);
+  const lines = output.lines.slice(-linesMax);
   const placeholder = problem ?? note ?? (output.isFinished ? 'No output.' : 'No output yet.');
   return {
     id: title === undefined ? node : `${node}, ${title}`,
@@ -162,21 +173,15 @@ const groupView = (
     status: status === 'failed' && exitCode !== 0 ? `failed with exit code ${exitCode}` : status,
     ...(title !== undefined && { title }),
     lines,
+    isNumbered: output.hasGap !== true,
     ...(lines.length === 0 ? { none: placeholder } : note !== undefined && { note }),
     isTruncated: output.isTruncated || lines.length < output.lines.length,
   };
 };
 
-/** Caches `idOfGroup`: thousands of nodes can have finished, and their output no longer changes. */
-const groupIdCache = new WeakMap<ShownOutput, string>();
-
 /** Finished nodes with the same status and output share an id. A running node has its own. */
 const idOfGroup = ({ node, status, exitCode, live }: OutputTarget, output: ShownOutput): string => {
   if (live !== undefined && !isOutcome(live.target.status)) return node;
-  const { problem = '', note = '', title = '', lines } = output;
-  const id =
-    groupIdCache.get(output) ??
-    `${status} ${exitCode ?? ''} ${problem} ${note} ${title}\n${lines.map(({ text }) => text).join('\n')}`;
-  groupIdCache.set(output, id);
-  return id;
+  const { problem, note, title, sum, hasGap } = output;
+  return [status, exitCode, problem, note, title, sum, hasGap, live?.target.output?.bytes].join('\n');
 };

@@ -4,6 +4,7 @@
  *
  * `streams.request` and `archive.output` start reading in the background, and return what has arrived so far.
  */
+import { createHash } from 'node:crypto';
 import { isOutcome, type TargetView } from '../../../orchestration/plans/index.ts';
 import type { ArchivedOutput, FollowedArchive } from '../facts/followed-archive.ts';
 import type { FollowedOutput, OrderOutput } from '../facts/followed-output.ts';
@@ -26,6 +27,8 @@ export interface OutputTarget {
 export interface OutputSources {
   readonly step: string;
   readonly isSingleNode: boolean;
+  /** How much is read of each node. */
+  readonly limit: { readonly lines: number; readonly bytes: number };
   readonly streams: Pick<FollowedOutput, 'cached' | 'request'>;
   /** Absent unless the history has the run, and it has finished. */
   readonly archive: Pick<FollowedArchive, 'output'> | undefined;
@@ -44,15 +47,23 @@ const noLines = (problem: string): OrderOutput => ({
   problem,
 });
 
+const sumOf = (text: string): string => createHash('sha256').update(text).digest('hex');
+
 /** The parsed form of each stored tail. */
 const tailCache = new WeakMap<object, OrderOutput>();
 
-const tailOf = ({ live }: OutputTarget): OrderOutput | undefined => {
+/** The end of a finished order's output, which needs no request. */
+export const tailOf = ({ live }: OutputTarget): OrderOutput | undefined => {
   const stored = live?.target.output;
   if (live === undefined || stored === undefined || !isOutcome(live.target.status)) return undefined;
-  const tail = tailCache.get(stored) ?? {
+  const cached = tailCache.get(stored);
+  if (cached !== undefined) return cached;
+  const isTruncated = stored.sum !== undefined || Buffer.byteLength(stored.text) < stored.bytes;
+  const tail = {
     lines: linesOf(stored.text, outputLimits.single.lines),
-    isTruncated: Buffer.byteLength(stored.text) < stored.bytes,
+    isTruncated,
+    hasGap: isTruncated,
+    sum: stored.sum ?? sumOf(stored.text),
     isFinished: true,
   };
   tailCache.set(stored, tail);
@@ -66,19 +77,13 @@ const completeStream = ({ live }: OutputTarget, { streams }: OutputSources): Ord
   return isComplete && (streamed.offset ?? 0) >= (live?.target.output?.bytes ?? 0) ? streamed : undefined;
 };
 
-/** The output for a list of nodes, if it needs no request. */
-export const storedOutput = (target: OutputTarget, sources: OutputSources): OrderOutput | undefined => {
-  const tail = tailOf(target);
-  return tail && (completeStream(target, sources) ?? tail);
-};
-
 /** Each page has its own `ArchivedOutput` objects, and shows one step within one limit. */
 const archivedCache = new WeakMap<ArchivedOutput, readonly ShownOutput[]>();
 
 /** All attempts, reboots and checks of a single node. In a list, only the last of them that has output. */
 const archivedOutputs = (
   archived: ArchivedOutput,
-  { step, isSingleNode }: OutputSources,
+  { step, isSingleNode, limit }: OutputSources,
 ): readonly ShownOutput[] => {
   const cached = archivedCache.get(archived);
   if (cached !== undefined) return cached;
@@ -86,11 +91,13 @@ const archivedOutputs = (
   const last = all.findLast(({ text }) => text !== '') ?? all.at(-1);
   const outputs = all
     .filter((output) => isSingleNode || output === last)
-    .map(({ phase, attempt, text, note }): ShownOutput => {
-      const lines = linesOf(text, outputLimits[isSingleNode ? 'single' : 'listed'].lines);
+    .map(({ phase, attempt, text, omittedBytes, note }): ShownOutput => {
+      const lines = linesOf(text, limit.lines);
       const hasOthers = all.length > 1;
       return {
         lines,
+        hasGap: omittedBytes > 0,
+        sum: sumOf(text),
         isFinished: true,
         isTruncated: (lines[0]?.id ?? 0) > 0 || (hasOthers && !isSingleNode),
         ...(hasOthers && { title: phase === undefined ? `try ${attempt}` : `${phase}, try ${attempt}` }),
@@ -106,10 +113,10 @@ const liveOutput = (target: OutputTarget, sources: OutputSources): OrderOutput |
   const { live } = target;
   const tail = tailOf(target);
   if (live === undefined || tail?.isTruncated === false) return tail;
-  const { bytes, lines } = outputLimits[sources.isSingleNode ? 'single' : 'listed'];
+  const { bytes, lines } = sources.limit;
   const from = Math.max(0, (live.target.output?.bytes ?? 0) - bytes);
   const streamed = sources.streams.request(live.order, from, lines);
-  return storedOutput(target, sources) ?? streamed;
+  return completeStream(target, sources) ?? tail ?? streamed;
 };
 
 /** Asks the history first, because it also has earlier attempts, and does not need the node. */
@@ -124,4 +131,12 @@ export const requestedOutputs = (target: OutputTarget, sources: OutputSources): 
   if (kept.length > 0) return kept;
   if (live !== undefined && live.lines.length > 0) return [live];
   return [noLines(archived?.note ?? live?.problem ?? 'No output.')];
+};
+
+/** More of the output whose tail is stored, once it has arrived. Undefined if the tail is all of it, or there is none. */
+export const beyondTail = (target: OutputTarget, sources: OutputSources): ShownOutput | undefined => {
+  if (tailOf(target)?.isTruncated !== true) return undefined;
+  const requested = requestedOutputs(target, sources).at(-1);
+  // The last of several outputs in the history may be that of another order, such as a check.
+  return requested?.title === undefined ? requested : liveOutput(target, sources);
 };
