@@ -2,6 +2,7 @@
 import process from 'node:process';
 import { missingForPuppetDb } from '../../test/support/real-puppet-db.ts';
 import { printLargeDecisions } from './large-decision.ts';
+import { printPolls } from './page.ts';
 import { printPlanDelays } from './plan-delay.ts';
 import { noticingWithOwnQuestions } from './played-puppet-db.ts';
 import { print, secondsText } from './print.ts';
@@ -26,6 +27,7 @@ const parts: Readonly<Record<string, () => Promise<void> | void>> = {
   },
   servers: printServers,
   writes: printUnusedWrites,
+  page: printPolls,
   sshkeys: printLargeDecisions,
   plans: printPlanDelays,
 };

@@ -42,7 +42,7 @@ const nameOf = (node: number): string => `group${groupOf(node)}-${node}.example.
 const typesOf = (group: number): readonly string[] => range(4).map((at) => `Group${group}::Type${at}`);
 const keysOf = (group: number): readonly string[] => range(14).map((at) => `shared/group${group}/value${at}`);
 
-const puppetDb = new MemoryPuppetDb();
+export const puppetDb = new MemoryPuppetDb();
 
 /** Each node exports to the next group. */
 const storeCatalog = (node: number, atMs: number): void =>
@@ -103,7 +103,7 @@ const setMode = (client: Client, hasReruns: boolean): Promise<unknown> =>
     supersede: true,
   });
 
-const fill = async (client: Client, hasReruns: boolean, nodeCount: number): Promise<void> => {
+export const fill = async (client: Client, hasReruns: boolean, nodeCount: number): Promise<void> => {
   await setMode(client, hasReruns);
   await registerNodes(client, range(nodeCount).map(nameOf), patient);
   for (const group of groups)
@@ -125,7 +125,7 @@ const fill = async (client: Client, hasReruns: boolean, nodeCount: number): Prom
 };
 
 /** Plays regular runs at their real rate. */
-const playRuns = async (
+export const playRuns = async (
   client: Client,
   hasReruns: boolean,
   { fromMs, forMs, afterEach }: { fromMs: number; forMs: number; afterEach?: () => void },

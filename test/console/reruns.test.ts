@@ -1,5 +1,12 @@
 /** The pages about reruns, with a real orchestrator. The nodes' records are written as the Puppet module writes them. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { FuturestoreError } from '../../src/client/index.ts';
+import {
+  FollowedReruns,
+  planTexts,
+  reportReruns,
+  type RerunReport,
+} from '../../src/orchestration/operations/index.ts';
 import { rerunsFeature } from '../../src/orchestration/plans/index.ts';
 import type { PlayedNode } from '../support/played-node.ts';
 import { Rig, rigRoles } from './support/rig.ts';
@@ -76,4 +83,48 @@ test('only a role with reruns may pause and resume them', async () => {
     });
     await expect.poll(() => reruns()?.pausedBy).toBe(pausedBy);
   }
+});
+
+test('repeated reports follow each change without listing the records again, and survive lost permissions', async () => {
+  const client = rig.admin;
+  const context = {
+    client,
+    timeoutMs: 30_000,
+    source: planTexts({}),
+    now: Date.now,
+    notify: () => undefined,
+  };
+  const followed = new FollowedReruns(context);
+  const realList = client.list.bind(client);
+  const [list, subscribe] = [vi.spyOn(client, 'list'), vi.spyOn(client, 'subscribe')];
+  onTestFinished(() => {
+    followed.release();
+    vi.restoreAllMocks();
+  });
+  const inputsIn = ({ nodes }: RerunReport) => nodes.flatMap(({ inputs }) => inputs);
+  const expectInput = (input: object) =>
+    expect.poll(async () => inputsIn(await followed.report())).toMatchObject([input]);
+
+  await client.resolve(key, 'c', { supersede: true });
+  await expectInput({ state: 'changed' });
+  await runPuppet((await client.get(key))?.generation ?? 0);
+  await expectInput({ state: 'current' });
+  await client.delete(key);
+  await expectInput({ producerCount: 0 });
+  await client.resolve(key, 'd');
+  await expectInput({ producerCount: 1 });
+  expect(new Set(list.mock.calls.map(([pattern]) => pattern))).toEqual(new Set([key]));
+  expect(subscribe).toHaveBeenCalledOnce();
+  expect(inputsIn(await followed.report())).toEqual(inputsIn(await reportReruns(context, [])));
+
+  const denied = new FuturestoreError('PERMISSION_DENIED', 'no');
+  list.mockImplementation((pattern, options) =>
+    pattern === key ? Promise.reject(denied) : realList(pattern, options),
+  );
+  await expectInput({ state: 'unknown', producerCount: 0 });
+  list.mockRestore();
+  subscribe.mockImplementation(() => {
+    throw denied;
+  });
+  await expectInput({ producerCount: 1 });
 });

@@ -115,3 +115,4 @@ export type { Signer } from './work/signed-work.ts';
 export { taskWorkFor } from './work/task-work.ts';
 export type { TaskArgument } from './work/task-work.ts';
 export { pauseReruns, reportReruns, isRerunRetry, resumeReruns, type RerunReport } from './nodes/reruns.ts';
+export { FollowedReruns } from './nodes/followed-reruns.ts';

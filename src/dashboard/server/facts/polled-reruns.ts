@@ -1,15 +1,15 @@
 /**
- * Polls the status of automatic reruns, with the operation behind `futurestore reruns`. A subscription cannot replace that, because any key
- * can be a node's input. It only signals when to look, so a site without reruns makes no requests.
+ * Polls the status of automatic reruns, which depends on the time and on any key that a node uses. A small subscription signals when to
+ * look, so a site without reruns makes no requests.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { resolveOperation } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import {
+  FollowedReruns,
   ifAllowed,
   OrchestrationError,
   planTexts,
-  reportReruns,
   type RerunReport,
   type StoreClient,
 } from '../../../orchestration/operations/index.ts';
@@ -49,6 +49,7 @@ const smallSiteNodesMax = 100;
 
 export class PolledReruns {
   readonly #options: Options;
+  readonly #reruns: FollowedReruns;
   readonly #tracker = new MissedRerunTracker();
   #unrecorded: readonly MissedChange[] = [];
   #hasSettings = false;
@@ -58,6 +59,14 @@ export class PolledReruns {
 
   constructor(options: Options) {
     this.#options = options;
+    const { client, nowMs: now } = options;
+    this.#reruns = new FollowedReruns({
+      client,
+      timeoutMs,
+      source: planTexts({}),
+      now,
+      notify: () => undefined,
+    });
     const keys = new FollowedKeys({
       ...options,
       patterns: [signalPattern],
@@ -93,6 +102,7 @@ export class PolledReruns {
       // A poll that has failed has only waited.
       await this.#rest(facts.problem === undefined ? performance.now() - startMs : 0);
     }
+    this.#reruns.release();
   }
 
   /** A page that opens meanwhile shortens the rest. A request never shortens the part that depends on the poll's duration. */
@@ -109,14 +119,13 @@ export class PolledReruns {
   }
 
   async #read(isPermitted: boolean): Promise<RerunFacts> {
-    const { client, nowMs } = this.#options;
+    if (!isPermitted || !this.#hasSettings) this.#reruns.release();
     const empty = { isLoaded: true, missed: [] };
     if (!isPermitted) return empty;
     const off = { ...empty, report: { mode: 'off', nodes: [] } } as const;
     if (!this.#hasSettings) return off;
     try {
-      const context = { client, timeoutMs, source: planTexts({}), now: nowMs, notify: () => undefined };
-      const report = await reportReruns(context, []);
+      const report = await this.#reruns.report();
       return { ...empty, report, missed: await this.#recordMissed(report) };
     } catch (error) {
       if (hasErrorCode(error, 'PERMISSION_DENIED')) return empty;

@@ -26,7 +26,7 @@ import {
   rerunSitePatterns,
   resumedState,
 } from '../../reruns/index.ts';
-import type { NodeReport, RerunSettings } from '../../reruns/index.ts';
+import type { NodeReport, PresentInput, RerunSettings } from '../../reruns/index.ts';
 import { clusterTime, warn, type OperationContext, type StoreReader } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { ifAllowed, inParallel, listAll, listAllOfPatterns, readFutureStates } from '../reads.ts';
@@ -56,22 +56,39 @@ const loadPatterns = async (
     site.apply({ kind: 'future', key: future.key, revision: future.revision, future }, unusedDeletionTimeMs);
 };
 
-/** Fills the site's key and pattern inputs with their current futures. Those that the caller may not list stay unknown. */
-const loadInputs = async ({ client, timeoutMs }: OperationContext, { inputs }: RerunSite): Promise<void> => {
-  const keys = [...inputs.awaitingListing].filter(({ kind }) => kind === 'key').map(({ name }) => name);
+/** The current futures of key and pattern inputs, without values. Omits the inputs that the caller may not list. */
+export const listInputs = async (
+  { client, timeoutMs }: OperationContext,
+  inputs: readonly PresentInput[],
+): Promise<ReadonlyMap<PresentInput, readonly Future[]>> => {
+  const listings = new Map<PresentInput, readonly Future[]>();
+  const keys = inputs.filter(({ kind }) => kind === 'key').map(({ name }) => name);
   // A key that does not exist maps to undefined. A key that may not be listed is not in the map.
   const futureByAllowedKey = await readFutureStates(client, keys, timeoutMs);
-  await inParallel([...inputs.awaitingListing], async (input) => {
+  await inParallel(inputs, async (input) => {
     const { kind, name } = input;
     if (futureByAllowedKey.has(name)) {
       const future = futureByAllowedKey.get(name);
-      inputs.applyListing(input, future === undefined ? [] : [future]);
+      listings.set(input, future === undefined ? [] : [future]);
     } else if (kind === 'pattern') {
       // `listAll` returns an empty list for a denied pattern, so test the permission first.
       const isAllowed = (await ifAllowed(client.list(name, { timeoutMs, limit: 1 }))) !== undefined;
-      if (isAllowed) inputs.applyListing(input, await listAll(client, name, { timeoutMs }));
+      if (isAllowed) listings.set(input, await listAll(client, name, { timeoutMs }));
     }
   });
+  return listings;
+};
+
+export const readRerunMode = async ({
+  client,
+  timeoutMs,
+}: OperationContext): Promise<RerunReport['mode']> => {
+  const settings = readRerunSettings((await client.get(rerunSettingsKey, { timeoutMs }))?.value);
+  if (settings.ok) return settings.value.mode;
+  throw new OrchestrationError(
+    'unreadable',
+    `reruns are off, because ${rerunSettingsKey} is invalid: ${settings.problem}`,
+  );
 };
 
 /** Reports the rerun status of the selected nodes, or of all. The status is computed here, so no orchestrator has to be running. */
@@ -80,13 +97,7 @@ export const reportReruns = async (
   selectors: readonly string[],
 ): Promise<RerunReport> => {
   const { client, timeoutMs } = context;
-  const settings = readRerunSettings((await client.get(rerunSettingsKey, { timeoutMs }))?.value);
-  if (!settings.ok)
-    throw new OrchestrationError(
-      'unreadable',
-      `reruns are off, because ${rerunSettingsKey} is invalid: ${settings.problem}`,
-    );
-  const { mode } = settings.value;
+  const mode = await readRerunMode(context);
   if (mode === 'off') return { mode, nodes: [] };
   const selected = selectors.length === 0 ? undefined : await selectAmongAll(context, selectors);
   // Throws if a pattern is denied, which would otherwise look like an empty list.
@@ -96,7 +107,8 @@ export const reportReruns = async (
   // Plans that the caller may not list are omitted, so their nodes are not shown as held.
   const planRuns = await listAllOfPatterns(client, planRunIndexPatterns, { timeoutMs });
   await loadPatterns(context, site, planRunPatterns(planRuns, planHoldsSinceMs(site)));
-  await loadInputs(context, site);
+  for (const [input, futures] of await listInputs(context, [...site.inputs.awaitingListing]))
+    site.inputs.applyListing(input, futures);
   const { pausedBy } = site;
   return {
     mode,
