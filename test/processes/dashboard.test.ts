@@ -205,6 +205,8 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await page.goBack();
     await expect.poll(() => page.getByRole('dialog').count()).toBe(0);
 
+    await web1.resolve('nodes/web1/relay', { json: { version: '1', takes: [], variables: {}, start: '1' } });
+    onTestFinished(async () => void (await admin.delete('nodes/web1/relay')));
     await admin.resolve(rerunPauseKey('web1'), 'paused');
     const resume = page.getByRole('row', { name: 'web1' }).getByRole('button', { name: 'Resume reruns' });
     await resume.waitFor();
