@@ -61,6 +61,7 @@ const start = (network: PeerNetwork, id: number, accept = letsIn): Started => {
     ended: (peer) => gone.push(peer),
     snapshotPart: () => Promise.resolve(),
     streamPacket: () => undefined,
+    transferring: () => undefined,
     streamsLost: () => undefined,
   };
   const transport = network.transport({

@@ -33,6 +33,11 @@ export class FrameAssembler {
     this.#limit = limit;
   }
 
+  /** Whether a part of a frame has arrived, and the rest is missing. */
+  get isWithinFrame(): boolean {
+    return this.#frame !== undefined;
+  }
+
   /** Call it only after `next` has returned undefined. */
   push(chunk: Buffer): void {
     this.#chunk = chunk;

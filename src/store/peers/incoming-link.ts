@@ -18,6 +18,9 @@ const lastFrameReadMs = 1_000;
 /** A peer pings every two seconds. If this many bytes of pongs are still queued, it is not reading at all. */
 const unreadPongBytesMax = helloBytesMax * 16;
 
+/** How often the progress of a large batch is reported. It stands in for heartbeats, so this is well below an election timeout. */
+const progressEveryMs = 50;
+
 export interface IncomingLinkOwner {
   admit(hello: PeerHello): Admission;
   /** Called once, when the peer is let in. The owner then closes the peer's earlier link of the same kind. */
@@ -40,7 +43,7 @@ export class IncomingLink {
   #peer: PeerAddress | undefined;
   /** This server has sent its last frame, and ignores everything else that the peer sends. */
   #isClosing = false;
-  #lastEarlyPongAtMs = 0;
+  #progressReportedAtMs = 0;
 
   constructor(
     options: LinkOptions,
@@ -104,6 +107,7 @@ export class IncomingLink {
         // After an accepted hello, a snapshot's link is read by `#receiveSnapshot` instead.
         if (this.bulk && this.#peer !== undefined) return this.#startSnapshot(this.#peer);
       }
+      if (this.#peer !== undefined && this.#frames.isWithinFrame) this.#reportProgress(this.#peer);
     } catch (error) {
       // Any other error comes from this server itself: it is a bug, not the peer's fault.
       if (!isProtocolError(error)) throw error;
@@ -153,7 +157,7 @@ export class IncomingLink {
 
   #handleFrame(frame: PeerFrame, { incarnation }: PeerHello, peer: PeerAddress): void {
     if (frame.kind === 'stream' && this.carriesStreams) {
-      this.#sendEarlyPong();
+      this.#reportProgress(peer);
       this.#events.streamPacket(peer.id, frame.packet);
     } else if (frame.kind === 'batch' && !this.carriesStreams) {
       this.#checkSender(frame.batch, peer);
@@ -166,12 +170,14 @@ export class IncomingLink {
     }
   }
 
-  /** Sends pongs unasked while stream data arrives. On a slow link, the ping could queue behind that data until the peer times out. */
-  #sendEarlyPong(): void {
+  /** Sends pongs unasked while data arrives. On a slow link, the ping could queue behind that data until the peer times out. */
+  #reportProgress(peer: PeerAddress): void {
     const nowMs = performance.now();
-    if (nowMs - this.#lastEarlyPongAtMs < this.#times.pingEvery / 2) return;
-    this.#lastEarlyPongAtMs = nowMs;
+    const everyMs = this.carriesStreams ? this.#times.pingEvery / 2 : progressEveryMs;
+    if (nowMs - this.#progressReportedAtMs < everyMs) return;
+    this.#progressReportedAtMs = nowMs;
     this.#socket.write(encodeFrame({ kind: 'empty' }));
+    if (!this.carriesStreams) this.#events.transferring(peer.id, 'in');
   }
 
   /** A peer may only send its own messages, and only to this server. */

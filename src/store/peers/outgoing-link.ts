@@ -1,6 +1,6 @@
 /**
  * The sending end of a connection between servers. It starts with a hello frame, which identifies this server. The peer sends back only a
- * refusal or empty frames: the first accepts the hello, and later ones answer pings.
+ * refusal or empty frames: the first accepts the hello, and later ones answer pings or report that data is arriving.
  */
 import type { TLSSocket } from 'node:tls';
 import { errorMessage } from '../../lib/values/index.ts';
@@ -20,7 +20,7 @@ import { agreedVersion, peerProtocolVersion } from './versions.ts';
  */
 const bufferBytesMax = 64 * 1024 * 1024;
 
-type LinkEvents = Pick<PeerEvents, 'connected' | 'refused' | 'disconnected' | 'ended'>;
+type LinkEvents = Pick<PeerEvents, 'connected' | 'refused' | 'disconnected' | 'ended' | 'transferring'>;
 
 /**
  * The connection on which this server sends to one peer. It is reopened for as long as the peer is a member: waiting → (backoff) →
@@ -54,6 +54,8 @@ export class OutgoingLink {
   #pingTimer: NodeJS.Timeout | undefined;
   #pingedInRound = false;
   #awaitsPong = false;
+  /** Pongs beyond this number report that data is arriving. */
+  #unansweredPings = 0;
   #firstUnansweredPingAtMs = 0;
   #roundsWithoutPong = 0;
 
@@ -210,6 +212,7 @@ export class OutgoingLink {
   }
 
   #startPinging(socket: TLSSocket): void {
+    this.#unansweredPings = 0;
     this.#awaitsPong = false;
     this.#roundsWithoutPong = 0;
     this.#pingedInRound = false;
@@ -232,10 +235,13 @@ export class OutgoingLink {
     this.#pingedInRound = true;
     if (!this.#awaitsPong) this.#firstUnansweredPingAtMs = performance.now();
     this.#awaitsPong = true;
+    this.#unansweredPings += 1;
     if (socket.writableLength <= bufferBytesMax) socket.write(encodeFrame({ kind: 'empty' }));
   }
 
   #onPong(): void {
+    if (this.#unansweredPings > 0) this.#unansweredPings -= 1;
+    else this.#events.transferring(this.#peer.id, 'out');
     if (this.#awaitsPong && this.#purpose === 'messages')
       this.#options.roundTrip?.(this.#peer.id, performance.now() - this.#firstUnansweredPingAtMs);
     this.#awaitsPong = false;

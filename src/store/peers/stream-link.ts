@@ -23,7 +23,7 @@ export class StreamLink {
       for (const frame of this.#queuedFrames ?? []) this.#link.write(frame, bufferBytesMax);
       this.#queuedFrames = undefined;
     };
-    const events = { connected, disconnected: onLost, refused: onLost, ended: onLost };
+    const events = { connected, disconnected: onLost, refused: onLost, ended: onLost, transferring() {} };
     // `OutgoingLink` reports a peer's exit only if there is no incoming link from that peer. Always answering true turns the report off,
     // because the link for Raft's messages already makes it.
     const hasIncomingLink = (): boolean => true;

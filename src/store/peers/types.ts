@@ -218,6 +218,11 @@ export interface PeerEvents {
    * reported for it.
    */
   ended(peer: MemberId): void;
+  /**
+   * A part of a batch has arrived from the peer (`in`), or at the peer (`out`). It is repeated while large batches are under way, because
+   * heartbeats cannot overtake them. Peers of earlier releases do not report what arrives.
+   */
+  transferring(peer: MemberId, direction: 'in' | 'out'): void;
   /** One part of a snapshot. The next part is read when the promise resolves. If it rejects, the snapshot is refused. */
   snapshotPart(from: MemberId, stream: SnapshotStreamPart): Promise<void>;
   streamPacket(from: MemberId, packet: RoutedPacket): void;

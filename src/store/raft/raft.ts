@@ -57,6 +57,7 @@ import {
 } from './replication.ts';
 import { becomeFollower } from './roles.ts';
 import { settingsOf } from './settings.ts';
+import { handleTransferring } from './slow-links.ts';
 import { startTransfer, tickTransfer } from './transfer.ts';
 import type {
   Configuration,
@@ -265,6 +266,8 @@ export class Raft {
         return handleUnreachable(core, input.peer);
       case 'process_ended':
         return processEnded(core, input.peer);
+      case 'transferring':
+        return handleTransferring(core, input.peer, input.direction);
       case 'snapshot_sent':
         return handleSnapshotSent(core, input.peer, input.ok);
       default:

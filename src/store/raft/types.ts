@@ -174,6 +174,8 @@ export type Input =
   | { readonly kind: 'unreachable'; readonly peer: MemberId }
   /** The process of this peer seems to have ended. If it was the leader, the cluster needs a new one. */
   | { readonly kind: 'process_ended'; readonly peer: MemberId }
+  /** A part of a large message has arrived from this peer, or at it. */
+  | { readonly kind: 'transferring'; readonly peer: MemberId; readonly direction: 'in' | 'out' }
   /** The stream asked for by `Ready.snapshots` has ended. */
   | { readonly kind: 'snapshot_sent'; readonly peer: MemberId; readonly ok: boolean };
 

@@ -201,11 +201,12 @@ export class Components {
   }
 
   #createCommands(): Commands {
-    const { self, logger } = this.#options;
+    const { self, environment, logger } = this.#options;
     return new Commands({
       member: self.id,
       incarnation: this.#parts.incarnation,
       entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
+      nowMs: () => environment.monotonicMs(),
       forward: (commands) => this.outgoing.forward(commands),
       logger,
     });

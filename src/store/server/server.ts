@@ -423,6 +423,12 @@ export class Server {
         this.#stepRaft({ kind: 'unreachable', peer });
       },
       ended: (peer) => this.#stepRaft({ kind: 'process_ended', peer }),
+      transferring: (peer, direction) => {
+        const nowMs = this.#options.environment.monotonicMs();
+        this.#parts.housekeeping.heard(peer, nowMs);
+        this.#parts.state.postponeResend(nowMs);
+        this.#stepRaft({ kind: 'transferring', peer, direction });
+      },
       snapshotPart: (from: MemberId, stream: SnapshotStreamPart) => snapshots.receive(from, stream),
       streamPacket: (from, packet) => this.#guard(() => streams.fromPeer(from, packet)),
       streamsLost: (peer) => this.#guard(() => streams.peerLost(peer)),
@@ -474,11 +480,11 @@ export class Server {
   /**
    * Whether commands may be proposed now. While this disk is busy and entries are uncommitted, a new entry would only wait for the
    * disk. So the commands wait instead, and share the next entry. With a hundred connections that have one request each, this
-   * puts 50 % more commands into an entry, and a command costs the servers 10 % less.
+   * puts 50 % more commands into an entry, and a command costs the servers 10 % less. A backlog fills its entries anyway.
    */
   #mayPropose(): boolean {
     if (this.#raftState.role !== 'leader') return false;
-    if (!this.#parts.writer.isWriting) return true;
+    if (!this.#parts.writer.isWriting || this.#parts.commands.hasBacklog) return true;
     const { lastIndex, commit } = this.#raft.status();
     const isAllCommitted = commit === lastIndex;
     return isAllCommitted;

@@ -126,6 +126,13 @@ export class TestPeer implements PeerEvents {
     this.signal.raise();
   }
 
+  readonly transfers = new Set<string>();
+
+  transferring(peer: MemberId, direction: 'in' | 'out'): void {
+    this.transfers.add(`${direction} ${peer}`);
+    this.signal.raise();
+  }
+
   readonly packets: RoutedPacket[] = [];
   readonly lostStreams: MemberId[] = [];
 

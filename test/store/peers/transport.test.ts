@@ -26,6 +26,17 @@ import {
 import { closed, framesUntilClosed, hello, RawListener, rawClient } from './raw.ts';
 
 describe('messages', () => {
+  test('both ends hear of the progress of a large batch, but not of pings', async () => {
+    const [first, second] = await startPair({ times: { pingEvery: 60_000, silenceMax: 120_000 } });
+    await first.signal.until(() => first.up.has(two));
+    first.transport.send(two, batchOf(heartbeat(one, two, 1)));
+    await first.signal.until(() => first.roundTrips.length > 0);
+    expect([...first.transfers, ...second.transfers]).toEqual([]);
+    first.transport.send(two, { raft: [], forward: [Buffer.alloc(2 ** 20)], forwardTerm: 1 });
+    await first.signal.until(() => first.transfers.has('out 2'));
+    expect([...second.transfers]).toEqual(['in 1']);
+  });
+
   test('batches arrive in order, in both directions', async () => {
     const [first, second] = await startPair({ incarnation: 7 });
     await first.signal.until(() => first.up.has(two));

@@ -19,6 +19,7 @@ const setup = () => {
     member: 1,
     incarnation: 1,
     entryTimeMs: () => 1,
+    nowMs: () => 0,
     logger: silentLogger,
     forward: (encoded) => {
       for (const command of encoded) forwarded.push(decodeCommand(command).origin.request);
@@ -65,7 +66,7 @@ describe("a server's commands", () => {
 
   test('that nobody waits for are dropped, even while there is no leader', () => {
     const { commands, submit } = setup();
-    for (let number = 0; number < 100; number += 1) commands.take(submit().number);
+    for (let number = 0; number < 100; number += 1) commands.abandon(submit().number);
     commands.unpause();
     expect(commands.pendingCount).toBe(0);
     expect(commands.hasUnsent).toBe(false);

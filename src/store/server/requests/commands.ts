@@ -7,7 +7,8 @@
  * twice. The second one has no effect: a write is recognised by its session's sequence number, and all other commands
  * are idempotent.
  *
- * Own commands come from this server. Forwarded commands were sent to it by followers, while it leads.
+ * Own commands come from this server. Forwarded commands were sent to it by followers, while it leads. Both wait in a fair queue
+ * until the window has room for them.
  */
 import { TransientMap } from '../../../lib/collections/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
@@ -24,12 +25,9 @@ import {
   type LogEntry,
 } from '../../state/index.ts';
 import type { Logger } from '../environment.ts';
+import { FairQueue, type EncodedCommand } from './fair-queue.ts';
 import type { InFlight } from './in-flight.ts';
-
-interface EncodedCommand {
-  readonly command: Command;
-  readonly encoded: Uint8Array;
-}
+import { LogWindow } from './log-window.ts';
 
 export interface PendingCommand extends EncodedCommand {
   readonly number: number;
@@ -40,41 +38,45 @@ export interface PendingCommand extends EncodedCommand {
 /** Limits of one log entry, so that applying it never blocks the loop for long. */
 const entryBytesMax = 512 * 1024;
 const entryCommandsMax = 1000;
-/** The most that is sent to the leader at once. */
-const forwardBytesMax = 4 * 1024 * 1024;
+/** Abandoned commands are removed from the queue when they may take up this much. Until then they are only skipped. */
+const abandonedBytesMax = 1024 * 1024;
 
-interface CommandsByOrigin {
-  own: PendingCommand[];
-  forwarded: EncodedCommand[];
-}
+type Queued = PendingCommand | EncodedCommand;
 
-/** The content of one log entry. Its commands are also listed by origin, so that they can be queued again if raft drops the entry. */
-interface EntryDraft extends CommandsByOrigin {
-  readonly commands: Command[];
-  readonly encoded: Uint8Array[];
+const isOwn = (queued: Queued): queued is PendingCommand => 'number' in queued;
+
+/** The content of one log entry, or of one batch for the leader, and the room that it takes in the window. */
+interface Draft {
+  readonly items: Queued[];
   bytes: number;
+  smallBytes: number;
+  backlogBytes: number;
 }
 
-const hasRoomFor = (draft: EntryDraft, bytes: number): boolean =>
-  draft.commands.length < entryCommandsMax && draft.bytes + bytes <= entryBytesMax;
+const hasRoomFor = (draft: Draft, bytes: number): boolean =>
+  draft.items.length < entryCommandsMax && draft.bytes + bytes <= entryBytesMax;
 
 /** Adds the command to the last draft, or to a new one if it does not fit. Returns the draft that has the command. */
-const addToDrafts = (drafts: EntryDraft[], { command, encoded }: EncodedCommand): EntryDraft => {
+const addToDrafts = (drafts: Draft[], item: Queued): Draft => {
   let draft = drafts.at(-1);
-  if (draft === undefined || !hasRoomFor(draft, encoded.length)) {
-    draft = { own: [], forwarded: [], commands: [], encoded: [], bytes: 0 };
+  if (draft === undefined || !hasRoomFor(draft, item.encoded.length)) {
+    draft = { items: [], bytes: 0, smallBytes: 0, backlogBytes: 0 };
     drafts.push(draft);
   }
-  draft.commands.push(command);
-  draft.encoded.push(encoded);
-  draft.bytes += encoded.length;
+  draft.items.push(item);
+  draft.bytes += item.encoded.length;
   return draft;
 };
+
+/** The number of the command that stands for a forwarded batch in the window. The leader may let the smaller ones go first. */
+const largestOf = ({ items }: Draft): number =>
+  items.reduce((largest, item) => (item.encoded.length >= largest.encoded.length ? item : largest)).command.origin.request;
 
 export interface CommandsOptions {
   readonly member: number;
   readonly incarnation: number;
   readonly entryTimeMs: () => number;
+  readonly nowMs: () => number;
   readonly logger: Logger;
   /** Sends commands to the leader. Returns false if that was not possible. */
   readonly forward: (commands: readonly Uint8Array[]) => boolean;
@@ -112,14 +114,17 @@ export class Commands {
   /** The own commands that have no result yet, by number. */
   readonly #pending = new TransientMap<number, PendingCommand>();
   #lastNumber = 0;
-  /** Own commands to propose or forward, in order. Those that have left `#pending` meanwhile are skipped. */
-  #unsent: PendingCommand[] = [];
-  /** Commands of other servers, which this leader proposes. Their servers send them again if it stops leading. */
-  #forwarded: EncodedCommand[] = [];
-  /** The commands in the proposals of this iteration, until raft has accepted or dropped them. */
-  readonly #openProposals = new TransientMap<Token, CommandsByOrigin>();
+  /** The commands to propose or forward. Own ones that have left `#pending` meanwhile are skipped. */
+  readonly #queue = new FairQueue<Queued>();
+  /** It knows an entry by its payload, and a forwarded batch by a command's number. */
+  readonly #window: LogWindow<Uint8Array | number>;
+  #isForwarding = false;
+  #abandonedBytes = 0;
+  /** The proposals of this iteration, until raft has accepted or dropped them. */
+  readonly #openProposals = new TransientMap<Token, { readonly payload: Uint8Array; items: Queued[] }>();
   /** The commands of the proposals that raft has dropped in this iteration, until `requeueDropped`. */
-  #droppedByRaft: CommandsByOrigin = { own: [], forwarded: [] };
+  #droppedByRaft: Queued[] = [];
+  #droppedCount = 0;
   /**
    * The content of this leader's own entries, so that they need not be decoded when they are applied. Only entries with
    * nothing but writes are kept here, because other commands may differ after a round trip through the codec.
@@ -131,6 +136,7 @@ export class Commands {
 
   constructor(options: CommandsOptions) {
     this.#options = options;
+    this.#window = new LogWindow(options.nowMs, () => Infinity);
   }
 
   /** Throws INTERNAL, and sends nothing, if no server could decode the command. */
@@ -141,7 +147,7 @@ export class Commands {
     const pending = { number, command, encoded: this.#encode(command), waiter };
     this.#lastNumber = number;
     this.#pending.set(number, pending);
-    this.#unsent.push(pending);
+    this.#queue.push(pending);
     if (waiter) waiter.commandNumber = number;
     return pending;
   }
@@ -181,14 +187,25 @@ export class Commands {
   addForwarded(from: number, commands: readonly Uint8Array[]): void {
     for (const encoded of commands) {
       const command = decodeForwarded(from, encoded);
-      if (typeof command !== 'string') this.#forwarded.push(command);
+      if (typeof command !== 'string') this.#queue.push(command);
       else
         this.#options.logger.error({ peer: from, problem: command }, 'dropped a command forwarded by a peer');
     }
   }
 
-  /** Removes a command whose result has been applied, or is no longer wanted. It is not sent again. */
-  take(number: number): PendingCommand | undefined {
+  /** An own command has been applied. Returns it, unless it was abandoned or has been applied before. */
+  applied(number: number): PendingCommand | undefined {
+    // Only now does an abandoned command leave the window. A client could otherwise bypass that by cancelling its writes.
+    if (this.#isForwarding) this.#window.applied(number);
+    return this.#take(number);
+  }
+
+  /** The command's result is no longer wanted, so it is not sent again. */
+  abandon(number: number): void {
+    this.#abandonedBytes += this.#take(number)?.encoded.length ?? 0;
+  }
+
+  #take(number: number): PendingCommand | undefined {
     const pending = this.#pending.get(number);
     if (pending) this.#pending.delete(number);
     return pending;
@@ -196,56 +213,66 @@ export class Commands {
 
   /** Sends every command again that has no result yet, because it may have been lost. */
   sendAgain(): void {
-    this.#unsent = [...this.#pending.values()];
+    this.#discard(isOwn);
+    for (const command of this.#pending.values()) this.#queue.push(command);
+    this.#window.reset();
     this.#isPaused = false;
   }
 
+  /** This server has stopped leading. The other servers send their commands to the next leader. */
   dropForwarded(): void {
-    this.#forwarded = [];
-    this.#droppedByRaft.forwarded = [];
+    this.#discard((item) => !isOwn(item));
+  }
+
+  /** Removes commands from the queue, and keeps `requeueDropped` from putting them back. */
+  #discard(matches: (item: Queued) => boolean): void {
+    const isKept = (item: Queued): boolean => !matches(item);
+    this.#queue.remove(matches);
+    this.#droppedByRaft = this.#droppedByRaft.filter(isKept);
+    for (const proposal of this.#openProposals.values()) proposal.items = proposal.items.filter(isKept);
   }
 
   /** Called at each tick: commands that raft or the link did not accept may be sent again. */
   unpause(): void {
     this.#isPaused = false;
-    // Prune abandoned commands. Without a leader, clients give up and ask again, so the list would keep growing.
-    if (this.#unsent.length > 2 * this.#pending.size) {
-      this.#unsent = this.#unsent.filter(({ number }) => this.#pending.has(number));
-    }
+    // Without a leader, clients give up and ask again, so the queue would keep growing.
+    if (this.#abandonedBytes <= (this.#pending.size === 0 ? 0 : abandonedBytesMax)) return;
+    this.#abandonedBytes = 0;
+    this.#queue.remove((item) => isOwn(item) && !this.#pending.has(item.number));
   }
 
-  /** Proposes all waiting commands, as entries of bounded size. Call `requeueDropped` after raft's output has been processed. */
+  /** Proposes the commands that fit the window, as entries of bounded size. Call `requeueDropped` after raft's output has been processed. */
   propose(raft: Raft): void {
+    this.#isForwarding = false;
     if (!this.hasUnsent) return;
     const timeMs = this.#options.entryTimeMs();
-    const proposals = this.#draftEntries().map((draft) => this.#registerProposal(draft, timeMs));
-    this.#unsent = [];
-    this.#forwarded = [];
+    const proposals = this.#takeDrafts().map((draft) => this.#registerProposal(draft, timeMs));
     if (proposals.length > 0) raft.step({ kind: 'propose', proposals });
   }
 
-  #draftEntries(): readonly EntryDraft[] {
-    const drafts: EntryDraft[] = [];
-    for (const pending of this.#unsent) {
-      if (!this.#pending.has(pending.number)) continue;
-      const draft = addToDrafts(drafts, pending);
-      draft.own.push(pending);
-    }
-    for (const command of this.#forwarded) {
-      const draft = addToDrafts(drafts, command);
-      draft.forwarded.push(command);
-    }
+  #takeDrafts(): readonly Draft[] {
+    const drafts: Draft[] = [];
+    this.#queue.drain(this.#window.room(this.#isForwarding), (item, from) => {
+      if (isOwn(item) && !this.#pending.has(item.number)) return false;
+      const draft = addToDrafts(drafts, item);
+      if (from === 'smallBytes') draft.smallBytes += item.encoded.length;
+      else if (from === 'backlogBytes') draft.backlogBytes += item.encoded.length;
+      return true;
+    });
     return drafts;
   }
 
   /** Encodes the entry, and remembers it under a new token, by which raft reports a dropped proposal. */
-  #registerProposal(draft: EntryDraft, timeMs: number): Proposal {
-    const { commands, encoded } = draft;
+  #registerProposal(draft: Draft, timeMs: number): Proposal {
+    const { items } = draft;
+    const commands = items.map(({ command }) => command);
+    const encoded = items.map((item) => item.encoded);
     this.#lastToken += 1;
     const payload = encodeLogEntryFromCommands(timeMs, encoded);
     if (commands.every(({ kind }) => kind === 'write'))
       this.#decodedEntries.set(payload, { timeMs, commands });
-    this.#openProposals.set(this.#lastToken, draft);
+    this.#openProposals.set(this.#lastToken, { payload, items });
+    this.#window.sent(payload, draft);
     return { token: this.#lastToken, payload };
   }
 
@@ -255,27 +282,27 @@ export class Commands {
     if (offered === undefined)
       throw new Error(`raft dropped proposal ${dropped.token}, which this iteration did not offer`);
     this.#openProposals.delete(dropped.token);
+    this.#window.forget(offered.payload);
     // Raft drops the entries of one iteration in their order, so appending keeps the order.
-    this.#droppedByRaft.own.push(...offered.own);
-    this.#droppedByRaft.forwarded.push(...offered.forwarded);
+    this.#droppedByRaft.push(...offered.items);
+    this.#droppedCount += offered.items.length;
   }
 
-  /** Puts the commands that raft has dropped in this iteration back at the front of their queues, and returns how many it dropped. */
+  /** Puts the commands that raft has dropped in this iteration back at the front of the queue, and returns how many it dropped. */
   requeueDropped(): number {
     this.#openProposals.clear();
-    const { own, forwarded } = this.#droppedByRaft;
-    if (own.length === 0 && forwarded.length === 0) return 0;
-    this.#droppedByRaft = { own: [], forwarded: [] };
-    // `#unsent` is sorted by number. A dropped command numbered `next` or higher has already been put back by `sendAgain`.
-    const next = this.#unsent[0]?.number ?? Infinity;
-    this.#unsent = own.filter(({ number }) => number < next).concat(this.#unsent);
-    this.#forwarded = forwarded.concat(this.#forwarded);
+    const count = this.#droppedCount;
+    if (count === 0) return 0;
+    this.#queue.putBack(this.#droppedByRaft);
+    this.#droppedByRaft = [];
+    this.#droppedCount = 0;
     this.#isPaused = true;
-    return own.length + forwarded.length;
+    return count;
   }
 
   /** Decodes an entry that is about to be applied. */
   decodeEntry(payload: Uint8Array): LogEntry {
+    this.#window.applied(payload);
     const proposed = this.#decodedEntries.get(payload);
     if (proposed === undefined) return decodeLogEntry(payload);
     // Free the cached entry now. The WeakMap would hold it until the log is compacted.
@@ -283,26 +310,18 @@ export class Commands {
     return proposed;
   }
 
-  /** Sends all waiting commands to the leader. Call it only if this server does not lead. */
+  /** Sends the commands that fit the window to the leader. Call it only if this server does not lead. */
   forward(): void {
-    if (this.#isPaused) return;
-    while (this.#unsent.length > 0) {
-      let bytes = 0;
-      // How much of `#unsent` this batch covers, including the commands that it skips.
-      let coveredCount = 0;
-      const commands: Uint8Array[] = [];
-      for (const pending of this.#unsent) {
-        if (bytes > 0 && bytes + pending.encoded.length > forwardBytesMax) break;
-        coveredCount += 1;
-        if (!this.#pending.has(pending.number)) continue;
-        commands.push(pending.encoded);
-        bytes += pending.encoded.length;
-      }
-      if (commands.length > 0 && !this.#options.forward(commands)) {
+    this.#isForwarding = true;
+    if (!this.hasUnsent) return;
+    const drafts = this.#takeDrafts();
+    for (const [index, draft] of drafts.entries()) {
+      if (!this.#options.forward(draft.items.map(({ encoded }) => encoded))) {
+        this.#queue.putBack(drafts.slice(index).flatMap(({ items }) => items));
         this.#isPaused = true;
         return;
       }
-      this.#unsent = this.#unsent.slice(coveredCount);
+      this.#window.sent(largestOf(draft), draft);
     }
   }
 
@@ -315,11 +334,18 @@ export class Commands {
   }
 
   get isIdle(): boolean {
-    return this.#pending.size + this.#unsent.length + this.#forwarded.length === 0;
+    return this.#pending.size === 0 && !this.#queue.hasArrivals && !this.#queue.hasBacklog;
+  }
+
+  /** Whether writes are waiting for room in the window. */
+  get hasBacklog(): boolean {
+    return this.#queue.hasBacklog;
   }
 
   /** Whether the next iteration would send any commands. */
   get hasUnsent(): boolean {
-    return !this.#isPaused && (this.#unsent.length > 0 || this.#forwarded.length > 0);
+    if (this.#isPaused) return false;
+    if (this.#queue.hasArrivals) return true;
+    return this.#queue.hasBacklog && this.#window.room(this.#isForwarding).backlogBytes > 0;
   }
 }

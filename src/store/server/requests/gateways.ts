@@ -424,7 +424,7 @@ export class Gateways {
   /** Gives up a request that nobody waits for. Its command may still take effect if it has been sent, but is not repeated. */
   #abandon(inFlight: InFlight): void {
     this.#requests.finish(inFlight);
-    if (inFlight.commandNumber !== undefined) this.#options.commands.take(inFlight.commandNumber);
+    if (inFlight.commandNumber !== undefined) this.#options.commands.abandon(inFlight.commandNumber);
   }
 
   // ---- events about sessions

@@ -59,7 +59,7 @@ export class RequestTimeouts {
     const nowMs = this.#options.environment.monotonicMs();
     for (const inFlight of this.#requests.timedOut(nowMs)) {
       // Remove the request's log command from the queue, so that it is not sent again.
-      if (inFlight.commandNumber !== undefined) this.#options.commands.take(inFlight.commandNumber);
+      if (inFlight.commandNumber !== undefined) this.#options.commands.abandon(inFlight.commandNumber);
       this.#failLater(inFlight, timedOut(inFlight.request));
     }
     for (const waiting of this.#requests.waitsTimedOut(nowMs)) this.#failAwaitInFeed(waiting, nowMs);

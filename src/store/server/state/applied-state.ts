@@ -106,6 +106,11 @@ export class AppliedState {
     return isDue;
   }
 
+  /** A link is busy with a large message. Commands are then late rather than lost, and copies would only add to the load. */
+  postponeResend(nowMs: number): void {
+    this.#waitingSinceMs = nowMs;
+  }
+
   /** A snapshot has replaced the state. */
   snapshotInstalled(point: NonNullable<Written['installedSnapshot']>): void {
     const before = this.#store;
@@ -211,7 +216,7 @@ export class AppliedState {
 
   /** Answers the request that the command was made from. */
   #answer(command: Command, result: CommandResult, position: number): void {
-    const pending = this.#listeners.commands.take(command.origin.request);
+    const pending = this.#listeners.commands.applied(command.origin.request);
     if (pending === undefined) {
       // The command was in the log twice, or its request was given up. The connection may be gone.
       if (command.kind === 'session_open') this.#listeners.gateways.sessions.detachIfGone(command);

@@ -46,6 +46,7 @@ export class Agent {
   };
   /** What a gateway adds to writes of plan runs and schedules. */
   author: string | undefined;
+  onAnswer: ((body: AnswerBody) => void) | undefined;
   readonly #gateway: TestGateway;
   readonly #answers = new Map<number, AnswerBody>();
   #lastRequest = 0;
@@ -111,6 +112,7 @@ export class Agent {
     if (event.kind === 'answer') {
       if (this.#answers.has(event.request)) throw new Error(`request ${event.request} was answered twice`);
       this.#answers.set(event.request, event.body);
+      this.onAnswer?.(event.body);
     } else if (event.kind === 'push') {
       this.pushes.push(event);
       this.#gateway.port.notify([{ kind: 'delivered', connection: this.connection, bytes: event.bytes }]);
@@ -367,6 +369,15 @@ export class ServerCluster {
     this.#lastConnection += 1;
     const agent = new Agent(running.gateway, this.#lastConnection, session);
     running.gateway.agents.set(agent.connection, agent);
+    return agent;
+  }
+
+  /** An agent of the principal `agents:NAME`, with an open session. */
+  async node(id: number, name: string): Promise<Agent> {
+    const agent = this.agent(id);
+    const principal = { realm: 'agents', name };
+    agent.subject = { principal, credential: principal };
+    await this.answer(agent, agent.open());
     return agent;
   }
 

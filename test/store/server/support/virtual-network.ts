@@ -34,6 +34,15 @@ const redialMs = 500;
 /** How long after the end of a process its peers learn that its port refuses connections. */
 const refusedAfterMs = 10;
 
+const progressEveryMs = 50;
+
+const bytesOf = ({ raft, forward }: PeerBatch): number =>
+  raft
+    .flatMap((message) => (message.kind === 'append_request' ? message.entries : []))
+    .map(({ payload }) => payload)
+    .concat(forward)
+    .reduce((sum, { length }) => sum + length, 0);
+
 /** Links between servers in one process. They are reliable and ordered like TCP, and tests can cut them. */
 export class VirtualNetwork {
   readonly #time: VirtualTime;
@@ -47,6 +56,8 @@ export class VirtualNetwork {
   /** The versions of older servers, by member. The others have the present one. */
   readonly versions = new Map<number, number>();
   delayMs = 1;
+  /** The bandwidth of each link, for entries and forwarded commands. */
+  bytesPerSecond = Infinity;
   /** How long after a link is open its sender is notified. It can send at once. */
   tellAfterMs = 0;
   /** How long each part of a snapshot travels. */
@@ -175,6 +186,20 @@ export class VirtualNetwork {
     /** Whether this process still runs. After a crash, another one may have taken its place. */
     const alive = (): boolean => this.#sides.get(self) === side && side.events !== undefined;
     const arrivals = new Map<MemberId, number>();
+    const busyUntilMs = new Map<MemberId, number>();
+    /** Returns when the batch's last byte has left. Until then, both ends hear of its progress. */
+    const transmit = (to: MemberId, batch: PeerBatch): number => {
+      const startMs = Math.max(this.#time.nowMs, busyUntilMs.get(to) ?? 0);
+      const endMs = startMs + (1000 * bytesOf(batch)) / this.bytesPerSecond;
+      busyUntilMs.set(to, endMs);
+      for (let atMs = startMs + progressEveryMs; atMs < endMs; atMs += progressEveryMs)
+        this.#time.after(atMs - this.#time.nowMs, () => {
+          if (!alive() || !this.#isOpen(self, to)) return;
+          this.#sides.get(to)?.events?.transferring(self as MemberId, 'in');
+          side.events?.transferring(to, 'out');
+        });
+      return endMs;
+    };
     return {
       start: async (events: PeerEvents) => {
         side.events = events;
@@ -203,7 +228,7 @@ export class VirtualNetwork {
         if (this.#lost.get(`${self}>${to}`)?.(batch) === true) return true;
         const receiver = this.#sides.get(to);
         // Also when the delay has just become shorter: a later batch never overtakes an earlier one.
-        const atMs = Math.max(this.#time.nowMs + this.delayMs, arrivals.get(to) ?? 0);
+        const atMs = Math.max(transmit(to, batch) + this.delayMs, arrivals.get(to) ?? 0);
         arrivals.set(to, atMs);
         this.#time.after(atMs - this.#time.nowMs, () => {
           receiver?.endpoint.takesUp(() => {
