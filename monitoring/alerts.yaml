@@ -64,6 +64,14 @@ groups:
         annotations:
           summary: The data disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free
           description: Free some space. A server exits when it cannot write.
+      - alert: FuturestoreStoreFillsUp
+        # Servers report their largest holders from 70 % of the size limit.
+        expr: max without (instance) (futurestore_store_holder_bytes)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The store is nearly full, and {{ $labels.principal }} holds {{ $value | humanize1024 }}B
+          description: Delete keys, or raise limits.store_size. From 80 % of that limit, the largest holders are refused.
       - alert: FuturestorePolicyDrift
         expr: futurestore_policy_drift == 1
         # Longer than Puppet's default run interval, in which one server has a change and the others do not.

@@ -6,6 +6,7 @@ import { commandWorkload } from './command.ts';
 import { connectStormWorkload } from './connect-storm.ts';
 import { failoverWorkload, restartWorkload, stormWorkload } from './faults.ts';
 import { fanOutWorkload } from './fan-out.ts';
+import { floodWorkload } from './flood.ts';
 import { growthWorkload, serversWorkload } from './growth.ts';
 import { idleWorkload } from './idle.ts';
 import { matcherWorkload } from './matcher.ts';
@@ -24,6 +25,7 @@ export const workloads: readonly Workload[] = [
   relayWorkload,
   fanOutWorkload,
   scopedWorkload,
+  floodWorkload,
   connectStormWorkload,
   stormWorkload,
   failoverWorkload,

@@ -45,7 +45,9 @@ export const errorDefinitions = {
   ),
   QUEUE_FULL: define('The relay cannot reach the servers, and its write queue is full.', true),
   LIMIT_EXCEEDED: define('A count or size limit was exceeded.'),
-  QUOTA_EXCEEDED: define('The principal has reached its quota of pending futures, keys or stored bytes.'),
+  QUOTA_EXCEEDED: define(
+    'The principal has reached its quota of pending futures, keys or stored bytes, or the store is too full.',
+  ),
   RATE_LIMITED: define('The principal has exceeded its request rate.', true),
   VERSION_NOT_SUPPORTED: define('The client and the server have no protocol version in common.'),
   CONNECTION_CLOSED: define('The client was closed, or a server told it not to reconnect.'),

@@ -59,6 +59,7 @@ export interface MemberSettings {
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
   readonly logRetainBytes: number;
+  readonly storeBytesMax: number;
   readonly connectionsMax: number;
   readonly unauthenticatedConnectionsMax: number;
   readonly bytesPerPrincipalMax: number;
@@ -207,6 +208,8 @@ class MemberParts {
       electionTimeoutMs,
       heartbeatIntervalMs,
       logRetainBytes,
+      storeBytesMax: settings.storeBytesMax,
+      fileLimits: (principal) => files.policies.scopeFor(principal).limits,
       environment: nodeEnvironment,
       logger,
       metrics,
@@ -303,6 +306,12 @@ class MemberParts {
         draining,
         clockAheadSeconds: clockAheadMs / 1000,
       };
+    });
+    this.#metrics.addGauge({
+      name: 'store_holder_bytes',
+      help: 'What the three largest holders have in the store, while it is nearly full',
+      label: 'principal',
+      read: () => new Map(server.status().largestHolders.map(({ principal, bytes }) => [principal, bytes])),
     });
     this.#admin = createAdminServer({
       listen: settings.adminListen,

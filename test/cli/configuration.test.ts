@@ -38,7 +38,7 @@ describe('server.yaml', () => {
       ...optional,
       log: { level: 'debug' },
       gateway: { workers: 2 },
-      limits: { connections: 50, memory_per_principal: '32MiB' },
+      limits: { connections: 50, store_size: '1GiB', memory_per_principal: '32MiB' },
       agents: {
         ...validSettings().agents,
         advertise: ['wss://agents.example.com:443'],
@@ -93,6 +93,7 @@ describe('server.yaml', () => {
       connectionsMax: 50,
       gatewayThreads: 2,
       unauthenticatedConnectionsMax: 1000,
+      storeBytesMax: 1024 ** 3,
       bytesPerPrincipalMax: 32 * 1024 ** 2,
     });
   });
@@ -278,6 +279,7 @@ describe('server --print-settings', () => {
       'gateway.workers',
       'limits.connections',
       'limits.unauthenticated_connections',
+      'limits.store_size',
       'limits.memory_per_principal',
     ]);
     for (const { meaning } of settings) expect(meaning).toMatch(/\.$/);

@@ -76,6 +76,7 @@ const cases: readonly (readonly [what: string, series: Series, alert?: string])[
   ['a clock is behind', { clock_ahead_seconds: -61 }, 'ClockIsWrong'],
   ['the data are large', { data_bytes: 3e9 }, 'DiskFillsUp'],
   ['the disk is small', { disk_available_bytes: 9e8, data_bytes: 1 }, 'DiskFillsUp'],
+  ['the store is nearly full', { 'store_holder_bytes principal="agents:web1"': 2e8 }, 'StoreFillsUp'],
   ['a policy change is on its way', { policy_drift: lately(30, 0, 1) }],
   ['the policies drift', { policy_drift: 1 }, 'PolicyDrift'],
   ['Puppet has changed one policy file so far', { servers_with_other_policies: lately(30, 0, 2) }],

@@ -64,10 +64,7 @@ export const exitsByCode: Readonly<Record<ErrorCode, ErrorExit>> = {
   TOO_MANY_REQUESTS: exitWith(exitCodes.unavailable, 'try again later'),
   QUEUE_FULL: exitWith(exitCodes.unavailable, 'try again when the relay has reconnected to the servers'),
   LIMIT_EXCEEDED: exitWith(exitCodes.other),
-  QUOTA_EXCEEDED: exitWith(
-    exitCodes.other,
-    'delete or settle some futures, or raise the limit in the policy',
-  ),
+  QUOTA_EXCEEDED: exitWith(exitCodes.other, 'delete or settle some futures, or have the limit raised'),
   RATE_LIMITED: exitWith(exitCodes.unavailable, 'try again later'),
   VERSION_NOT_SUPPORTED: exitWith(
     exitCodes.other,

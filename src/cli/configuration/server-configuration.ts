@@ -3,6 +3,7 @@ import { dirname, resolve, sep } from 'node:path';
 import { defaultGatewayThreads, gatewayLimits } from '../../store/index.ts';
 import type { MemberSettings } from '../../store/index.ts';
 import type { ServerSettings } from './settings.ts';
+import { defaultStoreBytes } from './store-size.ts';
 import { serverSettings } from './settings.ts';
 import type { SettingProblem } from './schema-walk.ts';
 import { describeSettings } from './schema-walk.ts';
@@ -147,6 +148,7 @@ const toConfiguration = (
     logRetainBytes: settings.log_retain,
     stopGraceMs: settings.stop_grace,
     ...(settings.backup.to_keys.length > 0 && { backup: backupOf(settings, file, dataRoot) }),
+    storeBytesMax: settings.limits.store_size === 'auto' ? defaultStoreBytes() : settings.limits.store_size,
     connectionsMax: settings.limits.connections,
     unauthenticatedConnectionsMax: settings.limits.unauthenticated_connections,
     bytesPerPrincipalMax:

@@ -297,6 +297,12 @@ export const serverSettings = v.object(
             v.optional(integer(1, 1_000_000), 1000),
             v.description('The maximum number of connections that have not authenticated yet.'),
           ),
+          store_size: v.pipe(
+            v.optional(sizeOrAuto('4MiB', '1024GiB'), 'auto'),
+            v.description(
+              "The size limit of the store. The lowest of all servers applies. auto: derived from the machine's or container's memory.",
+            ),
+          ),
           memory_per_principal: v.pipe(
             v.optional(sizeOrAuto('4MiB', '64GiB'), 'auto'),
             v.description(

@@ -21,6 +21,8 @@ interface ServerGauges {
   readonly appliedIndex: number;
   readonly proposalsPending: number;
   readonly keys: number;
+  readonly storeBytes: number;
+  readonly storeLimitBytes: number;
   readonly waits: number;
   readonly subscriptions: number;
   readonly streams: number;
@@ -77,6 +79,8 @@ const gaugeTexts: Readonly<Record<GaugeName, readonly [name: string, help: strin
   appliedIndex: ['applied_index', 'The highest log index applied to the state'],
   proposalsPending: ['proposals_pending', 'Proposed writes that are waiting for their result'],
   keys: ['keys', 'Keys in the store'],
+  storeBytes: ['store_size_bytes', 'The size of the store, as its limit counts it'],
+  storeLimitBytes: ['store_size_limit_bytes', 'The lowest size limit of all servers'],
   waits: ['waits', 'Open awaits on this server'],
   subscriptions: ['subscriptions', 'Subscriptions on this server'],
   streams: ['streams', 'Open streams that pass through this server'],

@@ -8,6 +8,7 @@ import {
   policyChecksSince,
   policyDigestSince,
   sessionHoldSince,
+  sizeLimitSince,
   unansweredHeartbeatsSince,
   waitsSince,
   wallTimeSince,
@@ -19,6 +20,10 @@ export const batchForVersion = (original: PeerBatch, version: number): PeerBatch
   if (version < wallTimeSince && batch.wallTimeMs !== undefined) {
     const { wallTimeMs: _time, ...rest } = batch;
     batch = rest;
+  }
+  if (version < sizeLimitSince && batch.status?.storeBytesMax !== undefined) {
+    const { storeBytesMax: _limit, ...status } = batch.status;
+    batch = { ...batch, status };
   }
   if (version < backupsSince && batch.status?.backupAtMs !== undefined) {
     const { backupAtMs: _time, ...status } = batch.status;

@@ -319,6 +319,7 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   ...(message.wallTimeMs && { wallTimeMs: asWhole(message.wallTimeMs) }),
   ...(message.warnings.length > 0 && { warnings: warningsOf(message.warnings) }),
   ...(message.policyDigest && { policyDigest: boundedString('a digest', message.policyDigest) }),
+  ...(message.storeBytesMax && { storeBytesMax: asWhole(message.storeBytesMax) }),
   ...(message.backupAtMs && { backupAtMs: asWhole(message.backupAtMs) }),
   ...(message.holdsSessions && { holdsSessions: true }),
   ...(message.listed && { listed: memberIdsOf(message.listed) }),

@@ -33,6 +33,8 @@ export interface PeerStatus {
   readonly health?: PeerHealth;
   /** At most 16 warnings for operators. */
   readonly warnings?: readonly string[];
+  /** Its own limit on the store's size. Sent from protocol version 13 on. */
+  readonly storeBytesMax?: number;
   /** When it saved its newest scheduled snapshot, in milliseconds since 1970. */
   readonly backupAtMs?: number;
   /** Of the policy file that it enforces. Absent once policies have been applied. Sent from protocol version 13 on. */

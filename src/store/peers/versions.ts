@@ -62,6 +62,9 @@ export const sessionHoldSince = 13;
 /** From this version on, a server's status has its health. */
 export const healthSince = 13;
 
+/** From this version on, a server reports its limit on the store's size. */
+export const sizeLimitSince = 13;
+
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */

@@ -37,11 +37,13 @@ import { PolicyChecks } from './requests/policy-checks.ts';
 import { Reads } from './requests/reads.ts';
 import { RivalSessions } from './agents/rival-sessions.ts';
 import { SelfDescription } from './members/self-description.ts';
+import { SizeLimit } from './state/size-limit.ts';
 import { SnapshotViews } from './state/snapshot-views.ts';
 import { Snapshots } from './state/snapshots.ts';
 import { PeerStatuses } from './members/peer-statuses.ts';
 import { StreamRouter } from './stream-router.ts';
 import { WaitsRequests } from './requests/waits-requests.ts';
+import { WriteAdmission } from './requests/write-admission.ts';
 
 /** For how many election timeouts a backup waits for a leader: enough for an election that needs two attempts. */
 const leaderlessTimeouts = 3;
@@ -76,6 +78,7 @@ export class Components {
   readonly writer: DiskWriter;
   /** Sends messages to the other servers. */
   readonly outgoing: Outgoing;
+  readonly sizeLimit: SizeLimit;
   /** Gets this server's commands into the log, directly or through the leader. */
   readonly commands: Commands;
   /** The reads that wait for a read index. */
@@ -129,6 +132,7 @@ export class Components {
     this.clock = new ClusterClock(options.environment);
     this.writer = this.#createDiskWriter();
     this.outgoing = this.#createOutgoing();
+    this.sizeLimit = this.#createSizeLimit();
     this.commands = this.#createCommands();
     this.membership = this.#createMembership();
     this.health = new Health({
@@ -200,13 +204,29 @@ export class Components {
     });
   }
 
+  #createSizeLimit(): SizeLimit {
+    return new SizeLimit({
+      ownLimitBytes: this.#options.storeBytesMax ?? Infinity,
+      peerLimitsBytes: () =>
+        this.membership.otherMemberIds.map((id) => this.peerStatuses.storeBytesMaxOf(id)),
+      store: () => this.state.store,
+      logger: this.#options.logger,
+    });
+  }
+
   #createCommands(): Commands {
-    const { self, environment, logger } = this.#options;
+    const { self, environment, fileLimits, logger } = this.#options;
+    const { sizeLimit } = this;
+    const store = () => this.state.store;
     return new Commands({
       member: self.id,
       incarnation: this.#parts.incarnation,
       entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
       nowMs: () => environment.monotonicMs(),
+      // Other servers do not see the writes in this one's window, so these must be small beside the limit.
+      windowBytesMax: () => sizeLimit.limitBytes / 64,
+      admission: new WriteAdmission({ store, clusterMs: () => this.clusterMs(), sizeLimit, fileLimits }),
+      refuse: (waiter, failure) => this.gateways.refuseWrite(waiter, failure),
       forward: (commands) => this.outgoing.forward(commands),
       logger,
     });
@@ -444,6 +464,7 @@ export class Components {
       growth: this.growth,
       policyAgreement: this.policyAgreement,
       health: this.health,
+      sizeLimit: this.sizeLimit,
       statuses: this.peerStatuses,
       gateways: () => this.gateways,
       commands: this.commands,

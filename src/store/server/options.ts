@@ -1,9 +1,9 @@
 /** The options and the status of a server. */
 import type { PeerStatus, PeerTransport, PolicyTrial } from '../peers/index.ts';
 import type { Raft } from '../raft/index.ts';
-import type { PolicyDocument } from '../../protocol/scopes/index.ts';
+import type { PolicyDocument, Principal, ScopeLimits } from '../../protocol/scopes/index.ts';
 import type { Storage } from '../disk/index.ts';
-import type { Store, StoreOptions } from '../state/index.ts';
+import type { Holder, Store, StoreOptions } from '../state/index.ts';
 import type { Environment, Logger, ServerMetrics, ServerObserver } from './environment.ts';
 import type { FoundWith } from './members/founding.ts';
 import type { MemberDescription } from './members/member-directory.ts';
@@ -28,6 +28,10 @@ export interface ServerOptions {
   readonly heartbeatIntervalMs: number;
   /** How much of the log is kept for followers that were away for a short time. */
   readonly logRetainBytes: number;
+  /** This server's limit on the store's size. Default: none. */
+  readonly storeBytesMax?: number | undefined;
+  /** A principal's limits in the policy file. Its quotas are enforced until policies are applied. */
+  readonly fileLimits?: ((principal: Principal) => ScopeLimits) | undefined;
   readonly environment: Environment;
   readonly logger: Logger;
   readonly metrics: ServerMetrics;
@@ -81,6 +85,11 @@ export interface ServerStatus extends PeerStatus {
   readonly leader: number | undefined;
   readonly revision: number;
   readonly pendingCommands: number;
+  readonly storeBytes: number;
+  /** The lowest limit of all members. */
+  readonly storeLimitBytes: number;
+  /** Empty unless the store is nearly full. */
+  readonly largestHolders: readonly Holder[];
   readonly sessions: number;
   readonly waits: number;
   readonly subscriptions: number;

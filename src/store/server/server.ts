@@ -385,6 +385,7 @@ export class Server {
     const { peerStatuses, outgoing, membership, description } = this.#parts;
     const { commit, applied } = this.#raft.status();
     this.#statusSentMs = nowMs;
+    this.#parts.sizeLimit.refresh();
     const entriesBehind = Math.max(peerStatuses.commitMax, commit) - applied;
     this.#catchUpLog.tick(entriesBehind);
     this.#parts.policyAgreement.logChange();

@@ -22,6 +22,9 @@ export {
   encodeLogEntry,
   encodeLogEntryFromCommands,
 } from './log/log-codec.ts';
+export type { Forecast } from './commands/forecast.ts';
+export { addAmounts, noAmounts, operationBytesMax } from './records/usage.ts';
+export type { Amounts, Holder } from './records/usage.ts';
 export { Store } from './store.ts';
 export { policiesOf } from './records/policies.ts';
 export { ticketKeyBytes } from './records/ticket-keys.ts';

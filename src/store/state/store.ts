@@ -7,6 +7,7 @@
 import type { Change, Future, Operation } from '../../protocol/index.ts';
 import { assert } from './assert.ts';
 import { lastEventOf } from './commands/events.ts';
+import { forecastWrite, type Forecast, type ForecastQuery } from './commands/forecast.ts';
 import { runCommand } from './commands/run-command.ts';
 import {
   isAttached,
@@ -20,6 +21,7 @@ import { recordSubject, startGracePeriod, logPositionOf } from './commands/sessi
 import type { Attachment } from './records/sessions.ts';
 import { Tables } from './records/tables.ts';
 import type { TicketKeys } from './records/ticket-keys.ts';
+import type { Usage } from './records/usage.ts';
 import { visibleAt } from './commands/transitions.ts';
 import { write } from './commands/writes.ts';
 import type {
@@ -103,6 +105,10 @@ export class Store {
   /** How many keys have a future. */
   get keys(): number {
     return this.#tables.futures.liveKeys.size;
+  }
+
+  get usage(): Pick<Usage, 'sizeBytes' | 'sizeBytesOf' | 'largest'> {
+    return this.#tables.futures.usage;
   }
 
   get sessions(): number {
@@ -324,6 +330,10 @@ export class Store {
     if (session === undefined || isAttached(session)) return future;
     const { expiresAtMs, graceMs } = session;
     return { ...future, producerGoneSinceMs: expiresAtMs - graceMs, producerLostAtMs: expiresAtMs };
+  }
+
+  forecast(query: ForecastQuery): Forecast {
+    return forecastWrite(this.#tables, query);
   }
 
   list(query: ListQuery): ListPage {

@@ -141,6 +141,8 @@ describe('metrics', () => {
     commitIndex: 100,
     appliedIndex: 99,
     proposalsPending: 3,
+    storeBytes: 1000,
+    storeLimitBytes: 4000,
     keys: 1000,
     waits: 20,
     subscriptions: 30,

@@ -137,6 +137,7 @@ const draining = fc.constantFrom(
   {},
   { draining: true as const },
   { wallTimeMs: 1_800_000_000_000, warnings: ['a certificate ends', 'the clock is wrong'] },
+  { storeBytesMax: 2 ** 40 },
   { backupAtMs: 1_800_000_000_000 },
   { policyDigest: 'digest' },
   { holdsSessions: true },

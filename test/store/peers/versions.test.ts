@@ -81,6 +81,7 @@ describe('a server of the first release', () => {
         wallTimeMs: 9,
         warnings: ['a certificate ends'],
         backupAtMs: 9,
+        storeBytesMax: 9,
         policyDigest: 'a',
         holdsSessions: true,
         health: { serves: true, hears: [2], reaches: [2], delayMs: 1 },

@@ -20,6 +20,9 @@ const setup = () => {
     incarnation: 1,
     entryTimeMs: () => 1,
     nowMs: () => 0,
+    windowBytesMax: () => Infinity,
+    admission: { admit: () => 0, release: () => undefined },
+    refuse: () => undefined,
     logger: silentLogger,
     forward: (encoded) => {
       for (const command of encoded) forwarded.push(decodeCommand(command).origin.request);

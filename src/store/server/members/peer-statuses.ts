@@ -55,6 +55,11 @@ export class PeerStatuses {
     return this.#reports.get(member)?.status.policyDigest;
   }
 
+  /** Its limit on the store's size. Infinity if it has reported none. */
+  storeBytesMaxOf(member: number): number {
+    return this.#reports.get(member)?.status.storeBytesMax ?? Infinity;
+  }
+
   /** Whether the member was draining at its last report. */
   isDraining(member: number): boolean {
     return this.#reports.get(member)?.status.draining === true;
@@ -157,6 +162,7 @@ export const ownStatus = (
     readonly health: PeerHealth;
     readonly wallTimeMs: number;
     readonly warnings: readonly string[];
+    readonly storeBytesMax?: number | undefined;
     readonly backupAtMs?: number | undefined;
     readonly policyDigest?: string | undefined;
     readonly listed: readonly number[];
@@ -171,6 +177,7 @@ export const ownStatus = (
   ...(details.holdsSessions && { holdsSessions: true }),
   wallTimeMs: Math.floor(details.wallTimeMs),
   ...(details.warnings.length > 0 && { warnings: details.warnings }),
+  ...(details.storeBytesMax !== undefined && { storeBytesMax: details.storeBytesMax }),
   ...(details.backupAtMs !== undefined && { backupAtMs: details.backupAtMs }),
   ...(details.policyDigest !== undefined && { policyDigest: details.policyDigest }),
   listed: details.listed,

@@ -14,6 +14,7 @@ import type { Membership } from './membership.ts';
 import type { PolicyAgreement } from './policy-agreement.ts';
 import type { ServerOptions, ServerStatus } from '../options.ts';
 import type { ServerIdentity } from '../port.ts';
+import type { SizeLimit } from '../state/size-limit.ts';
 import type { StreamRouter } from '../stream-router.ts';
 import { ownStatus, type PeerStatuses } from './peer-statuses.ts';
 
@@ -26,6 +27,7 @@ export interface SelfDescriptionParts {
   readonly growth: Growth;
   readonly policyAgreement: PolicyAgreement;
   readonly health: Health;
+  readonly sizeLimit: SizeLimit;
   readonly statuses: PeerStatuses;
   readonly gateways: () => Gateways;
   readonly commands: Commands;
@@ -77,11 +79,13 @@ export class SelfDescription {
         ...stallWarnings,
         ...founding.warnings,
         ...growthWarnings,
+        ...this.#parts.sizeLimit.warnings,
         ...policyAgreement.warnings,
         ...(options.warnings?.() ?? []),
       ],
       listed: founding.listed,
       policyDigest: policyAgreement.digest,
+      storeBytesMax: options.storeBytesMax,
       backupAtMs: options.backupAtMs?.(),
     });
   }
@@ -110,6 +114,9 @@ export class SelfDescription {
       leader: raft.status().leader,
       revision: store().revision,
       pendingCommands: commands.pendingCount,
+      storeBytes: store().usage.sizeBytes,
+      storeLimitBytes: this.#parts.sizeLimit.limitBytes,
+      largestHolders: this.#parts.sizeLimit.largestHolders,
       sessions: store().sessions,
       waits: feed.counts.waits,
       subscriptions: feed.counts.subscriptions,

@@ -13,7 +13,7 @@
 import { TransientMap } from '../../../lib/collections/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
-import type { Operation } from '../../../protocol/index.ts';
+import type { Failure, Operation } from '../../../protocol/index.ts';
 import type { Dropped, Proposal, Raft, Token } from '../../raft/index.ts';
 import {
   decodeCommand,
@@ -23,16 +23,22 @@ import {
   type Command,
   type CommandBody,
   type LogEntry,
+  type Subject,
 } from '../../state/index.ts';
 import type { Logger } from '../environment.ts';
 import { FairQueue, type EncodedCommand } from './fair-queue.ts';
 import type { InFlight } from './in-flight.ts';
 import { LogWindow } from './log-window.ts';
+import type { Reservation, WriteAdmission } from './write-admission.ts';
 
 export interface PendingCommand extends EncodedCommand {
   readonly number: number;
   /** The request that waits for the result. undefined if the server made the command by itself, such as an expiry. */
   readonly waiter: InFlight | undefined;
+  /** For a write: whose quotas apply. */
+  readonly subject: Subject | undefined;
+  /** Set once a write is admitted. It may then be in the log, so it is never refused when it is sent again. */
+  reservation: Reservation | undefined;
 }
 
 /** Limits of one log entry, so that applying it never blocks the loop for long. */
@@ -70,13 +76,17 @@ const addToDrafts = (drafts: Draft[], item: Queued): Draft => {
 
 /** The number of the command that stands for a forwarded batch in the window. The leader may let the smaller ones go first. */
 const largestOf = ({ items }: Draft): number =>
-  items.reduce((largest, item) => (item.encoded.length >= largest.encoded.length ? item : largest)).command.origin.request;
+  items.reduce((largest, item) => (item.encoded.length >= largest.encoded.length ? item : largest)).command
+    .origin.request;
 
 export interface CommandsOptions {
   readonly member: number;
   readonly incarnation: number;
   readonly entryTimeMs: () => number;
   readonly nowMs: () => number;
+  readonly windowBytesMax: () => number;
+  readonly admission: Pick<WriteAdmission, 'admit' | 'release'>;
+  readonly refuse: (waiter: InFlight, failure: Failure) => void;
   readonly logger: Logger;
   /** Sends commands to the leader. Returns false if that was not possible. */
   readonly forward: (commands: readonly Uint8Array[]) => boolean;
@@ -136,15 +146,22 @@ export class Commands {
 
   constructor(options: CommandsOptions) {
     this.#options = options;
-    this.#window = new LogWindow(options.nowMs, () => Infinity);
+    this.#window = new LogWindow(options.nowMs, options.windowBytesMax);
   }
 
   /** Throws INTERNAL, and sends nothing, if no server could decode the command. */
-  submit(body: CommandBody, waiter?: InFlight): PendingCommand {
+  submit(body: CommandBody, waiter?: InFlight, subject?: Subject): PendingCommand {
     const number = this.#lastNumber + 1;
     const { member, incarnation } = this.#options;
     const command: Command = { origin: { member, incarnation, request: number }, ...body };
-    const pending = { number, command, encoded: this.#encode(command), waiter };
+    const pending = {
+      number,
+      command,
+      encoded: this.#encode(command),
+      waiter,
+      subject,
+      reservation: undefined,
+    };
     this.#lastNumber = number;
     this.#pending.set(number, pending);
     this.#queue.push(pending);
@@ -207,7 +224,11 @@ export class Commands {
 
   #take(number: number): PendingCommand | undefined {
     const pending = this.#pending.get(number);
-    if (pending) this.#pending.delete(number);
+    if (pending === undefined) return undefined;
+    this.#pending.delete(number);
+    const { command, reservation } = pending;
+    if (command.kind === 'write' && reservation !== undefined)
+      this.#options.admission.release(command, reservation);
     return pending;
   }
 
@@ -253,13 +274,27 @@ export class Commands {
   #takeDrafts(): readonly Draft[] {
     const drafts: Draft[] = [];
     this.#queue.drain(this.#window.room(this.#isForwarding), (item, from) => {
-      if (isOwn(item) && !this.#pending.has(item.number)) return false;
+      if (isOwn(item) && !(this.#pending.has(item.number) && this.#admit(item))) return false;
       const draft = addToDrafts(drafts, item);
       if (from === 'smallBytes') draft.smallBytes += item.encoded.length;
       else if (from === 'backlogBytes') draft.backlogBytes += item.encoded.length;
       return true;
     });
     return drafts;
+  }
+
+  /** Returns false if the command is a write that has been refused. */
+  #admit(pending: PendingCommand): boolean {
+    const { command, encoded, subject, waiter } = pending;
+    if (command.kind !== 'write' || pending.reservation !== undefined) return true;
+    const verdict = this.#options.admission.admit(command, encoded.length, subject);
+    if (typeof verdict === 'number' || !('code' in verdict)) {
+      pending.reservation = verdict;
+      return true;
+    }
+    this.#take(pending.number);
+    if (waiter !== undefined) this.#options.refuse(waiter, verdict);
+    return false;
   }
 
   /** Encodes the entry, and remembers it under a new token, by which raft reports a dropped proposal. */

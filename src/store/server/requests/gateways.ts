@@ -250,7 +250,17 @@ export class Gateways {
     if (authorship !== undefined) command = { ...command, authorship };
     const auditEvents = access.writeEvents(principal, operations);
     if (auditEvents !== undefined) command = { ...command, events: auditEvents };
-    this.#submitCommand(command, inFlight);
+    this.#submitCommand(
+      command,
+      inFlight,
+      this.#requests.session(inFlight.gateway, request.connection)?.subject,
+    );
+  }
+
+  /** The write may be a retry of one that another server has committed. So its refusal waits, like a read, until the state is current. */
+  refuseWrite(inFlight: InFlight, failure: Failure): void {
+    inFlight.refusal = failure;
+    this.#options.reads.add(inFlight);
   }
 
   #changeAccess(inFlight: InFlight, request: AccessChangeRequest): void {
@@ -260,9 +270,9 @@ export class Gateways {
   }
 
   /** A command that cannot be encoded is a bug. It fails only its own request. */
-  #submitCommand(command: CommandBody, waiter?: InFlight): void {
+  #submitCommand(command: CommandBody, waiter?: InFlight, subject?: Subject): void {
     try {
-      this.#options.commands.submit(command, waiter);
+      this.#options.commands.submit(command, waiter, subject);
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       const { code, message } = error;
@@ -315,6 +325,11 @@ export class Gateways {
         this.#requests.finish(inFlight);
         return;
       }
+      case 'write':
+        assert(inFlight.refusal !== undefined, 'a write that was not refused has waited like a read');
+        if (store.hasAnswered(request.session, request.sequence)) this.#write(inFlight, request);
+        else this.#answer(inFlight, { kind: 'failed', failure: inFlight.refusal });
+        return;
       case 'clock':
         this.#answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs });
         return;

@@ -54,7 +54,9 @@ export class LogWindow<Key> {
   room(isForwarding: boolean): Room {
     const usedBytes = this.#backlogBytes - (isForwarding ? this.#oldestBacklogBytes() : 0);
     const isYielding = !isForwarding && this.#yieldsTo !== undefined;
-    const backlogBytes = isYielding ? 0 : Math.min(this.#windowBytes - usedBytes, this.#windowBytes / flightsMin);
+    const backlogBytes = isYielding
+      ? 0
+      : Math.min(this.#windowBytes - usedBytes, this.#windowBytes / flightsMin);
     return { smallBytes: smallBytesMax - this.#smallBytes, backlogBytes };
   }
 
@@ -92,7 +94,8 @@ export class LogWindow<Key> {
     const growth = Math.min(growthMax, (2 * this.#roundTripMs + queueMs) / (nowMs - flight.appliedAtMs));
     const wantedBytes = (this.#appliedBytes - flight.appliedBytes) * growth;
     this.#windowBytes = Math.max(windowBytesMin, Math.min(wantedBytes, windowBytesMax, this.#bytesMax()));
-    if (flight.backlogBytes > this.#windowBytes && this.#backlogBytes === 0) this.#yieldsTo = [...this.#flights.keys()].at(-1);
+    if (flight.backlogBytes > this.#windowBytes && this.#backlogBytes === 0)
+      this.#yieldsTo = [...this.#flights.keys()].at(-1);
   }
 
   forget(key: Key): void {

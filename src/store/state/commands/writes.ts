@@ -85,7 +85,7 @@ const writeBatch = (
   return { kind: 'written', result: { revision, results } };
 };
 
-const absentKeyState = (generationFloor: number): KeyState => ({
+export const absentKeyState = (generationFloor: number): KeyState => ({
   future: undefined,
   lastGeneration: generationFloor,
   createdRevision: 0,

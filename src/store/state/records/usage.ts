@@ -3,7 +3,7 @@ import type { Failure, Future, Operation } from '../../../protocol/index.ts';
 import type { ScopeLimits } from '../../../protocol/scopes/index.ts';
 import { assert } from '../assert.ts';
 
-interface Amounts {
+export interface Amounts {
   /** Pending futures that it declared. */
   pending: number;
   /** Futures that it declared or settled first, whatever their state. */
@@ -28,8 +28,57 @@ const storedBytesOf = (future: Future | undefined): number =>
   (future?.value?.length ?? 0) +
   (future?.rejection === undefined ? 0 : future.rejection.code.length + future.rejection.message.length);
 
+export const noAmounts: Readonly<Amounts> = { pending: 0, keys: 0, storedBytes: 0 };
+
+export const addAmounts = (one: Readonly<Amounts>, other: Readonly<Amounts>, sign: 1 | -1): Amounts => ({
+  pending: one.pending + sign * other.pending,
+  keys: one.keys + sign * other.keys,
+  storedBytes: one.storedBytes + sign * other.storedBytes,
+});
+
+/** What a key counts towards the store's size, for its name, its record and the indexes. */
+const keyBytes = 384;
+/** A pending future counts more, because it may be kept as an object. */
+const pendingBytes = 640;
+/** The most that one operation adds to the store's size, beside its content. */
+export const operationBytesMax = keyBytes + pendingBytes;
+
+const sizeOf = (keys: number, pending: number, storedBytes: number): number =>
+  keys * keyBytes + pending * pendingBytes + storedBytes;
+
+export const sizeOfFuture = (future: Future | undefined): number =>
+  sizeOf(keysOf(future), pendingOf(future), storedBytesOf(future));
+
+/** A principal with its part of the store's size. */
+export interface Holder {
+  readonly principal: string;
+  readonly bytes: number;
+}
+
 export class Usage {
   readonly #byPrincipal = new Map<string, Amounts>();
+  #sizeBytes = 0;
+
+  /** The store's size: an estimate of the memory for all futures. */
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  sizeBytesOf(principal: string): number {
+    const { keys, pending, storedBytes } = this.of(principal);
+    return sizeOf(keys, pending, storedBytes);
+  }
+
+  /** The largest first. It visits every principal. */
+  largest(count: number): readonly Holder[] {
+    let holders: Holder[] = [];
+    for (const principal of this.#byPrincipal.keys()) {
+      const bytes = this.sizeBytesOf(principal);
+      if (bytes <= (holders[count - 1]?.bytes ?? 0)) continue;
+      holders = [...holders, { principal, bytes }].sort((a, b) => b.bytes - a.bytes).slice(0, count);
+    }
+    return holders;
+  }
 
   /** Call it whenever a key's future changes. */
   replace(before: ChargedFuture, after: ChargedFuture): void {
@@ -43,12 +92,14 @@ export class Usage {
     amounts.keys += 1;
     if (isPending) amounts.pending += 1;
     amounts.storedBytes += storedBytes;
+    this.#sizeBytes += sizeOf(1, isPending ? 1 : 0, storedBytes);
     this.#checkAndPrune(producer, amounts);
   }
 
   /** Adds the future to the usage (`sign` 1), or subtracts it (-1). */
   #charge({ future, payer }: ChargedFuture, sign: 1 | -1): void {
     if (future === undefined) return;
+    this.#sizeBytes += sign * sizeOfFuture(future);
     const bytesChange = sign * storedBytesOf(future);
     const producerAmounts = this.#getOrAddAmounts(future.producer);
     producerAmounts.keys += sign;
@@ -80,7 +131,7 @@ export class Usage {
   }
 
   of(principal: string): Readonly<Amounts> {
-    return this.#byPrincipal.get(principal) ?? { pending: 0, keys: 0, storedBytes: 0 };
+    return this.#byPrincipal.get(principal) ?? noAmounts;
   }
 }
 
@@ -102,6 +153,10 @@ export class QuotaCheck {
     this.#pending = used.pending;
     this.#keys = used.keys;
     this.#storedBytes = used.storedBytes;
+  }
+
+  get totals(): Amounts {
+    return { pending: this.#pending, keys: this.#keys, storedBytes: this.#storedBytes };
   }
 
   /** Adds the operation's effect to the totals. Returns a failure if it increases a total beyond its quota, and otherwise `undefined`. */

@@ -15,6 +15,7 @@ import {
   type Server,
   type LocalStatus,
   type ServerStatus,
+  type StartServerOptions,
   type Subject,
 } from '../../../../src/store/server/index.ts';
 import type { PolicyDocument } from '../../../../src/protocol/scopes/index.ts';
@@ -190,6 +191,8 @@ export interface ServerClusterOptions {
   readonly servers: number;
   readonly seed?: number;
   readonly logRetainBytes?: number;
+  readonly storeBytesMax?: (id: number) => number | undefined;
+  readonly fileLimits?: StartServerOptions['fileLimits'];
   readonly sharesCaWithClients?: boolean;
   /** What the operators of a server should see to. */
   readonly warnings?: (id: number) => readonly string[];
@@ -253,6 +256,8 @@ export class ServerCluster {
       electionTimeoutMs: 1000,
       heartbeatIntervalMs: 100,
       logRetainBytes: this.#options.logRetainBytes ?? 64 * 1024 * 1024,
+      storeBytesMax: this.#options.storeBytesMax?.(id),
+      fileLimits: this.#options.fileLimits,
       warnings: () => this.#options.warnings?.(id) ?? [],
       tryPolicies: (_trial, _applied, done) =>
         (this.#options.tryPolicies ?? (() => done(undefined)))(id, done),
