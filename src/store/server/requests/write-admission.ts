@@ -49,7 +49,10 @@ export class WriteAdmission {
   admit(write: Write, encodedBytes: number, subject: Subject | undefined): Reservation | Failure {
     const quotas = subject && this.#fileQuotasOf(subject);
     const growthBytesMax = encodedBytes + write.operations.length * operationBytesMax;
-    if (quotas !== undefined || !this.#options.sizeLimit.isFarAfter(marginFactor * (this.#reservedBytes + growthBytesMax)))
+    if (
+      quotas !== undefined ||
+      !this.#options.sizeLimit.isFarAfter(marginFactor * (this.#reservedBytes + growthBytesMax))
+    )
       return this.#admitByForecast(write, quotas);
     this.#reservedBytes += growthBytesMax;
     return growthBytesMax;
