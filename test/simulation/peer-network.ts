@@ -109,6 +109,8 @@ interface StreamLinks {
 const heldMax = 200;
 /** A link that makes no progress is given up after one to two times this. */
 const stallMs = 1500;
+/** A receiver sees a large batch arrive in parts of this size. */
+const tlsRecordBytes = 16_384;
 const redialMs = 100;
 /** The delay of the first attempt after a link has ended. */
 const firstRedialMs = 10;
@@ -547,8 +549,22 @@ export class PeerNetwork {
     const { nowMs } = this.#time;
     if (link.bytesPerSecond === Infinity) return nowMs;
     const bytes = encodeBatch(batch).reduce((sum, { length }) => sum + length, 0);
-    link.busyUntilMs = Math.max(nowMs, link.busyUntilMs) + (1000 * bytes) / link.bytesPerSecond;
+    const startMs = Math.max(nowMs, link.busyUntilMs);
+    link.busyUntilMs = startMs + (1000 * bytes) / link.bytesPerSecond;
+    for (let sent = tlsRecordBytes; sent < bytes; sent += tlsRecordBytes)
+      this.#reportProgress(link, Math.ceil(startMs + (1000 * sent) / link.bytesPerSecond));
     return Math.ceil(link.busyUntilMs);
+  }
+
+  #reportProgress(link: Link, atMs: number): void {
+    const { up, epoch, from, to } = link;
+    if (up === undefined) return;
+    this.#time.at(atMs, up.receiver.life, 'input', () => {
+      if (link.epoch !== epoch || link.blocked) return;
+      up.receiver.events.transferring(asMemberId(from), 'in');
+      if (this.isBlocked(to, from)) return;
+      this.#time.after(this.#latencyMs(), up.sender.life, 'input', () => up.sender.events.transferring(asMemberId(to), 'out'));
+    });
   }
 
   /** The messages that travel with the batch. The others are lost, or delayed and sent by themselves. */

@@ -427,6 +427,7 @@ export class Server {
       transferring: (peer, direction) => {
         const nowMs = this.#options.environment.monotonicMs();
         this.#parts.housekeeping.heard(peer, nowMs);
+        if (direction === 'in') this.#parts.health.receiving(peer, nowMs);
         this.#parts.state.postponeResend(nowMs);
         this.#stepRaft({ kind: 'transferring', peer, direction });
       },

@@ -59,6 +59,12 @@ describe.each([
       const db = await cluster.node(at[quiet], 'db1');
       const written = flood(cluster, await cluster.node(at[busy], 'web1'), bytes, inFlight);
       await cluster.time.until('the flood is under way', () => written.bytes > 0, 60_000);
+      const complaints = new Set<string>();
+      const watch = (): void => {
+        for (const id of cluster.ids) for (const reason of cluster.server(id).readiness().reasons) complaints.add(reason);
+        cluster.time.after(200, watch);
+      };
+      watch();
       const startedMs = cluster.time.nowMs;
       const transferMs = (1000 * bytes) / bytesPerSecond;
       expect(await slowestWriteMs(cluster, db)).toBeLessThan(Math.max(1000, 3 * transferMs));
@@ -67,6 +73,7 @@ describe.each([
         0.85 * bytesPerSecond,
       );
       for (const id of cluster.ids) expect(cluster.status(id).term).toBe(term);
+      expect([...complaints]).toEqual([]);
     });
   },
 );

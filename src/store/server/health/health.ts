@@ -142,6 +142,11 @@ export class Health {
         this.#acknowledged = Math.max(this.#acknowledged, message.commit);
   }
 
+  /** A large message from the peer is arriving, with its reports behind it. */
+  receiving(peer: number, nowMs: number): void {
+    this.#contacts.heard(peer, nowMs);
+  }
+
   /** Returns true if the report has news that the peers should get at once. */
   tick(nowMs: number, { lateMs, diskBusyMs, lastSyncMs }: Timing): boolean {
     const status = this.#options.raft.status();
