@@ -48,11 +48,11 @@ export const handleReadRequest = (core: Core, peer: MemberId, context: number): 
 /** `context` is the id of this follower's request. `index` is undefined if the leader has refused it. */
 export const handleReadResponse = (core: Core, context: number, index: LogIndex | undefined): void => {
   const reads = core.forwardedReads;
-  const request = reads.sentRequests.find((candidate) => candidate.context === context);
-  if (request === undefined) return;
-  reads.sentRequests.splice(reads.sentRequests.indexOf(request), 1);
-  reads.count -= request.tokens.length;
-  for (const token of request.tokens) {
+  // The answer also serves all earlier requests, because their reads had arrived before this one was sent.
+  const answeredCount = reads.sentRequests.findIndex((request) => request.context === context) + 1;
+  const tokens = reads.sentRequests.splice(0, answeredCount).flatMap((request) => request.tokens);
+  reads.count -= tokens.length;
+  for (const token of tokens) {
     if (index === undefined) core.outbox.drop('read', token, 'lost_leadership');
     else core.outbox.confirmRead(token, index);
   }
@@ -94,7 +94,10 @@ const beginRound = (core: Core): void => {
 
 const askLeader = (core: Core): void => {
   const reads = core.forwardedReads;
-  if (reads.waiting.length === 0 || core.leader === undefined) return;
+  // A request or its answer may be lost. It may also be queued behind large entries, so the earlier requests stay valid.
+  const isOverdue =
+    reads.count > 0 && (reads.sentRequests.at(-1)?.elapsedTicks ?? 0) >= core.settings.electionTicks;
+  if ((reads.waiting.length === 0 && !isOverdue) || core.leader === undefined) return;
   const context = reads.nextContext();
   reads.sentRequests.push({ context, tokens: reads.waiting, elapsedTicks: 0 });
   reads.waiting = [];
@@ -107,13 +110,15 @@ export const flushReads = (core: Core): void => {
   else askLeader(core);
 };
 
-/** Gives up on requests that got no answer within an election timeout: the request or its answer may be lost. */
+const unansweredTimeoutsMax = 60;
+
+/** Gives up on old requests, so that the caller can forget the reads that nobody waits for. */
 export const tickForwardedReads = (core: Core): void => {
   const reads = core.forwardedReads;
   let overdue = 0;
   for (const request of reads.sentRequests) {
     request.elapsedTicks += 1;
-    if (request.elapsedTicks < core.settings.electionTicks) continue;
+    if (request.elapsedTicks < unansweredTimeoutsMax * core.settings.electionTicks) continue;
     overdue += 1;
     reads.count -= request.tokens.length;
     for (const token of request.tokens) core.outbox.drop('read', token, 'no_leader');
@@ -124,7 +129,6 @@ export const tickForwardedReads = (core: Core): void => {
 
 export const dropForwardedReads = (core: Core, reason: DropReason): void => {
   const reads = core.forwardedReads;
-  if (reads.count === 0) return;
   for (const request of reads.sentRequests)
     for (const token of request.tokens) core.outbox.drop('read', token, reason);
   for (const token of reads.waiting) core.outbox.drop('read', token, reason);

@@ -26,13 +26,36 @@ describe('reads', () => {
     expect(cluster.reads.get(first)?.kind).toBe('index');
   });
 
+  test('on a follower are asked for again after an election timeout', () => {
+    const cluster = listCluster(3);
+    cluster.elect(1);
+    cluster.filter = ({ kind }) => (kind === 'read_request' ? 'drop' : 'pass');
+    const read = cluster.read(2);
+    cluster.filter = () => 'pass';
+    cluster.run(10);
+    expect(cluster.reads.get(read)?.kind).toBe('index');
+  });
+
+  test('on a follower accept an answer that took several election timeouts', () => {
+    const cluster = listCluster(3);
+    cluster.elect(1);
+    cluster.filter = ({ kind }) => (kind === 'read_response' ? 'hold' : 'pass');
+    const read = cluster.read(2);
+    cluster.filter = ({ kind }) => (kind === 'read_request' ? 'drop' : 'pass');
+    cluster.run(30);
+    const later = cluster.read(2);
+    cluster.release();
+    cluster.settle();
+    expect([read, later].map((token) => cluster.reads.get(token)?.kind)).toEqual(['index', undefined]);
+  });
+
   test('are dropped if there is no leader or no answer, so that the caller can ask again', () => {
     const cluster = listCluster(3);
     expect(cluster.reads.get(cluster.read(2))).toEqual(dropped('no_leader'));
     cluster.elect(1);
     cluster.filter = ({ kind }) => (kind === 'read_request' ? 'drop' : 'pass');
     const unanswered = cluster.read(2);
-    cluster.run(10);
+    cluster.run(600);
     expect(cluster.reads.get(unanswered)).toEqual(dropped('no_leader'));
     const overtaken = cluster.read(2);
     cluster.crash(3);
