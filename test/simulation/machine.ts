@@ -200,6 +200,7 @@ export class Machine {
       electionTimeoutMs: plan.electionTimeoutMs,
       heartbeatIntervalMs: plan.heartbeatIntervalMs,
       logRetainBytes: this.#plan.logRetainBytes ?? plan.logRetainBytes,
+      storeBytesMax: this.#plan.storeBytesMax,
       raft: plan.raft,
       store: plan.store,
       environment,

@@ -563,7 +563,9 @@ export class PeerNetwork {
       if (link.epoch !== epoch || link.blocked) return;
       up.receiver.events.transferring(asMemberId(from), 'in');
       if (this.isBlocked(to, from)) return;
-      this.#time.after(this.#latencyMs(), up.sender.life, 'input', () => up.sender.events.transferring(asMemberId(to), 'out'));
+      this.#time.after(this.#latencyMs(), up.sender.life, 'input', () =>
+        up.sender.events.transferring(asMemberId(to), 'out'),
+      );
     });
   }
 

@@ -216,6 +216,7 @@ export interface ServerPlan {
   readonly diskLatencyMs: number;
   /** Overrides the plan's value for this server. */
   readonly logRetainBytes?: number;
+  readonly storeBytesMax?: number;
 }
 
 /** A node with a relay. */

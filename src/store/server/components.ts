@@ -225,6 +225,7 @@ export class Components {
       nowMs: () => environment.monotonicMs(),
       // Other servers do not see the writes in this one's window, so these must be small beside the limit.
       windowBytesMax: () => sizeLimit.limitBytes / 64,
+      lastSyncMs: () => this.writer.lastSyncMs,
       admission: new WriteAdmission({ store, clusterMs: () => this.clusterMs(), sizeLimit, fileLimits }),
       refuse: (waiter, failure) => this.gateways.refuseWrite(waiter, failure),
       forward: (commands) => this.outgoing.forward(commands),

@@ -14,6 +14,8 @@ const recoveryMs = 10_000;
 const syncsPerRequest = 8;
 /** A new client needs five round trips for its first write. */
 const tripsPerRequest = 10;
+/** Each of a new client's two entries may wait for three values of a flood. */
+const transfersPerRequest = 6;
 
 const silentKinds: ReadonlySet<string> = new Set<ServerFault['kind']>([
   'killed',
@@ -56,6 +58,8 @@ export class Bounds {
   burdened(burden: Burden): void {
     this.#lastFaultAtMs = this.#time.nowMs + (burden.kind === 'clients_pause' ? burden.forMs : 0);
     if (burden.kind === 'all_disks_slow') this.#slownessMs += syncsPerRequest * burden.syncMs;
+    if (burden.kind === 'flood')
+      this.#slownessMs += (transfersPerRequest * 1000 * burden.valueBytes) / burden.bytesPerSecond;
     if (burden.kind === 'distant_agents') this.#slownessMs += tripsPerRequest * burden.latencyMs;
   }
 

@@ -4,7 +4,7 @@ import { hold } from '../programs.ts';
 import type { Random } from '../random.ts';
 import type { World } from '../world.ts';
 import type { Bounds } from './bounds.ts';
-import { fillAndKeepWriting, returning } from './loads.ts';
+import { fillAndKeepWriting, flood, hoard, returning } from './loads.ts';
 import { minorityOf, type Burden, type LastingFault, type ServerFault } from './plan.ts';
 import type { User } from './users.ts';
 
@@ -105,11 +105,17 @@ export class LastingFaults {
   }
 
   #burden(burden: Burden): void {
-    const { machines, agentNetwork, time } = this.#world;
+    const { machines, agentNetwork, peers, programs, time } = this.#world;
     switch (burden.kind) {
       case 'all_disks_slow':
         for (const { disk } of machines) disk.slowTo(burden.syncMs);
         return;
+      case 'flood':
+        for (const link of machines.flatMap(({ id }) => this.#linksOf(id)))
+          peers.narrow(...link, burden.bytesPerSecond);
+        return hold(programs, 'no request fails', flood(programs, burden.valueBytes));
+      case 'hoarding':
+        return hold(programs, 'bounded store', hoard(programs));
       case 'distant_agents':
         agentNetwork.conditions.latencyMs = burden.latencyMs;
         return;

@@ -30,6 +30,10 @@ export type ServerFault =
 /** It leaves all servers equally healthy, so it is no reason for an election or for agents to move. */
 export type Burden =
   | { readonly kind: 'all_disks_slow'; readonly syncMs: number }
+  /** One principal overwrites values as fast as it can, and all links between servers are narrow. */
+  | { readonly kind: 'flood'; readonly valueBytes: number; readonly bytesPerSecond: number }
+  /** One principal keeps adding keys. The servers have different size limits. */
+  | { readonly kind: 'hoarding' }
   | { readonly kind: 'distant_agents'; readonly latencyMs: number }
   | { readonly kind: 'clients_pause'; readonly forMs: number };
 

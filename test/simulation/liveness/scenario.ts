@@ -2,7 +2,7 @@
 import type { Fault, FaultKind, Plan } from '../plan.ts';
 import { Random, weighted } from '../random.ts';
 import { drawBare } from '../scenario.ts';
-import { returning } from './loads.ts';
+import { hoardingLimitBytes, returning } from './loads.ts';
 import { minorityOf, type LastingFault, type LivenessPlan, type ServerFault } from './plan.ts';
 
 const randomPhaseMsMax = 10_000;
@@ -69,6 +69,19 @@ const drawLiveness = (random: Random, servers: number): LivenessPlan => {
   };
 };
 
+/** In one run of eight, one principal overloads a healthy cluster instead. */
+const drawOverload = (random: Random): LivenessPlan | undefined => {
+  if (!random.chance(1 / 8)) return undefined;
+  const afterMs = random.whole(0, 2000);
+  const fault = random.pick<LastingFault>([
+    { afterMs, kind: 'flood', valueBytes: random.pick([4000, 30_000]), bytesPerSecond: 200_000 },
+    // One value takes longer than an election.
+    { afterMs, kind: 'flood', valueBytes: 300_000, bytesPerSecond: 100_000 },
+    { afterMs, kind: 'hoarding' },
+  ]);
+  return { unhealed: 0, faults: [fault] };
+};
+
 /** A fault that still lasts when the random phase ends, so that there is one to keep. */
 const drawLastFault = (random: Random, durationMs: number): Fault => {
   const forMs = random.whole(100, 3000);
@@ -89,8 +102,9 @@ export const drawLivenessPlan = (seed: number): Plan => {
     [4, 1],
     [5, 2],
   ]);
-  const liveness = drawLiveness(random, drawn.servers.length);
+  const liveness = drawOverload(new Random(seed, 'overload')) ?? drawLiveness(random, drawn.servers.length);
   const durationMs = Math.min(drawn.durationMs, randomPhaseMsMax);
+  const isHoarding = liveness.faults.some(({ kind }) => kind === 'hoarding');
   const isReturning = liveness.faults.some(({ kind }) => kind === 'returns_over_narrow_link');
   return {
     ...drawn,
@@ -100,7 +114,11 @@ export const drawLivenessPlan = (seed: number): Plan => {
     heartbeatIntervalMs: 200,
     raft: {},
     logRetainBytes: isReturning ? returning.logRetainBytes : random.pick([20_000, 1_000_000]),
-    servers: drawn.servers.map((server) => ({ ...server, wallOffsetMs: server.wallOffsetMs % 100 })),
+    servers: drawn.servers.map((server, at) => ({
+      ...server,
+      wallOffsetMs: server.wallOffsetMs % 100,
+      ...(isHoarding && { storeBytesMax: (1 + at) * hoardingLimitBytes }),
+    })),
     valueBytesMax: 100,
     agents: drawn.agents.slice(0, 3).map((agent) => ({ ...agent, thinkMs: 1000 })),
     faults: [

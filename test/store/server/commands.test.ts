@@ -19,6 +19,7 @@ const setup = () => {
     member: 1,
     incarnation: 1,
     entryTimeMs: () => 1,
+    lastSyncMs: () => 0,
     nowMs: () => 0,
     windowBytesMax: () => Infinity,
     admission: { admit: () => 0, release: () => undefined },

@@ -61,7 +61,8 @@ describe.each([
       await cluster.time.until('the flood is under way', () => written.bytes > 0, 60_000);
       const complaints = new Set<string>();
       const watch = (): void => {
-        for (const id of cluster.ids) for (const reason of cluster.server(id).readiness().reasons) complaints.add(reason);
+        for (const id of cluster.ids)
+          for (const reason of cluster.server(id).readiness().reasons) complaints.add(reason);
         cluster.time.after(200, watch);
       };
       watch();

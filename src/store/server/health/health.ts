@@ -145,6 +145,8 @@ export class Health {
   /** A large message from the peer is arriving, with its reports behind it. */
   receiving(peer: number, nowMs: number): void {
     this.#contacts.heard(peer, nowMs);
+    // So are the heartbeats that would confirm this server's acknowledgements.
+    this.#acknowledged = Math.max(this.#acknowledged, this.#applied);
   }
 
   /** Returns true if the report has news that the peers should get at once. */

@@ -28,7 +28,7 @@ import {
 import type { Logger } from '../environment.ts';
 import { FairQueue, type EncodedCommand } from './fair-queue.ts';
 import type { InFlight } from './in-flight.ts';
-import { LogWindow } from './log-window.ts';
+import { LogWindow, type LogWindowOptions } from './log-window.ts';
 import type { Reservation, WriteAdmission } from './write-admission.ts';
 
 export interface PendingCommand extends EncodedCommand {
@@ -79,12 +79,10 @@ const largestOf = ({ items }: Draft): number =>
   items.reduce((largest, item) => (item.encoded.length >= largest.encoded.length ? item : largest)).command
     .origin.request;
 
-export interface CommandsOptions {
+export interface CommandsOptions extends LogWindowOptions {
   readonly member: number;
   readonly incarnation: number;
   readonly entryTimeMs: () => number;
-  readonly nowMs: () => number;
-  readonly windowBytesMax: () => number;
   readonly admission: Pick<WriteAdmission, 'admit' | 'release'>;
   readonly refuse: (waiter: InFlight, failure: Failure) => void;
   readonly logger: Logger;
@@ -146,7 +144,7 @@ export class Commands {
 
   constructor(options: CommandsOptions) {
     this.#options = options;
-    this.#window = new LogWindow(options.nowMs, options.windowBytesMax);
+    this.#window = new LogWindow(options);
   }
 
   /** Throws INTERNAL, and sends nothing, if no server could decode the command. */

@@ -14,8 +14,10 @@ const windowBytesMin = 32 * 1024;
 const windowBytesMax = 8 * 1024 * 1024;
 /** Small writes have this much room beside the window, so they need not wait for it. */
 const smallBytesMax = 32 * 1024;
-/** With no more than this in flight, a latency is taken for the round trip. It covers the smallest window with its last command. */
+/** Only with this little in flight can a latency raise the estimate of the round trip. It covers the smallest window. */
 const unloadedBytesMax = 80 * 1024;
+/** The part of such a latency that a link of this speed would explain does not count. */
+const narrowBytesPerMs = 200;
 /** How far a measurement is extrapolated. Buffers can make a short burst look faster than the link is. */
 const growthMax = 8;
 
@@ -25,15 +27,22 @@ const flightsMin = 4;
 /** An entry that was proposed, or a batch that was forwarded. */
 interface Flight extends Room {
   readonly sentAtMs: number;
-  readonly isUnloaded: boolean;
+  /** What was in flight then, including itself. */
+  readonly loadBytes: number;
   /** `#appliedBytes` and `#appliedAtMs` when it was sent. The rate is measured from there. */
   readonly appliedBytes: number;
   readonly appliedAtMs: number;
 }
 
+export interface LogWindowOptions {
+  readonly nowMs: () => number;
+  readonly windowBytesMax: () => number;
+  /** How long this server's last synced disk write took. */
+  readonly lastSyncMs: () => number;
+}
+
 export class LogWindow<Key> {
-  readonly #nowMs: () => number;
-  readonly #bytesMax: () => number;
+  readonly #options: LogWindowOptions;
   readonly #flights = new TransientMap<Key, Flight>();
   #smallBytes = 0;
   #backlogBytes = 0;
@@ -45,9 +54,8 @@ export class LogWindow<Key> {
   /** The last of the small flights that have waited behind an oversized value. The news of their commit must not wait behind the next. */
   #yieldsTo: Key | undefined;
 
-  constructor(nowMs: () => number, bytesMax: () => number) {
-    this.#nowMs = nowMs;
-    this.#bytesMax = bytesMax;
+  constructor(options: LogWindowOptions) {
+    this.#options = options;
   }
 
   /** Forwarded commands cross two links in turn. To keep both busy with large values, the oldest flight does not count. */
@@ -67,7 +75,7 @@ export class LogWindow<Key> {
   }
 
   sent(key: Key, { smallBytes, backlogBytes }: Room): void {
-    const sentAtMs = this.#nowMs();
+    const sentAtMs = this.#options.nowMs();
     if (this.#flights.size === 0) this.#appliedAtMs = sentAtMs;
     this.#smallBytes += smallBytes;
     this.#backlogBytes += backlogBytes;
@@ -75,7 +83,7 @@ export class LogWindow<Key> {
       smallBytes,
       backlogBytes,
       sentAtMs,
-      isUnloaded: this.#smallBytes + this.#backlogBytes <= unloadedBytesMax,
+      loadBytes: this.#smallBytes + this.#backlogBytes,
       appliedBytes: this.#appliedBytes,
       appliedAtMs: this.#appliedAtMs,
     });
@@ -86,16 +94,25 @@ export class LogWindow<Key> {
     const flight = this.#flights.get(key);
     if (flight === undefined) return;
     this.forget(key);
-    const nowMs = this.#nowMs();
+    const nowMs = this.#options.nowMs();
     this.#appliedBytes += flight.smallBytes + flight.backlogBytes;
     this.#appliedAtMs = nowMs;
-    const latencyMs = nowMs - flight.sentAtMs;
-    if (flight.isUnloaded || latencyMs < this.#roundTripMs) this.#roundTripMs = latencyMs;
-    const growth = Math.min(growthMax, (2 * this.#roundTripMs + queueMs) / (nowMs - flight.appliedAtMs));
+    this.#measureRoundTrip(nowMs - flight.sentAtMs, flight.loadBytes);
+    // An entry may wait for one sync, and needs another. This also notices disks that slow down during a flood.
+    const roundTripMs = Math.max(this.#roundTripMs, 2 * this.#options.lastSyncMs());
+    const growth = Math.min(growthMax, (2 * roundTripMs + queueMs) / (nowMs - flight.appliedAtMs));
     const wantedBytes = (this.#appliedBytes - flight.appliedBytes) * growth;
-    this.#windowBytes = Math.max(windowBytesMin, Math.min(wantedBytes, windowBytesMax, this.#bytesMax()));
+    this.#windowBytes = Math.max(
+      windowBytesMin,
+      Math.min(wantedBytes, windowBytesMax, this.#options.windowBytesMax()),
+    );
     if (flight.backlogBytes > this.#windowBytes && this.#backlogBytes === 0)
       this.#yieldsTo = [...this.#flights.keys()].at(-1);
+  }
+
+  #measureRoundTrip(latencyMs: number, loadBytes: number): void {
+    const leastMs = loadBytes <= unloadedBytesMax ? latencyMs - loadBytes / narrowBytesPerMs : 0;
+    this.#roundTripMs = Math.min(latencyMs, Math.max(leastMs, this.#roundTripMs));
   }
 
   forget(key: Key): void {
