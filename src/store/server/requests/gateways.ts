@@ -17,7 +17,7 @@ import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, ClusterStatus, Failure, RequestOf, RequestWith } from '../../../protocol/index.ts';
 import type { LogIndex } from '../../raft/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
-import type { Command, CommandBody, CommandResult, Store, TicketKeys } from '../../state/index.ts';
+import type { Command, CommandBody, CommandResult, Store, Subject, TicketKeys } from '../../state/index.ts';
 import type { AccessChangeRequest, AccessRequests } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
 import type { SessionHold } from '../agents/session-hold.ts';
