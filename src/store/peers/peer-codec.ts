@@ -310,7 +310,7 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   ...(message.draining && { draining: true }),
   ...(message.health && {
     health: {
-      serves: message.health.serves === true,
+      serves: message.health.serves,
       hears: memberIdsOf(message.health.hears ?? {}),
       reaches: memberIdsOf(message.health.reaches ?? {}),
       delayMs: asWhole(message.health.delayMs ?? 0),
