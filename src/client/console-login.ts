@@ -1,6 +1,6 @@
 /** A session at a console, as `futurestore login` stores it in a profile. The console gives short-lived tokens for it. */
-import { request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import { urlToHttpOptions } from 'node:url';
+import { boundedRequest } from '../lib/http/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import { requestRoute } from './proxy.ts';
@@ -25,7 +25,7 @@ export interface ConsoleToken {
 }
 
 const timeoutMs = 30_000;
-const answerLengthMax = 1024 * 1024;
+const responseBytesMax = 1024 * 1024;
 
 const loopbackHttpOrigin = /^http:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/;
 
@@ -49,23 +49,14 @@ const post = async (
   path: string,
 ): Promise<{ status: number; text: string }> => {
   try {
-    const options = {
+    const { status, body } = await boundedRequest({
+      ...urlToHttpOptions(new URL(url + path)),
       ...(await requestRoute(new URL(url), route, AbortSignal.timeout(timeoutMs))),
       method: 'POST',
       headers: { authorization: `Bearer ${secret}`, 'user-agent': 'futurestore' },
-    };
-    const request = url.startsWith('https:') ? httpsRequest : httpRequest;
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(url + path, options, resolve)
-        .on('error', reject)
-        .end();
+      responseBytesMax,
     });
-    let text = '';
-    for await (const part of answer.setEncoding('utf8') as AsyncIterable<string>) {
-      text += part;
-      if (text.length > answerLengthMax) break;
-    }
-    return { status: answer.statusCode ?? 0, text };
+    return { status, text: body.toString() };
   } catch (cause) {
     const why = errorMessage(cause);
     const advice = connectionAdvice(why, url, route.proxy);

@@ -178,3 +178,10 @@ export const defaultContentType = 'text/plain; charset=utf-8';
 
 /** The content type of sealed values: general JWE (RFC 7516). */
 export const sealedContentType = 'application/vnd.futurestore.sealed+json';
+
+/** @internal */
+export const withoutValue = (future: Future): Future => {
+  if (future.value === undefined) return future;
+  const { value: _value, ...rest } = future;
+  return rest;
+};

@@ -5,7 +5,7 @@
 import { mkdir } from 'node:fs/promises';
 import { Level } from 'level';
 import { withoutSnapshot } from '../lib/leveldb/index.ts';
-import { errorMessage } from '../lib/values/index.ts';
+import { codeOf, errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 
 /** Records by name. */
@@ -22,9 +22,6 @@ export interface Database {
 const databaseMemory = { writeBufferSize: 128 * 1024, cacheSize: 128 * 1024 };
 
 const unusedName = '\0';
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 const openError = (directory: string, error: unknown): FuturestoreError => {
   const cause = error instanceof Error ? error.cause : undefined;

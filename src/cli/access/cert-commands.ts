@@ -2,6 +2,7 @@
 import { isIP } from 'node:net';
 import { relative, resolve } from 'node:path';
 import type { Command } from 'commander';
+import { isoTime } from '../../lib/values/index.ts';
 import type { FoundCredential } from './certificate-inventory.ts';
 import type { RenewedFile } from './certificate-renewal.ts';
 import type { ValidityState } from '../../lib/certificates/index.ts';
@@ -66,7 +67,6 @@ const optionsOf = (command: Command): IssueOptions & RenewOptions => ({
   ...command.opts<IssueOptions & RenewOptions>(),
 });
 
-const isoTime = (ms: number): string => new Date(ms).toISOString();
 const isoDate = (ms: number): string => isoTime(ms).slice(0, 10);
 
 const stateCell = (state: ValidityState, { fromMs, untilMs }: FoundCredential, nowMs: number): string => {

@@ -1,4 +1,5 @@
 /** Advice for a certificate or revocation list that has expired or expires soon. */
+import { isoTime } from '../../lib/values/index.ts';
 import type { CredentialFacts } from '../../lib/certificates/index.ts';
 import { validityState } from '../../lib/certificates/index.ts';
 
@@ -20,8 +21,6 @@ const renewalAdvice = (facts: Pick<CredentialFacts, 'role' | 'name' | 'issuer'>)
   ownCaNamePattern.test(facts.issuer)
     ? `run futurestore cert renew ${renewArgumentFor(facts)} on the machine with the CA keys, and copy the renewed file here`
     : `have it renewed by ${facts.issuer}`;
-
-const isoTime = (ms: number): string => new Date(ms).toISOString();
 
 /** Describes a problem with the validity period, with advice. Undefined if there is none. */
 export const validityProblem = (facts: CredentialFacts, nowMs: number): string | undefined => {

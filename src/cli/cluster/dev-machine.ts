@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { extname } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
+import { pause } from '../../lib/waiting/index.ts';
 import { openDashboard } from '../../console/index.ts';
 import type { HostAndPort } from '../configuration/scalars.ts';
 
@@ -65,18 +66,6 @@ const isFree = ({ host, port }: HostAndPort): Promise<boolean> =>
     const probe = createServer();
     probe.once('error', () => resolve(false));
     probe.listen({ host, port, exclusive: true }, () => probe.close(() => resolve(true)));
-  });
-
-const pause = (ms: number, signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    if (signal.aborted) return resolve();
-    const done = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', done);
-      resolve();
-    };
-    const timer = setTimeout(done, ms);
-    signal.addEventListener('abort', done);
   });
 
 const lastLine = (file: string): string | undefined =>

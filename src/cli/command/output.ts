@@ -1,4 +1,5 @@
 /** Formats output: futures as JSON, tables, and text that is safe on a terminal. */
+import { isoTime } from '../../lib/values/index.ts';
 import { escapeForTerminal } from '../../lib/text/index.ts';
 import type {
   ClusterStatus,
@@ -27,8 +28,6 @@ const valueAsJson = (value: Uint8Array): { value: string } | { valueBase64: stri
   const text = asText(value);
   return text === undefined ? { valueBase64: Buffer.from(value).toString('base64') } : { value: text };
 };
-
-const isoTime = (ms: number): string => new Date(ms).toISOString();
 
 /** A future as JSON. `reveal`: with its value even if it is sensitive. */
 export const futureAsJson = (future: Future, reveal: boolean): Record<string, unknown> => {

@@ -3,6 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import process from 'node:process';
 import type { Logger } from 'pino';
+import { whenAborted } from '../../lib/waiting/index.ts';
 import { connectWithProfile, loadProfile } from '../../client/index.ts';
 import { isPuppetInstalled } from '../../orchestration/work/index.ts';
 import {
@@ -38,12 +39,6 @@ export interface ServeRelayOptions {
   readonly notifySocket: string | undefined;
   readonly watchdogUsec: string | undefined;
 }
-
-const whenAborted = (signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    signal.addEventListener('abort', () => resolve());
-  });
 
 const watchCertificates = (profile: string, logger: Logger): CertificateWatch => {
   const watch = new CertificateWatch({

@@ -3,6 +3,7 @@ import { extname } from 'node:path';
 import process from 'node:process';
 import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
+import { whenAborted } from '../../lib/waiting/index.ts';
 import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { bindingNameProblems } from '../../protocol/scopes/index.ts';
@@ -111,12 +112,6 @@ const startGatewayThread = (start: GatewayWorkerData): Worker =>
   new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), {
     workerData: start,
     transferList: [start.log.port],
-  });
-
-const whenAborted = (signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    signal.addEventListener('abort', () => resolve());
   });
 
 /** Must be called before any data is loaded. */

@@ -1,5 +1,6 @@
 /** The `nodes` command: each node's connection, current work and last Puppet run. */
 import type { Command } from 'commander';
+import { isoTime } from '../../lib/values/index.ts';
 import { forgetNodes, listNodes } from '../../orchestration/operations/index.ts';
 import type { NodeStateWithRecord } from '../../orchestration/operations/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -75,8 +76,6 @@ const nodes = async (
     });
   });
 };
-
-const isoTime = (ms: number): string => new Date(ms).toISOString();
 
 const asJson = ({
   node,

@@ -1,8 +1,8 @@
 /** Requests to other services. Unlike Node's `fetch`, these can trust a site's own CA and use a proxy. They follow no redirects. */
-import { request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import { isIP } from 'node:net';
+import { urlToHttpOptions } from 'node:url';
 import { requestRoute } from '../../client/index.ts';
+import { boundedRequest, type WholeResponse } from '../../lib/http/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 
 const responseBytesMax = 1024 * 1024;
@@ -33,23 +33,11 @@ const bodyText = (body: unknown): string | undefined => {
   return typeof body === 'string' ? body : undefined;
 };
 
-const responseOf = async (answer: IncomingMessage): Promise<Response> => {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of answer as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > responseBytesMax) throw new Error(`the response is larger than ${responseBytesMax} bytes`);
-    chunks.push(chunk);
-  }
-  const headers = Object.entries(answer.headers).map(([name, value]): [string, string] => [
-    name,
-    String(value),
-  ]);
-  return new Response(bytes === 0 ? null : Buffer.concat(chunks), {
-    status: answer.statusCode ?? 500,
-    headers,
+const responseOf = ({ status, headers, body }: WholeResponse): Response =>
+  new Response(body.length === 0 ? null : body, {
+    status,
+    headers: Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)]),
   });
-};
 
 /** Returns a `fetch` that trusts `ca` (PEM) instead of Node's default CAs, and uses `proxy` for HTTPS requests. */
 export const fetchWith =
@@ -66,15 +54,17 @@ export const fetchWith =
       if (callerSignal?.aborted === true) throw error;
       throw new Error(`${errorMessage(error)}. If ${url.host} needs no proxy, set use_proxy: false for it`);
     });
-    const text = bodyText(body);
-    const request = isSecure ? httpsRequest : httpRequest;
     try {
-      const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      const answer = await boundedRequest({
+        ...urlToHttpOptions(url),
+        ...route,
+        method,
         // Common firewall rules refuse a request without a User-Agent.
-        const options = { ...route, method, headers: { 'user-agent': 'futurestore-console', ...headers } };
-        request(url, options, resolve).on('error', reject).end(text);
+        headers: { 'user-agent': 'futurestore-console', ...headers },
+        body: bodyText(body),
+        responseBytesMax,
       });
-      return await responseOf(answer);
+      return responseOf(answer);
     } catch (error) {
       throw timeout.aborted ? new Error(`${url.origin} did not respond within ${timeoutMs / 1000} s`) : error;
     }

@@ -8,6 +8,7 @@
  * facts, so that they are loaded only once.
  */
 import { setMaxListeners } from 'node:events';
+import { pause } from '../../lib/waiting/index.ts';
 import type { Client, ClientState } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { hasPrivateOutput } from '../../orchestration/plans/index.ts';
@@ -19,7 +20,7 @@ import { offersFor, type ActionOffers } from './actions/offers.ts';
 import { noRights, RightsReader, type Rights } from './actions/rights.ts';
 import { ClusterFacts } from './facts/cluster-facts.ts';
 import type { RunArchive } from './facts/followed-archive.ts';
-import { pause, type SubscribeClient } from './facts/followed-keys.ts';
+import type { SubscribeClient } from './facts/followed-keys.ts';
 import type { PollClient } from './facts/polling.ts';
 import type { TopicSubscription, Source } from './source.ts';
 import { recordIncidents, type ObservedIncidents } from './history/recorder.ts';

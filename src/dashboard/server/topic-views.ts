@@ -2,10 +2,11 @@
  * Computes the view (the data to render) of a topic that a page subscribes to. Most views need only the common snapshot of the cluster.
  * Some load data of their own: a single future, a page of keys, the output of orders, and a run's entry in the history.
  */
+import { pause } from '../../lib/waiting/index.ts';
 import type { Topic } from '../models/index.ts';
 import type { Rights } from './actions/rights.ts';
 import { FollowedArchive, type RunArchive } from './facts/followed-archive.ts';
-import { FollowedKeys, pause, type SubscribeClient } from './facts/followed-keys.ts';
+import { FollowedKeys, type SubscribeClient } from './facts/followed-keys.ts';
 import { readKeyPage, type KeyPage } from './facts/key-page.ts';
 import { staleReader, type PollClient } from './facts/polling.ts';
 import type { ViewResult } from './source.ts';

@@ -3,6 +3,7 @@ import 'reflect-metadata';
 import { createPrivateKey, webcrypto, X509Certificate as NodeCertificate } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
+import { isoTime } from '../values/index.ts';
 
 /** The authority's files cannot be used to sign. */
 class AuthorityError extends Error {
@@ -90,5 +91,3 @@ export const validSignerOf = async (authority: Credentials, nowMs: number): Prom
       `clock reads ${isoTime(nowMs)}: if the clock is correct, renew the CA first (futurestore cert renew FILE)`,
   );
 };
-
-const isoTime = (ms: number): string => new Date(ms).toISOString();

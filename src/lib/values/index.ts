@@ -4,6 +4,13 @@
 export const errorMessage = (error: unknown): string =>
   error instanceof Error ? error.message : String(error);
 
+/** The `code` of anything that was thrown, if it has one. */
+export const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;
+
+/** `ms`: milliseconds since 1970. */
+export const isoTime = (ms: number): string => new Date(ms).toISOString();
+
 /** Whether a value parsed from JSON or YAML is an object, and not an array or null. */
 export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);

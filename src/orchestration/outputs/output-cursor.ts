@@ -4,6 +4,7 @@
  * It normally uses a stream. If the relay or a server is too old for that, it falls back to futures: it requests each part under a key of
  * its own, where the relay then writes the bytes.
  */
+import { codeOf } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../client/index.ts';
 import type { Stream, StreamChunk } from '../../client/index.ts';
 import { timerMsMax } from '../../protocol/index.ts';
@@ -11,7 +12,6 @@ import { nodeOfKey, nodeRecordKey } from '../../protocol/keys/index.ts';
 import { knowsStreams, outputIsGone, readNodeRecord } from '../plans/index.ts';
 import type { OrderDataKind } from '../plans/index.ts';
 import { askForPart } from './output-questions.ts';
-import { codeOf } from './parts.ts';
 import type { OutputClient, FetchedOutput } from './parts.ts';
 
 export interface CursorOptions {

@@ -1,9 +1,9 @@
 /** Fetches output through futures, for relays and servers that have no streams. Each part costs three log entries. */
+import { codeOf } from '../../lib/values/index.ts';
 import { declareOperation, deleteOperation } from '../../client/index.ts';
 import { outputPartKey } from '../../protocol/keys/index.ts';
 import type { WantedOutput } from '../../protocol/keys/index.ts';
 import { readOutputPart } from '../plans/index.ts';
-import { codeOf } from './parts.ts';
 import type { OutputClient, FetchedOutput } from './parts.ts';
 
 export interface Question extends WantedOutput {

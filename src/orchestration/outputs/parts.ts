@@ -26,6 +26,3 @@ export interface FetchedOutput {
   /** The node has nothing of this order, or nothing any more. */
   readonly isGone?: true;
 }
-
-export const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;

@@ -1,8 +1,10 @@
 /** HTTP requests to PuppetDB. Each returns JSON, or throws an error that says what to do. */
-import { Agent as PlainAgent, request as plainRequest } from 'node:http';
-import type { IncomingMessage, RequestOptions } from 'node:http';
-import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import { Agent as PlainAgent } from 'node:http';
+import type { RequestOptions } from 'node:http';
+import { Agent as TlsAgent } from 'node:https';
+import { urlToHttpOptions } from 'node:url';
 import { trusting } from '../../lib/certificates/index.ts';
+import { boundedRequest, OversizedResponseError, type WholeResponse } from '../../lib/http/index.ts';
 import type { TlsTexts } from './settings.ts';
 
 /** PuppetDB is unreachable, or refused the request. */
@@ -62,9 +64,9 @@ export class Connection {
     const timeout = AbortSignal.timeout(timeoutMs);
     try {
       const response = await this.#send(path, body, AbortSignal.any([signal, timeout]));
-      const text = await this.#read(response);
-      const { statusCode = 0, headers } = response;
-      if (statusCode !== 200) throw this.#statusError(statusCode, text);
+      const text = response.body.toString();
+      const { status, headers } = response;
+      if (status !== 200) throw this.#statusError(status, text);
       const total = Number(headers['x-records'] ?? Number.NaN);
       return { json: this.#parseJson(text), total: Number.isSafeInteger(total) ? total : undefined };
     } catch (error) {
@@ -79,8 +81,8 @@ export class Connection {
     }
   }
 
-  #send(path: string, body: unknown, signal: AbortSignal): Promise<IncomingMessage> {
-    const { url, tls } = this.#options;
+  #send(path: string, body: unknown, signal: AbortSignal): Promise<WholeResponse> {
+    const { url, tls, answerBytesMax = defaultAnswerBytesMax } = this.#options;
     const text = body === undefined ? undefined : JSON.stringify(body);
     const texts = this.#isTls ? tls() : {};
     const options: RequestOptions = {
@@ -98,28 +100,17 @@ export class Connection {
       ...trusting(texts.ca),
     };
     const target = new URL(`${url.pathname.replace(/\/$/, '')}${path}`, url);
-    return new Promise((resolve, reject) => {
-      const request = (this.#isTls ? tlsRequest : plainRequest)(target, options, resolve);
-      request.once('error', reject);
-      request.end(text);
+    return boundedRequest({
+      ...urlToHttpOptions(target),
+      ...options,
+      body: text,
+      responseBytesMax: answerBytesMax,
+    }).catch((error: unknown) => {
+      if (!(error instanceof OversizedResponseError)) throw error;
+      throw new ResponseTooLargeError(
+        `PuppetDB at ${this.host} sent a response larger than ${answerBytesMax} bytes`,
+      );
     });
-  }
-
-  async #read(response: IncomingMessage): Promise<string> {
-    const { answerBytesMax = defaultAnswerBytesMax } = this.#options;
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > answerBytesMax) {
-        response.destroy();
-        throw new ResponseTooLargeError(
-          `PuppetDB at ${this.host} sent a response larger than ${answerBytesMax} bytes`,
-        );
-      }
-      chunks.push(chunk);
-    }
-    return Buffer.concat(chunks).toString();
   }
 
   #parseJson(text: string): unknown {

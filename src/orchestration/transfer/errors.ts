@@ -3,9 +3,6 @@ import { getSystemErrorMap } from 'node:util';
 
 export class TransferError extends Error {}
 
-export const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
-
 /**
  * Turns a system error into a `TransferError` that starts with `action`, such as 'cannot write /etc/motd'. The original message would name
  * staging paths, which mean nothing to the user.

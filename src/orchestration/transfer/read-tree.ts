@@ -7,10 +7,11 @@ import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statS
 import type { Stats } from 'node:fs';
 import process from 'node:process';
 import { setImmediate } from 'node:timers/promises';
+import { codeOf } from '../../lib/values/index.ts';
 import type { FileContent } from '../plans/index.ts';
 import { newFrame, payloadBytesMax } from './channel.ts';
 import type { Channel } from './channel.ts';
-import { codeOf, fileProblem, TransferError } from './errors.ts';
+import { fileProblem, TransferError } from './errors.ts';
 import { sendNote } from './notes.ts';
 import type { Entry } from './notes.ts';
 import { TreeLimits, TreeChecksum } from './tree-sum.ts';

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import process from 'node:process';
-import { errorMessage } from '../../lib/values/index.ts';
+import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { RelayLogger } from '../uplink.ts';
 import { answerError, answerWith } from './answers.ts';
@@ -148,9 +148,6 @@ export class LocalServer {
     response.once('finish', () => request.destroy());
   }
 }
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 const notListening = (path: string, error: unknown): FuturestoreError => {
   const why = errorMessage(error);

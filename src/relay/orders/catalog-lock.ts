@@ -8,6 +8,7 @@ import { mkdirSync, unlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { codeOf } from '../../lib/values/index.ts';
 import { readFileIfThere } from './task.ts';
 
 const pollMs = 200;
@@ -68,9 +69,6 @@ const isPuppet = (holder: string): boolean => {
   const command = readFileIfThere('/proc', holder, 'cmdline') ?? '';
   return (name.includes('ruby') && command.includes('puppet')) || /puppet(-.*)?$/.test(name);
 };
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 const tryLock = (file: string): boolean => {
   try {

@@ -2,7 +2,7 @@
 import { resolveSrv } from 'node:dns/promises';
 import type { SrvRecord } from 'node:dns';
 import { readFileSync } from 'node:fs';
-import { request } from 'node:https';
+import { boundedRequest, type WholeResponse } from '../../lib/http/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
@@ -11,11 +11,6 @@ import { readFileIfThere } from './task.ts';
 interface Address {
   readonly host: string;
   readonly port: string;
-}
-
-interface Answer {
-  readonly status: number;
-  readonly body: Buffer;
 }
 
 export interface Discovery {
@@ -158,41 +153,26 @@ export class PuppetConnection {
     return isComparableRun ? value('converged_environment') : undefined;
   }
 
-  #request({ host, port }: Address, path: string, withinMs: number, signal: AbortSignal): Promise<Answer> {
+  #request(
+    { host, port }: Address,
+    path: string,
+    withinMs: number,
+    signal: AbortSignal,
+  ): Promise<WholeResponse> {
     const { hostcert, hostprivkey, localcacert } = this.#settings;
-    return new Promise((resolve, reject) => {
-      const outgoing = request(
-        {
-          host,
-          port,
-          path,
-          // The server returns no files without this header.
-          headers: { accept: 'application/json, application/octet-stream, */*' },
-          cert: readFileSync(hostcert),
-          key: readFileSync(hostprivkey),
-          ca: readFileSync(localcacert),
-          timeout: withinMs,
-          signal,
-          agent: false,
-        },
-        (response) => {
-          const chunks: Buffer[] = [];
-          let bytes = 0;
-          response.on('data', (chunk: Buffer) => {
-            bytes += chunk.length;
-            chunks.push(chunk);
-            if (bytes > answerBytesMax) outgoing.destroy(new Error('its response is too large'));
-          });
-          // If the connection is lost in the middle of the body, only the response reports an error.
-          response.once('error', (error) => reject(new Error(`its response was cut off (${error.message})`)));
-          response.once('end', () =>
-            resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks) }),
-          );
-        },
-      );
-      outgoing.once('timeout', () => outgoing.destroy(new Error(`no response within ${withinMs / 1000} s`)));
-      outgoing.once('error', reject);
-      outgoing.end();
+    return boundedRequest({
+      host,
+      port,
+      path,
+      // The server returns no files without this header.
+      headers: { accept: 'application/json, application/octet-stream, */*' },
+      cert: readFileSync(hostcert),
+      key: readFileSync(hostprivkey),
+      ca: readFileSync(localcacert),
+      timeout: withinMs,
+      signal,
+      agent: false,
+      responseBytesMax: answerBytesMax,
     });
   }
 }

@@ -4,6 +4,7 @@ import type { ChildProcess } from 'node:child_process';
 import { closeSync, fchownSync, openSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { whenAborted } from '../../lib/waiting/index.ts';
 import { CommandCapture } from './command-capture.ts';
 import type { ProgramReport } from './command-capture.ts';
 import { causeIn, lastLineOf } from './failure-cause.ts';
@@ -105,12 +106,6 @@ const spawnProgram = (
   for (const pipe of capture.pipes) pipe.closeWriteEnd();
   return child;
 };
-
-const whenAborted = (signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    signal.addEventListener('abort', () => resolve());
-  });
 
 const spawnError = (program: string, error: Error): Error => {
   const code = 'code' in error ? error.code : undefined;

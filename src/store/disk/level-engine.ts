@@ -3,7 +3,7 @@ import { access, constants, mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Level } from 'level';
 import { withoutSnapshot } from '../../lib/leveldb/index.ts';
-import { errorMessage } from '../../lib/values/index.ts';
+import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { damaged } from './damage.ts';
 import type { Cursor, Engine, EngineBatch, View } from './engine.ts';
@@ -71,9 +71,6 @@ class LevelBatch implements EngineBatch {
     return this.#flusher.write(() => this.#batch.write({ sync }));
   }
 }
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 const isLocked = (error: unknown): boolean =>
   codeOf(error) === 'LEVEL_LOCKED' || (error instanceof Error && codeOf(error.cause) === 'LEVEL_LOCKED');

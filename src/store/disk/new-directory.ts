@@ -1,14 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { readdir, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { codeOf } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { openStorage } from './open.ts';
 import type { StorageOptions } from './open.ts';
 import { syncDirectory } from './sync-directory.ts';
 import type { Storage } from './types.ts';
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 const notNew = (directory: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError(

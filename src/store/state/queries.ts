@@ -7,6 +7,7 @@
  *
  * A row is a key's number in the table. Each page reports its cost in `looked`: the number of comparisons of a key with a pattern.
  */
+import { withoutValue } from '../../protocol/index.ts';
 import type { Change, Future } from '../../protocol/index.ts';
 import { isContiguous, matches, skipFrom, type Pattern } from '../../protocol/scopes/index.ts';
 import type { FutureTable } from './records/futures.ts';
@@ -30,12 +31,6 @@ const sizeOf = ({ key, value, contentType, rejection, producer }: Future): numbe
   contentType.length +
   (rejection === undefined ? 0 : rejection.code.length + rejection.message.length) +
   producer.length;
-
-const withoutValue = (future: Future): Future => {
-  if (future.value === undefined) return future;
-  const { value: _value, ...rest } = future;
-  return rest;
-};
 
 /**
  * The keys to scan for the pattern: the secondary index of `within` if one is needed and available, or else all keys. While that index is

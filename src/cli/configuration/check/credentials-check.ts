@@ -2,6 +2,7 @@
 import { createPrivateKey } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { decodeJwt } from 'jose';
+import { isoTime } from '../../../lib/values/index.ts';
 import { checkRealms } from '../../../store/index.ts';
 import { readTokenText } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
@@ -14,8 +15,6 @@ import type { FileToCheck, Findings, FoundTable } from './findings.ts';
 
 const invalid = (message: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError('CONFIGURATION_INVALID', message, { cause });
-
-const isoTime = (ms: number): string => new Date(ms).toISOString();
 
 /** The certificates and revocation lists in these files, earliest expiry first. */
 export const credentialsIn = async (files: readonly string[]): Promise<readonly FoundCredential[]> => {

@@ -8,6 +8,7 @@
  * Views cache by the identity of `waits`, `nodes`, `plans` and `history`. After changing a map inside one of them, the code therefore
  * replaces that object with a shallow copy.
  */
+import { pause } from '../../../lib/waiting/index.ts';
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { listAll, type StoreClient, type StoreReader } from '../../../orchestration/operations/index.ts';
@@ -50,7 +51,7 @@ import {
 } from '../history/records.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
 import { nodeRecordOf, onlyRunFutures, puppetRunOf, waitingRecordOf } from './fact-readers.ts';
-import { FollowedKeys, pause, type SubscribeClient } from './followed-keys.ts';
+import { FollowedKeys, type SubscribeClient } from './followed-keys.ts';
 import { FollowedPlans } from './followed-plans.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedSelectorFacts } from './selector-facts.ts';

@@ -1,11 +1,11 @@
 /** Extracts from each future of a subscription the data that the dashboard keeps. Undefined means that the future is ignored. */
+import { withoutValue } from '../../../protocol/index.ts';
 import type { Future } from '../../../client/index.ts';
 import { readNodeRecord } from '../../../orchestration/plans/index.ts';
 import { nodeRun, type RunOutcome } from '../../../orchestration/waits/index.ts';
 import { parsePlanOrOrderKey } from '../../../protocol/keys/index.ts';
 import { readWaitingRecord } from '../../../protocol/waiting/index.ts';
 import type { NodeRecordFact, PuppetRunFact, WaitingRecordFact } from './facts.ts';
-import { withoutValue } from './followed-keys.ts';
 
 export const puppetRunOf = (future: Future): PuppetRunFact => {
   const { outcome, ...run } = nodeRun(future, /* waiting record */ undefined);

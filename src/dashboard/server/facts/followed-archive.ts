@@ -1,7 +1,7 @@
 /** Reads one run from a console's history, for as long as a page shows it. The servers delete runs, and their orders even sooner. */
 import { isDeepStrictEqual } from 'node:util';
+import { pause } from '../../../lib/waiting/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
-import { pause } from './followed-keys.ts';
 
 interface Outcome {
   /** Absent while it is unknown. */

@@ -1,4 +1,6 @@
 /** Keeps a subscription to a set of keys for as long as the dashboard runs. */
+import { withoutValue } from '../../../protocol/index.ts';
+import { pause } from '../../../lib/waiting/index.ts';
 import { FuturestoreError, type Future, type SubscriptionEvent } from '../../../client/index.ts';
 
 export interface SubscribeClient {
@@ -113,25 +115,3 @@ export class FollowedKeys<Fact> {
     this.#keys.clear();
   }
 }
-
-export const withoutValue = (future: Future): Future => {
-  const copy: { value?: Uint8Array } & Future = { ...future };
-  delete copy.value;
-  return copy;
-};
-
-/** Ends early, without an error, when the signal is aborted. */
-export const pause = (ms: number, signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    if (signal.aborted) {
-      resolve();
-      return;
-    }
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    signal.addEventListener('abort', end);
-  });

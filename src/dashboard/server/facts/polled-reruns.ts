@@ -3,6 +3,7 @@
  * look, so a site without reruns makes no requests.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { pause } from '../../../lib/waiting/index.ts';
 import { resolveOperation } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import {
@@ -23,7 +24,7 @@ import {
   type MissedChange,
 } from '../history/missed-reruns.ts';
 import type { RerunFacts } from './facts.ts';
-import { FollowedKeys, pause, type SubscribeClient } from './followed-keys.ts';
+import { FollowedKeys, type SubscribeClient } from './followed-keys.ts';
 
 interface Options {
   readonly client: StoreClient & SubscribeClient;

@@ -5,9 +5,9 @@
  * Every two seconds, the tracker compares the active incidents with the records, and returns the writes that are needed. These use the
  * permissions of the viewer, the principal as whom the dashboard is connected.
  */
+import { pause } from '../../../lib/waiting/index.ts';
 import { deleteOperation, FuturestoreError, resolveOperation, type Client } from '../../../client/index.ts';
 import { withoutQuotedOutput } from '../../../orchestration/plans/index.ts';
-import { pause } from '../facts/followed-keys.ts';
 import { IncidentTracker, type HistoryWrite, type Observation } from './tracker.ts';
 import { noteKey, recordKey, weekMs, type IncidentRecord, type Note } from './records.ts';
 

@@ -4,6 +4,7 @@
  * An attached order exchanges files, input or output with this process. To serve one is to open a stream to its node, and to run that
  * exchange with the step's `LocalEnd`, which supplies and receives the data.
  */
+import { whenAborted } from '../../../lib/waiting/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { formatDuration, FuturestoreError, resolveTo } from '../../../protocol/index.ts';
 import type { Future, Preconditions } from '../../../protocol/index.ts';
@@ -100,12 +101,6 @@ const fallbackEndingOf = (runResult: Future): OrderEnding => {
 
 const offlineText = (node: string, ms: number): string =>
   `the relay of ${node} has been offline for ${formatDuration(ms)}`;
-
-const whenAborted = (signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    signal.addEventListener('abort', () => resolve(), { once: true });
-  });
 
 type Stream = Awaited<ReturnType<NonNullable<StoreClient['openStream']>>>;
 

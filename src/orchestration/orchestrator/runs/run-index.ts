@@ -4,6 +4,7 @@
  * A run's records are its futures under `plans/`: the compiled plan (`records.run`), its result and its approvals. Its orders are under
  * `nodes/`, and only their total size and age are kept.
  */
+import { withoutValue } from '../../../protocol/index.ts';
 import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import {
   isResultOfLostNode,
@@ -20,11 +21,6 @@ const futureOverheadBytes = 256;
 
 const sizeOf = ({ key, value, rejection, author = '' }: Future): number =>
   futureOverheadBytes + key.length + author.length + (value?.length ?? 0) + (rejection?.message.length ?? 0);
-
-const withoutValue = (future: Future): Future => {
-  const { value: _value, ...rest } = future;
-  return rest;
-};
 
 export const isSettled = (future: Future | undefined): future is Future =>
   future !== undefined && future.state !== 'pending';

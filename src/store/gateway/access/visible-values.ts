@@ -8,7 +8,7 @@
  * - Some scopes restrict sensitive values further. A `get` or `await` of such a value fails. A subscription to a pattern gets the
  *   change without the value.
  */
-import { encodeChange, sealedContentType } from '../../../protocol/index.ts';
+import { encodeChange, sealedContentType, withoutValue } from '../../../protocol/index.ts';
 import type {
   AnswerBody,
   AwaitedSet,
@@ -110,8 +110,6 @@ export const withVisibleChanges = <Push extends { readonly changes: readonly Sha
   });
   return { ...push, changes };
 };
-
-const withoutValue = ({ value: _value, ...rest }: Future): Future => rest;
 
 /**
  * Filters a page of open awaits. Keys that the principal may not `list` are replaced by their count. An await is shown only if one of its
