@@ -57,6 +57,8 @@ export class AgentNetwork {
   readonly #cuts = new Map<number, ReadonlySet<Direction>>();
   /** The servers that accept no agent's certificate. */
   readonly refusing = new Set<number>();
+  /** By agent, for those with a narrow link. */
+  readonly bytesPerSecond = new Map<number, number>();
   /** By endpoint. */
   readonly proxies = new Map<string, Proxy>();
 

@@ -20,6 +20,9 @@ export const abnormal = 1006;
 /** How long a side that closes waits for the other side to close too. */
 const closeTimeoutMs = 1000;
 const drainedBelowBytes = 64 * 1024;
+/** A real client sees a large message arrive in TLS records, and sends a ping after each fragment of its own. */
+const recordBytes = 16 * 1024;
+const fragmentBytes = 32 * 1024;
 
 /** Stands for a client's ping among its messages. */
 const pingFrame = Buffer.alloc(0);
@@ -109,6 +112,22 @@ export class Wire {
     });
   }
 
+  /** On a narrow link, delays the next message by the time that its bytes take, and shows the client their progress. */
+  occupy(direction: 'toClient' | 'toGateway', bytes: number): void {
+    const bytesPerSecond = this.network.bytesPerSecond.get(this.agent);
+    if (bytesPerSecond === undefined) return;
+    const isUpload = direction === 'toGateway';
+    const last = isUpload ? 'lastToGatewayMs' : 'lastToClientMs';
+    const partBytes = isUpload ? fragmentBytes : recordBytes;
+    for (let left = bytes; left > 0; left -= partBytes) {
+      this[last] =
+        Math.max(this[last], this.network.time.nowMs) + (1000 * Math.min(left, partBytes)) / bytesPerSecond;
+      if (left <= partBytes) return;
+      if (isUpload) this.clientEnd.ping();
+      else this.toClient(() => this.clientOver || this.handlers.onActivity());
+    }
+  }
+
   endClient(code: number, reason: string, failure?: SocketFailure): void {
     if (this.clientOver) return;
     this.clientOver = true;
@@ -143,6 +162,7 @@ class ClientEnd implements ClientSocket {
     const copy = Buffer.from(bytes);
     wire.toGatewayBytes += copy.length;
     this.#blocked ||= wire.toGatewayBytes > drainedBelowBytes;
+    wire.occupy('toGateway', copy.length);
     wire.toGateway(() => wire.gatewayEnd.arrived(copy));
   }
 
@@ -278,6 +298,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
       bytes: bytes.length,
       leave: () => {
         if (waited) wire.network.onLeaving(frame);
+        wire.occupy('toClient', bytes.length);
         wire.toClient(() => this.#deliver(bytes));
       },
     });

@@ -17,6 +17,9 @@ const tripsPerRequest = 10;
 /** Each of a new client's two entries may wait for three values of a flood. */
 const transfersPerRequest = 6;
 
+/** How long a large value takes to cross an agent's narrow link. */
+export const largeTransferMs = 8000;
+
 const silentKinds: ReadonlySet<string> = new Set<ServerFault['kind']>([
   'killed',
   'frozen',
@@ -60,6 +63,7 @@ export class Bounds {
     if (burden.kind === 'all_disks_slow') this.#slownessMs += syncsPerRequest * burden.syncMs;
     if (burden.kind === 'flood')
       this.#slownessMs += (transfersPerRequest * 1000 * burden.valueBytes) / burden.bytesPerSecond;
+    if (burden.kind === 'narrow_agent_link') this.#slownessMs += largeTransferMs;
     if (burden.kind === 'distant_agents') this.#slownessMs += tripsPerRequest * burden.latencyMs;
   }
 

@@ -6,7 +6,7 @@ import type { World } from '../world.ts';
 import type { Bounds } from './bounds.ts';
 import { fillAndKeepWriting, flood, hoard, returning } from './loads.ts';
 import { minorityOf, type Burden, type LastingFault, type ServerFault } from './plan.ts';
-import type { User } from './users.ts';
+import type { Witnesses } from './witnesses.ts';
 
 /** A real link is closed after three rounds of pings without an answer. */
 const peerSilenceMs = 6000;
@@ -19,13 +19,13 @@ export class LastingFaults {
   returned: { readonly machine: Machine; readonly installs: number } | undefined;
   readonly #world: World;
   readonly #bounds: Bounds;
-  readonly #users: readonly User[];
+  readonly #witnesses: Witnesses;
   readonly #random: Random;
 
-  constructor(world: World, bounds: Bounds, users: readonly User[]) {
+  constructor(world: World, bounds: Bounds, witnesses: Witnesses) {
     this.#world = world;
     this.#bounds = bounds;
-    this.#users = users;
+    this.#witnesses = witnesses;
     this.#random = world.programs.random('lasting faults');
   }
 
@@ -116,11 +116,15 @@ export class LastingFaults {
         return hold(programs, 'no request fails', flood(programs, burden.valueBytes));
       case 'hoarding':
         return hold(programs, 'bounded store', hoard(programs));
+      case 'narrow_agent_link':
+        return this.#witnesses.addBehindNarrowLink(burden.bytesPerSecond);
+      case 'crowd_reconnects':
+        return this.#witnesses.addCrowd(burden.clients);
       case 'distant_agents':
         agentNetwork.conditions.latencyMs = burden.latencyMs;
         return;
       case 'clients_pause':
-        for (const { life } of this.#users) {
+        for (const { life } of this.#witnesses.users) {
           time.stop(life);
           time.after(burden.forMs, time.world, 'input', () => time.resume(life, true));
         }

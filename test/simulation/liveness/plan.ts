@@ -34,6 +34,10 @@ export type Burden =
   | { readonly kind: 'flood'; readonly valueBytes: number; readonly bytesPerSecond: number }
   /** One principal keeps adding keys. The servers have different size limits. */
   | { readonly kind: 'hoarding' }
+  /** One more user writes and reads values that take many seconds to cross its link. */
+  | { readonly kind: 'narrow_agent_link'; readonly bytesPerSecond: number }
+  /** Many clients connect at once, and later lose their connections at once. */
+  | { readonly kind: 'crowd_reconnects'; readonly clients: number }
   | { readonly kind: 'distant_agents'; readonly latencyMs: number }
   | { readonly kind: 'clients_pause'; readonly forMs: number };
 

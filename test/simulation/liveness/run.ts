@@ -44,7 +44,7 @@ export class LivenessRun {
       world.agentNetwork.proxies.set(balancerEndpoint, new Balancer(world, plan.balancer));
     const endpoints = plan.balancer === undefined ? world.programs.endpoints : [balancerEndpoint];
     this.#witnesses = new Witnesses({ ...world.programs, endpoints }, this.#bounds);
-    this.#faults = new LastingFaults(world, this.#bounds, this.#witnesses.users);
+    this.#faults = new LastingFaults(world, this.#bounds, this.#witnesses);
   }
 
   /** Everything after the random phase. Returns false if the run has failed. */

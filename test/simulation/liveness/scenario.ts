@@ -63,8 +63,10 @@ const drawLiveness = (random: Random, servers: number): LivenessPlan => {
       [{ faults: [{ afterMs, kind: 'returns_over_narrow_link', target: 'follower' }] }, 1],
       // A backend that refuses has the fewest connections, so `leastconn` would choose no other.
       [{ faults: [{ afterMs, kind: 'refuses_agents', target: 'follower' }], balancer: 'roundrobin' }, 1],
-      [{ faults: [{ afterMs, kind: 'distant_agents', latencyMs: random.pick([150, 400]) }] }, 1],
-      [{ faults: [{ afterMs, kind: 'clients_pause', forMs: random.whole(2000, 14_000) }] }, 1],
+      [{ faults: [{ afterMs, kind: 'distant_agents', latencyMs: random.pick([150, 400]) }] }, 0.5],
+      [{ faults: [{ afterMs, kind: 'narrow_agent_link', bytesPerSecond: 20_000 }] }, 0.5],
+      [{ faults: [{ afterMs, kind: 'clients_pause', forMs: random.whole(2000, 14_000) }] }, 0.5],
+      [{ faults: [{ afterMs, kind: 'crowd_reconnects', clients: 100 }] }, 0.5],
     ]),
   };
 };

@@ -3,8 +3,8 @@
  * Commands connect, write once and exit. None has a timeout, so no request may fail.
  */
 import { IdentityRefusedError } from '../../../src/client/index.ts';
-import { hold, pause, type Program, type ProgramWorld } from '../programs.ts';
-import type { Bounds } from './bounds.ts';
+import { agentOfProgram, hold, pause, type Program, type ProgramWorld } from '../programs.ts';
+import { largeTransferMs, type Bounds } from './bounds.ts';
 import { describeState, libraryUser, programNumbers, relayUser, startClient, type User } from './users.ts';
 
 export const servedInTime = 'served in time';
@@ -15,6 +15,7 @@ const defaultGraceMs = 60_000;
 const workPauseMs = 1200;
 const newsPauseMs = 4000;
 const commandPauseMs = 2500;
+const crowdResetAfterMs = 6000;
 
 interface Listener {
   readonly user: User;
@@ -133,6 +134,40 @@ export class Witnesses {
       }
       await pause(this.#world.time, publisher.life, newsPauseMs);
     }
+  }
+
+  addBehindNarrowLink(bytesPerSecond: number): void {
+    const { network, fail } = this.#world;
+    let connections = 0;
+    const program = startClient(this.#world, 'slow user', programNumbers.load, {
+      onStateChange: ({ kind }) => {
+        if (kind === 'connected') connections += 1;
+        if (connections > 1)
+          fail('no storm of reconnects', 'a client has left its server because of a slow transfer');
+      },
+    });
+    network.bytesPerSecond.set(program.agent, bytesPerSecond);
+    const user = libraryUser(program);
+    const value = 'x'.repeat((bytesPerSecond * largeTransferMs) / 1000);
+    const written = this.#timed(user, 'large write', user.write('large', value));
+    this.#hold(written.then(() => this.#timed(user, 'large read', user.read('large'))));
+  }
+
+  /** There is no TLS here, so the crowd costs the servers only its sessions. */
+  addCrowd(clients: number): void {
+    const { time, network, plan } = this.#world;
+    const crowd = Array.from({ length: clients }, (_, at) =>
+      libraryUser(startClient(this.#world, `crowd ${at}`, programNumbers.load)),
+    );
+    const writeAll = (): void => {
+      for (const [at, user] of crowd.entries())
+        this.#hold(this.#timed(user, 'write', user.write(`crowd/${at}`, String(time.nowMs))));
+    };
+    writeAll();
+    time.after(crowdResetAfterMs, time.world, 'input', () => {
+      network.reset((agent) => agent === agentOfProgram(plan, programNumbers.load));
+      writeAll();
+    });
   }
 
   /** Each user promises a value, and never delivers it. */
