@@ -36,6 +36,8 @@ export interface Leadership {
   /** All other members, sorted. */
   peers: readonly Progress[];
   readonly reads: LeaderReads;
+  /** The rounds of heartbeats that the last checks of the quorum have started, oldest first. */
+  readonly checkedRounds: number[];
   heartbeatElapsed: number;
   transfer: Transfer | undefined;
   /**

@@ -18,6 +18,7 @@
 import type { Core } from './core.ts';
 import { voteResult } from './quorum.ts';
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts';
+import { isAnsweredInTime } from './slow-links.ts';
 import { isVoter, membersOf } from './configuration.ts';
 import { asTerm } from './types.ts';
 import type { MemberId, Message } from './types.ts';
@@ -192,6 +193,9 @@ export const handleVoteResponse = (core: Core, { from, granted }: MessageOf<'vot
   countVotes(core);
 };
 
+/** A leader with congested links stays out of the next election, which starts only when its queued heartbeats have arrived. */
+const congestedTimeouts = 8;
+
 /** Runs once per election timeout. A leader that a quorum does not answer cannot commit anything, so it steps down. */
 export const checkQuorum = (core: Core): void => {
   const { leadership } = core;
@@ -202,4 +206,8 @@ export const checkQuorum = (core: Core): void => {
   );
   for (const peer of leadership.peers) peer.recentlyActive = false;
   if (active !== 'won') becomeFollower(core, core.term, undefined);
+  else if (!isAnsweredInTime(core, leadership)) {
+    becomeFollower(core, core.term, undefined);
+    core.electionTimeout = congestedTimeouts * core.settings.electionTicks;
+  }
 };

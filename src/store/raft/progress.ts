@@ -28,6 +28,8 @@ export class Progress {
   commitSent: LogIndex = asLogIndex(0);
   /** The latest round of heartbeats that the peer has answered. The leader starts a round to confirm reads. */
   readRound = 0;
+  /** Answers up to this round may be late, because they were behind a large message, or the peer is a new voter. */
+  excusedRound = 0;
   /** In state `probe`: whether the one append is in flight. */
   probeSent = false;
   /** In state `probe`: whether entries were sent. A slow peer may still be receiving or writing them, so further probes are empty. */

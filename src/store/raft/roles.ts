@@ -109,6 +109,7 @@ export const becomeLeader = (core: Core): void => {
   core.leadership = {
     peers: others.map((id) => newProgress(core, id)),
     reads: new LeaderReads(),
+    checkedRounds: [],
     heartbeatElapsed: 0,
     transfer: undefined,
     sealIndex: undefined,
@@ -133,7 +134,10 @@ export const switchConfiguration = (core: Core, configuration: Configuration): v
     .map((id) => {
       const peer = core.progressOf(id) ?? newProgress(core, id);
       // A new voter has had no time to answer. Its silence must not depose the leader at the next check of the quorum.
-      if (!isVoter(before, id)) peer.recentlyActive = true;
+      if (!isVoter(before, id)) {
+        peer.recentlyActive = true;
+        peer.excusedRound = leadership.reads.round;
+      }
       return peer;
     });
   const target = leadership.transfer?.target;

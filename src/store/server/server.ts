@@ -155,6 +155,8 @@ export class Server {
     if (waitingFor !== undefined) reasons.push(waitingFor);
     if (!this.#parts.state.caughtUp)
       reasons.push('the server is still catching up with the log after starting');
+    else if (this.#raftState.leader !== undefined && this.#parts.state.applied.term < this.#raftState.term)
+      reasons.push('the server is still catching up with the new leader');
     return { ready: reasons.length === 0, reasons };
   }
 

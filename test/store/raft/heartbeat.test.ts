@@ -69,3 +69,26 @@ describe('heartbeats to a member whose disk hangs', () => {
     expect(withEntries).toHaveLength(1);
   });
 });
+
+describe('a leader that gets only answers to old heartbeats', () => {
+  const roleAfter = (isTransferring: boolean): string => {
+    const cluster = listCluster(3);
+    cluster.elect(1);
+    cluster.isolate(1);
+    const { id: peer, term } = cluster.status(2);
+    for (let tick = 0; tick < 8 * electionTicks; tick += 1) {
+      cluster.inject(2, 1, term, { kind: 'heartbeat_response', readRound: 0 });
+      if (isTransferring) cluster.step(1, { kind: 'transferring', peer, direction: 'out' });
+      cluster.tick(1);
+    }
+    return cluster.status(1).role;
+  };
+
+  test('steps down, and leaves the election to the others', () => {
+    expect(roleAfter(false)).toBe('follower');
+  });
+
+  test('stays while a large message is ahead of the newer ones', () => {
+    expect(roleAfter(true)).toBe('leader');
+  });
+});

@@ -4,6 +4,7 @@
  */
 import type { PeerHealth } from '../../peers/index.ts';
 import type { MemberId, RaftStatus } from '../../raft/index.ts';
+import type { Membership } from '../members/membership.ts';
 import type { PeerStatuses } from '../members/peer-statuses.ts';
 import { betterFactor, Streak, type Timing } from './health.ts';
 import { IndexTimes } from './index-times.ts';
@@ -23,6 +24,7 @@ export interface Successor {
 }
 
 export interface BetterLeaderOptions {
+  readonly membership: Membership;
   readonly statuses: PeerStatuses;
   readonly ownHealth: () => PeerHealth;
   readonly electionTimeoutMs: number;
@@ -102,11 +104,13 @@ export class BetterLeader {
     { id: self, commit, configuration }: RaftStatus,
     candidates: readonly Peer[],
   ): Peer | undefined {
-    const { statuses, ownHealth, electionTimeoutMs } = this.#options;
+    const { membership, statuses, ownHealth, electionTimeoutMs } = this.#options;
     const own = ownHealth();
-    const votersReached = (member: number, { reaches }: PeerHealth): readonly number[] =>
+    const votersReached = (member: number, reaches: readonly number[]): readonly number[] =>
       configuration.voters.filter((voter) => voter === member || reaches.includes(voter));
-    const ownVoters = votersReached(self, own);
+    // A link that is still open may only be congested by the log, and the next leader would congest its own.
+    const linked = own.hears.filter((peer) => membership.isReachable(peer));
+    const ownVoters = votersReached(self, linked);
     const isWaiting = commit === this.#commit && candidates.some(({ match }) => match > commit);
     const isStuck = this.#withoutCommit.durationMs(isWaiting, nowMs) > this.#slowMs;
     this.#commit = commit;
@@ -115,7 +119,7 @@ export class BetterLeader {
       // A slower or drained peer would hand the leadership back.
       if (health?.serves !== true || draining || health.delayMs > Math.max(this.#slowMs, own.delayMs))
         return false;
-      const voters = votersReached(id, health);
+      const voters = votersReached(id, health.reaches);
       if (voters.length > ownVoters.length) return true;
       return isStuck && match > commit && voters.some((voter) => !ownVoters.includes(voter));
     });
