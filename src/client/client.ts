@@ -61,6 +61,7 @@ import type { Claim, ClaimOptions } from './claims.ts';
 import type { ConnectionState } from './connection-state.ts';
 import { Engine } from './engine.ts';
 import type { ClientEnvironment, ClientLogger } from './environment.ts';
+import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import {
   BatchBuilder,
   declareOperation,
@@ -110,7 +111,7 @@ interface SealedWriteOptions extends RequestOptions {
 const defaults = { sessionGraceMs: 60_000, connectTimeoutMs: 10_000, closeGraceMs: 2_000 };
 
 /** Follows the major and minor version in package.json. Servers only log it. */
-const clientVersion = '0.2.0';
+const clientVersion = '0.3.0';
 
 export class Client {
   readonly #environment: ClientEnvironment;
@@ -381,6 +382,7 @@ export class Client {
    * connection. TIMED_OUT if the node is offline or its relay is too old, and VERSION_NOT_SUPPORTED if a server is too old.
    */
   async openStream(request: StreamRequest): Promise<Stream> {
+    warnOfMisnamedOptions(request);
     const { timeoutMs = this.#timeoutMs, signal } = request;
     const options = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal && { signal }) };
     const sealForNode = (secret: Uint8Array, node: string): Promise<Uint8Array> =>

@@ -1,6 +1,7 @@
 /** Makes operations from the arguments of callers. Keys, sizes and numbers are checked later, with the whole request. */
 import { FuturestoreError, defaultContentType, rejectionCodes, resolveTo } from '../protocol/index.ts';
 import type { Operation, Preconditions } from '../protocol/index.ts';
+import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import type { Resolve } from './sealed/index.ts';
 
 /** Conditions of a write. If one of them does not hold, the write fails with PRECONDITION_FAILED. */
@@ -74,6 +75,7 @@ function preconditionsOf(options: ConditionOptions): Preconditions {
 }
 
 export function declareOperation(key: string, options: DeclareOptions = {}): Operation {
+  warnOfMisnamedOptions(options);
   const { deadlineMs, renew = false, tied = true } = options;
   const deadline = deadlineMs === undefined ? {} : { deadlineMs };
   return { kind: 'declare', key, preconditions: preconditionsOf(options), renew, tied, ...deadline };
@@ -83,6 +85,7 @@ export function resolveOperation(key: string, value: Value, options: ResolveOpti
   // Silently ignoring the option would store the value unencrypted.
   if ('sealedFor' in options && options.sealedFor !== undefined)
     throw invalid(`the sealed value for ${key} cannot be in a batch: write it with resolve`);
+  warnOfMisnamedOptions(options);
   const encoded = encodeValue(key, value);
   const { ttlMs, sensitive = false, supersede = false, contentType = encoded.contentType } = options;
   return resolveTo(key, encoded.bytes, {
@@ -95,6 +98,7 @@ export function resolveOperation(key: string, value: Value, options: ResolveOpti
 }
 
 export function rejectOperation(key: string, options: RejectOptions = {}): Operation {
+  warnOfMisnamedOptions(options);
   const { code = rejectionCodes.unspecified, message = '', ttlMs, supersede = false } = options;
   const ttl = ttlMs === undefined ? {} : { ttlMs };
   checkText(`the rejection message for ${key}`, message);

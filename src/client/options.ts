@@ -6,6 +6,7 @@ import type { ClientLogger } from './environment.ts';
 import { errorOf } from './errors.ts';
 import type { ServerMemory } from './known-servers.ts';
 import type { ClientIdentity } from './link.ts';
+import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import type { RequestOptions } from './requests.ts';
 import type { LastingSession } from './session.ts';
 import { tokenProblem } from './tokens.ts';
@@ -148,6 +149,7 @@ export interface CloseOptions {
 
 /** Throws INVALID_ARGUMENT if the client cannot work with these options. */
 export function checkOptions(options: ClientOptions, identity: ClientIdentity): void {
+  warnOfMisnamedOptions(options);
   const { endpoints, sessionGraceMs, connectTimeoutMs, reconnectPauseMs, timeoutMs } = options;
   if (!Array.isArray(endpoints) || endpoints.length === 0) {
     throw new FuturestoreError(

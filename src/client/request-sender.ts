@@ -10,6 +10,7 @@ import type { AwaitOptions } from './awaits.ts';
 import type { BlockingAwaits } from './blocking.ts';
 import type { Engine } from './engine.ts';
 import type { ClientEnvironment } from './environment.ts';
+import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import { awaitReadableAnswer, decryptAnswer } from './opened-values.ts';
 import type { RequestContent, RequestOptions, WriteOptions } from './requests.ts';
 import type { Seals } from './sealed/index.ts';
@@ -51,6 +52,7 @@ export class RequestSender {
     convert: (body: AnswerBody) => R | Promise<R>,
     options: WriteOptions,
   ): Promise<R> {
+    warnOfMisnamedOptions(options);
     const { timeoutMs = this.#defaultTimeoutMs, signal, name } = options;
     return this.#engine.request(content, convert, {
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
