@@ -55,6 +55,7 @@ export const commandModules: readonly CommandModule[] = [
     load: async () => (await import('./daemons/puppetdb-command.ts')).addPuppetDbCommand,
   },
   { names: ['user'], load: async () => (await import('./access/user-commands.ts')).addUserCommands },
+  { names: ['whoami'], load: async () => (await import('./access/whoami-command.ts')).addWhoamiCommand },
   { names: ['acl'], load: async () => (await import('./access/acl-commands.ts')).addAclCommands },
   {
     names: ['get', 'await', 'list', 'watch', 'status'],

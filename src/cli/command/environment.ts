@@ -91,6 +91,8 @@ export interface FuturesClient {
   sealPackage?(content: Uint8Array, nodes: readonly string[], options: RequestOptions): Promise<Uint8Array>;
   /** Cluster time. Needs a majority of the servers. Not available through a relay. */
   clock?(options: RequestOptions): Promise<number>;
+  /** This client's own permissions. Not available through a relay. */
+  rights?(options: RequestOptions): Promise<AccessState>;
   /** Relay only: its principal, as 'realm:name'. Undefined before its first connection; throws if that was refused. */
   identify?(): Promise<string | undefined>;
   /** Relay only: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */

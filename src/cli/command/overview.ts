@@ -129,6 +129,7 @@ export const helpGroups: readonly HelpGroup[] = [
         examples: ['user add alice --role admin'],
       },
       { name: 'cert', summary: 'issue, list and renew certificates', examples: ['cert renew --dir cluster'] },
+      { name: 'whoami', summary: 'show your identity and what you may do' },
       { name: 'login', summary: 'use the identity that you have in a console' },
       { name: 'logout', summary: 'end that session' },
       { name: 'acl', summary: 'manage access policies and revocations' },

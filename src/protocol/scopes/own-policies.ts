@@ -10,6 +10,8 @@ import type { Principal, Scope } from './scope.ts';
  */
 export interface OwnPolicies extends PolicyDocument {
   readonly planRules?: readonly RuleDocument[];
+  /** For people: readable patterns in which not every sensitive value is readable. */
+  readonly sensitiveWithheld?: readonly string[];
 }
 
 /**
@@ -26,7 +28,9 @@ export const ownPolicies = ({ realm, name }: Principal, scope: Scope): OwnPolici
   const planRules = scope
     .followedPlans()
     .map((plan) => (scope.mayStart(plan) ? { start: plan } : { follow: plan }));
+  const sensitiveWithheld = sensitiveWithheldIn(scope);
   return {
+    ...(sensitiveWithheld.length > 0 && { sensitiveWithheld }),
     ...(planRules.length > 0 && { planRules }),
     realms: { [realm]: {} },
     policies: { own: rules },
@@ -41,6 +45,18 @@ export const ownScope = ({ planRules, ...document }: OwnPolicies, principal: Pri
     planRules === undefined ? policies : { own: [...(policies['own'] ?? []), ...planRules] };
   return compilePolicies({ ...document, policies: withPlanRules }).scopeFor(principal);
 };
+
+const sensitiveWithheldIn = (scope: Scope): readonly string[] =>
+  textsOf(
+    (['get', 'await', 'subscribe'] as const).flatMap((verb) =>
+      scope
+        .patternsOf(verb)
+        .allow.filter(
+          (pattern) =>
+            scope.hidesSensitive !== undefined || scope.forSensitive?.allowsPattern(verb, pattern) === false,
+        ),
+    ),
+  );
 
 /** One rule for all verbs with the same patterns. */
 const keyRules = (scope: Scope, effect: 'allow' | 'deny'): readonly RuleDocument[] => {
