@@ -59,13 +59,20 @@ export const withoutSymbols = (file: Uint8Array): Uint8Array => {
   return elf.subarray(0, Math.max(...ends));
 };
 
-export const nodeBinary = async (architecture: keyof typeof pinnedSha256): Promise<NodeBinary> => {
+export const nodeBinary = async (
+  architecture: keyof typeof pinnedSha256,
+  npmOptions: readonly string[] = [],
+): Promise<NodeBinary> => {
   const source = `node-linux-${architecture}@${bundledNodeVersion}`;
   const directory = await mkdtemp(join(tmpdir(), 'futurestore-node-'));
   try {
-    const { stdout } = await execute('npm', ['pack', '--silent', '--pack-destination', directory, source], {
-      cwd: directory,
-    });
+    const { stdout } = await execute(
+      'npm',
+      ['pack', '--silent', ...npmOptions, '--pack-destination', directory, source],
+      {
+        cwd: directory,
+      },
+    );
     await execute('tar', [
       '-xzf',
       join(directory, stdout.trim()),
