@@ -77,7 +77,7 @@ const recordVersion = () => {
 /** @param {string} project */
 const buildProject = (project) => {
   const output = outputDirectoryOf(project);
-  const others = ['bench', 'puppet', 'test']
+  const others = ['bench', 'examples', 'puppet', 'test']
     .flatMap(filesIn)
     .filter((file) => /(\.ts|tsconfig\.json)$/.test(file));
   const step = {

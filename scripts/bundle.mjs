@@ -5,7 +5,7 @@ import { rolldown } from 'rolldown';
 import { bundlePages } from './bundle-pages.mjs';
 import { externalLevelDb, lazyBuiltins, moduleUrls, urlsInCommonJs } from './bundle-plugins.mjs';
 import { read, root } from './files.mjs';
-import { thirdPartyFiles } from './third-party.mjs';
+import { licenceFile, thirdPartyFiles } from './third-party.mjs';
 
 /** @import { InputOptions, OutputChunk, OutputOptions } from 'rolldown' */
 /** @import { OutputFile } from './files.mjs' */
@@ -13,7 +13,7 @@ import { thirdPartyFiles } from './third-party.mjs';
 const source = join(root, 'src');
 
 /** What programs import. */
-const library = ['client/index', 'orchestration/index', 'orchestration/nets/index'];
+const library = ['client/index', 'orchestration/index', 'orchestration/nets/index', 'cli/testing'];
 /** What is started by its path: the command and its threads. */
 const scripts = [
   'cli/futurestore',
@@ -23,6 +23,11 @@ const scripts = [
 ];
 /** The process that executes an order. Running relays of older versions start it by this path, too. */
 const runner = 'relay/orders/runner';
+
+/** Omits the optional packages of `ws`, which nobody has installed beside a bundle. */
+const transform = {
+  define: { 'process.env.WS_NO_BUFFER_UTIL': '"1"', 'process.env.WS_NO_UTF_8_VALIDATE': '"1"' },
+};
 
 const treeshake = {
   moduleSideEffects: [
@@ -67,10 +72,7 @@ const commandAndLibrary = async () => {
     {
       input: Object.fromEntries(entries.map((entry) => [entry, join(source, `${entry}.ts`)])),
       plugins: [moduleUrls(source), externalLevelDb(), lazyBuiltins, urlsInCommonJs],
-      // Optional packages of `ws`, which nobody has installed beside a bundle.
-      transform: {
-        define: { 'process.env.WS_NO_BUFFER_UTIL': '"1"', 'process.env.WS_NO_UTF_8_VALIDATE': '"1"' },
-      },
+      transform,
     },
     // With the hash, a process that is running never loads a part of another version.
     { chunkFileNames: 'chunks/[name]-[hash].js' },
@@ -97,11 +99,12 @@ const bundlePrograms = async () => {
 };
 
 /**
- * Declarations of the library, with those that they import.
+ * Declarations of these entry points, with those that they import.
+ * @param {readonly string[]} entries
  * @returns {OutputFile[]}
  */
-const declarations = () => {
-  const files = new Set(library.map((entry) => join('build', `${entry}.d.ts`)));
+const declarations = (entries) => {
+  const files = new Set(entries.map((entry) => join('build', `${entry}.d.ts`)));
   // The set grows while it is walked.
   for (const file of files)
     for (const [, name] of read(file).matchAll(/\b(?:from|import)\s*\(?["'](\.[^"']+)\.[jt]s["']/g))
@@ -116,6 +119,31 @@ const sshStandIn = () => ['dist/cli/futurestore-ssh', read('src/cli/bolt/futures
 export const bundle = async () => [
   ...(await bundlePrograms()),
   sshStandIn(),
-  ...declarations(),
+  ...declarations(library),
   ...(await bundlePages()),
 ];
+
+/** The client's declarations import these packages, so they are installed instead of bundled. */
+export const clientDependencies = ['valibot'];
+
+/**
+ * The files of dist/ in the package futurestore-client.
+ * @returns {Promise<OutputFile[]>}
+ */
+export const bundleClient = async () => {
+  const entry = 'client/index';
+  const chunks = await chunksOf(
+    {
+      input: { [entry]: join(source, `${entry}.ts`) },
+      external: clientDependencies,
+      plugins: [lazyBuiltins, urlsInCommonJs],
+      transform,
+    },
+    { chunkFileNames: 'chunks/[name]-[hash].js' },
+  );
+  return [
+    ...chunks.map(/** @returns {OutputFile} */ ({ fileName, code }) => [join('dist', fileName), code]),
+    ...declarations([entry]),
+    licenceFile(chunks.flatMap(({ moduleIds }) => moduleIds)),
+  ];
+};

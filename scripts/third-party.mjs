@@ -112,33 +112,37 @@ const componentOf = (type, { name, version, license, purl, cpe }) => ({
 
 /**
  * @param {readonly string[]} moduleIds The paths of all bundled modules.
- * @returns {OutputFile[]}
+ * @param {readonly string[]} beside The packages that are shipped beside the bundle.
  */
-export const thirdPartyFiles = (moduleIds) => {
+const librariesOf = (moduleIds, beside) => {
   const bundled = new Set(moduleIds.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []));
   const directories = [
     ...[...bundled].flatMap((directory) =>
       prebundled.has(manifestIn(directory).name) ? withDependencies(directory) : [directory],
     ),
-    ...unbundled.flatMap((name) => withDependencies(findPackage(name, root))),
+    ...beside.flatMap((name) => withDependencies(findPackage(name, root))),
   ];
   const byPurl = new Map(directories.flatMap(librariesIn).map((library) => [library.purl, library]));
-  const libraries = [...byPurl.values()].sort((one, other) => (one.purl < other.purl ? -1 : 1));
+  return [...byPurl.values()].sort((one, other) => (one.purl < other.purl ? -1 : 1));
+};
 
-  const texts = libraries.map(
+/** @type {(moduleIds: readonly string[], beside?: readonly string[]) => OutputFile} */
+export const licenceFile = (moduleIds, beside = []) => {
+  const texts = librariesOf(moduleIds, beside).map(
     ({ name, version, license, text }) => `${name} ${version} (${license})\n\n${text}\n`,
   );
+  return ['dist/third-party-licences.txt', texts.join(`\n${'-'.repeat(80)}\n\n`)];
+};
 
+/** @type {(moduleIds: readonly string[]) => OutputFile[]} */
+export const thirdPartyFiles = (moduleIds) => {
   const own = manifestIn(root);
   // build.mjs completes it with the build's version.
   const sbom = {
     metadata: {
       component: componentOf('application', { ...own, purl: `pkg:generic/${own.name}@${own.version}` }),
     },
-    components: libraries.map((library) => componentOf('library', library)),
+    components: librariesOf(moduleIds, unbundled).map((library) => componentOf('library', library)),
   };
-  return [
-    ['dist/third-party-licences.txt', texts.join(`\n${'-'.repeat(80)}\n\n`)],
-    ['build/sbom.json', JSON.stringify(sbom)],
-  ];
+  return [licenceFile(moduleIds, unbundled), ['build/sbom.json', JSON.stringify(sbom)]];
 };

@@ -10,7 +10,7 @@
  * - The exit code identifies the kind of failure.
  * - A sensitive value is printed only by `get` and `await` of its own key, and no error message contains a secret.
  *
- * The process starts in futurestore.ts.
+ * The process starts in futurestore.ts. testing.ts is the entry point of `futurestore/testing`.
  */
 export type { CommandClient, CommandEnvironment } from './command/environment.ts';
 export { run } from './program.ts';

@@ -35,31 +35,35 @@ export interface Machine {
 }
 
 /** The command line that runs this program: either the built file or its source. */
-export const ownCommand = (): readonly [string, ...string[]] => [
+export const ownCommand = (
+  nodeOptions: readonly string[] = process.execArgv,
+): readonly [string, ...string[]] => [
   process.execPath,
-  ...process.execArgv,
+  ...nodeOptions,
   fileURLToPath(new URL(`../futurestore${extname(import.meta.url)}`, import.meta.url)),
 ];
 
-const launch: Machine['launch'] = (args, variables, logFile) => {
-  const [program, ...options] = ownCommand();
-  const log = openSync(logFile, 'a', 0o600);
-  const child = spawn(program, [...options, ...args], {
-    // The child exits when this channel closes, which happens when this process dies.
-    stdio: ['ignore', log, log, 'ipc'],
-    env: variables,
-    // A separate process group, so that Ctrl-C reaches only this process, which then stops the servers gracefully.
-    detached: true,
-  });
-  closeSync(log);
-  const ended = new Promise<string>((resolve) => {
-    child.once('error', (error) => resolve(error.message));
-    child.once('exit', (code, signal) =>
-      resolve(signal === null ? `code ${code ?? 'unknown'}` : `signal ${signal}`),
-    );
-  });
-  return { pid: child.pid ?? 0, ended, signal: (name) => void child.kill(name) };
-};
+export const launchWithNodeOptions =
+  (nodeOptions: readonly string[]): Machine['launch'] =>
+  (args, variables, logFile) => {
+    const [program, ...options] = ownCommand(nodeOptions);
+    const log = openSync(logFile, 'a', 0o600);
+    const child = spawn(program, [...options, ...args], {
+      // The child exits when this channel closes, which happens when this process dies.
+      stdio: ['ignore', log, log, 'ipc'],
+      env: variables,
+      // A separate process group, so that Ctrl-C reaches only this process, which then stops the servers gracefully.
+      detached: true,
+    });
+    closeSync(log);
+    const ended = new Promise<string>((resolve) => {
+      child.once('error', (error) => resolve(error.message));
+      child.once('exit', (code, signal) =>
+        resolve(signal === null ? `code ${code ?? 'unknown'}` : `signal ${signal}`),
+      );
+    });
+    return { pid: child.pid ?? 0, ended, signal: (name) => void child.kill(name) };
+  };
 
 const isFree = ({ host, port }: HostAndPort): Promise<boolean> =>
   new Promise((resolve) => {
@@ -74,7 +78,7 @@ const lastLine = (file: string): string | undefined =>
     .findLast((line) => line.trim() !== '');
 
 export const thisMachine: Machine = {
-  launch,
+  launch: launchWithNodeOptions(process.execArgv),
   isFree,
   pause,
   openDashboard: (profile, advice) => openDashboard({ profile, advice }),

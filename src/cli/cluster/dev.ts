@@ -37,7 +37,7 @@ interface RunningServer {
   readonly process: DaemonProcess;
 }
 
-const readServers = (directory: string): ServerConfiguration[] => {
+export const readServers = (directory: string): ServerConfiguration[] => {
   const names = readdirSync(directory).filter((name) => /^server-[0-9]+$/.test(name));
   if (names.length === 0)
     throw new Error(`${directory} has an admin.yaml but no server-N: move it away and run dev again`);
@@ -76,7 +76,7 @@ const withoutReplaced = (
 
 /** Uses a temporary connection. Undefined if no server answers. */
 const fetchStatus = async (
-  environment: CommandEnvironment,
+  environment: Pick<CommandEnvironment, 'connect'>,
   profile: string,
 ): Promise<ClusterStatus | undefined> => {
   const client: CommandClient = await environment.connect(profile);
@@ -122,8 +122,8 @@ const refuseIfPortsInUse = async (
   );
 };
 
-const launchServer = (
-  { variables }: CommandEnvironment,
+export const launchServer = (
+  { variables }: Pick<CommandEnvironment, 'variables'>,
   machine: Machine,
   configuration: ServerConfiguration,
 ): RunningServer => {
@@ -160,8 +160,8 @@ const areAllReachable = (status: ClusterStatus | undefined): boolean =>
  * Waits until a leader is known and all servers are reachable. After `readyTimeoutMs`, a leader alone is enough. If it is interrupted, it
  * returns the last status that it got, if any.
  */
-const whenReady = async (
-  environment: CommandEnvironment,
+export const whenReady = async (
+  environment: Pick<CommandEnvironment, 'connect' | 'now'>,
   machine: Machine,
   running: readonly RunningServer[],
   profile: string,

@@ -1,0 +1,56 @@
+// Runs the test files that have properties or other seeded searches, and prints the command that repeats a failure.
+import { randomInt } from 'node:crypto';
+import { relative } from 'node:path';
+import { Command, InvalidArgumentError } from 'commander';
+import { startVitest } from 'vitest/node';
+import { filesIn, read, root } from './files.mjs';
+
+/** @param {number} min */
+const wholeNumberFrom = (min) => (/** @type {string} */ text) => {
+  if (/^\d{1,10}$/.test(text) && Number(text) >= min) return Number(text);
+  throw new InvalidArgumentError(`Use a whole number of at least ${min}.`);
+};
+
+const program = new Command('npm run test:properties --')
+  .argument('[path...]', 'test files or directories (default: test)')
+  .option('--seed <n>', 'the seed (default: a random one)', wholeNumberFrom(0))
+  .option(
+    '--cases <n>',
+    "cases for each fast-check property (default: each property's own number)",
+    wholeNumberFrom(1),
+  )
+  .parse();
+const { seed = randomInt(2 ** 30), cases } = program.opts();
+const settings = `--seed ${seed}${cases === undefined ? '' : ` --cases ${cases}`}`;
+
+const files = (program.args.length === 0 ? ['test'] : program.args).flatMap((path) => {
+  const found = filesIn(relative(root, path))
+    .filter((file) => file.endsWith('.test.ts') && !/^test\/(processes|measured)\//.test(file))
+    .filter((file) => /fast-check|\bseedOr\b|-property\.ts/.test(read(file)));
+  if (found.length === 0)
+    program.error(`${path} has no property-based tests: name a path such as test/store/raft`);
+  return found;
+});
+
+console.log(`Files with properties: ${files.length}, with ${settings}`);
+const vitest = await startVitest('test', [], {
+  config: false,
+  root,
+  watch: false,
+  include: files,
+  env: { SEED: String(seed), CASES: String(cases ?? '') },
+  setupFiles: ['test/support/seeded-properties.ts', 'test/support/chosen-cases.ts'],
+  // Inlined, so that its calls of fast-check are replaced too.
+  server: { deps: { inline: ['@fast-check/vitest'], external: [/\/build\/shipped\//] } },
+  isolate: false,
+  restoreMocks: true,
+  // The number of cases has no limit, so neither has their time.
+  testTimeout: 0,
+  hookTimeout: 0,
+  expect: { poll: { timeout: 50_000 } },
+});
+const failed = vitest.state.getTestModules().filter((module) => !module.ok());
+await vitest.close();
+if (failed.length > 0) console.log('To repeat a failure:');
+for (const { moduleId } of failed)
+  console.log(`  npm run test:properties -- ${settings} ${relative(root, moduleId)}`);
