@@ -69,7 +69,7 @@ describe('the pages in Markdown', () => {
   });
 
   test('name only source files that exist', () => {
-    const sources = ['src', 'scripts', 'test', 'bench', 'puppet'].flatMap((directory) =>
+    const sources = ['src', 'scripts', 'test', 'bench', 'examples', 'puppet'].flatMap((directory) =>
       readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map(
         (name) => `/${directory}/${name}`,
       ),
@@ -83,12 +83,12 @@ describe('the pages in Markdown', () => {
   });
 
   test.each([
-    ['docs/getting-started', 'README.md'],
-    ['docs/guides', 'README.md'],
-    ['docs/reference', 'README.md'],
+    ['docs/getting-started', 'docs/README.md'],
+    ['docs/guides', 'docs/README.md'],
+    ['docs/reference', 'docs/README.md'],
     ['docs/internals', 'ARCHITECTURE.md'],
   ])('in %s are all linked from %s', (directory, index) => {
-    const links = linksOf(readFileSync(join(root, index), 'utf8'));
+    const links = linksOf(readFileSync(join(root, index), 'utf8')).map((link) => join(dirname(index), link));
     const names = readdirSync(join(root, directory)).filter((name) => name.endsWith('.md'));
     expect(names.length).toBeGreaterThan(0);
     expect(names.filter((name) => !links.includes(`${directory}/${name}`))).toEqual([]);

@@ -1,6 +1,6 @@
 /**
  * Runs the `console` blocks of the README and the getting-started pages on the cluster of `npm start -- --nodes 3`, and compares the
- * output. In a block, `…` matches any text. A command must exit with 0 unless `echo $?` follows it. A command marked `# waits` or
+ * output. In a block, `…` matches any text. A command must exit with 0 unless `echo $?` follows it. tutorial.test.ts follows the one without Puppet. A command marked `# waits` or
  * `# runs until Ctrl-C` stays in the background until the block is over.
  *
  * The page for sites with a Puppet server needs real machines: puppet-site.test.ts follows it.
@@ -11,6 +11,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { blocksOf, examplesOf, matches, type Example } from '../support/documented-output.ts';
 import { command, eventually, freeBasePort } from '../support/process-cluster.ts';
 import { puppetVersion } from '../support/puppet-agents.ts';
 
@@ -19,37 +20,6 @@ const tour = readFileSync('docs/getting-started/tour.md', 'utf8');
 const puppet = readFileSync('docs/getting-started/puppet.md', 'utf8');
 /** The demo writes this path into shell scripts, so it needs quoting. */
 const directory = mkdtempSync(join(tmpdir(), "futurestore user's tour-"));
-
-const blocksOf = (page: string, language: string): string[] =>
-  [...page.matchAll(new RegExp(`^\`\`\`${language}\n([^]*?)^\`\`\`$`, 'gm'))].map(([, text = '']) => text);
-
-interface Example {
-  readonly line: string;
-  readonly output: string;
-}
-
-const examplesOf = (block: string): Example[] =>
-  block
-    .split(/^\$ /m)
-    .slice(1)
-    .map((text) => ({ line: text.slice(0, text.indexOf('\n')), output: text.slice(text.indexOf('\n') + 1) }));
-
-/** Masks what differs between runs: ids, ports, process ids, revisions, durations, and which server leads. */
-const masked = (text: string): string =>
-  text
-    .replaceAll(/\d{8}-\d{4}-\w{6}|\b[0-9a-f]{32}\b/g, 'ID')
-    .replaceAll(/(?<=127\.0\.0\.1:|revision |valid for |server-)\d+|\d+(?= +\.futurestore)|^\d+(?=\t)/gm, 'N')
-    .replaceAll(/(?:\d+ {2,})?\b[\d.]+ ?(?:ms|s|m|min)\b/g, 'TIME')
-    .replaceAll(/\b(?:leader|follower)\b/g, 'ROLE')
-    .replaceAll(/ +/g, ' ')
-    .trim();
-
-const matches = (printed: string, documented: string): boolean => {
-  const parts = masked(documented)
-    .split(/\n?…\n?/)
-    .map((part) => part.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`));
-  return new RegExp(`^${parts.join('[^]*')}$`).test(masked(printed));
-};
 
 interface Started {
   readonly child: ChildProcess;
@@ -163,7 +133,7 @@ test('the commands and the program of the README work', async () => {
   symlinkSync(process.cwd(), join(directory, 'node_modules', 'futurestore'));
   const [input = ''] = blocksOf(readme, 'js');
   const result = spawnSync(process.execPath, ['--input-type=module'], { cwd: directory, input });
-  expect(`${result.stdout.toString()}${result.stderr.toString()}`).toBe('http://web1:8080\n');
+  expect(`${result.stdout.toString()}${result.stderr.toString()}`).toBe('shop\n');
 });
 
 test.skipIf(puppetVersion === undefined)('the commands of the Puppet page work', async () => {
