@@ -83,6 +83,10 @@ const buildBaseImage = async (): Promise<void> => {
     copy(program, `/usr/bin/${name}`);
     for (const library of (await outputOf('ldd', program)).match(/\/\S+/g) ?? []) copy(library);
   }
+  // Native addons link to these parts of glibc, even if Node.js does not.
+  const [libc = ''] = /\/\S+\/libc\.so\.6/.exec(await outputOf('ldd', process.execPath)) ?? [];
+  for (const name of ['librt.so.1', 'libdl.so.2', 'libpthread.so.0', 'libutil.so.1'])
+    copy(join(dirname(libc), name));
   copy(dirname(dirname(realpathSync(await outputOf('which', 'npm')))), '/usr/lib/npm');
   symlinkSync('../lib/npm/bin/npm-cli.js', join(base, 'usr/bin/npm'));
   symlinkSync('usr/bin', join(base, 'bin'));
