@@ -88,10 +88,11 @@ describe('the pages in Markdown', () => {
     ['docs/reference', 'docs/README.md'],
     ['docs/internals', 'ARCHITECTURE.md'],
   ])('in %s are all linked from %s', (directory, index) => {
-    const links = linksOf(readFileSync(join(root, index), 'utf8')).map((link) => join(dirname(index), link));
+    const links = linksOf(readFileSync(join(root, index), 'utf8'));
+    const linked = new Set(links.map((link) => join(dirname(index), link)));
     const names = readdirSync(join(root, directory)).filter((name) => name.endsWith('.md'));
     expect(names.length).toBeGreaterThan(0);
-    expect(names.filter((name) => !links.includes(`${directory}/${name}`))).toEqual([]);
+    expect(names.filter((name) => !linked.has(`${directory}/${name}`))).toEqual([]);
   });
 });
 

@@ -87,7 +87,7 @@ const runBlock = async (block: string): Promise<void> => {
 
 const [startBlock = ''] = blocksOf(tour, 'console');
 const [startExample = { line: '', output: '' }] = examplesOf(startBlock);
-/** The pages share their first examples, which run once. */
+/** A block that several pages share runs once. */
 const done = new Set([startBlock]);
 
 const follow = async (page: string): Promise<void> => {
