@@ -1,6 +1,7 @@
 /** Tests of modules that `npm run test:slow` runs instead of `npm test`, because they take more than about three seconds. */
 export const slowFiles: readonly string[] = [
   '{ci,watchdog}',
+  'bench/bundled-node',
   'cli/{acl-commands,cert-commands,dev,json-option,member-commands,packaging,read-commands}',
   'cli/{restored-access,server-warnings,snapshot-commands,taken-settings,turn-commands,versions}',
   'cli/runs/program-commands',
