@@ -31,6 +31,8 @@ const must = async (file: string, ...args: string[]): Promise<void> => {
 
 export interface Network {
   readonly hosts: readonly string[];
+  /** The address from which this machine reaches them. */
+  readonly clientsHost: string;
   /** Why packets cannot be lost or delayed here; undefined if they can. */
   readonly noLoss: string | undefined;
   readonly noDelay: string | undefined;
@@ -63,6 +65,10 @@ class NamespaceNetwork implements Network {
     this.#name = `fs${pid}`;
     this.#subnet = `10.${200 + (pid % 50)}.${Math.floor(pid / 50) % 250}`;
     this.hosts = Array.from({ length: servers }, (_, index) => `${this.#subnet}.${index + 1}`);
+  }
+
+  get clientsHost(): string {
+    return this.#address('clients');
   }
 
   get #bridge(): string {

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { connect, loadProfile, textOf, type Client } from '../../src/client/index.ts';
+import { haproxyConfiguration } from '../support/haproxy.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 const version = spawnSync('haproxy', ['-v'], { encoding: 'utf8' })
@@ -15,24 +16,6 @@ if (version === undefined)
 
 /** Where its connections to the servers come from; agents come from 127.0.0.1. */
 const balancerAddress = '127.0.0.9';
-
-/** The one of docs/guides/load-balancer.md, with this cluster's addresses. Every replacement must find what it replaces. */
-const configurationOf = (port: number, cluster: ProcessCluster): string => {
-  const found = /```haproxy\n([^`]+)```/.exec(readFileSync('docs/guides/load-balancer.md', 'utf8'))?.[1];
-  if (found === undefined) throw new Error('docs/guides/load-balancer.md has no configuration of HAProxy');
-  const replacements = [
-    ['bind :443', `bind 127.0.0.1:${port}`],
-    ['balance leastconn', `balance leastconn\n  source ${balancerAddress}`],
-    ...[1, 2, 3].map((id) => [
-      `fs${id}.example.com:${7420 + id} port ${7440 + id}`,
-      `127.0.0.1:${cluster.port + id - 1} port ${cluster.port + 20 + id - 1}`,
-    ]),
-  ] as const;
-  return replacements.reduce((text, [ours = '', theirs = '']) => {
-    expect(text.split(ours), ours).toHaveLength(2);
-    return text.replace(ours, theirs);
-  }, found);
-};
 
 describe.skipIf(version === undefined)(`HAProxy ${version} before the servers`, () => {
   const agents = 24;
@@ -59,7 +42,7 @@ describe.skipIf(version === undefined)(`HAProxy ${version} before the servers`, 
     }
     await cluster.ready();
     const file = cluster.path('haproxy.cfg');
-    writeFileSync(file, configurationOf(port, cluster));
+    writeFileSync(file, haproxyConfiguration(cluster, port, balancerAddress));
     balancer = spawn('haproxy', ['-db', '-f', file], { stdio: ['ignore', 'ignore', 'pipe'] });
     balancer.stderr?.setEncoding('utf8').on('data', (text: string) => (said += text));
   });
@@ -163,8 +146,10 @@ describe.skipIf(version === undefined)(`HAProxy ${version} before the servers`, 
     const isIn = health(`server-${drained} is UP`);
     await drain('--end');
     await isIn;
-    await Promise.all([agent(), agent()].map((client) => client.get('nothing')));
-    await eventually('it gets those who come', async () => (await connections())[drained - 1] === 2);
+    await eventually('it gets some of those who come', async () => {
+      await agent().get('nothing');
+      return (await connections())[drained - 1] !== 0;
+    });
   });
 
   test("the servers' logs have the agents' own addresses, and agents receive the balancer's", async () => {

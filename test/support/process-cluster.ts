@@ -81,6 +81,8 @@ export interface ClusterOptions {
   readonly settings?: Record<string, unknown>;
   /** One address for each server. Default: all on loopback. */
   readonly hosts?: readonly string[];
+  /** Further names in the servers' certificates. */
+  readonly names?: readonly string[];
   /** Another build's command, which makes the cluster's files. Default: this one's. */
   readonly command?: string;
   /** Another Node, which the servers run on. Default: this process's. */
@@ -159,6 +161,7 @@ export class ProcessCluster {
         '--port',
         `${port}`,
         ...(hosts.length === 0 ? [] : ['--host', ...hosts]),
+        ...(options.names ?? []).flatMap((name) => ['--san', name]),
       ],
       options.command === undefined ? {} : { command: options.command },
     );
