@@ -19,3 +19,10 @@ export function fullJitter(backoff: Backoff, attempt: number, random: number): n
   const ceiling = Math.min(backoff.capMs, backoff.baseMs * 2 ** Math.min(attempt, 30));
   return random * ceiling;
 }
+
+/**
+ * The pause when servers have been refusing the client as too busy for `busyForMs`. That time is the only hint at the size of the crowd. A
+ * pause in proportion to it keeps attempts few in a large storm, and does not leave the servers idle after a small one.
+ */
+export const busyPauseMs = (backoff: Backoff, busyForMs: number, random: number): number =>
+  random * Math.min(3 * backoff.capMs, backoff.baseMs + 0.75 * busyForMs);

@@ -14,6 +14,8 @@ export type LinkProblem = {
   readonly error: FuturestoreError;
   /** The endpoint is at capacity, and asked the client to wait this long. */
   readonly retryAfterMs?: number | undefined;
+  /** The endpoint had no time for a handshake. */
+  readonly isBusy?: true;
 };
 
 /** An endpoint at capacity. It is not tried again before `untilMs`. */
@@ -37,6 +39,8 @@ export interface AttemptHistory {
   readonly wasEverAccepted: boolean;
   /** Endpoints that are at capacity, and have asked the client to retry later. */
   readonly fullEndpoints: readonly FullEndpoint[];
+  /** When a server first and last refused the client as too busy, and the number of that last attempt. */
+  readonly busy?: { readonly firstMs: number; readonly lastMs: number; readonly attempt: number };
 }
 
 export interface RetryInputs {
@@ -44,6 +48,8 @@ export interface RetryInputs {
   readonly endpointCount: number;
   /** How long to wait before this attempt, with jitter. */
   backoffMs(attempt: number): number;
+  /** The same, after servers have been too busy for this long. */
+  busyPauseMs(busyForMs: number): number;
   /** How long to avoid a server that asked for `retryAfterMs`: at least that long, plus jitter. */
   stayAwayMs(retryAfterMs: number): number;
 }
@@ -68,6 +74,9 @@ const suspectedRoundsMin = 5;
 /** A client that was accepted before needs this many refusals in a row, because one endpoint may lead to several servers. */
 const refusalsAfterAcceptanceMin = 5;
 
+/** Longer than the default pause and the next attempt, so that a dead server among busy ones does not reset the backoff. */
+const busyRememberedMs = 60_000;
+
 export const endpointsFullAt = ({ fullEndpoints }: AttemptHistory, nowMs: number): readonly string[] =>
   fullEndpoints.filter(({ untilMs }) => untilMs > nowMs).map(({ endpoint }) => endpoint);
 
@@ -81,6 +90,15 @@ function fullEndpointsAfter(
   const others = fullEndpoints.filter((other) => other.endpoint !== endpoint && other.untilMs > inputs.nowMs);
   if (problem.retryAfterMs === undefined) return others;
   return [...others, { endpoint, untilMs: inputs.nowMs + inputs.stayAwayMs(problem.retryAfterMs) }];
+}
+
+function busyAfter(
+  { busy, attempt }: AttemptHistory,
+  problem: LinkProblem,
+  nowMs: number,
+): AttemptHistory['busy'] {
+  if (problem.isBusy) return { firstMs: busy?.firstMs ?? nowMs, lastMs: nowMs, attempt: attempt + 1 };
+  return busy !== undefined && nowMs - busy.lastMs < busyRememberedMs ? busy : undefined;
 }
 
 interface FailedDial {
@@ -99,7 +117,15 @@ export function historyAfterFailedDial(
   if (isRefusal) refusedBy.push(endpoint);
   const fullEndpoints = fullEndpointsAfter(history, endpoint, problem, inputs);
   const refusals = isRefusal ? history.refusals + 1 : 0;
-  return { attempt: history.attempt + 1, refusedBy, refusals, wasEverAccepted, fullEndpoints };
+  const busy = busyAfter(history, problem, inputs.nowMs);
+  return {
+    attempt: history.attempt + 1,
+    refusedBy,
+    refusals,
+    wasEverAccepted,
+    fullEndpoints,
+    ...(busy && { busy }),
+  };
 }
 
 interface LostConnection {
@@ -128,7 +154,7 @@ export function isRefusedEverywhere(
 ): boolean {
   if (history.refusedBy.length < endpointCount) return false;
   if (history.wasEverAccepted) return history.refusals >= refusalsAfterAcceptanceMin;
-  if (lastProblem.verdict === 'suspected') return history.attempt >= suspectedRoundsMin * endpointCount;
+  if (lastProblem.verdict === 'suspected') return history.refusals >= suspectedRoundsMin * endpointCount;
   return true;
 }
 
@@ -145,8 +171,15 @@ function pauseAfterFailuresMs(failedAttempts: number, inputs: RetryInputs): numb
 }
 
 /** When to try again: after the backoff. If all endpoints are full, not before the first of them allows a new attempt. */
-export function nextAttemptAtMs({ attempt, fullEndpoints }: AttemptHistory, inputs: RetryInputs): number {
-  const afterBackoffMs = inputs.nowMs + pauseAfterFailuresMs(attempt, inputs);
+export function nextAttemptAtMs(
+  { attempt, fullEndpoints, busy }: AttemptHistory,
+  inputs: RetryInputs,
+): number {
+  const pauseMs =
+    busy?.attempt === attempt
+      ? inputs.busyPauseMs(busy.lastMs - busy.firstMs)
+      : pauseAfterFailuresMs(attempt, inputs);
+  const afterBackoffMs = inputs.nowMs + pauseMs;
   const stillFull = fullEndpoints.filter(({ untilMs }) => untilMs > afterBackoffMs);
   if (stillFull.length < inputs.endpointCount) return afterBackoffMs;
   return Math.min(...stillFull.map(({ untilMs }) => untilMs));

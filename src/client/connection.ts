@@ -9,7 +9,7 @@
 import { strict as assert } from 'node:assert';
 import { FuturestoreError, closeCodes } from '../protocol/index.ts';
 import type { ReceivedServerFrame, Welcome } from '../protocol/index.ts';
-import { fullJitter, reconnectBackoff } from './backoff.ts';
+import { busyPauseMs, fullJitter, reconnectBackoff } from './backoff.ts';
 import { dialOf } from './dialing.ts';
 import type { Search } from './dialing.ts';
 import { endpointProblem, isSameEndpoint } from './endpoints.ts';
@@ -187,6 +187,7 @@ export class Connection {
       },
       nextEndpoint: (leaving, avoided) => this.#nextEndpoint(leaving, avoided),
       backoffMs: (attempt) => fullJitter(backoff, attempt, environment.random()),
+      busyPauseMs: (busyForMs) => busyPauseMs(backoff, busyForMs, environment.random()),
       // How long to avoid a server that has asked for a pause, with jitter.
       stayAwayMs: (retryAfterMs) => retryAfterMs * (1 + environment.random() / 2),
       // When to leave a server that asks for it: in the first half of the grace period, so that the second half remains for a retry.

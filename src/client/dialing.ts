@@ -79,6 +79,8 @@ const dialsMax = 3;
 const extraDialAfterMs = 1_000;
 /** A server that has answered has also paid for the handshake, and is most likely only busy. */
 const extraDialAfterAnswerMs = 4_000;
+/** A busy server answers or refuses within 5 s. Until then, an extra dial would only add to the storm. */
+const extraDialWhileBusyMs = 7_000;
 
 export const terminate = (link: LinkId): DialEffect => ({ kind: 'terminate', link });
 
@@ -99,7 +101,12 @@ export const searchAlarmAtMs = (search: Search): number =>
   search.kind === 'waiting' ? search.retryAtMs : Math.min(search.deadlineAtMs, search.extraAtMs);
 
 /** How long these dials may make no progress before an extra one starts. */
-function extraDialDelayMs(dials: readonly Dial[], leaving: Leaving | undefined): number {
+function extraDialDelayMs(
+  dials: readonly Dial[],
+  history: AttemptHistory,
+  leaving: Leaving | undefined,
+): number {
+  if (history.busy !== undefined) return extraDialWhileBusyMs;
   if (dials.some(({ reached }) => reached === 'server')) return extraDialAfterAnswerMs;
   // A load balancer keeps choosing the silent server until its health checks have failed.
   if (leaving?.doubt !== undefined) return extraDialAfterMs;
@@ -113,7 +120,7 @@ function dialing(
   inputs: DialInputs,
   leaving: Leaving | undefined,
 ): Dialing {
-  const extraAtMs = inputs.nowMs + extraDialDelayMs([oldest, ...extras], leaving);
+  const extraAtMs = inputs.nowMs + extraDialDelayMs([oldest, ...extras], history, leaving);
   return { ...oldest, kind: 'connecting', extras, extraAtMs, history };
 }
 

@@ -7,6 +7,8 @@ export interface SocketFailure {
   readonly kind:
     /** The server did not answer, or the connection broke. Another try may succeed. */
     | 'unreachable'
+    /** The server had no time for a TLS handshake. */
+    | 'busy'
     /** The server does not accept our certificate. */
     | 'identity_refused'
     /** The server hung up between the TLS handshake and its first answer. Node's servers do so if they refuse a certificate. */

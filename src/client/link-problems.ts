@@ -83,6 +83,10 @@ function problemOfFailure(endpoint: string, failure: SocketFailure): LinkProblem
         error: new FuturestoreError('UNAVAILABLE', detail),
         retryAfterMs: failure.retryAfterMs,
       };
+    case 'busy': {
+      const text = `${detail}: most likely the server is too busy for more connections; try again later`;
+      return { verdict: 'retry', error: new FuturestoreError('UNAVAILABLE', text), isBusy: true };
+    }
     case 'identity_refused': {
       const advice = `the server does not accept this client's certificate; check that "cert" and "key" were issued by the CA that the servers trust for agents, and have not expired`;
       return { verdict: 'refused', error: new IdentityRefusedError(`${detail}: ${advice}`) };

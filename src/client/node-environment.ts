@@ -17,6 +17,7 @@ import { FuturestoreError, levelSubprotocol, limits, protobufCodec } from '../pr
 import { Client } from './client.ts';
 import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
+import { DialPacer } from './dial-pacer.ts';
 import { endpointProblem } from './endpoints.ts';
 import type { ClientEnvironment, ClientSocket, SocketHandlers } from './environment.ts';
 import { NodeSocket } from './node-socket.ts';
@@ -28,6 +29,9 @@ import type { Seals } from './sealed/index.ts';
 import { serverMemoryIn } from './server-memory.ts';
 
 const defaultConnectTimeoutMs = 10_000;
+
+/** Shared by all clients of this process. */
+const dialPacer = new DialPacer(setImmediate);
 
 export interface ConnectOptions extends ClientOptions {
   /** The CA of the servers' certificates, as PEM. No other CA is trusted. */
@@ -224,6 +228,10 @@ class NodeEnvironment implements ClientEnvironment {
   }
 
   openSocket(endpoint: string, handlers: SocketHandlers): ClientSocket {
+    return dialPacer.open(() => this.#openWebSocket(endpoint, handlers), handlers);
+  }
+
+  #openWebSocket(endpoint: string, handlers: SocketHandlers): ClientSocket {
     const progress: HandshakeProgress = { secured: false };
     const proxy = this.#proxy;
     const closed = new AbortController();

@@ -155,6 +155,8 @@ function dateAdvice(code: string): string | undefined {
 function failureOf(error: Error, awaitingUpgrade: boolean): SocketFailure {
   const code = 'code' in error ? String(error.code) : '';
   const text = error.message === '' ? code : error.message;
+  // If a write was pending, the code is EPROTO and only the text names the alert.
+  if (text.includes('alert internal error')) return { kind: 'busy', text: 'TLS alert internal_error' };
   if (identityRefusedCodes.has(code)) return { kind: 'identity_refused', text: code };
   if (serverUntrustedCodes.has(code)) {
     const advice = dateAdvice(code);

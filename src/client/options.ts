@@ -30,7 +30,7 @@ export interface ClientOptions {
   readonly connectTimeoutMs?: number;
   /**
    * The longest pause between two connection attempts, in milliseconds. The default of 10 s suits thousands of clients; a few
-   * interactive ones can use less.
+   * interactive ones can use less. While servers refuse connections as too busy, a pause can be three times as long.
    */
   readonly reconnectPauseMs?: number;
   /**

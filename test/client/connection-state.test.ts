@@ -21,6 +21,7 @@ function worldOf(): TransitionInputs & { nowMs: number; nextEndpoint: Transition
     nextLink: () => (links += 1),
     nextEndpoint: () => (links % 2 === 0 ? 'b' : 'a'),
     backoffMs: (attempt) => 100 * 2 ** attempt,
+    busyPauseMs: (busyForMs) => busyForMs,
     stayAwayMs: (toldMs) => toldMs + 7,
     spreadMs: (graceMs) => graceMs / 2,
   };

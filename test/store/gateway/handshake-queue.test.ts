@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { HandshakeQueue } from '../../../src/store/gateway/sockets/handshake-queue.ts';
+import { currentClient, earlierClient } from './storm-clients.ts';
 import { runStorm } from './storm-model.ts';
 
 class Bench {
@@ -101,14 +102,11 @@ describe('the queue for handshakes', () => {
   });
 });
 
-/** The backoff of release 0.2.0, with three servers. */
-const earlierPauseMs = (failures: number, _elapsedMs: number, random: number): number =>
-  random * (failures % 3 === 0 ? Math.min(10_000, 100 * 2 ** (failures / 3 - 1)) : 100);
-
 describe.each([
-  { from: 'their own addresses', addressOf: String },
-  { from: 'one address', addressOf: () => 'balancer' },
-])('a storm of agents from $from', ({ addressOf }) => {
+  { of: 'earlier agents', startClient: earlierClient, addressOf: String },
+  { of: 'current agents', startClient: currentClient, addressOf: String },
+  { of: 'current agents with one address', startClient: currentClient, addressOf: () => 'balancer' },
+])('a storm of $of', ({ startClient, addressOf }) => {
   test.each([
     { agents: 300, slowness: 1, timeoutMs: 10_000 },
     { agents: 2_000, slowness: 1, timeoutMs: 10_000 },
@@ -118,7 +116,7 @@ describe.each([
     { agents: 100, slowness: 50, timeoutMs: 10_000 },
     { agents: 300, slowness: 25, timeoutMs: 10_000 },
   ])('is served at 70% of the capacity: %j', (storm) => {
-    const result = runStorm({ ...storm, addressOf, pauseMs: earlierPauseMs });
+    const result = runStorm({ ...storm, addressOf, startClient });
     expect(result.efficiency).toBeGreaterThan(0.7);
     expect(result.handshakes).toBeLessThan(1.05 * storm.agents);
     expect(result.iterationMsMax).toBeLessThan(1_000);

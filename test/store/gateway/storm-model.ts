@@ -6,13 +6,27 @@ import { Deadlines } from '../../../src/lib/collections/index.ts';
 import { gatewayLimits } from '../../../src/store/gateway/settings.ts';
 import { HandshakeQueue } from '../../../src/store/gateway/sockets/handshake-queue.ts';
 
+interface DialHandlers {
+  progressed(): void;
+  refused(): void;
+  welcomed(): void;
+}
+
+export interface ClientWorld {
+  readonly timeoutMs: number;
+  nowMs(): number;
+  random(): number;
+  at(atMs: number, callback: () => void): void;
+  /** Returns the function that gives the attempt up. */
+  dial(handlers: DialHandlers): () => void;
+}
+
 export interface StormOptions {
   readonly agents: number;
   /** Multiplies all costs. */
   readonly slowness: number;
   readonly timeoutMs: number;
-  /** A client's pause after this many failed attempts, `elapsedMs` after its first one. */
-  readonly pauseMs: (failures: number, elapsedMs: number, random: number) => number;
+  readonly startClient: (world: ClientWorld) => void;
   readonly addressOf: (agent: number) => string;
 }
 
@@ -27,7 +41,7 @@ export interface StormResult {
 
 interface Attempt {
   readonly agent: number;
-  readonly failures: number;
+  readonly handlers: DialHandlers;
   isOver: boolean;
 }
 
@@ -35,7 +49,13 @@ const costsMs = { iteration: 0.01, accept: 0.1, read: 0.05, close: 0.1, handshak
 const connectionMs = Object.values(costsMs).reduce((sum, ms) => sum + ms) - costsMs.close;
 const kernelBacklog = 511;
 
-export const runStorm = ({ agents, slowness, timeoutMs, pauseMs, addressOf }: StormOptions): StormResult => {
+export const runStorm = ({
+  agents,
+  slowness,
+  timeoutMs,
+  startClient,
+  addressOf,
+}: StormOptions): StormResult => {
   let [nowMs, served, handshakes, attempts, iterationMsMax, seed] = [0, 0, 0, 0, 0, 1];
   const random = (): number => (seed = (seed * 48_271) % 2_147_483_647) / 2_147_483_647;
   const spend = (work: keyof typeof costsMs): void => void (nowMs += costsMs[work] * slowness);
@@ -49,32 +69,33 @@ export const runStorm = ({ agents, slowness, timeoutMs, pauseMs, addressOf }: St
     if (open.delete(attempt)) spend('close');
     queue.leave(attempt);
   };
-  const fail = (attempt: Attempt): void => {
-    if (attempt.isOver) return;
-    attempt.isOver = true;
-    socketEvents.push(() => close(attempt));
-    const failures = attempt.failures + 1;
-    timers.add(() => dial(attempt.agent, failures), nowMs + pauseMs(failures, nowMs, random()));
-  };
+  const at = (atMs: number, callback: () => void): void => timers.add(callback, atMs);
   const sendSyn = (attempt: Attempt, repeatAfterMs: number): void => {
     if (attempt.isOver) return;
-    if (backlog.length < kernelBacklog) backlog.push(attempt);
-    else timers.add(() => sendSyn(attempt, 2 * repeatAfterMs), nowMs + repeatAfterMs * (1 + random() / 10));
+    if (backlog.length >= kernelBacklog)
+      return at(nowMs + repeatAfterMs * (1 + random() / 10), () => sendSyn(attempt, 2 * repeatAfterMs));
+    backlog.push(attempt);
+    attempt.handlers.progressed();
   };
-  const dial = (agent: number, failures: number): void => {
-    const attempt = { agent, failures, isOver: false };
+  const dial = (agent: number, handlers: DialHandlers): (() => void) => {
+    const attempt = { agent, handlers, isOver: false };
     attempts += 1;
-    timers.add(() => fail(attempt), nowMs + timeoutMs);
     sendSyn(attempt, 1_000);
+    return () => {
+      if (!attempt.isOver) socketEvents.push(() => close(attempt));
+      attempt.isOver = true;
+    };
   };
   /** Each step needs the client's answer to the previous one, and so another iteration. */
   const advance = (attempt: Attempt, [step, ...later]: readonly (keyof typeof costsMs)[]): void => {
     if (step === undefined) {
       attempt.isOver = true;
       served += 1;
+      attempt.handlers.welcomed();
       return;
     }
     spend(step);
+    if (!attempt.isOver) attempt.handlers.progressed();
     socketEvents.push(() => attempt.isOver || advance(attempt, later));
   };
   const accept = (attempt: Attempt): void => {
@@ -98,12 +119,13 @@ export const runStorm = ({ agents, slowness, timeoutMs, pauseMs, addressOf }: St
     },
     refuse: (attempt) => {
       close(attempt);
-      fail(attempt);
+      if (!attempt.isOver) attempt.handlers.refused();
     },
     overloaded: () => undefined,
   });
 
-  for (let agent = 0; agent < agents; agent += 1) dial(agent, 0);
+  for (let agent = 0; agent < agents; agent += 1)
+    startClient({ timeoutMs, nowMs: () => nowMs, random, at, dial: (handlers) => dial(agent, handlers) });
   const isRunning = (): boolean => served < agents && nowMs < 5 * agents * connectionMs * slowness;
   while (isRunning()) {
     const startMs = nowMs;
