@@ -25,4 +25,4 @@ export function fullJitter(backoff: Backoff, attempt: number, random: number): n
  * pause in proportion to it keeps attempts few in a large storm, and does not leave the servers idle after a small one.
  */
 export const busyPauseMs = (backoff: Backoff, busyForMs: number, random: number): number =>
-  random * Math.min(3 * backoff.capMs, backoff.baseMs + 0.75 * busyForMs);
+  random * Math.min(3 * backoff.capMs, backoff.baseMs + busyForMs / 4);

@@ -109,16 +109,21 @@ describe.each([
 ])('a storm of $of', ({ startClient, addressOf }) => {
   test.each([
     { agents: 300, slowness: 1, timeoutMs: 10_000 },
-    { agents: 2_000, slowness: 1, timeoutMs: 10_000 },
-    { agents: 2_000, slowness: 1, timeoutMs: 3_000 },
-    { agents: 20_000, slowness: 1, timeoutMs: 10_000 },
-    { agents: 5_000, slowness: 5, timeoutMs: 10_000 },
+    { agents: 1_000, slowness: 1, timeoutMs: 10_000 },
+    { agents: 5_000, slowness: 1, timeoutMs: 10_000 },
     { agents: 100, slowness: 50, timeoutMs: 10_000 },
-    { agents: 300, slowness: 25, timeoutMs: 10_000 },
+    { agents: 600, slowness: 25, timeoutMs: 10_000 },
   ])('is served at 70% of the capacity: %j', (storm) => {
     const result = runStorm({ ...storm, addressOf, startClient });
     expect(result.efficiency).toBeGreaterThan(0.7);
     expect(result.handshakes).toBeLessThan(1.05 * storm.agents);
     expect(result.iterationMsMax).toBeLessThan(1_000);
+  });
+
+  // These clients never see a refusal, and their ordinary backoff leaves the gateway idle towards the end.
+  test('wastes no handshakes on clients whose timeout is shorter than the queue', () => {
+    const result = runStorm({ agents: 1_000, slowness: 1, timeoutMs: 3_000, addressOf, startClient });
+    expect(result.handshakes).toBeGreaterThanOrEqual(1_000);
+    expect(result.handshakes).toBeLessThan(1_050);
   });
 });

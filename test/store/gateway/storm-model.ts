@@ -47,7 +47,6 @@ interface Attempt {
 
 const costsMs = { iteration: 0.01, accept: 0.1, read: 0.05, close: 0.1, handshake: 5, upgrade: 3, hello: 1 };
 const connectionMs = Object.values(costsMs).reduce((sum, ms) => sum + ms) - costsMs.close;
-const kernelBacklog = 511;
 
 export const runStorm = ({
   agents,
@@ -72,7 +71,7 @@ export const runStorm = ({
   const at = (atMs: number, callback: () => void): void => timers.add(callback, atMs);
   const sendSyn = (attempt: Attempt, repeatAfterMs: number): void => {
     if (attempt.isOver) return;
-    if (backlog.length >= kernelBacklog)
+    if (backlog.length >= gatewayLimits.acceptBacklog)
       return at(nowMs + repeatAfterMs * (1 + random() / 10), () => sendSyn(attempt, 2 * repeatAfterMs));
     backlog.push(attempt);
     attempt.handlers.progressed();
@@ -126,7 +125,7 @@ export const runStorm = ({
 
   for (let agent = 0; agent < agents; agent += 1)
     startClient({ timeoutMs, nowMs: () => nowMs, random, at, dial: (handlers) => dial(agent, handlers) });
-  const isRunning = (): boolean => served < agents && nowMs < 5 * agents * connectionMs * slowness;
+  const isRunning = (): boolean => served < agents && nowMs < 2 * agents * connectionMs * slowness;
   while (isRunning()) {
     const startMs = nowMs;
     for (let due = timers.takePassed(nowMs); due !== undefined; due = timers.takePassed(nowMs)) due();

@@ -227,7 +227,7 @@ export class TlsListener implements AgentListener {
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject);
       const at = shared === undefined ? this.#listenAt : { fd: shared.descriptor };
-      this.#server.listen(at, () => {
+      this.#server.listen(at, this.#setup.limits.acceptBacklog, () => {
         this.#server.off('error', reject);
         resolve();
       });
