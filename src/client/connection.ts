@@ -10,8 +10,8 @@ import { strict as assert } from 'node:assert';
 import { FuturestoreError, closeCodes } from '../protocol/index.ts';
 import type { ReceivedServerFrame, Welcome } from '../protocol/index.ts';
 import { busyPauseMs, fullJitter, reconnectBackoff } from './backoff.ts';
-import { dialOf } from './dialing.ts';
-import type { Search } from './dialing.ts';
+import { dialOf, dialsOf } from './dialing.ts';
+import type { Dial, Search } from './dialing.ts';
 import { endpointProblem, isSameEndpoint } from './endpoints.ts';
 import { alarmAtMs, initialTransition, transition } from './connection-state.ts';
 import type {
@@ -35,7 +35,7 @@ import type { Timers } from './timers.ts';
 import { currentToken, tokenError } from './tokens.ts';
 import type { TokenSource } from './tokens.ts';
 
-/** How long after its start an abandoned dial may still be admitted by a slow server. */
+/** How long an abandoned dial may still be admitted by a slow server. */
 const twinLifeMs = 45_000;
 /** How long the server may take to confirm a close. */
 const closeTimeoutMs = 1_000;
@@ -222,6 +222,10 @@ export class Connection {
   #applyTransition(next: Transition): void {
     const before = this.#state;
     this.#state = next.state;
+    // A server can admit only a dial whose TLS handshake is done.
+    for (const link of this.#links.values())
+      if (twinsOf(link, before).some(({ reached }) => reached === 'server'))
+        link.twinAtMs = this.#environment.now();
     const dueAtMs = alarmAtMs(next.state);
     if (dueAtMs === undefined) this.#timers.clear(this.#stateAlarm);
     else this.#timers.set(this.#stateAlarm, dueAtMs);
@@ -265,7 +269,6 @@ export class Connection {
   #open(id: LinkId, endpoint: string): void {
     const environment = this.#environment;
     const link = new Link(id, endpoint, environment.codec, this.#options.identity, environment.now());
-    this.#markTwins(link);
     this.#links.set(id, link);
     link.socket = environment.openSocket(endpoint, {
       onOpen: () => {
@@ -285,7 +288,7 @@ export class Connection {
       onClose: (code, reason, failure) => {
         this.#links.delete(id);
         const problem = problemOfClose(endpoint, code, reason, failure, this.#options.token);
-        const mayBeOwnDoing = code === closeCodes.replaced && environment.now() - link.twinAtMs < twinLifeMs;
+        const mayBeOwnDoing = code === closeCodes.replaced && this.#hasTwin(link);
         this.#dispatch({
           kind: 'lost',
           link: id,
@@ -299,12 +302,8 @@ export class Connection {
    * If a principal may have only one connection, the server closes the older of two as replaced. That must not end a client that has made
    * both itself. Two dials can be admitted in either order.
    */
-  #markTwins(link: Link): void {
-    for (const other of this.#links.values()) {
-      if (other.endpoint !== link.endpoint) continue;
-      other.twinAtMs = link.dialedAtMs;
-      if (!other.isWelcomeReceived) link.twinAtMs = link.dialedAtMs;
-    }
+  #hasTwin(link: Link): boolean {
+    return twinsOf(link, this.#state).length > 0 || this.#environment.now() - link.twinAtMs < twinLifeMs;
   }
 
   /** A token function is called for each connection, because the last token may have expired. */
@@ -444,6 +443,14 @@ const silenceError = ({ endpoint }: Link, silentMs: number): FuturestoreError =>
 function searchOf(state: ConnectionState): Search | undefined {
   if (state.kind === 'moving') return state.next;
   return state.kind === 'connecting' ? state : undefined;
+}
+
+/** The other dials to the link's endpoint. */
+function twinsOf({ id, endpoint }: Link, state: ConnectionState): readonly Dial[] {
+  const search = searchOf(state);
+  return search === undefined
+    ? []
+    : dialsOf(search).filter((dial) => dial.endpoint === endpoint && dial.link !== id);
 }
 
 /** Whether an attempt to connect or to move has merely progressed, or a move was called off. The user is not notified of that. */

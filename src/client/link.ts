@@ -23,7 +23,7 @@ export class Link {
   /** The server's welcome was received. Only then more frames may follow the first. */
   isWelcomeReceived = false;
   readonly dialedAtMs: number;
-  /** When this client last had another dial to the same endpoint under way. */
+  /** When this client last had another dial to the same endpoint, which the server could admit. */
   twinAtMs = -Infinity;
   /** Sent with hello. */
   token: string | undefined;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientOptions } from '../../src/client/index.ts';
 import { closeCodes } from '../../src/protocol/index.ts';
-import { World, watch, written } from './support/world.ts';
+import { World, watch, welcome, written } from './support/world.ts';
 import type { Server } from './support/world.ts';
 
 const serve: Server['handle'] = ({ body }) => {
@@ -216,12 +216,21 @@ describe('no false alarms', () => {
     expect(servers.map(({ open }) => open.length)).toEqual([1, 1, 1]);
   });
 
+  test('a dial that has only reached the host does not excuse a replacement', async () => {
+    const { world, client, a, b } = cluster('ab');
+    a.frozen = true;
+    await world.advance(1_000);
+    b.connection.end(closeCodes.replaced, '');
+    expect(client.state.kind).toBe('closed');
+  });
+
   test('a client that has replaced itself with a second dial continues, but yields to a rival', async () => {
     const { world, client, a } = cluster('a');
-    a.frozen = true;
+    a.welcome = undefined;
     await world.advance(500);
-    a.frozen = false;
-    await world.advance(500);
+    a.welcome = welcome;
+    await world.advance(4_000);
+    expect(client.state.kind).toBe('connected');
     a.connection.end(closeCodes.replaced, '');
     await world.advance(500);
     expect(client.state.kind).toBe('connected');

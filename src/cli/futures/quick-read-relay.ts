@@ -31,7 +31,8 @@ export const sendAndReadAnswer = <Answer>(
         end();
       }
     });
-    socket.write(requestText);
+    // Node.js doubles the timeout while a write waits for the TLS handshake, which a frozen server never answers.
+    socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => socket.write(requestText));
   });
 
 /** The body of an HTTP response. Undefined until the headers are complete. Throws on an unexpected status. */

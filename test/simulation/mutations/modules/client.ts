@@ -95,6 +95,6 @@ export const clientMutations: readonly Mutation[] = [
     find: 'mayGiveUp && isRefusedEverywhere(next.history, problem, inputs)',
     replace: 'isRefusedEverywhere({ ...next.history, wasEverAccepted: false }, problem, inputs)',
     liveness: true,
-    needs: ['balancer'],
+    needs: ['balancer', 'refuses_agents'],
   },
 ];
