@@ -23,7 +23,7 @@ export interface Dial {
 }
 
 /** The inherited fields describe the oldest dial. */
-export interface Dialing extends Dial {
+interface Dialing extends Dial {
   readonly kind: 'connecting';
   readonly extras: readonly Dial[];
   /** When to start an extra dial. */
@@ -76,6 +76,8 @@ export interface DialInputs extends RetryInputs {
 
 /** Enough to get past two silent servers of five. */
 const dialsMax = 3;
+/** A later alarm shows that this process is short of CPU time. It is then the cause of the delay, and more handshakes would add to it. */
+const alarmLateMsMax = 200;
 const extraDialAfterMs = 1_000;
 /** A server that has answered has also paid for the handshake, and is most likely only busy. */
 const extraDialAfterAnswerMs = 4_000;
@@ -178,7 +180,9 @@ function dialExtra(state: Dialing, inputs: DialInputs, leaving: Leaving | undefi
   const hasRoom = 1 + state.extras.length < dialsMax;
   // A dial that has reached nobody has cost no server anything.
   const replaced = hasRoom ? undefined : state.extras.find(({ reached }) => reached === 'nobody');
-  const endpoint = hasRoom || replaced !== undefined ? extraEndpoint(state, inputs, leaving) : undefined;
+  const isStarved = inputs.nowMs - state.extraAtMs > alarmLateMsMax;
+  const mayDial = !isStarved && (hasRoom || replaced !== undefined);
+  const endpoint = mayDial ? extraEndpoint(state, inputs, leaving) : undefined;
   if (endpoint === undefined)
     return { state: dialing([state, ...state.extras], state.history, inputs, leaving), effects: [] };
   const dial = newDial(endpoint, inputs);

@@ -12,10 +12,13 @@ import type { LastingSession, Session } from './session.ts';
 import { CallbackTimer, isScheduled } from './timers.ts';
 import type { Timers } from './timers.ts';
 
-/** A session may take this many times as long to open as a ping to be answered. That is at least 6 s, which outlasts an election. */
-const openPatienceFactor = 4;
+/**
+ * A session may take this many times as long to open as a ping to be answered, so at least 15 s. This is a last resort: a server that lags
+ * behind the others sends its clients away sooner, and if all disks are slow, a move only loses time.
+ */
+const openPatienceFactor = 10;
 /** If the next server is no faster, the whole cluster is slow. So the time doubles with each move, up to this often. */
-const stallDoublingsMax = 4;
+const stallDoublingsMax = 3;
 
 interface RecoveryParts {
   readonly environment: ClientEnvironment;
@@ -41,6 +44,7 @@ export class SessionRecovery {
   });
   #retries = 0;
   #stalls = 0;
+  #openingSinceMs = 0;
 
   constructor(parts: RecoveryParts) {
     this.#parts = parts;
@@ -58,7 +62,8 @@ export class SessionRecovery {
     const { timers, session, connection, environment } = this.#parts;
     if (session.state.kind !== 'opening' || connection.state.kind === 'connecting') return;
     const waitMs = openPatienceFactor * connection.patienceMs * 2 ** this.#stalls;
-    timers.set(this.#stallTimer, environment.now() + waitMs);
+    this.#openingSinceMs = environment.now();
+    timers.set(this.#stallTimer, this.#openingSinceMs + waitMs);
   }
 
   /**
@@ -94,7 +99,8 @@ export class SessionRecovery {
 
   #onSessionOpened(id: string): void {
     this.#retries = 0;
-    this.#stalls = 0;
+    const openingMs = this.#parts.environment.now() - this.#openingSinceMs;
+    if (openingMs < this.#parts.connection.patienceMs) this.#stalls = 0;
     if (this.#parts.session.isUnsafeToResume(this.#parts.environment.now())) {
       this.abandonAndReconnect('the session was resumed too late to be used safely');
       return;

@@ -89,7 +89,9 @@ describe('finding a server', () => {
     const { world, client, a } = cluster();
     a.handle = ignore;
     const write = watch(client.resolve('k', 'x'));
-    await world.advance(6_000);
+    await world.advance(14_999);
+    expect(world.dials).toHaveLength(1);
+    await world.advance(1);
     expect(write.state).toBe('fulfilled');
   });
 
@@ -182,7 +184,7 @@ describe('no false alarms', () => {
     const { world, client, servers } = cluster();
     for (const server of servers) server.handle = ignore;
     watch(client.resolve('k', 'x'));
-    await world.advance(180_000);
+    await world.advance(300_000);
     expect(world.dials).toHaveLength(5);
   });
 
@@ -207,6 +209,18 @@ describe('no false alarms', () => {
       expect(world.dials).toHaveLength(1);
     },
   );
+
+  test('a process that is short of CPU time starts no extra dial', async () => {
+    const { world, a } = cluster();
+    a.frozen = true;
+    for (let round = 0; round < 5; round += 1) {
+      await world.settle();
+      world.pause(1_500);
+    }
+    expect(world.dials).toHaveLength(1);
+    await world.advance(1_000);
+    expect(world.dials).toHaveLength(2);
+  });
 
   test('no handshake with a busy server is abandoned before the connect timeout', async () => {
     const { world, servers } = cluster();

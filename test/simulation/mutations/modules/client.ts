@@ -67,6 +67,7 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/outbox.ts',
     find: 'return this.#inFlight.size > this.#awaitsInFlight;',
     replace: 'return false;',
+    likelySeed: 44,
     liveness: true,
     needs: ['frozen'],
   },
@@ -96,5 +97,15 @@ export const clientMutations: readonly Mutation[] = [
     replace: 'isRefusedEverywhere({ ...next.history, wasEverAccepted: false }, problem, inputs)',
     liveness: true,
     needs: ['balancer', 'refuses_agents'],
+  },
+  {
+    name: 'slow-session-makes-client-hop',
+    rule: 'A client waits for its session if all disks are slow.',
+    file: 'client/session-recovery.ts',
+    find: 'const openPatienceFactor = 10;',
+    replace: 'const openPatienceFactor = 1;',
+    liveness: true,
+    needs: ['all_disks_slow'],
+    likelySeed: 54,
   },
 ];
