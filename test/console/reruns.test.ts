@@ -111,9 +111,11 @@ test('repeated reports follow each change without listing the records again, and
   await expectInput({ state: 'current' });
   await client.delete(key);
   await expectInput({ producerCount: 0 });
+  expect(new Set(list.mock.calls.map(([pattern]) => pattern))).toEqual(new Set([key]));
+  const { outdatedSinceMs, reason } = (await reportReruns(context, [])).nodes[0] ?? expect.unreachable();
+  expect((await followed.report()).nodes).toMatchObject([{ outdatedSinceMs, reason }]);
   await client.resolve(key, 'd');
   await expectInput({ producerCount: 1 });
-  expect(new Set(list.mock.calls.map(([pattern]) => pattern))).toEqual(new Set([key]));
   expect(subscribe).toHaveBeenCalledOnce();
   expect(inputsIn(await followed.report())).toEqual(inputsIn(await reportReruns(context, [])));
 

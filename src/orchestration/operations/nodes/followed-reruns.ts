@@ -16,6 +16,9 @@ import { listInputs, readRerunMode, reportReruns, type RerunReport } from './rer
 /** A mirror is loaded anew after this time, because it lacks the keys that wider permissions have made visible. */
 const mirrorAgeMsMax = 3_600_000;
 
+/** The store does not say when a key was deleted. With times of their own, dashboards would record one missed rerun several times. */
+const unknownDeletionTimeMs = 0;
+
 /** The site, as one subscription reports it. */
 class Mirror {
   readonly site = new RerunSite();
@@ -43,7 +46,7 @@ class Mirror {
   }
 
   async #follow(onLoaded: () => void): Promise<void> {
-    const { client, now } = this.#context;
+    const { client } = this.#context;
     const patterns = [...rerunSitePatterns, ...planRunChangePatterns];
     let isLoading = true;
     try {
@@ -55,7 +58,7 @@ class Mirror {
         if (event.kind === 'caught_up') {
           isLoading = false;
           onLoaded();
-        } else if (isLoading) this.site.apply(event, now());
+        } else if (isLoading) this.site.apply(event, unknownDeletionTimeMs);
         else this.#changes.set(event.key, event);
       }
     } catch {
@@ -70,7 +73,7 @@ class Mirror {
     const { inputs } = this.site;
     const changes = [...this.#changes.values()].sort((one, other) => one.revision - other.revision);
     this.#changes.clear();
-    for (const change of changes) this.site.apply(change, this.#context.now());
+    for (const change of changes) this.site.apply(change, unknownDeletionTimeMs);
     const used = inputs.storeInputs.flatMap((name) =>
       (['key', 'pattern'] as const).flatMap((kind) => inputs.get({ kind, name }) ?? []),
     );
@@ -91,7 +94,7 @@ class Mirror {
     // A listing does not show when a key was deleted, so this assumes the earliest possible revision.
     for (const [key, revision] of before ?? [])
       if (!revisions.has(key))
-        inputs.applyChange({ key, revision: revision + 1 }, undefined, this.#context.now());
+        inputs.applyChange({ key, revision: revision + 1 }, undefined, unknownDeletionTimeMs);
     const changed = futures.filter(({ key, revision }) => before?.get(key) !== revision);
     if (before === undefined || changed.length > 0) inputs.applyListing(input, changed);
   }
@@ -101,7 +104,6 @@ export class FollowedReruns {
   readonly #context: OperationContext;
   #mirror: Mirror | undefined;
 
-  /** `context.now` must return cluster time. */
   constructor(context: OperationContext) {
     this.#context = context;
   }
