@@ -127,6 +127,7 @@ export const serverMutations: readonly Mutation[] = [
     replace: 'return;',
     liveness: true,
     needs: ['flood'],
+    likelySeed: 95,
   },
   {
     name: 'late-read-answer-ignored',
@@ -136,6 +137,7 @@ export const serverMutations: readonly Mutation[] = [
     replace: 'const unansweredTimeoutsMax = 1;',
     liveness: true,
     needs: ['flood'],
+    likelySeed: 95,
   },
   {
     name: 'hoarder-takes-all',
