@@ -2,6 +2,7 @@
  * Blocking awaits: the program settles nothing until they finish, and reports that in a waiting record. The cluster uses the
  * records to detect deadlocks, and fails the await that completed the cycle.
  */
+import { withAnySignal } from '../lib/signals/index.ts';
 import { recordLimits } from '../protocol/waiting/index.ts';
 import type { WaitLocation, Wait, WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError, type Operation } from '../protocol/index.ts';
@@ -90,9 +91,7 @@ export class BlockingAwaits {
     send: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     const cancellation = new AbortController();
-    const answer = send(
-      signal === undefined ? cancellation.signal : AbortSignal.any([signal, cancellation.signal]),
-    );
+    const answer = withAnySignal([signal, cancellation.signal], send);
     const awaitFinished = answer.then(
       () => undefined,
       () => undefined,

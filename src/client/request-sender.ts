@@ -2,6 +2,7 @@
  * Passes the requests of the client's public methods to the engine. On the way, it applies the default timeout, decrypts sealed values
  * (values that are encrypted for named readers), and reports writes and blocking awaits for deadlock detection.
  */
+import { withAnySignal } from '../lib/signals/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { AnswerBody, Operation, OperationResult, RequestOf } from '../protocol/index.ts';
 import { toOperationResult } from './answers.ts';
@@ -144,10 +145,12 @@ export class RequestSender {
     const { timeoutMs = this.#defaultTimeoutMs, signal: callerSignal } = options;
     const sendFollowUp = (request: RequestOf<'await'>, signal: AbortSignal): Promise<AnswerBody> => {
       const elapsedMs = this.#environment.now() - startedAtMs;
-      return this.request(request, (answer) => decryptAnswer(answer, this.#environment), {
-        signal: callerSignal === undefined ? signal : AbortSignal.any([callerSignal, signal]),
-        ...(timeoutMs !== undefined && { timeoutMs: asTimeoutMs(timeoutMs - elapsedMs) }),
-      });
+      return withAnySignal([callerSignal, signal], (either) =>
+        this.request(request, (answer) => decryptAnswer(answer, this.#environment), {
+          signal: either,
+          ...(timeoutMs !== undefined && { timeoutMs: asTimeoutMs(timeoutMs - elapsedMs) }),
+        }),
+      );
     };
     return awaitReadableAnswer(body, content, sendFollowUp);
   }

@@ -8,6 +8,7 @@
  * `uplink` is the connection to the servers. It is `unreachable` during an outage, but not if the servers have refused this relay: a
  * revoked relay must not fall back to its cache.
  */
+import { anySignal, withAnySignal } from '../lib/signals/index.ts';
 import { FutureRejectedError, TimedOutError } from '../client/index.ts';
 import type { Alternatives, AwaitManyOptions, AwaitedAlternative } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
@@ -183,7 +184,9 @@ export class Reads {
     const notifiers = [this.#cache.changed, this.#follower.changed, this.#uplink.changed, timeout];
     try {
       // `until` calls the function again after each notification, until it returns a result.
-      return await until(notifiers, resultIfReady, AbortSignal.any([signal, extendedTimeout.signal]));
+      return await withAnySignal([signal, extendedTimeout.signal], (either) =>
+        until(notifiers, resultIfReady, either),
+      );
     } catch (error) {
       if (signal.aborted) throw error;
       // The extended timeout has expired.
@@ -307,7 +310,7 @@ export class Reads {
     const alreadyCached = cached();
     if (alreadyCached !== undefined) return alreadyCached;
     const finished = new AbortController();
-    const either = AbortSignal.any([signal, finished.signal]);
+    const either = anySignal([signal, finished.signal]);
     const options = timeoutMs === undefined ? { signal: either } : { signal: either, timeoutMs };
     const notifiers = [this.#uplink.changed, this.#cache.changed];
     // The slower of the two is aborted. Its rejection is expected.

@@ -3,6 +3,7 @@
  * the data for it, and a person's source computes views from a live copy of the cluster's data.
  */
 import * as v from 'valibot';
+import { anySignal } from '../../lib/signals/index.ts';
 import { actionSchema, problemOfTopic, topicSchema } from '../../dashboard/index.ts';
 import type { ClusterSource, Topic } from '../../dashboard/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -21,7 +22,7 @@ const loadView = async (source: ClusterSource, topic: Topic, signal: AbortSignal
   // Ends the loop's current wait, when the data changes or the deadline passes.
   let wake = (): void => undefined;
   const unwatch = source.watch(() => wake());
-  const deadline = AbortSignal.any([signal, AbortSignal.timeout(loadTimeoutMs)]);
+  const deadline = anySignal([signal, AbortSignal.timeout(loadTimeoutMs)]);
   deadline.addEventListener('abort', () => wake());
   try {
     while (!deadline.aborted) {

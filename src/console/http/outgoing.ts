@@ -1,6 +1,7 @@
 /** Requests to other services. Unlike Node's `fetch`, these can trust a site's own CA and use a proxy. They follow no redirects. */
 import { isIP } from 'node:net';
 import { urlToHttpOptions } from 'node:url';
+import { anySignal } from '../../lib/signals/index.ts';
 import { requestRoute } from '../../client/index.ts';
 import { boundedRequest, type WholeResponse } from '../../lib/http/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
@@ -46,7 +47,7 @@ export const fetchWith =
     const url = new URL(address);
     const host = bareHost(url.hostname);
     const timeout = AbortSignal.timeout(timeoutMs);
-    const signal = callerSignal ? AbortSignal.any([callerSignal, timeout]) : timeout;
+    const signal = anySignal([callerSignal ?? undefined, timeout]);
     const isSecure = url.protocol === 'https:';
     if (!isSecure && !isLoopback(host)) throw new Error(`${url.origin} does not use HTTPS`);
     // Opens a tunnel if the request needs the proxy. The resulting request options include the CA and the signal.

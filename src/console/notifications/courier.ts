@@ -8,6 +8,7 @@
  *
  * A notification leaves the outbox when the destination accepts it or wants no retry, or after three days of retries.
  */
+import { withAnySignal } from '../../lib/signals/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import type { Logger } from '../part.ts';
 import { Claim } from './claim.ts';
@@ -177,7 +178,7 @@ export class Courier {
   #startDelivery(queued: QueuedNotification, outbox: Outbox): Delivery {
     const { send, signal } = this.#options;
     const stop = new AbortController();
-    const attempt = send(queued.notification, AbortSignal.any([signal, stop.signal]));
+    const attempt = withAnySignal([signal, stop.signal], (either) => send(queued.notification, either));
     return { queued, outbox, attempt, stop };
   }
 

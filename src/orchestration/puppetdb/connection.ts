@@ -5,6 +5,7 @@ import { Agent as TlsAgent } from 'node:https';
 import { urlToHttpOptions } from 'node:url';
 import { trusting } from '../../lib/certificates/index.ts';
 import { boundedRequest, OversizedResponseError, type WholeResponse } from '../../lib/http/index.ts';
+import { withAnySignal } from '../../lib/signals/index.ts';
 import type { TlsTexts } from './settings.ts';
 
 /** PuppetDB is unreachable, or refused the request. */
@@ -14,6 +15,9 @@ export class PuppetDbError extends Error {
 
 /** PuppetDB has rejected the request itself (HTTP status 400), so another instance would too. */
 export class BadRequestError extends PuppetDbError {}
+
+/** It is down or cut off, as opposed to refusing this client. */
+export class UnreachableError extends PuppetDbError {}
 
 export class ResponseTimeoutError extends PuppetDbError {}
 
@@ -63,7 +67,7 @@ export class Connection {
     const { timeoutMs = defaultTimeoutMs } = this.#options;
     const timeout = AbortSignal.timeout(timeoutMs);
     try {
-      const response = await this.#send(path, body, AbortSignal.any([signal, timeout]));
+      const response = await withAnySignal([signal, timeout], (either) => this.#send(path, body, either));
       const text = response.body.toString();
       const { status, headers } = response;
       if (status !== 200) throw this.#statusError(status, text);
@@ -144,9 +148,14 @@ export class Connection {
   }
 
   #networkError(code: string, message: string): PuppetDbError {
-    if (code === 'ECONNREFUSED') return this.#failure('is not listening: connection refused');
+    if (code === 'ECONNREFUSED')
+      return new UnreachableError(`PuppetDB at ${this.host} is not listening: connection refused`);
+    if (['EHOSTUNREACH', 'ENETUNREACH', 'ETIMEDOUT'].includes(code))
+      return new UnreachableError(
+        `PuppetDB at ${this.host} cannot be queried: ${message === '' ? code : message}`,
+      );
     if (code === 'ENOTFOUND' || code === 'EAI_AGAIN')
-      return this.#failure('cannot be found: the host name does not resolve');
+      return new UnreachableError(`PuppetDB at ${this.host} cannot be found: the host name does not resolve`);
     if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
       return this.#failure(
         'has a certificate for another host name: use the name from its certificate in the URL',

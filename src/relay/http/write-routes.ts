@@ -4,6 +4,7 @@
  * A program can declare a future with a lease, so that the future is rejected if the program exits (`lease-routes.ts`).
  */
 import type { IncomingMessage } from 'node:http';
+import { withAnySignal } from '../../lib/signals/index.ts';
 import { claimKey } from '../../client/index.ts';
 import type { Operation, OperationResult } from '../../protocol/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -38,7 +39,7 @@ const waitForOutcome = async (
   const cancelTimer = relay.host.after(timeoutMs, () => giveUp.abort());
   giveUpIfOffline();
   try {
-    return await relay.queue.settled(id, AbortSignal.any([call.signal, giveUp.signal]));
+    return await withAnySignal([call.signal, giveUp.signal], (signal) => relay.queue.settled(id, signal));
   } catch (error) {
     const hasGivenUp = giveUp.signal.aborted && !call.signal.aborted;
     if (hasGivenUp) return undefined;

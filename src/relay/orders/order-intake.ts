@@ -7,6 +7,7 @@
  *
  * `relay.seen` has the orders as the store shows them, and `relay.records` has their records on disk.
  */
+import { withAnySignal } from '../../lib/signals/index.ts';
 import {
   isAutoRerunOrder,
   callerKeyOfSignature,
@@ -243,9 +244,9 @@ export class OrderIntake {
     const giveUpAtMs = this.#relay.host.monotonicMs() + beginByMs - clusterMs - refusalMarginMs;
     const timeout = new AbortController();
     const cancelTimeout = this.#relay.host.after(settingsWithinMs, () => timeout.abort());
-    const puppetSettings = await this.#relay.puppet
-      .settings(AbortSignal.any([signal, timeout.signal]))
-      .finally(cancelTimeout);
+    const puppetSettings = await withAnySignal([signal, timeout.signal], (either) =>
+      this.#relay.puppet.settings(either),
+    ).finally(cancelTimeout);
     const isPuppetRunning = (): boolean =>
       puppetSettings !== undefined && isLocked(puppetSettings.agent_catalog_run_lockfile);
     while (this.#parallel.size > 0 || isPuppetRunning()) {

@@ -4,6 +4,7 @@
  * Each is stored as a package: bytes that are split over several futures, and named by their SHA-256 digest.
  */
 import { createHash } from 'node:crypto';
+import { withAnySignal } from '../../lib/signals/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import type { OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -49,7 +50,7 @@ export const runPreparation = async (
     if (!isWanted()) cancellation.abort();
   });
   try {
-    const isPrepared = await work(AbortSignal.any([stopping, timeout.signal, cancellation.signal]));
+    const isPrepared = await withAnySignal([stopping, timeout.signal, cancellation.signal], work);
     return isPrepared ? undefined : cancelledBeforeStart;
   } catch (error) {
     // If the relay is stopping, the order gets no result: the next relay process prepares it again.

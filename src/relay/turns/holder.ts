@@ -7,6 +7,7 @@
  */
 import { strict as assert } from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
+import { anySignal } from '../../lib/signals/index.ts';
 import {
   advanceTurn,
   FutureRejectedError,
@@ -192,7 +193,7 @@ export class Holder {
     const cancelDelay = timers.after(delayMsAfter(attempt), () => waitOver.abort());
     // The exit of a process causes no event, so the inputs are polled.
     const cancelPolling = timers.every(pollMs, () => this.#woken.notify());
-    const signal = AbortSignal.any([waitOver.signal, stopping]);
+    const signal = anySignal([waitOver.signal, stopping]);
     if ('outcome' in attempt && attempt.outcome.kind === 'queued') {
       const endWaitIfSettled = (isSettled: boolean): void => {
         if (isSettled) waitOver.abort();

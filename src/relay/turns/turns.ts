@@ -8,6 +8,7 @@
  * The methods here change that record, wake the loop, and wait for the result of its next iteration, called an attempt.
  */
 import { strict as assert } from 'node:assert';
+import { withAnySignal } from '../../lib/signals/index.ts';
 import { FutureRejectedError, isTransient, readNodeTurn, turnRetryMs, whyBusy } from '../../client/index.ts';
 import { LocalProcesses } from '../../orchestration/processes/index.ts';
 import type { ProcessId } from '../../orchestration/processes/index.ts';
@@ -235,10 +236,11 @@ export class Turns {
     };
     const timeout = new AbortController();
     const cancelTimeout = host.after(endingMs, () => timeout.abort());
-    const signal = AbortSignal.any([timeout.signal, stopping]);
-    await until([holder.changed, uplink.changed], pollEnding, signal)
+    await withAnySignal([timeout.signal, stopping], (signal) =>
+      until([holder.changed, uplink.changed], pollEnding, signal),
+    )
       .catch((error: unknown) => {
-        if (!signal.aborted) throw error;
+        if (!timeout.signal.aborted && !stopping.aborted) throw error;
       })
       .finally(cancelTimeout);
     return holder.isDone;

@@ -9,6 +9,7 @@
  * replaces that object with a shallow copy.
  */
 import { pause } from '../../../lib/waiting/index.ts';
+import { withAnySignal } from '../../../lib/signals/index.ts';
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { listAll, type StoreClient, type StoreReader } from '../../../orchestration/operations/index.ts';
@@ -430,7 +431,7 @@ export class ClusterFacts implements Facts {
   }
 
   #pauseUnlessWoken(pauseMs: number): Promise<void> {
-    return pause(pauseMs, AbortSignal.any([this.#signal, this.#wakeUp.signal]));
+    return withAnySignal([this.#signal, this.#wakeUp.signal], (signal) => pause(pauseMs, signal));
   }
 
   async #poll(shownKeys: readonly string[]): Promise<void> {

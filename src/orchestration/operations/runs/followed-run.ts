@@ -1,4 +1,5 @@
 /** The current state of one run in the store, kept up to date by a subscription. */
+import { anySignal } from '../../../lib/signals/index.ts';
 import {
   nodeOfKey,
   orderResultKey,
@@ -152,7 +153,7 @@ export class FollowedRun {
     // After `load`, the subscription still has to catch up.
     this.#isCaughtUp = false;
     const stopWaitsAndTurns = new AbortController();
-    const waitsAndTurns = this.#followWaitsAndTurns(AbortSignal.any([signal, stopWaitsAndTurns.signal]));
+    const waitsAndTurns = this.#followWaitsAndTurns(anySignal([signal, stopWaitsAndTurns.signal]));
     try {
       const events = this.#client.subscribe(patternsOfRun(this.address), { from: 'present', signal });
       for await (const event of events) {

@@ -1,6 +1,7 @@
 /** The status of a run: once, or each time that it changes. */
 import { setImmediate } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { anySignal } from '../../../lib/signals/index.ts';
 import type { PlanResult, PlanView, RunFacts, StepView } from '../../plans/index.ts';
 import { clusterClock } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -99,7 +100,7 @@ export async function* watchRun(
 
   const stop = new AbortController();
   // Resolves when the run has finished or is deleted.
-  const following = followed.follow(signal ? AbortSignal.any([signal, stop.signal]) : stop.signal, onChange);
+  const following = followed.follow(anySignal([signal, stop.signal]), onChange);
   const followingEnded = following.catch(() => undefined).then(onFollowingEnded);
   let lastYielded: RunStatus | undefined;
   try {
