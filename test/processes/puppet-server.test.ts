@@ -175,7 +175,8 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
       ([name, args], index) =>
         `notify { '${index}': message => Deferred('futurestore::${name}', [${args}]) }`,
     );
-    const manifest = `${calls.join('\n')}\nfuturestore_wait { '${out}/gate': timeout => 0.1 }`;
+    const reload = "notify { 'new': } ~> exec { 'reload': command => '/bin/true', refreshonly => true }";
+    const manifest = `${reload}\n${calls.join('\n')}\nfuturestore_wait { '${out}/gate': timeout => 0.1 }`;
     server.setCatalog(web, readFileSync(await agents.compile(web, manifest), 'utf8'));
     const recordOf = async (id: string, ...args: string[]): Promise<{ readonly inputs?: object[] }> => {
       await agents.runServed(web, { args, env: { FUTURESTORE_RUN: id } }).ended;
@@ -193,6 +194,7 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
         ...['*', '**'].map((end) => ({ pattern: `${out}/web/${end}`, digest })),
       ]),
     );
+    expect(full).toHaveProperty('restarted', ['Exec[reload]']);
     expect(full).not.toHaveProperty('one_off_environment');
     expect(await recordOf('tagged', '--tags', 'none')).not.toHaveProperty('inputs');
     server.setCatalog(web, undefined);

@@ -61,7 +61,7 @@ module PuppetX
         outcome = of(report, run, run&.error || error)
         body = { 'key' => key, 'supersede' => true }
         relay.write('resolve', body.merge(Values.to_request(JSON.generate(outcome), Values::JSON_TYPE)))
-        (run ? run.record : Record.new(Run.new_id)).end(outcome, inputs, relay)
+        (run ? run.record : Record.new(Run.new_id)).end(outcome, inputs, restarted(report), relay)
       rescue Failure => e
         Puppet.warning("Futurestore: cannot publish the outcome of this Puppet run: #{e.message}")
       end
@@ -71,7 +71,13 @@ module PuppetX
         { 'uuid' => report.catalog_uuid, 'version' => report.configuration_version&.to_s, 'environment' => report.environment&.to_s,
           'cached' => report.cached_catalog_status || 'not_used' }
       end
-      private_class_method :catalog
+
+      # Puppet starts a stopped service instead of restarting it.
+      def self.restarted(report)
+        succeeded = report.resource_statuses.values.reject { |one| one.failed? || one.failed_to_restart? }
+        succeeded.select { |one| one.restarted? || (one.changed? && one.resource_type == 'Service') }.map(&:resource)
+      end
+      private_class_method :catalog, :restarted
     end
   end
 end

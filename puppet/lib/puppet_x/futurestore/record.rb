@@ -9,6 +9,7 @@ module PuppetX
     # The future nodes/<certname>/runs/<id>, which is pending during a Puppet run and then holds its outcome. The last few are kept.
     class Record
       KEPT = 3
+      RESTARTED_MAX = 100
 
       # @param id [String] the run's
       def initialize(id)
@@ -32,9 +33,10 @@ module PuppetX
 
       # @param outcome [Hash] as for nodes/<certname>/run
       # @param inputs [Inputs] what the run's Deferreds have read
-      def end(outcome, inputs, relay)
+      # @param restarted [Array<String>] they show that a node has recovered from a failed restart
+      def end(outcome, inputs, restarted, relay)
         used = @used.map { |key, generation| { 'key' => key, 'generation' => generation } }
-        text = JSON.generate(outcome.merge({ 'used' => used }, for_reruns(outcome, inputs)))
+        text = JSON.generate(outcome.merge({ 'used' => used }, for_reruns(outcome, inputs, restarted)))
         relay.write('resolve', { 'key' => key }.merge(Values.to_request(text, Values::JSON_TYPE)))
         # Without servers, the list would only keep the run from ending. The next run deletes them.
         forget_older(relay) if relay.connected?
@@ -45,10 +47,11 @@ module PuppetX
       private
 
       # Only a full agent run shows what the node depends on.
-      def for_reruns(outcome, inputs)
+      def for_reruns(outcome, inputs, restarted)
         return {} if !Puppet.run_mode.agent? || outcome['partial'] || (defined?(OrderedRun) && OrderedRun::WANTED)
 
-        { 'inputs' => inputs.to_a, 'one_off_environment' => one_off?(outcome['catalog']['environment']) || nil }.compact
+        { 'inputs' => inputs.to_a, 'restarted' => (restarted if restarted.size <= RESTARTED_MAX),
+          'one_off_environment' => one_off?(outcome['catalog']['environment']) || nil }.compact
       end
 
       # Whether a rerun, which has no --environment, would undo this run.
