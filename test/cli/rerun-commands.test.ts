@@ -100,6 +100,25 @@ test('the site and nodes are paused separately, and resume retries a stopped nod
   expect(await printed(site, 'reruns monitor')).toMatch(/monitor +waiting/);
 });
 
+test('resume prints each held change that it accepts, also those behind a pause or another hold', async () => {
+  const site = pool(5, 2);
+  site.export('web1', 'Member', 'broken');
+  site.pass(60);
+  site.put('reruns/paused', {});
+  site.export('web2', 'Member', '81', { trial: 'noop' });
+  site.deactivate('web3', 'web4', 'web5');
+  site.pass(30);
+  const fake = new FakeCluster({});
+  for (const [key, future] of site.futures) fake.futures.set(key, future);
+  expect((await printed(fake, 'reruns resume')).split('\n')).toEqual([
+    expect.stringMatching(/^accepted for lb1, lb2: .*web3 no longer exports.*\(mass_loss: .* has 2 of its 5/),
+    expect.stringMatching(/^accepted for lb1, lb2: web2 changed Member\[web2\] \(trial: .*noop run/),
+    expect.stringMatching(/^accepted for lb2: .*\(bad_change: .*failed on lb1 after the change by web1/),
+    'reruns are resumed for the site',
+    '',
+  ]);
+});
+
 test('runs and plan list say why a node ran, and a rerun is never the default run', async () => {
   const site = cluster();
   expect(await printed(site, 'runs lb')).toContain('rerun: web2 exported Member[web2]');

@@ -122,6 +122,8 @@ test('finds a PuppetDB service that has stopped or gets no answers, if reruns ne
   expect(await found()).toEqual(skipped);
   await admin.resolve('reruns/puppetdb', { json: {} });
   expect(await found()).toEqual(passed);
+  await admin.resolve('reruns/puppetdb', { json: { lacks: ['reports', 'clientnoop'] } }, { supersede: true });
+  expect(await found()).toMatch(/warning: PuppetDB has no reports.*\nwarning: .*facts-blocklist/);
   await admin.resolve('reruns/puppetdb', { json: { problem: 'PuppetDB is down' } }, { supersede: true });
   expect(await found()).toMatch(/^failed: PuppetDB is down/);
   await admin.resolve('reruns/puppetdb', { json: {} }, { supersede: true, ttlMs: 1 });

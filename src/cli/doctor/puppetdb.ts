@@ -3,9 +3,16 @@ import { execFile } from 'node:child_process';
 import { rerunService } from '../../orchestration/operations/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { Connection } from './connections.ts';
-import { failed, ok, skipped, unknown, type Finding } from './findings.ts';
+import { failed, ok, skipped, unknown, warning, type Finding } from './findings.ts';
 
 const unit = 'futurestore-puppetdb';
+
+const adviceByEvidence: Readonly<Record<string, string>> = {
+  reports:
+    "PuppetDB has no reports, so reruns cannot tell how a producer's run has ended: add puppetdb to the Puppet server's setting reports",
+  clientnoop:
+    'PuppetDB lacks the fact clientnoop, so reruns cannot recognize a noop run before its report: store facts in PuppetDB, and keep that one out of its facts-blocklist',
+};
 
 export const checkServiceUnit = (timeoutMs: number): Promise<readonly Finding[]> =>
   new Promise((resolve) => {
@@ -39,5 +46,6 @@ export const checkRerunService = async (
     service.problem === undefined
       ? ok('the PuppetDB service answers the questions of reruns')
       : failed(`${service.problem}: check PuppetDB, and see journalctl -u ${unit} on the service's node`),
+    ...service.lacks.flatMap((what) => adviceByEvidence[what] ?? []).map(warning),
   ];
 };

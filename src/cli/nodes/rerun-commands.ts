@@ -144,13 +144,18 @@ const setRerunState = async (
 ): Promise<void> =>
   withOperations(environment, options, await timeoutOf(options), async (context) => {
     const paused = state === 'paused';
-    const nodes = paused ? await pauseReruns(context, selectors) : await resumeReruns(context, selectors);
+    const result = paused
+      ? { nodes: await pauseReruns(context, selectors), accepted: undefined }
+      : await resumeReruns(context, selectors);
     const isWholeSite = selectors.length === 0;
-    if (options.json === true) await writeJson(environment, { paused, site: isWholeSite, nodes });
-    else
-      environment.stdout.write(
-        `reruns are ${state} for ${isWholeSite ? 'the site' : nodeNamesText(new Set(nodes))}\n`,
-      );
+    if (options.json === true) return writeJson(environment, { paused, site: isWholeSite, ...result });
+    for (const { nodes, code, change, detail } of result.accepted ?? []) {
+      const line = `accepted for ${nodeNamesText(new Set(nodes))}: ${change} (${code}: ${detail})`;
+      environment.stdout.write(`${escapeForTerminal(line)}\n`);
+    }
+    environment.stdout.write(
+      `reruns are ${state} for ${isWholeSite ? 'the site' : nodeNamesText(new Set(result.nodes))}\n`,
+    );
   });
 
 export const addRerunCommands = (program: Command, environment: CommandEnvironment): void => {

@@ -2,7 +2,7 @@
 import { PuppetDbError } from './connection.ts';
 import { NodeListing, timeOf, type Listing, type ListingNeeds } from './node-listing.ts';
 import { NodeReader } from './node-reader.ts';
-import { hasChanged, needsReportTime, nextNodeRuns, type NodeRuns } from './node-runs.ts';
+import { hasChanged, needsReportOrigin, nextNodeRuns, type NodeRuns } from './node-runs.ts';
 import type { Likelihood, NodeDifference, QuestionFilter } from './question-filter.ts';
 import type { Row, SendRequest } from './question-queries.ts';
 import type { Table } from './question-scans.ts';
@@ -86,7 +86,12 @@ export class ActivityPoll<Question> {
     const withNewCatalog = nodesWhere((before, row) => hasChanged(before, row, 'catalog'));
     const facts = await this.#reader.read('facts', withNewFacts, options);
     const resources = await this.#reader.read('resources', withNewCatalog, options);
-    const reportTimes = await this.#reader.reportTimes(nodesWhere(needsReportTime), signal);
+    const catalogs = await this.#reader.catalogOrigins(withNewCatalog, signal);
+    const withUnclearReport = moved.filter(([node, row]) => needsReportOrigin(this.nodes.get(node), row));
+    const reports = await this.#reader.reportOrigins(
+      withUnclearReport.map(([node]) => node),
+      signal,
+    );
 
     // Nothing below can fail, so a poll takes effect as a whole.
     this.#listing.accept(listing, rowOf);
@@ -95,8 +100,8 @@ export class ActivityPoll<Question> {
       const before = this.nodes.get(node);
       const read = facts.get(node)?.facts;
       const isNoop = read?.receivedMs === timeOf(row['facts_timestamp']) ? read.isNoop : undefined;
-      const reportMs = reportTimes.get(row['latest_report_hash']);
-      this.nodes.set(node, nextNodeRuns(before, { row, nowMs, isNoop, reportMs }));
+      const [catalog, report] = [catalogs.get(node), reports.get(row['latest_report_hash'])];
+      this.nodes.set(node, nextNodeRuns(before, { row, nowMs, isNoop, catalog, report }));
       if (isFirst) continue;
       const readings = new Map<Table, Reading<Question>>([['nodes', this.#filter.tables.nodes.read([row])]]);
       for (const [table, all] of [

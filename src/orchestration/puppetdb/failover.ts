@@ -5,6 +5,7 @@ import {
   PuppetDbError,
   ResponseTimeoutError,
   ResponseTooLargeError,
+  UnreachableError,
   type Answer,
   type PuppetDbOptions,
 } from './connection.ts';
@@ -33,6 +34,19 @@ export class Failover {
 
   close(): void {
     for (const { connection } of this.#instances) connection.close();
+  }
+
+  /** For what each instance has of its own. Those that are down are omitted, unless all are. */
+  async askAll<Result>(ask: (connection: Connection) => Promise<Result>): Promise<readonly Result[]> {
+    const outcomes = await Promise.allSettled(this.#instances.map(({ connection }) => ask(connection)));
+    const isAnyUp = outcomes.some(({ status }) => status === 'fulfilled');
+    return outcomes.flatMap((outcome) => {
+      if (outcome.status === 'fulfilled') return [outcome.value];
+      const isDown =
+        outcome.reason instanceof UnreachableError || outcome.reason instanceof ResponseTimeoutError;
+      if (isDown && isAnyUp) return [];
+      throw outcome.reason;
+    });
   }
 
   /** `mayBeSlow`: a timeout is blamed on the request, which would otherwise load every instance in turn. */

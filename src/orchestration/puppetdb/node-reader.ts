@@ -1,7 +1,8 @@
-/** Reads the facts, resources and report times of given nodes from PuppetDB, as far as any question needs them. */
+/** Reads the facts, resources, catalogs and reports of given nodes from PuppetDB, as far as any question needs them. */
 import { isObject } from '../../lib/values/index.ts';
 import { PuppetDbError } from './connection.ts';
 import { timeOf } from './node-listing.ts';
+import type { CatalogOrigin, ReportOrigin } from './node-runs.ts';
 import type { QuestionFilter } from './question-filter.ts';
 import { isAmong, namesMax, pollRows, type Row, type SendRequest } from './question-queries.ts';
 import { equalitiesOf, type Reading, type SharedScan } from './scan-table.ts';
@@ -9,10 +10,13 @@ import { equalitiesOf, type Reading, type SharedScan } from './scan-table.ts';
 interface NodeReading<Question> {
   readonly reading: Reading<Question>;
   /** For facts: when PuppetDB received them, and the fact `clientnoop`. */
-  readonly facts?: { readonly receivedMs: number; readonly isNoop: boolean };
+  readonly facts?: { readonly receivedMs: number; readonly isNoop: boolean | undefined };
 }
 
 const noopFact = 'facts.clientnoop';
+
+const transactionOf = ({ transaction_uuid: id }: Row): string | undefined =>
+  typeof id === 'string' ? id : undefined;
 
 /** The rows of the table `facts`: see `question-scans.ts`. */
 const factRows = (inventory: Row): readonly Row[] => {
@@ -92,7 +96,7 @@ export class NodeReader<Question> {
         const noop = isObject(row?.['facts']) ? row['facts']['clientnoop'] : row?.[noopFact];
         const facts = row && {
           receivedMs: timeOf(row['timestamp']),
-          isNoop: noop === true || noop === 'true',
+          isNoop: noop === undefined || noop === null ? undefined : noop === true || noop === 'true',
         };
         readings.set(node, { reading, ...(facts && { facts }) });
       }
@@ -100,19 +104,36 @@ export class NodeReader<Question> {
     return readings;
   }
 
-  /** When PuppetDB received the latest reports of these nodes, by the reports' hashes. */
-  async reportTimes(nodes: readonly string[], signal: AbortSignal): Promise<ReadonlyMap<unknown, number>> {
-    const times = new Map<unknown, number>();
+  /** By node. */
+  async catalogOrigins(
+    nodes: readonly string[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<unknown, CatalogOrigin>> {
+    const origins = new Map<unknown, CatalogOrigin>();
     await this.#inBatches(nodes, async (batch) => {
-      const extract = [
-        'extract',
-        ['hash', 'receive_time'],
-        ['and', ['=', 'latest_report?', true], isAmong(batch)],
-      ];
-      for (const row of await pollRows(this.#send, ['reports', extract], signal))
-        times.set(row['hash'], timeOf(row['receive_time']));
+      const extract = ['extract', ['certname', 'version', 'transaction_uuid'], isAmong(batch)];
+      for (const row of await pollRows(this.#send, ['catalogs', extract], signal))
+        origins.set(row['certname'], { transaction: transactionOf(row), hasVersion: row['version'] !== '' });
     });
-    return times;
+    return origins;
+  }
+
+  /** For the latest reports of these nodes, by the reports' hashes. */
+  async reportOrigins(
+    nodes: readonly string[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<unknown, ReportOrigin>> {
+    const origins = new Map<unknown, ReportOrigin>();
+    await this.#inBatches(nodes, async (batch) => {
+      const where = ['and', ['=', 'latest_report?', true], isAmong(batch)];
+      const extract = ['extract', ['hash', 'receive_time', 'transaction_uuid'], where];
+      for (const row of await pollRows(this.#send, ['reports', extract], signal))
+        origins.set(row['hash'], {
+          transaction: transactionOf(row),
+          receivedMs: timeOf(row['receive_time']),
+        });
+    });
+    return origins;
   }
 
   #facts(nodes: readonly string[], scans: readonly unknown[], signal: AbortSignal): Promise<readonly Row[]> {

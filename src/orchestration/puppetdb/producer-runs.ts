@@ -41,7 +41,7 @@ const trialOfNode = (
     .map((runs) =>
       trialOf(runs, context.analysis.parts, (environment) => producers.isUsual(node, environment)),
     )
-    .find((kind) => kind !== undefined);
+    .find((trial) => trial !== undefined);
 };
 
 const sinceMsOf = ({ nodes, departures }: Producers, node: string): number | undefined =>
@@ -49,10 +49,10 @@ const sinceMsOf = ({ nodes, departures }: Producers, node: string): number | und
 
 const runOfNode = (producers: Producers, context: AnswerContext, node: string): ProducerRun => {
   const present = producers.nodes.get(node);
-  const kind = trialOfNode(producers, context, node);
+  const trial = trialOfNode(producers, context, node);
   const run =
     present && (context.earlier.has(node) ? 'running' : unprovenRunOf(present, context.analysis.parts));
-  return { sinceMs: sinceMsOf(producers, node), trial: kind && { kind }, run };
+  return { sinceMs: sinceMsOf(producers, node), trial, run };
 };
 
 const isRecent = ({ nodes }: Producers, { knownUntilMs }: AnswerContext, node: string): boolean => {
@@ -76,10 +76,13 @@ const runOfOthers = (
   const newCulprits = causes.filter(isInTrial);
   const oldCulprits = by !== undefined && nowMs < by.untilMs ? by.nodes.filter(isInTrial) : [];
   const nodes = [...new Set([...newCulprits, ...oldCulprits])].slice(0, culpritsMax);
-  const kind = nodes[0] === undefined ? undefined : trialOfNode(producers, context, nodes[0]);
+  const trial = nodes[0] === undefined ? undefined : trialOfNode(producers, context, nodes[0]);
   const untilMs = by === undefined || newCulprits.length > 0 ? nowMs + sharedTrialMs : by.untilMs;
   const sinceMs = causes.reduce((latest, node) => Math.max(latest, sinceMsOf(producers, node) ?? 0), 0);
-  return { sinceMs: sinceMs === 0 ? undefined : sinceMs, trial: kind && { kind, by: { nodes, untilMs } } };
+  return {
+    sinceMs: sinceMs === 0 ? undefined : sinceMs,
+    trial: trial && { ...trial, by: { nodes, untilMs } },
+  };
 };
 
 export const producerRunOf = (

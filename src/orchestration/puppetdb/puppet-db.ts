@@ -1,5 +1,4 @@
 /** The queries that this module sends to PuppetDB. */
-import { isObject } from '../../lib/values/index.ts';
 import type { StoredNode } from '../reruns/index.ts';
 import {
   agentOf,
@@ -19,6 +18,7 @@ import type { AgentFacts, Compilation, KnownAgent, Report, ResourceEvent } from 
 import { BadRequestError, defaultTimeoutMs, PuppetDbError } from './connection.ts';
 import type { Answer } from './connection.ts';
 import { Failover, type FailoverOptions } from './failover.ts';
+import { queueDepthOf } from './queue-depth.ts';
 import type { PuppetDbRequest } from './question-queries.ts';
 
 const queryPath = '/pdb/query/v4';
@@ -89,13 +89,10 @@ export class PuppetDb {
     return serverTimeOf((await this.#connection.ask('/pdb/meta/v1/server-time', signal)).json);
   }
 
-  /** How many commands PuppetDB has accepted and not finished, including those that it is storing or will retry. */
-  async queueDepth(signal: AbortSignal): Promise<number> {
-    const { json } = await this.#connection.ask('/status/v1/services/puppetdb-status', signal);
-    const depth = isObject(json) && isObject(json['status']) ? json['status']['queue_depth'] : undefined;
-    if (typeof depth !== 'number')
-      throw new PuppetDbError(`PuppetDB at ${this.host} did not report its queue_depth`);
-    return depth;
+  /** How many commands a wait must await. Each instance has its own queue, and the compilers may use another one than the service. */
+  async queueDepth(signal: AbortSignal, checksCatalogs: boolean): Promise<number> {
+    const depths = await this.#connection.askAll((one) => queueDepthOf(one, checksCatalogs, signal));
+    return depths.reduce((sum, depth) => sum + depth, 0);
   }
 
   /** What PuppetDB has of each node, in the order given. */

@@ -15,6 +15,8 @@ export interface Health {
   readonly behindMs?: number;
   /** The ids of the questions to which `behindMs` applies. Absent if it may apply to any. */
   readonly behindOnly?: readonly string[];
+  /** The evidence of real runs that PuppetDB has for no node. */
+  readonly lacks?: readonly string[];
 }
 
 interface HealthOptions {

@@ -18,7 +18,7 @@ import {
 import { recordWrite, withProducerRun } from '../reruns/index.ts';
 import { ActivityPoll, type Activity } from './activity.ts';
 import { PuppetDbError } from './connection.ts';
-import { trialOf, type NodeRuns } from './node-runs.ts';
+import { trialOf, withheldEvidence, type NodeRuns } from './node-runs.ts';
 import { pollIntervalMs, type PollCost } from './poll-interval.ts';
 import { producerRunOf, type AnswerContext, type Producers } from './producer-runs.ts';
 import { answerFrom, isSameAnswer, nodesRecord, type QueryOutcome } from './question-answers.ts';
@@ -505,7 +505,9 @@ export class QuestionService {
 
   async #reportHealth(signal: AbortSignal): Promise<void> {
     const health = this.#presentHealth();
-    if (health !== undefined) await this.#health.report(health, signal);
+    const lacks = withheldEvidence(this.#activity.nodes);
+    if (health !== undefined)
+      await this.#health.report({ ...health, ...(lacks.length > 0 && { lacks }) }, signal);
     await this.#options.sleep(5 * tickMs, signal);
   }
 

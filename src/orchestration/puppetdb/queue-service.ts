@@ -21,10 +21,11 @@ const reportPauseMs = 1000;
 
 const isQueueEmptySoon = async (
   { puppetDb, sleep }: QueueServiceOptions,
+  checksCatalogs: boolean,
   signal: AbortSignal,
 ): Promise<boolean> => {
   for (let reads = 0; reads < readsPerReport; reads += 1) {
-    if ((await puppetDb.queueDepth(signal)) === 0) return true;
+    if ((await puppetDb.queueDepth(signal, checksCatalogs)) === 0) return true;
     await sleep(readPauseMs, signal);
   }
   return false;
@@ -32,13 +33,13 @@ const isQueueEmptySoon = async (
 
 const reportFor = async (
   options: QueueServiceOptions,
-  { afterMs, nodes }: QueueRequest,
+  { afterMs, nodes, checksCatalogs }: QueueRequest,
   signal: AbortSignal,
 ): Promise<QueueReport> => {
   // The time comes first, so that the report is at least this recent.
   const asOfMs = Math.max(afterMs, await options.client.clock({ signal }));
   try {
-    if (await isQueueEmptySoon(options, signal))
+    if (await isQueueEmptySoon(options, checksCatalogs === true, signal))
       return { asOfMs, nodes: await options.puppetDb.storedNodes(nodes, signal) };
     return { asOfMs, nodes: [], problem: 'its queue has commands that it has not stored yet' };
   } catch (error) {

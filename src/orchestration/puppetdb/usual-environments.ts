@@ -7,8 +7,9 @@
  */
 import { limits } from '../../protocol/index.ts';
 import { list, object, optional, readRecord, text, wholeNumber } from '../../protocol/schemas/index.ts';
+import { awayAfterRun, hasMoved } from '../reruns/index.ts';
 import { timeOf } from './node-listing.ts';
-import type { NodeRuns } from './node-runs.ts';
+import { trialOf, type NodeRuns } from './node-runs.ts';
 import { pollRows, type SendRequest } from './question-queries.ts';
 
 interface Entry {
@@ -21,7 +22,6 @@ interface Entry {
     { readonly environment: string; readonly runs: number; readonly catalogMs: number } | undefined;
 }
 
-const runsToMove = 3;
 const formerKeptMs = 24 * 3_600_000;
 /** How many reports are searched for those runs, which noop runs can separate. */
 const reportsMax = 10;
@@ -41,8 +41,8 @@ const schema = object({
   ),
 });
 
-const realEnvironmentOf = ({ catalog }: NodeRuns): string | undefined =>
-  catalog?.isNoop === false ? catalog.environments[0] : undefined;
+const realEnvironmentOf = (runs: NodeRuns): string | undefined =>
+  trialOf(runs, ['catalog'], () => true) === undefined ? runs.catalog?.environments[0] : undefined;
 
 const isMoving = ({ former, away }: Entry): boolean => (former ?? away) !== undefined;
 
@@ -57,9 +57,13 @@ const nextEntry = (entry: Entry | undefined, runs: NodeRuns, reportedRuns: numbe
     return { usual };
   if (environment === usual) return away === undefined ? entry : { usual, former, movedAtMs };
   if (away?.catalogMs === catalogMs) return entry;
-  const count = 1 + Math.max(reportedRuns, away?.environment === environment ? away.runs : 0);
-  if (count >= runsToMove) return { usual: environment, former: usual, movedAtMs: catalogMs };
-  return { usual, former, movedAtMs, away: { environment, runs: count, catalogMs } };
+  const next = {
+    environment,
+    runs: Math.max(reportedRuns + 1, awayAfterRun(away, environment).runs),
+    catalogMs,
+  };
+  if (hasMoved(next)) return { usual: environment, former: usual, movedAtMs: catalogMs };
+  return { usual, former, movedAtMs, away: next };
 };
 
 /** The polls miss runs while the service is down. */

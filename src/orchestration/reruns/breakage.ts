@@ -1,13 +1,22 @@
-/** Notices that a change has broken a node: resources fail that did not fail before, or its compilation newly fails. */
-import { causeFrom, causesText, labelledId, type Cause } from './causes.ts';
-import { sourcesOf } from './compare.ts';
+/**
+ * Records that a node counts as broken: its Puppet run has newly failed, or the node has vanished during one. This needs only the run's own
+ * records. Which change is at fault is decided later, in `blame.ts`.
+ */
+import { presentSourceOf, suspectsMax, suspectsOf } from './blame.ts';
+import { absentDigest, presentDigest } from './compare.ts';
 import { digestOf } from './digests.ts';
-import { healthLevels, type Breakage, type Failures, type NodeState, type Suspect } from './node-state.ts';
+import {
+  asApplied,
+  healthLevels,
+  type Breakage,
+  type Failures,
+  type NodeState,
+  type Reading,
+} from './node-state.ts';
 import { hasNewCatalog, hasSucceeded } from './puppet-runs.ts';
-import type { Draft, RunReport } from './records.ts';
-import type { RerunSite, StoredRun } from './site.ts';
+import type { Draft, Input, RunReport } from './records.ts';
+import type { RerunSite, SiteNode, StoredDraft, StoredRun } from './site.ts';
 
-const suspectsMax = 100;
 const errorLengthMax = 400;
 /** By then regular runs have brought the change to all other nodes. */
 const recentMs = 24 * 3600 * 1000;
@@ -36,8 +45,9 @@ const newlyFailed = (
   failed.filter(({ resource }) => before?.resources.includes(digestOf(resource)) !== true);
 
 /** Puppet's error, preferably one that is new. */
-export const errorOf = (run: RunReport, draft: Draft, before: NodeState): string | undefined => {
-  if (!draft.complete) return (draft.error ?? 'the catalog failed to compile').slice(0, errorLengthMax);
+export const errorOf = (run: RunReport, draft: Draft | undefined, before: NodeState): string | undefined => {
+  if (draft?.complete === false)
+    return (draft.error ?? 'the catalog failed to compile').slice(0, errorLengthMax);
   const [first = run.failed?.[0]] = newlyFailed(
     run,
     before.broken === undefined ? before.failures : before.broken.failures,
@@ -55,61 +65,140 @@ const isWorse = (run: RunReport, before: Pick<NodeState, 'health' | 'failures'>)
   return hasMoreFailures || newlyFailed(run, before.failures).length > 0;
 };
 
-const suspectOf = ({ source, input, change, part }: Cause): Suspect => ({
-  source: source === undefined || source.name === '' ? input.name : source.name,
-  input: input.name,
-  change,
-  part,
-});
-
-/** `applied` has the changes that this run was the first to read. A regular run counts like a rerun, so that it also warns the others. */
-export const brokenAfter = (
-  site: RerunSite,
-  run: StoredRun,
-  before: NodeState,
-  applied: readonly Cause[],
-): Breakage | undefined => {
-  const { broken } = before;
-  const isRecent = broken !== undefined && run.atMs < broken.atMs + recentMs;
-  const blamed = applied.slice(0, suspectsMax);
-  if (blamed.length > 0 && run.outcome !== 'cancelled' && isWorse(run, before)) {
-    // The node stays a witness against the changes that broke it recently. Older failures have become its normal state.
-    const recent = isRecent ? broken : undefined;
-    const { health, failures } = recent ?? before;
-    const isRefresh = hasNewCatalog(run) && newlyFailed(run, before.failures).some(({ refresh }) => refresh);
-    return {
-      causes: blamed.map(({ input, source }) => labelledId(site, input, source)),
-      suspects: [...blamed.map(suspectOf), ...(recent?.suspects ?? [])].slice(0, suspectsMax),
-      reason: causesText(applied),
-      health,
-      failures,
-      isRefresh: isRefresh || recent?.isRefresh,
-      atMs: run.atMs,
-    };
-  }
-  if (broken === undefined || isWorse(run, broken)) return broken;
-  // Only a change of the input that caused the restart makes Puppet try it again.
-  const isRetried = applied.some(({ input }) =>
-    suspectsOf(site, before, broken).some((suspect) => (suspect.input ?? input.name) === input.name),
-  );
-  const isUnproven = broken.isRefresh && isRecent && !isRetried;
-  return isUnproven ? broken : undefined;
+/** A skipped resource may depend on the failed one, and be the one that uses the change. */
+export const hasOnlyOldFailures = (run: RunReport, before: NodeState): boolean => {
+  const isWhole = hasNewCatalog(run) && run.completed !== false && (run.counts?.skipped ?? 0) === 0;
+  return isWhole && run.outcome === 'failed' && failuresOf(run) !== undefined && !isWorse(run, before);
 };
 
-const earlierSuspects = new WeakMap<Breakage, readonly Suspect[]>();
+/** `read` has the inputs that a run is known to have read. Of the others, only a key that is still the same can be ruled out at once. */
+const readingsOf = (
+  site: RerunSite,
+  node: string,
+  before: NodeState,
+  read: readonly Input[],
+): readonly Reading[] => {
+  const digests = new Map(
+    read.toReversed().flatMap(({ name, digest }) => (digest < 0 ? [] : [[name, digest] as const])),
+  );
+  const [changed, unknown]: [Reading[], Reading[]] = [[], []];
+  for (const { kind, name, digest } of asApplied(before).inputs) {
+    const reading = { kind, name, before: digest, read: digests.get(name) };
+    if ((reading.read ?? presentDigest(site, node, reading)) !== digest) changed.push(reading);
+    else if (reading.read === undefined && kind === 'question') unknown.push(reading);
+  }
+  return [...changed, ...unknown];
+};
 
-/** An earlier release has recorded only `causes`. */
-export const suspectsOf = (site: RerunSite, { inputs }: NodeState, broken: Breakage): readonly Suspect[] => {
-  const suspects =
-    broken.suspects ??
-    earlierSuspects.get(broken) ??
-    inputs.flatMap((input) =>
-      sourcesOf(site, input)
-        .filter((source) => broken.causes.includes(labelledId(site, input, source)))
-        .map((source) => suspectOf(causeFrom(site, input, source))),
-    );
-  if (broken.suspects === undefined && suspects.length > 0) earlierSuspects.set(broken, suspects);
-  return suspects;
+/** The node stays a witness against the changes of an `earlier` breakage. */
+const newBreakage = (
+  before: NodeState,
+  { inputs, atMs, compiledAtMs }: Required<Pick<Breakage, 'inputs' | 'atMs' | 'compiledAtMs'>>,
+  earlier: Breakage | undefined,
+): Breakage => ({
+  causes: [],
+  suspects: [],
+  ...(earlier ?? { health: before.health, failures: before.failures }),
+  inputs: [...(inputs ?? []), ...(earlier?.inputs ?? [])].slice(0, suspectsMax),
+  sinceMs: earlier?.blameAfterMs === undefined ? asApplied(before).draft.atMs : earlier.sinceMs,
+  compiledAtMs,
+  blameAfterMs: atMs,
+  atMs,
+});
+
+/** Whether a run without new failures shows that the failed restarts no longer matter. */
+const hasRestarted = (
+  site: RerunSite,
+  run: RunReport,
+  broken: Breakage,
+  readings: readonly Reading[],
+): boolean => {
+  const { restarts, suspects = [], inputs = [] } = broken;
+  const restarted = run.restarted?.map(digestOf);
+  if (restarts?.every((resource) => restarted?.includes(resource)) === true) return true;
+  const hasAppliedChange = readings.some(({ name, read }) => {
+    const failedOn = inputs.find((input) => input.name === name);
+    if (read === undefined) return false;
+    if (failedOn === undefined) return suspects.some(({ input = name }) => input === name);
+    return (failedOn.read ?? read) !== read;
+  });
+  // Without both lists, a change of the same input is taken to have caused the restart again.
+  if (restarts === undefined || restarted === undefined) return hasAppliedChange;
+  // The resource may have left the catalog together with its export.
+  const areWithdrawn = suspects.every(
+    (suspect) =>
+      suspect.digest !== absentDigest &&
+      (presentSourceOf(site, suspect)?.digest ?? absentDigest) === absentDigest,
+  );
+  return hasAppliedChange && broken.blameAfterMs === undefined && areWithdrawn;
+};
+
+/** A regular run counts like a rerun, so that it also warns the others. */
+export const brokenAfter = (
+  site: RerunSite,
+  node: string,
+  before: NodeState,
+  { run, draft }: { readonly run: StoredRun; readonly draft: StoredDraft | undefined },
+): Breakage | undefined => {
+  // Older failures have become the node's normal state.
+  const broken =
+    before.broken !== undefined && run.atMs < before.broken.atMs + recentMs
+      ? { ...before.broken, suspects: suspectsOf(site, before, before.broken) }
+      : undefined;
+  const inputs = readingsOf(site, node, before, [...(draft?.content?.inputs ?? []), ...(run.inputs ?? [])]);
+  if (inputs.length > 0 && run.outcome !== 'cancelled' && isWorse(run, before)) {
+    const failed = hasNewCatalog(run)
+      ? newlyFailed(run, before.failures).filter(({ refresh }) => refresh)
+      : [];
+    const restarts = [
+      ...new Set([...failed.map(({ resource }) => digestOf(resource)), ...(broken?.restarts ?? [])]),
+    ];
+    return {
+      ...newBreakage(before, { inputs, atMs: run.atMs, compiledAtMs: draft?.atMs }, broken),
+      ...(restarts.length > 0 && { isRefresh: true, restarts: restarts.slice(0, suspectsMax) }),
+      isUnapplied: !hasNewCatalog(run) && (broken === undefined || broken.isUnapplied) ? true : undefined,
+    };
+  }
+  if (broken === undefined) return undefined;
+  const isUnproven = broken.isRefresh && !(hasNewCatalog(run) && hasRestarted(site, run, broken, inputs));
+  if (!isWorse(run, broken)) return isUnproven ? broken : undefined;
+  const isRestartFailing = isUnproven === true || run.failed?.some(({ refresh }) => refresh) === true;
+  return {
+    ...broken,
+    ...(!isRestartFailing && { isRefresh: undefined, restarts: undefined }),
+    // Whatever has become of the suspects is no fix, so their digests are taken again.
+    ...(inputs.length > 0 && { blameAfterMs: run.atMs }),
+  };
+};
+
+/** When the offline node's last Puppet run was last seen, if it has begun and has no result. */
+const unfinishedRunMs = ({ runs, drafts }: SiteNode, { run, rerun }: NodeState): number | undefined => {
+  const unfinished = runs.filter(({ revision, hasResult }) => !hasResult && revision > run.revision);
+  if (unfinished.length > 0) return Math.max(...unfinished.map(({ atMs }) => atMs));
+  // The change can cut the node off before its relay has reported the start.
+  if (rerun === undefined || rerun.atMs <= run.atMs || (rerun.end !== undefined && !rerun.end.isLost))
+    return undefined;
+  return drafts.find(
+    ({ atMs, content }) => atMs >= rerun.atMs && atMs <= (rerun.end?.atMs ?? Infinity) && content?.complete,
+  )?.atMs;
+};
+
+/** The time of a run during which the node has vanished, unless its state has that already. */
+export const newlyVanishedAtMs = (node: SiteNode): number | undefined => {
+  const { state, isOffline = false } = node;
+  const atMs = state !== undefined && isOffline ? unfinishedRunMs(node, state) : undefined;
+  return atMs !== undefined && atMs > (state?.vanished?.atMs ?? 0) ? atMs : undefined;
+};
+
+export const vanishedAfter = (
+  site: RerunSite,
+  { name, drafts }: SiteNode,
+  before: NodeState,
+  atMs: number,
+): Breakage => {
+  const draft = drafts.find(({ revision, content }) => revision > before.run.revision && content?.complete);
+  const inputs = readingsOf(site, name, before, draft?.content?.inputs ?? []);
+  return newBreakage(before, { inputs, atMs, compiledAtMs: draft?.atMs }, undefined);
 };
 
 /** Puppet's error in the node's last run, and the producers of any duplicate that it collects. Empty, or starting with a colon. */

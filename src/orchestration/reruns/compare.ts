@@ -23,7 +23,11 @@ export const labelOf = (site: RerunSite, input: Pick<Input, 'kind' | 'name'>): s
   firstLabelOf(site, input);
 
 /** The digest that the node would record now. Undefined if there is no reliable answer. */
-export const presentDigest = (site: RerunSite, node: string, input: Input): number | undefined => {
+export const presentDigest = (
+  site: RerunSite,
+  node: string,
+  input: Pick<Input, 'kind' | 'name'>,
+): number | undefined => {
   if (input.kind !== 'question') {
     const present = site.inputs.get(input);
     // The digest is incomplete until the input's keys have been listed.

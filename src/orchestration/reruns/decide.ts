@@ -13,7 +13,9 @@ import {
   rerunQuestionKey,
 } from '../../protocol/keys/index.ts';
 import { autoRerunPlanName, planOfWork, runIdAt, startRunWrite } from '../plans/index.ts';
+import { unansweredInputs } from './blame.ts';
 import { labelledId } from './causes.ts';
+import { assertHoldsEndForReasons } from './hold-checks.ts';
 import { nextChain, rerunsInARow } from './loops.ts';
 import { completedState, draftOfLastRun, isStateBehind, nextState, type MayRead } from './next-state.ts';
 import type { Rerun } from './node-state.ts';
@@ -128,6 +130,19 @@ const questionsInDrafts = (site: RerunSite): ReadonlyMap<string, Question> => {
   return questions;
 };
 
+/** The answers that are needed to find out what has broken a node. */
+const blameRequests = (site: RerunSite): NonNullable<RerunStatus['requests']> =>
+  [...site.broken].flatMap(({ name: node, state }) =>
+    [state?.broken ?? [], state?.vanished ?? []]
+      .flat()
+      .flatMap((breakage) =>
+        unansweredInputs(site, node, breakage).map(({ name }) => ({
+          id: name,
+          afterMs: breakage.blameAfterMs ?? 0,
+        })),
+      ),
+  );
+
 /** Stores new questions, and requests newer answers to existing ones. */
 function* questionWrites(
   site: RerunSite,
@@ -144,7 +159,7 @@ function* questionWrites(
       questionsToWrite.set(id, { ...stored, fullLabel: question.label });
   }
   // Raising `afterMs` makes the service ask PuppetDB again.
-  for (const { requests = [] } of statuses.values())
+  for (const { requests = [] } of [...statuses.values(), { requests: blameRequests(site) }])
     for (const { id, afterMs } of requests) {
       const question = questionsToWrite.get(id) ?? site.questions.get(id)?.content;
       if (question !== undefined && question.afterMs < afterMs)
@@ -175,6 +190,8 @@ const stateWriteOf = (
   if (!isBehind && stateRevision !== undefined && isAbandoned(node, nowMs) && !isRerunning(node))
     return deletion(rerunNodeKey(name), stateRevision);
   const state = isBehind ? nextState(site, node, mayRead, nowMs) : completedState(site, node, nowMs);
+  if (state !== undefined && node.state !== undefined)
+    assertHoldsEndForReasons(site, name, node.state, state);
   return state && recordWrite(rerunNodeKey(name), state, stateRevision);
 };
 

@@ -1,7 +1,7 @@
 /** The comparison of all inputs of one node. It is kept until a change in the store can affect it. */
 import { inputChangeOf, type Cause, type InputChange } from './causes.ts';
 import { compareInput } from './compare.ts';
-import type { NodeState } from './node-state.ts';
+import { asApplied, type NodeState } from './node-state.ts';
 import type { Input } from './records.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 
@@ -18,7 +18,7 @@ export interface Findings {
 
 const noFindings: Findings = { changed: [], causes: [], unchecked: [], unconfirmed: [] };
 
-export const compareState = (site: RerunSite, node: string, state: NodeState): Findings => {
+const compareState = (site: RerunSite, node: string, state: NodeState): Findings => {
   const changed: InputChange[] = [];
   const unchecked: Input[] = [];
   const unconfirmed: Input[] = [];
@@ -44,3 +44,10 @@ export const findingsOf = (site: RerunSite, node: SiteNode): Findings => {
   cache.set(node, { version, findings });
   return findings;
 };
+
+export const unappliedFindings = (site: RerunSite, node: string, state: NodeState): Findings =>
+  compareState(site, node, asApplied(state));
+
+/** What a rerun would apply. After a failed compilation, that is more than what calls for a rerun. */
+export const unappliedFindingsOf = (site: RerunSite, node: SiteNode): Findings =>
+  node.state?.catalog === undefined ? findingsOf(site, node) : unappliedFindings(site, node.name, node.state);

@@ -2,16 +2,17 @@
  * Notices that an input has lost most of its producers, as when PuppetDB comes back empty or many nodes expire together.
  *
  * Deleted keys leave no trace in the store, so each node's state records how many producers it last saw. The state also records the hold,
- * which lasts until nearly all of them are back.
+ * which lasts until nearly all of them are back, or until the node has applied a catalog from after the loss.
  */
 import { nodeOfKey } from '../../protocol/keys/index.ts';
 import type { InputChange } from './causes.ts';
 import { absentDigest, labelOf, presentDigest } from './compare.ts';
-import type { Findings } from './findings.ts';
-import { rerunAt, type Headcount, type NodeState } from './node-state.ts';
+import { unappliedFindings, unappliedFindingsOf, type Findings } from './findings.ts';
+import { asApplied, rerunAt, type Headcount, type NodeState } from './node-state.ts';
 import type { KeySource, PresentInput } from './present-inputs.ts';
-import type { Input, Source } from './records.ts';
-import type { RerunSite } from './site.ts';
+import { busyUntilMs } from './puppet-runs.ts';
+import type { Source } from './records.ts';
+import type { RerunSite, SiteNode } from './site.ts';
 
 /** Losses count together as long as they are at most this far apart. */
 const lossWindowMs = 10 * 60_000;
@@ -19,8 +20,10 @@ const lossWindowMs = 10 * 60_000;
 const lossMin = 2;
 /** A hold ends when all are back but this share, or but one. */
 const missingShareMax = 0.1;
+/** A draft is written at the end of its compilation, which may have read an input this much earlier. */
+const compilationMsMax = 60_000;
 /** The headcount of PuppetDB as a whole. It protects inputs that have a single producer. */
-const allNodes = '';
+export const allNodes = '';
 
 /** One member can have several keys. */
 const memberOf = ({ name, producer }: KeySource): string =>
@@ -75,25 +78,34 @@ const netDepartures = (change: InputChange | undefined, { resumedAtMs = 0 }: Nod
 
 const baselineOf = ({ count, peak }: Headcount): number => Math.max(count, peak?.count ?? 0);
 
-/** The headcount of an input that the node's last run has not seen as it is now. */
-const afterChange = (old: Headcount, present: number, nowMs: number): Headcount => {
-  const hasPeak = old.isHeld === true || nowMs < (old.peak?.untilMs ?? 0);
-  const headcount = { name: old.name, count: old.count, peak: hasPeak ? old.peak : undefined };
-  const baseline = baselineOf(headcount);
+const isMassLoss = (old: Headcount, present: number): boolean => {
+  const baseline = baselineOf(old);
   const missing = baseline - present;
-  const isMassLoss = old.isHeld ? missing > baseline * missingShareMax : missing > present;
-  const isHeld = isMassLoss && missing >= lossMin && present < old.count;
-  if (isHeld === (old.isHeld === true)) return old;
-  return isHeld ? { ...headcount, isHeld } : { name: old.name, count: old.count };
+  const isLarge = old.isHeld ? missing > baseline * missingShareMax : missing > present;
+  return isLarge && missing >= lossMin && present < old.count;
 };
 
-/** The headcount of an input that the node's last run has seen as it is now. */
+export const isCompiledAfter = ({ draft }: NodeState, atMs = Infinity): boolean =>
+  draft.atMs > atMs + compilationMsMax;
+
+export const areProducersBack = (site: RerunSite, node: string, held: Headcount): boolean =>
+  !isMassLoss(held, presentCount(site, node, held.name) ?? 0);
+
+/** The headcount of an input that the node has not applied as it is now. */
+const afterChange = (old: Headcount, present: number, nowMs: number): Headcount => {
+  const { name, count, duringRun } = old;
+  const peak = old.isHeld === true || nowMs < (old.peak?.untilMs ?? 0) ? old.peak : undefined;
+  if (!isMassLoss({ ...old, peak }, present)) return old.isHeld ? { name, count, duringRun } : old;
+  return old.heldAtMs === undefined ? { ...old, peak, isHeld: true, heldAtMs: nowMs } : old;
+};
+
+/** The headcount of an input that the node has applied as it is now. */
 const afterReading = (old: Headcount, present: number, state: NodeState, nowMs: number): Headcount => {
   if (old.count === present && old.isHeld === undefined) return old;
-  const { name } = old;
-  const peak = nowMs < (old.peak?.untilMs ?? 0) ? old.peak : undefined;
+  const { name, duringRun } = old;
+  const peak = old.isHeld === undefined && nowMs < (old.peak?.untilMs ?? 0) ? old.peak : undefined;
   const hasRerunLoweredIt = present < old.count && rerunAt(state, state.run.atMs) !== undefined;
-  if (!hasRerunLoweredIt) return { name, count: present, peak };
+  if (!hasRerunLoweredIt) return { name, count: present, peak, duringRun };
   return {
     name,
     count: present,
@@ -102,69 +114,118 @@ const afterReading = (old: Headcount, present: number, state: NodeState, nowMs: 
 };
 
 /** Whether a collection or query may have lost rows. */
-const hasLostRows = ({ causes }: Findings): boolean =>
+export const mayHaveLostRows = (site: RerunSite, node: string, { causes, unchecked }: Findings): boolean =>
+  unchecked.some(
+    (input) =>
+      input.kind === 'question' && input.digest >= 0 && input.digest !== presentDigest(site, node, input),
+  ) ||
   causes.some(
     ({ input, source }) =>
       input.kind === 'question' && (source === undefined || source.name === '' || !isPresent(source)),
   );
 
 interface Subject {
-  readonly name: string;
+  readonly node: string;
+  /** Both are about the catalog that the node has applied. */
   readonly state: NodeState;
   readonly findings: Findings;
-  /** The state has just taken in a Puppet run with a new catalog. */
-  readonly isNewRun?: boolean;
+  /** `ended`: the state has just taken in a Puppet run with a new catalog. */
+  readonly run: 'none' | 'running' | 'ended';
 }
 
-/** The node's headcounts as they should be now. Returns those of the state itself if they are. */
-export const headcountsOf = (site: RerunSite, subject: Subject, nowMs: number): NodeState['headcounts'] => {
-  const { name: node, state, findings, isNewRun = false } = subject;
-  const stored = state.headcounts ?? [];
-  const headcounts = new Map(stored.map((headcount) => [headcount.name, headcount]));
+/** Deleted keys and rows without a node do not show afterwards how many a run has read, so that is noted while it lasts. */
+const withRunNoted = (site: RerunSite, headcount: Headcount, present: number): Headcount => {
+  const { name, count, isHeld, duringRun = isHeld ? 0 : count } = headcount;
+  const leavesNoTrace =
+    name !== allNodes && (!site.answers.has(name) || site.answers.get(name)?.anonymousRows !== undefined);
+  const isNotable = isHeld === true || leavesNoTrace || present > 2 * count;
+  return isNotable && present > duringRun && present >= lossMin
+    ? { ...headcount, duringRun: present }
+    : headcount;
+};
+
+const updated = (
+  site: RerunSite,
+  { node, state, findings, run }: Subject,
+  nowMs: number,
+): NodeState['headcounts'] => {
+  const headcounts = new Map(state.headcounts?.map((headcount) => [headcount.name, headcount]));
   let hasChanged = false;
   const update = (name: string, next: (old: Headcount | undefined, present: number) => Headcount): void => {
     const present = presentCount(site, node, name);
     if (present === undefined) return;
     const old = headcounts.get(name);
-    const headcount = next(old, present);
-    const kept = baselineOf(headcount) >= lossMin ? headcount : undefined;
+    const headcount =
+      run === 'running' ? withRunNoted(site, next(old, present), present) : next(old, present);
+    const kept =
+      baselineOf(headcount) >= lossMin || headcount.duringRun !== undefined ? headcount : undefined;
     if (kept === old) return;
     hasChanged = true;
     if (kept === undefined) headcounts.delete(name);
     else headcounts.set(name, kept);
   };
-  const updateInput = (input: Input): void =>
-    update(input.name, (old, present) => {
-      const { name } = input;
-      if (input.digest === presentDigest(site, node, input))
-        return afterReading(old ?? { name, count: present }, present, state, nowMs);
-      if (old !== undefined && !isNewRun) return afterChange(old, present, nowMs);
-      const change = findings.changed.find((one) => one.input === input);
-      const count = Math.max(old?.count ?? 0, present + netDepartures(change, state));
-      return afterChange({ ...old, name, count }, present, nowMs);
-    });
-
-  for (const input of state.inputs) if (input.kind !== 'key') updateInput(input);
+  for (const input of state.inputs)
+    if (input.kind !== 'key')
+      update(input.name, (old, present) => {
+        const { name } = input;
+        if (input.digest === presentDigest(site, node, input))
+          return afterReading(old ?? { name, count: present }, present, state, nowMs);
+        if (old !== undefined && run !== 'ended') return afterChange(old, present, nowMs);
+        const change = findings.changed.find((one) => one.input === input);
+        const count = Math.max(old?.count ?? 0, present + netDepartures(change, state));
+        return afterChange({ ...old, name, count }, present, nowMs);
+      });
   if (state.inputs.some(({ kind }) => kind === 'question'))
     update(allNodes, (old, present) => {
-      if (old !== undefined && hasLostRows(findings)) return afterChange(old, present, nowMs);
+      const fresh = { name: allNodes, count: present };
+      if (old === undefined) return fresh;
+      const hasLostRows = mayHaveLostRows(site, node, findings);
+      const isApplied =
+        isCompiledAfter(state, site.inactiveListedAtMs) || (old.isHeld === true && !hasLostRows);
       // Between runs the count stays, or each new node would cause a write for every other.
-      return old === undefined || isNewRun || old.isHeld ? { name: allNodes, count: present } : old;
+      if (run === 'ended' && (isApplied || !isMassLoss(old, present))) return fresh;
+      if (hasLostRows) return afterChange(old, present, nowMs);
+      return old.isHeld ? { name: allNodes, count: old.count } : old;
     });
   return hasChanged ? [...headcounts.values()] : state.headcounts;
 };
 
-/** What remains after a run with a new catalog. A regular run has applied any loss, so its hold and history end. */
-export const headcountsAfterRun = (
-  before: NodeState,
-  inputs: readonly Input[],
-  isRerun: boolean,
-): readonly Headcount[] => {
-  const names = new Set([allNodes, ...inputs.map(({ name }) => name)]);
-  const kept = (before.headcounts ?? []).filter(
-    ({ name, isHeld }) => names.has(name) && isHeld === undefined,
+/** The node's headcounts as they should be now. Returns those of the state itself if they are. */
+export const headcountsOf = (
+  site: RerunSite,
+  node: SiteNode,
+  state: NodeState,
+  nowMs: number,
+): NodeState['headcounts'] => {
+  const run = busyUntilMs(node) > nowMs ? 'running' : 'none';
+  return updated(
+    site,
+    { node: node.name, state: asApplied(state), findings: unappliedFindingsOf(site, node), run },
+    nowMs,
   );
-  return isRerun ? kept : kept.map(({ name, count }) => ({ name, count }));
+};
+
+/** For a state that has just taken in a new catalog. Only a loss from before its compilation is applied. A regular run also ends the history. */
+export const headcountsAfterRun = (
+  site: RerunSite,
+  node: string,
+  state: NodeState,
+  nowMs: number,
+): NodeState['headcounts'] => {
+  const names = new Set(
+    state.inputs.flatMap(({ kind, name }) => (kind === 'question' ? [name, allNodes] : name)),
+  );
+  const isRerun = rerunAt(state, state.run.atMs) !== undefined;
+  const headcounts = (state.headcounts ?? [])
+    .filter(({ name }) => names.has(name))
+    .map(({ duringRun = 0, ...old }): Headcount => {
+      const { name, isHeld, heldAtMs } = old;
+      if (isCompiledAfter(state, heldAtMs)) return { name, count: duringRun };
+      const count = Math.max(old.count, duringRun);
+      return isRerun || isHeld ? { ...old, count } : { name, count };
+    });
+  const findings = unappliedFindings(site, node, state);
+  return updated(site, { node, state: { ...state, headcounts }, findings, run: 'ended' }, nowMs);
 };
 
 /** Describes the loss for which the node is held, if there is one. */

@@ -16,9 +16,11 @@
  * - A node that is out of date is rerun, or has a status that says why not.
  * - No more than `concurrency` reruns are in progress, and a node has at most one.
  * - No rerun applies a trial or a mass loss, or starts on an inactive node. A change breaks at most half of its consumers, or one.
+ * - A node that has begun to apply a change and vanished counts as broken, and a hold ends only for a reason in `hold-checks.ts`.
  */
 export { decideReruns, type RerunDecision } from './decide.ts';
 export { sumOfDigests } from './digests.ts';
+export { heldChanges, type HeldChange } from './held-changes.ts';
 export { inputCoverOf } from './input-cover.ts';
 export { nextAnswer, withProducerRun, type AnswerRow, type ProducerRun } from './next-answer.ts';
 export { resumedState } from './next-state.ts';
@@ -26,6 +28,7 @@ export { readNodeState } from './node-state.ts';
 export { planHoldsSinceMs } from './plan-holds.ts';
 export { planRunChangePatterns, planRunIndexPatterns, planRunPatterns } from './plan-runs.ts';
 export type { PresentInput } from './present-inputs.ts';
+export { awayAfterRun, hasMoved, trialFrom, type Trial } from './real-runs.ts';
 export { recordWrite, readAnswer, readPuppetDbNodes, readQuestion } from './records.ts';
 export type { Answer, Input, PuppetDbNodes, Source } from './records.ts';
 export { readServiceHealth } from './records.ts';

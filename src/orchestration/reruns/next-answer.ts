@@ -111,11 +111,16 @@ const duplicatesIn = (rows: readonly AnswerRow[]): NonNullable<Answer['duplicate
 export const withProducerRun = (source: Source, producer: ProducerRun): Source => {
   const { trial: oldTrial, run: oldRun, ...rest } = source;
   const trial = oldTrial &&
-    producer.trial && { ...oldTrial, ...(producer.trial.by && { by: producer.trial.by }) };
+    producer.trial && {
+      ...oldTrial,
+      ...(oldTrial.doubt !== undefined && { kind: producer.trial.kind, doubt: producer.trial.doubt }),
+      ...(producer.trial.by && { by: producer.trial.by }),
+    };
   // A failure stands until the next report.
   const run = oldRun && (producer.run === 'running' ? oldRun : producer.run);
   const isSameTrial =
     (trial === undefined) === (oldTrial === undefined) &&
+    trial?.doubt === oldTrial?.doubt &&
     trial?.by?.nodes.length === oldTrial?.by?.nodes.length;
   return run === oldRun && isSameTrial ? source : { ...rest, ...(trial && { trial }), ...(run && { run }) };
 };

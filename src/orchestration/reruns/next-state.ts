@@ -7,14 +7,22 @@
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import { autoRerunPlanName, isOk, orderStateOf, readPlanResult } from '../plans/index.ts';
-import { brokenAfter, errorOf, failuresOf, healthOf } from './breakage.ts';
+import { withBlame } from './blame.ts';
+import {
+  brokenAfter,
+  errorOf,
+  failuresOf,
+  hasOnlyOldFailures,
+  healthOf,
+  newlyVanishedAtMs,
+  vanishedAfter,
+} from './breakage.ts';
 import { inputChangeOf, type Cause } from './causes.ts';
 import { presentDigest } from './compare.ts';
-import { compareState, findingsOf } from './findings.ts';
 import { headcountsAfterRun, headcountsOf } from './headcounts.ts';
-import { healthLevels, rerunAt, type NodeState, type Rerun } from './node-state.ts';
-import { runsToMove } from './producers.ts';
+import { asApplied, healthLevels, rerunAt, type NodeState, type Rerun } from './node-state.ts';
 import { hasNewCatalog, hasSucceeded } from './puppet-runs.ts';
+import { awayAfterRun, hasMoved } from './real-runs.ts';
 import type { Draft, Input } from './records.ts';
 import {
   rerunOrderResultKey,
@@ -36,6 +44,7 @@ const noFingerprint = 0;
 const inputBytesMax = 500 * 1024;
 
 const appliedMax = 100;
+const unappliedInputsMax = 100;
 
 /** The draft of the node's last run, unless the state already includes it. A draft can arrive later than the report of its run. */
 export const draftOfLastRun = ({ lastRun, drafts, state }: SiteNode): StoredDraft | undefined => {
@@ -83,7 +92,10 @@ const hasRerunEnded = ({ planRecords }: RerunSite, { state }: SiteNode): boolean
 
 /** Whether `nextState` has anything to record. */
 export const isStateBehind = (site: RerunSite, node: SiteNode): boolean =>
-  hasNewRun(node) || hasNewNoopRun(node) || hasRerunEnded(site, node);
+  hasNewRun(node) ||
+  hasNewNoopRun(node) ||
+  hasRerunEnded(site, node) ||
+  newlyVanishedAtMs(node) !== undefined;
 
 export const nextState = (
   site: RerunSite,
@@ -96,19 +108,26 @@ export const nextState = (
   if (node.lastRun !== undefined && hasNewRun(node))
     state = afterRun(site, node, node.lastRun, mayRead, nowMs);
   if (state !== undefined && hasRerunEnded(site, node)) state = afterRerun(site, node.name, state, nowMs);
-  return state;
+  if (state === undefined) return undefined;
+  const vanishedAtMs = newlyVanishedAtMs({ ...node, state });
+  if (vanishedAtMs !== undefined)
+    state = { ...state, vanished: vanishedAfter(site, node, state, vanishedAtMs) };
+  return withBlame(site, node.name, state);
 };
 
 /** What the state must keep of PuppetDB's present, and what an earlier release has not recorded. Undefined if it has all that. */
 export const completedState = (site: RerunSite, node: SiteNode, nowMs: number): NodeState | undefined => {
   const { name, state, lastRun } = node;
-  if (state === undefined || state.hold !== undefined) return undefined;
+  if (state === undefined) return undefined;
+  const blamed = withBlame(site, name, state);
+  if (blamed !== state) return blamed;
+  if (state.hold !== undefined) return undefined;
   // An older list may lack the run that has brought the node back.
   const isListed = site.inactiveNodes.has(name) && site.inactiveListedAtMs > state.run.atMs;
   const isRetired = state.isRetired ?? (isListed || undefined);
   const isLastRunKnown = lastRun?.revision === state.run.revision && hasNewCatalog(lastRun);
   const failures = state.failures ?? (isLastRunKnown ? failuresOf(lastRun) : undefined);
-  const headcounts = headcountsOf(site, { name, state, findings: findingsOf(site, node) }, nowMs);
+  const headcounts = headcountsOf(site, node, state, nowMs);
   const isSame =
     isRetired === state.isRetired && failures === state.failures && headcounts === state.headcounts;
   return isSame ? undefined : { ...state, isRetired, failures, headcounts };
@@ -117,13 +136,12 @@ export const completedState = (site: RerunSite, node: SiteNode, nowMs: number): 
 const withoutFingerprint = (rerun: Rerun | undefined): Rerun | undefined =>
   rerun && { ...rerun, fingerprint: noFingerprint };
 
-/** The state after `reruns resume`: the changes up to now count as intended, and failed reruns are tried again. */
+/** The state after `reruns resume`: the changes up to now count as intended, and failed reruns are tried again. `broken` stays, since it protects other nodes. */
 export const resumedState = (state: NodeState, nowMs: number): NodeState => ({
   ...state,
   resumedAtMs: nowMs,
   streaks: [],
   headcounts: undefined,
-  broken: undefined,
   rerun: state.rerun && { ...state.rerun, fingerprint: noFingerprint, inARow: undefined },
 });
 
@@ -152,9 +170,8 @@ const oneOffAfter = (run: StoredRun, { oneOff }: NodeState, compiledAtMs: number
   if (!hasNewCatalog(run)) return oneOff;
   if (run.one_off_environment === undefined) return undefined;
   const { environment = '' } = run.catalog;
-  if (oneOff?.environment === environment) return { ...oneOff, runs: oneOff.runs + 1 };
-  const hadMoved = oneOff === undefined || oneOff.runs >= runsToMove;
-  return { environment, runs: 1, sinceMs: hadMoved ? compiledAtMs : oneOff.sinceMs };
+  const isFirst = oneOff === undefined || (hasMoved(oneOff) && oneOff.environment !== environment);
+  return { ...awayAfterRun(oneOff, environment), sinceMs: isFirst ? compiledAtMs : oneOff.sinceMs };
 };
 
 /** The changes that a run with these inputs was the first to read. */
@@ -203,6 +220,41 @@ const inputsOf = (
   return { inputs, areUsable };
 };
 
+/** What must be kept of the node's catalog when `inputs` replace its own without being applied. */
+const keptCatalog = (before: NodeState, inputs: readonly Input[]): NodeState['catalog'] => {
+  const applied = asApplied(before);
+  const digests = new Map(inputs.map(({ name, digest }) => [name, digest]));
+  const differing = applied.inputs.filter(({ name, digest }) => digests.get(name) !== digest);
+  // If there are too many, those that can suffer a mass loss are kept.
+  differing.sort((one, other) => Number(one.kind === 'key') - Number(other.kind === 'key'));
+  return { atMs: applied.draft.atMs, inputs: differing.slice(0, unappliedInputsMax) };
+};
+
+/** How the run ended. A run that has reached no compiler shows nothing about any change. */
+const resultOf = (
+  site: RerunSite,
+  node: string,
+  before: NodeState,
+  { run, draft }: { readonly run: StoredRun; readonly draft: StoredDraft | undefined },
+): Pick<NodeState, 'run' | 'health' | 'failures' | 'broken'> => {
+  const summary = { revision: run.revision, atMs: run.atMs, isOk: hasSucceeded(run) };
+  const { health, failures, broken } = before;
+  if (draft === undefined && !hasNewCatalog(run)) return { run: summary, health, failures, broken };
+  const isRecorded = run.revision === before.run.revision && hasNewCatalog(run);
+  return {
+    run: isRecorded
+      ? before.run
+      : {
+          ...summary,
+          error: errorOf(run, draft?.content, before),
+          hasOnlyOldFailures: hasOnlyOldFailures(run, before) || undefined,
+        },
+    health: healthOf(run),
+    failures: hasNewCatalog(run) ? failuresOf(run) : failures,
+    broken: brokenAfter(site, node, before, { run, draft }),
+  };
+};
+
 /** Records a Puppet run, and its inputs if it has a draft. */
 const afterRun = (
   site: RerunSite,
@@ -212,16 +264,22 @@ const afterRun = (
   nowMs: number,
 ): NodeState => {
   const { name, state: before = firstState } = node;
-  const runSummary = { revision: run.revision, atMs: run.atMs, isOk: hasSucceeded(run) };
   const draft = draftOfLastRun(node);
   // A draft that arrives after its run must not count that run again.
   const isNewRun = run.revision > before.run.revision;
   const oneOff = isNewRun ? oneOffAfter(run, before, draft?.atMs ?? before.run.atMs) : before.oneOff;
+  const recorded: NodeState = {
+    ...before,
+    ...resultOf(site, name, before, { run, draft }),
+    oneOff,
+    isRetired: undefined,
+    vanished: undefined,
+  };
   if (draft?.content === undefined) {
     // Without a draft, the inputs of a new catalog are unknown. If there is no new catalog, the earlier inputs and hold still apply.
     const defaultHold = hasNewCatalog(run) ? 'unrecorded' : before.hold;
     const hold = holdOf(run) ?? defaultHold;
-    return { ...before, run: runSummary, oneOff, extraRun: undefined, hold, isRetired: undefined };
+    return { ...recorded, extraRun: undefined, hold };
   }
 
   const { inputs, areUsable } = inputsOf(run, draft.content, before, mayRead);
@@ -229,19 +287,15 @@ const afterRun = (
   const rerun = rerunAt(before, run.atMs);
   // A rerun that no changed input has caused is an extra run, and never leads to another.
   const isExtraRun = rerun?.causes.length === 0;
-  const applied = appliedCauses(site, name, before, inputs);
+  const applied = appliedCauses(site, name, asApplied(before), inputs);
   const state: NodeState = {
-    ...before,
-    run: { ...runSummary, error: errorOf(run, draft.content, before) },
+    ...recorded,
     extraRun: isExtraRun ? undefined : extraRunOf(draft.content, run),
-    health: healthOf(run),
-    broken: brokenAfter(site, run, before, applied),
     applied: appliedIds(applied),
     draft: { revision: draft.revision, atMs: draft.atMs },
     inputs: areUsable ? inputs : [],
     hold: areUsable ? holdOf(run) : 'unusable',
-    oneOff,
-    isRetired: undefined,
+    catalog: hasNewCatalog(run) ? undefined : keptCatalog(before, areUsable ? inputs : []),
     // Otherwise a site that turns reruns on would have to wait for each node's next run.
     isReportOnly: site.settings.mode === 'on' ? draft.content.report_only : undefined,
     streaks: [],
@@ -250,10 +304,7 @@ const afterRun = (
   };
   // The node still has the configuration from its last catalog.
   if (!hasNewCatalog(run)) return state;
-  const carried = { ...state, headcounts: headcountsAfterRun(before, state.inputs, rerun !== undefined) };
-  const findings = compareState(site, name, carried);
-  const headcounts = headcountsOf(site, { name, state: carried, findings, isNewRun: true }, nowMs);
-  return { ...state, failures: failuresOf(run), headcounts };
+  return { ...state, headcounts: headcountsAfterRun(site, name, state, nowMs) };
 };
 
 /** Records how the rerun ended. A rerun is a plan run with an order for the node, whose result takes precedence over the plan run's. */

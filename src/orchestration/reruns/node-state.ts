@@ -52,24 +52,45 @@ export interface Suspect {
   readonly input?: string | undefined;
   readonly change: number;
   readonly part: number;
+  /** That of the source when the node last failed. */
+  readonly digest?: number | undefined;
 }
 
+/** An input that a run has read differently than the node's catalog before, or may have. */
+export interface Reading extends Pick<Input, 'kind' | 'name'> {
+  /** The earlier digest. It is dropped once the suspects are known. */
+  readonly before?: number | undefined;
+  /** Undefined if it is unknown. */
+  readonly read?: number | undefined;
+}
+
+/** A run that newly failed, or whose result is unknown. `breakage.ts` records its facts, and `blame.ts` adds the suspects later. */
 export interface Breakage {
+  readonly inputs?: readonly Reading[] | undefined;
+  /** When the catalog before that run was compiled, and when its own was. */
+  readonly sinceMs?: number | undefined;
+  readonly compiledAtMs?: number | undefined;
+  /** The suspects are incomplete until the inputs have answers from this time or later. */
+  readonly blameAfterMs?: number | undefined;
   /** The `labelledId` of each cause. */
   readonly causes: readonly number[];
   readonly suspects?: readonly Suspect[];
   /** Describes the changes. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
   /** The node's `health` and `failures` before that run. */
   readonly health: number;
   readonly failures?: Failures | undefined;
   /** A restart has failed. Puppet does not try it again, so an idle run's success proves nothing. */
   readonly isRefresh?: true | undefined;
+  /** Hashes of the resources that have yet to restart. */
+  readonly restarts?: readonly number[] | undefined;
+  /** Only the compilation has failed. */
+  readonly isUnapplied?: true | undefined;
   /** When the node failed. */
   readonly atMs: number;
 }
 
-/** How many producers an input had when the node last read it. */
+/** How many producers an input had when the node last applied it. */
 export interface Headcount {
   /** The question or pattern. Empty for the active nodes of PuppetDB as a whole. */
   readonly name: string;
@@ -78,6 +99,10 @@ export interface Headcount {
   readonly peak?: { readonly count: number; readonly untilMs: number } | undefined;
   /** The input has lost most of its producers since. */
   readonly isHeld?: true | undefined;
+  /** When that was noticed. */
+  readonly heldAtMs?: number | undefined;
+  /** The most producers that the Puppet run in progress may have read. */
+  readonly duringRun?: number | undefined;
 }
 
 export interface NodeState {
@@ -87,14 +112,18 @@ export interface NodeState {
     readonly atMs: number;
     readonly isOk: boolean;
     readonly error?: string | undefined;
+    /** It has applied all of a new catalog, except resources that failed before too. */
+    readonly hasOnlyOldFailures?: true | undefined;
   };
-  /** How far its last run with a draft got: one of `healthLevels`. */
+  /** How far its last run with a draft or a new catalog got: one of `healthLevels`. */
   readonly health: number;
   /** Those of its last run with a new catalog. */
   readonly failures?: Failures | undefined;
   /** The draft that `inputs` come from. */
   readonly draft: { readonly revision: number; readonly atMs: number };
   readonly inputs: readonly Input[];
+  /** If that draft was not applied: when the node's catalog was compiled, and those of its inputs that differ from `inputs`. */
+  readonly catalog?: { readonly atMs: number; readonly inputs: readonly Input[] } | undefined;
   /** For each input with several producers. */
   readonly headcounts?: readonly Headcount[] | undefined;
   /** The `change` and `part` of each cause that its last run applied. */
@@ -113,6 +142,8 @@ export interface NodeState {
   readonly streaks: readonly { readonly cause: number; readonly count: number }[];
   /** Set when Puppet newly fails in a run that applies a change, until the node has recovered. */
   readonly broken?: Breakage | undefined;
+  /** Set when the node goes offline during a Puppet run, until it reports one. It counts as broken while it is offline. */
+  readonly vanished?: Breakage | undefined;
   /** PuppetDB has listed the node as inactive since its last run. That list forgets a node when it is purged. */
   readonly isRetired?: true | undefined;
   /** Its last run had the mode `report` in its own Hiera data, while the site's was `on`. */
@@ -134,20 +165,60 @@ export const rerunAt = ({ rerun }: NodeState, endedAtMs: number): Rerun | undefi
     ? rerun
     : undefined;
 
+/** The state with the inputs of the catalog that the node really has. What a failed compilation has read, a rerun would still apply. */
+export const asApplied = (state: NodeState): NodeState => {
+  const { catalog, inputs, draft } = state;
+  if (catalog === undefined) return state;
+  const others = inputs.filter(({ name }) => catalog.inputs.every((input) => input.name !== name));
+  return {
+    ...state,
+    inputs: [...catalog.inputs, ...others],
+    draft: { ...draft, atMs: catalog.atMs },
+    catalog: undefined,
+  };
+};
+
+const digest = wholeNumber(-1);
 const whole = wholeNumber(0);
 const failures = object({ count: whole, resources: list(whole) });
+// Keys and the IDs of questions are valid patterns too.
+const inputName = { kind: oneOf(['key', 'pattern', 'question']), name: pattern };
+const inputs = list(object({ ...inputName, digest }));
+const breakage = object({
+  inputs: optional(list(object({ ...inputName, before: optional(digest), read: optional(digest) }))),
+  sinceMs: optional(whole),
+  compiledAtMs: optional(whole),
+  blameAfterMs: optional(whole),
+  causes: list(whole),
+  suspects: optional(
+    list(
+      object({ source: text, input: optional(text), change: whole, part: whole, digest: optional(digest) }),
+    ),
+  ),
+  reason: optional(text),
+  health: whole,
+  failures: optional(failures),
+  isRefresh: flag,
+  restarts: optional(list(whole)),
+  isUnapplied: flag,
+  atMs: whole,
+});
 
 export const readNodeState = recordReader<NodeState>(
   'the state',
   object({
-    run: object({ revision: whole, atMs: whole, isOk: yesOrNo, error: optional(text) }),
+    run: object({
+      revision: whole,
+      atMs: whole,
+      isOk: yesOrNo,
+      error: optional(text),
+      hasOnlyOldFailures: flag,
+    }),
     health: whole,
     failures: optional(failures),
     draft: object({ revision: whole, atMs: whole }),
-    // Keys and the IDs of questions are valid patterns too.
-    inputs: list(
-      object({ kind: oneOf(['key', 'pattern', 'question']), name: pattern, digest: wholeNumber(-1) }),
-    ),
+    inputs,
+    catalog: optional(object({ atMs: whole, inputs })),
     headcounts: optional(
       list(
         object({
@@ -155,6 +226,8 @@ export const readNodeState = recordReader<NodeState>(
           count: whole,
           peak: optional(object({ count: whole, untilMs: whole })),
           isHeld: flag,
+          heldAtMs: optional(whole),
+          duringRun: optional(whole),
         }),
       ),
     ),
@@ -165,17 +238,8 @@ export const readNodeState = recordReader<NodeState>(
     streaks: list(
       object({ cause: whole, count: whole, atMs: whole, digest: optional(whole), quietRuns: whole }),
     ),
-    broken: optional(
-      object({
-        causes: list(whole),
-        suspects: optional(list(object({ source: text, input: optional(text), change: whole, part: whole }))),
-        reason: optional(text),
-        health: whole,
-        failures: optional(failures),
-        isRefresh: flag,
-        atMs: whole,
-      }),
-    ),
+    broken: optional(breakage),
+    vanished: optional(breakage),
     isRetired: flag,
     isReportOnly: flag,
     resumedAtMs: optional(whole),

@@ -8,14 +8,14 @@ import type { Audiences } from './audiences.ts';
 import { failureText } from './breakage.ts';
 import { causesText, fingerprintOf, wasUnreadable, type Cause } from './causes.ts';
 import { isServiceBehindOn, labelOf } from './compare.ts';
-import { findingsOf, type Findings } from './findings.ts';
+import { findingsOf, unappliedFindingsOf, type Findings } from './findings.ts';
 import { headcountsOf, massLossText } from './headcounts.ts';
 import { isLooping, slowedUntilMs } from './loops.ts';
 import { isStateBehind } from './next-state.ts';
-import type { NodeState } from './node-state.ts';
+import { asApplied, type NodeState } from './node-state.ts';
 import { planHoldOf } from './plan-holds.ts';
 import { doubtfulChangeStatus, failedProducersOf, producerWaitStatus } from './producers.ts';
-import { busyUntilMs, isInactive, isRerunning } from './puppet-runs.ts';
+import { busyUntilMs, isInactive, isRerunning, isVanished } from './puppet-runs.ts';
 import type { Input } from './records.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 import { status, type NeededRerun, type RerunStatus } from './rerun-status.ts';
@@ -82,16 +82,31 @@ const uncheckedStatus = (site: RerunSite, input: Input): RerunStatus => {
 const failedStatus = ({ site, state }: Subject): RerunStatus => {
   const after =
     state.broken?.reason === undefined ? 'and no input has changed since' : `after ${state.broken.reason}`;
+  if (state.run.isOk)
+    return status(
+      'failed',
+      `a restart failed after ${state.broken?.reason ?? 'a change'}, and Puppet has not repeated it: check the service`,
+    );
   return status('failed', `its last Puppet run failed, ${after}${failureText(site, state)}`);
 };
 
+const offlineStatus = (node: SiteNode): RerunStatus =>
+  status(
+    'offline',
+    isVanished(node)
+      ? 'its relay went offline while Puppet applied a change, so it counts as broken'
+      : 'its relay is offline',
+  );
+
 /** The status of a node that needs no rerun. `crowded` has the changes that are left to regular runs. */
 const idleStatus = (subject: Subject, crowded: readonly Cause[]): RerunStatus => {
-  const { site, state, findings } = subject;
+  const { site, node, state, findings } = subject;
+  if (isVanished(node)) return offlineStatus(node);
   const [unchecked] = findings.unchecked;
   if (unchecked !== undefined) return uncheckedStatus(site, unchecked);
   const [cause] = crowded;
-  if (cause === undefined) return state.run.isOk ? current : failedStatus(subject);
+  if (cause === undefined)
+    return state.run.isOk && state.broken === undefined ? current : failedStatus(subject);
   const limit = `it affects more nodes than consumers_max (${site.settings.consumersMax})`;
   return status('crowded', `${cause.text}, but that is left to regular Puppet runs: ${limit}`);
 };
@@ -107,7 +122,7 @@ const heldStatus = ({ site, node, state }: Subject, need: NeededRerun): RerunSta
   if (pausedBy !== undefined) return status('paused', `paused by ${pausedBy}`);
   if (node.relay?.acceptsAgent !== true) return status('no_orders', 'its relay does not accept agent orders');
   if (!node.relay.knowsReruns) return status('no_orders', 'its relay is too old for reruns: update it');
-  if (node.isOffline === true) return status('offline', 'its relay is offline');
+  if (node.isOffline === true) return offlineStatus(node);
   if (node.planTurns.length > 0)
     return status('turn', `a plan is using its turn ${node.planTurns.join(', ')}`);
   const planHold = planHoldOf(site, node);
@@ -151,8 +166,9 @@ const blindStatus = ({ site, state, findings }: Subject, need: NeededRerun): Rer
 
 /** Why a rerun could do harm now. It would read all of the node's inputs, and not only those that call for it. */
 const unsafeStatus = (subject: Subject, need: NeededRerun): RerunStatus | undefined => {
-  const { site, node, state, findings, nowMs } = subject;
-  const loss = massLossText(site, node.name, headcountsOf(site, { name: node.name, state, findings }, nowMs));
+  const { site, node, nowMs } = subject;
+  const [state, findings] = [asApplied(subject.state), unappliedFindingsOf(site, node)];
+  const loss = massLossText(site, node.name, headcountsOf(site, node, state, nowMs));
   if (loss !== undefined)
     return status('mass_loss', `${loss}: if that is intended, run futurestore reruns resume`);
   return doubtfulChangeStatus(site, state, findings.causes, nowMs) ?? blindStatus(subject, need);

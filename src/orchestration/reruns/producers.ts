@@ -3,11 +3,10 @@ import type { Cause } from './causes.ts';
 import { absentDigest } from './compare.ts';
 import type { NodeState } from './node-state.ts';
 import { busyUntilMs, hasSucceeded } from './puppet-runs.ts';
+import { hasMoved, trialFrom, trialText } from './real-runs.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 import { status, type RerunStatus } from './rerun-status.ts';
 
-/** With this many runs in a row in another environment, a node has moved there. */
-export const runsToMove = 3;
 /** A change can be noticed this long after the end of the run that made it. */
 const noticedWithinMs = 10_000;
 
@@ -19,7 +18,7 @@ const producerNodeOf = (site: RerunSite, { source, producers: [name = ''] }: Cau
 const isFromOneOffRun = ({ state, lastRun }: SiteNode, { atMs }: Cause): boolean => {
   const isRecorded = lastRun === undefined || lastRun.revision <= (state?.run.revision ?? 0);
   if (!isRecorded && lastRun.one_off_environment) return true;
-  return state?.oneOff !== undefined && state.oneOff.runs < runsToMove && atMs >= state.oneOff.sinceMs;
+  return state?.oneOff !== undefined && !hasMoved(state.oneOff) && atMs >= state.oneOff.sinceMs;
 };
 
 /** Whether the node is running Puppet in a new environment. Only the report of that run shows whether it is a one-off. */
@@ -30,18 +29,14 @@ const isInNewEnvironment = (node: SiteNode, nowMs: number): boolean => {
   );
 };
 
-const trialTexts = { noop: 'a noop run', environment: 'a run in another environment' };
-
 const trialStatus = (site: RerunSite, cause: Cause, nowMs: number): RerunStatus | undefined => {
   const producer = producerNodeOf(site, cause);
   const isOneOff = producer !== undefined && isFromOneOffRun(producer, cause);
-  const kind = cause.source?.trial?.kind ?? (isOneOff ? 'environment' : undefined);
+  // A relay reports neither noop runs nor catalogs without a run.
+  const trial =
+    cause.source?.trial ?? trialFrom({ isForAgent: true, isNoop: false, isInUsualEnvironment: !isOneOff });
   const [name = 'a node'] = cause.producers;
-  if (kind !== undefined)
-    return status(
-      'trial',
-      `the change by ${name} comes from ${trialTexts[kind]}, so it waits for a regular run`,
-    );
+  if (trial !== undefined) return status('trial', `the change by ${name} comes from ${trialText(trial)}`);
   if (producer !== undefined && isInNewEnvironment(producer, nowMs))
     return status('producer', `waiting for the Puppet run on ${name}`, busyUntilMs(producer));
   return undefined;
@@ -85,9 +80,13 @@ const unprovenStatus = (site: RerunSite, cause: Cause, nowMs: number): RerunStat
     return status('producer_failed', `wait_for_success: waiting for a successful Puppet run on ${name}`);
   const producer = site.nodes.get(name);
   const busyMs = producer === undefined ? 0 : busyUntilMs(producer);
+  const isOverdue = busyMs <= nowMs && nowMs >= cause.atMs + site.settings.producerWaitMs;
+  const advice = isOverdue
+    ? ": PuppetDB has no report of it. If it has ended, add puppetdb to the Puppet server's setting reports"
+    : '';
   return status(
     'producer',
-    `waiting for the Puppet run on ${name} to succeed`,
+    `waiting for the Puppet run on ${name} to succeed${advice}`,
     busyMs > nowMs ? busyMs : undefined,
   );
 };

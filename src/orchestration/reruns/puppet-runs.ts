@@ -27,9 +27,17 @@ export const isRerunning = ({ state }: SiteNode): boolean =>
   state?.rerun !== undefined && state.rerun.end === undefined;
 
 /** Whether the node is deactivated or expired in PuppetDB, or was before PuppetDB purged it. */
-export const isInactive = (site: RerunSite, { name, state }: SiteNode): boolean =>
-  site.inactiveNodes.has(name) || state?.isRetired === true;
+export const isInactive = (site: RerunSite, { name, state }: SiteNode): boolean => {
+  // A compilation brings the node back, which a service that is down cannot report.
+  const isListOutdated =
+    site.puppetDbProblem !== undefined && site.inactiveListedAtMs < (state?.draft.atMs ?? 0);
+  return (site.inactiveNodes.has(name) && !isListOutdated) || state?.isRetired === true;
+};
 
 /** Whether the node is part of the working site, so that a rerun could reach it. */
 export const isReachable = (site: RerunSite, node: SiteNode): boolean =>
   node.relay !== undefined && node.isOffline !== true && !isInactive(site, node);
+
+/** Whether the node has not been heard from since it began to apply a change. */
+export const isVanished = ({ state, isOffline = false }: SiteNode): boolean =>
+  isOffline && (state?.vanished?.inputs?.length ?? 0) > 0;

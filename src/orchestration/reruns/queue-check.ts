@@ -11,6 +11,8 @@ export interface QueueRequest {
   /** The report must date from this time or later. */
   readonly afterMs: number;
   readonly nodes: readonly string[];
+  /** The orchestrator knows which catalog each of them must have. */
+  readonly checksCatalogs?: true | undefined;
 }
 
 export interface StoredNode {
@@ -35,7 +37,7 @@ const whole = wholeNumber(0);
 
 export const readQueueRequest = recordReader<QueueRequest>(
   'the request',
-  object({ afterMs: whole, nodes: list(text) }),
+  object({ afterMs: whole, nodes: list(text), checksCatalogs: flag }),
 );
 
 export const readQueueReport = recordReader<QueueReport>(

@@ -62,7 +62,11 @@ export interface RunReport {
   readonly outcome: string;
   /** `cached` is Puppet's `cached_catalog_status`. */
   readonly catalog: { readonly uuid?: string; readonly cached?: string; readonly environment?: string };
-  readonly counts?: { readonly changed: number; readonly failed?: number };
+  readonly counts?: { readonly changed: number; readonly failed?: number; readonly skipped?: number };
+  /** False if the run was aborted. */
+  readonly completed?: boolean | undefined;
+  /** The resources that it has restarted, and the services that it has changed. Earlier modules do not report them. */
+  readonly restarted?: readonly string[];
   /** The first failed resources. `refresh` marks a failed restart, which Puppet does not try again. */
   readonly failed?: readonly {
     readonly resource: string;
@@ -101,6 +105,8 @@ export interface Source {
   /** Present while `digest` comes from a run that nobody meant for production. `meant` is the digest from the last run that was. */
   readonly trial?: {
     readonly kind: 'noop' | 'environment';
+    /** Why it counts as a noop run without being known as one: see `real-runs.ts`. */
+    readonly doubt?: string | undefined;
     readonly meant: number;
     /** If the rows do not name the nodes that made the trial: those nodes, and when the trial ends even without their next run. */
     readonly by?: { readonly nodes: readonly string[]; readonly untilMs: number };
@@ -203,7 +209,9 @@ export const readRunReport = recordReader<RunReport>(
     inputs: agentInputs,
     outcome: text,
     catalog: object({ uuid: optional(text), cached: optional(text), environment: optional(text) }),
-    counts: optional(object({ changed: whole, failed: optional(whole) })),
+    counts: optional(object({ changed: whole, failed: optional(whole), skipped: optional(whole) })),
+    completed: optional(yesOrNo),
+    restarted: optional(list(text)),
     failed: optional(list(object({ resource: text, message: optional(text), refresh: flag }))),
     one_off_environment: flag,
   }),
@@ -230,6 +238,7 @@ export const readAnswer = recordReader<Answer>(
         trial: optional(
           object({
             kind: oneOf(['noop', 'environment']),
+            doubt: optional(text),
             meant: whole,
             by: optional(object({ nodes: list(text), untilMs: whole })),
           }),
@@ -251,5 +260,10 @@ export const readPuppetDbNodes = recordReader<PuppetDbNodes>(
 
 export const readServiceHealth = recordReader(
   'the status',
-  object({ problem: optional(text), behindMs: optional(whole), behindOnly: optional(list(text)) }),
+  object({
+    problem: optional(text),
+    behindMs: optional(whole),
+    behindOnly: optional(list(text)),
+    lacks: optional(list(text)),
+  }),
 );

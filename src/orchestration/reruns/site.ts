@@ -81,11 +81,17 @@ export interface SiteNode {
   /** Newest first. */
   drafts: readonly StoredDraft[];
   /** All its Puppet runs, including partial ones. */
-  runs: readonly (Stored & { readonly id: string; readonly isRunning: boolean })[];
+  runs: readonly (Stored & {
+    readonly id: string;
+    readonly isRunning: boolean;
+    readonly hasResult: boolean;
+  })[];
   /** Its last full agent run. */
   lastRun?: StoredRun | undefined;
   /** Whether its relay accepts orders to run the Puppet agent, and is new enough for reruns. Undefined without a relay. */
-  relay?: { readonly acceptsAgent: boolean; readonly knowsReruns: boolean } | undefined;
+  relay?:
+    | { readonly acceptsAgent: boolean; readonly knowsReruns: boolean; readonly sessionGraceMs: number }
+    | undefined;
   isOffline?: boolean;
   pausedBy?: string | undefined;
   /** The names of the turns (permits for a limited number of nodes) that a plan holds or awaits for it. */
@@ -121,9 +127,14 @@ const relayOf = (nodeRecord: Future | undefined): SiteNode['relay'] => {
   if (record === undefined || record.ownSchedule !== undefined) return undefined;
   return {
     acceptsAgent: record.takes.includes('agent'),
+    sessionGraceMs: record.sessionGraceMs ?? 0,
     knowsReruns: record.knows?.includes(rerunsFeature) === true,
   };
 };
+
+/** A failed compilation may have stopped before it read all inputs of the node's catalog. */
+const followedInputs = (state: NodeState | undefined): NodeState['inputs'] =>
+  state?.catalog === undefined ? (state?.inputs ?? []) : [...state.inputs, ...state.catalog.inputs];
 
 const noServiceProblem = 'the PuppetDB service is not running with --reruns-secret';
 
@@ -154,7 +165,7 @@ export class RerunSite {
   sweptAtMs = 0;
   /** The nodes whose last Puppet run applied a change, by the ids in `NodeState.applied`. */
   readonly appliedBy = new Map<number, Set<SiteNode>>();
-  /** The nodes with `NodeState.broken`. */
+  /** The nodes with `NodeState.broken` or `NodeState.vanished`. */
   readonly broken = new Set<SiteNode>();
   readonly questions = new Map<
     string,
@@ -313,8 +324,8 @@ export class RerunSite {
   #applyState(node: SiteNode, future: Future | undefined): void {
     const oldState = node.state;
     const newState = recordIn(future, readNodeState);
-    const inputs = this.inputs.replace(node.name, oldState?.inputs ?? [], newState?.inputs ?? []);
-    node.state = newState && { ...newState, inputs };
+    const inputs = this.inputs.replace(node.name, followedInputs(oldState), followedInputs(newState));
+    node.state = newState && { ...newState, inputs: inputs.slice(0, newState.inputs.length) };
     node.lastRun &&= this.#withSharedInputs(node.lastRun);
     for (const id of oldState?.applied ?? []) {
       const nodes = this.appliedBy.get(id);
@@ -322,7 +333,7 @@ export class RerunSite {
     }
     for (const id of newState?.applied ?? [])
       this.appliedBy.set(id, (this.appliedBy.get(id) ?? new Set()).add(node));
-    if (newState?.broken === undefined) this.broken.delete(node);
+    if ((newState?.broken ?? newState?.vanished) === undefined) this.broken.delete(node);
     else this.broken.add(node);
     node.stateRevision = future?.revision;
     const isAboutAnotherRun = newState?.run.revision !== oldState?.run.revision;
@@ -344,7 +355,12 @@ export class RerunSite {
       return;
     }
     const { state, revision, producer, author } = future;
-    node.runs = node.runs.concat({ id, ...storedAt(future), isRunning: state === 'pending' });
+    node.runs = node.runs.concat({
+      id,
+      ...storedAt(future),
+      isRunning: state === 'pending',
+      hasResult: state === 'resolved',
+    });
     if (revision <= (node.lastRun?.revision ?? 0)) return;
     // `readRunReport` accepts only full agent runs.
     const report = recordIn(future, readRunReport);

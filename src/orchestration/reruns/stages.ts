@@ -13,13 +13,13 @@ import { nodeNamesText } from '../plans/index.ts';
 import { nodesThatApplied, type Audiences } from './audiences.ts';
 import { failureText } from './breakage.ts';
 import { kindOfInput, type Cause } from './causes.ts';
-import { findingsOf } from './findings.ts';
+import { findingsOf, unappliedFindingsOf } from './findings.ts';
 import { healthLevels } from './node-state.ts';
 import { isStateBehind } from './next-state.ts';
 import { busyUntilMs, isReachable, isRerunning } from './puppet-runs.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 import { status, type RerunStatus } from './rerun-status.ts';
-import { victimsByCause, victimsOf, type Victim } from './victims.ts';
+import { unjudgedVictim, victimsByCause, victimsOf, type Victim } from './victims.ts';
 
 /** A Puppet run stops holding up the others after twice the time of the node's last run, within these limits. */
 const slowRunMs = { min: 3 * 60_000, max: 15 * 60_000 };
@@ -46,13 +46,17 @@ const awaitedUntilMs = (site: RerunSite, node: SiteNode, nowMs: number): number 
   if (state === undefined) return 0;
   // Its result is about to be recorded.
   if (isStateBehind(site, node)) return Infinity;
+  if (node.isOffline === true) return 0;
   const run = runs.findLast(({ isRunning }) => isRunning);
+  // Until its session expires, a node that a change has cut off looks like a slow one.
+  const hasBegun = run !== undefined || (drafts[0]?.revision ?? 0) > state.run.revision;
+  const graceMs =
+    hasBegun && unappliedFindingsOf(site, node).causes.length > 0 ? (node.relay?.sessionGraceMs ?? 0) : 0;
   const patienceMs = Math.min(
     slowRunMs.max,
-    Math.max(slowRunMs.min, 2 * (state.run.atMs - state.draft.atMs)),
+    graceMs + Math.max(slowRunMs.min, 2 * (state.run.atMs - state.draft.atMs)),
   );
   if (run !== undefined) return run.atMs + patienceMs;
-  if (node.isOffline === true) return 0;
   const busyMs = busyUntilMs(node);
   if (busyMs > nowMs) return isRerunning(node) ? (drafts[0]?.atMs ?? 0) + patienceMs : busyMs;
   return isRerunning(node) ? (state.rerun?.atMs ?? 0) + patienceMs : 0;
@@ -83,9 +87,7 @@ export class Stages {
 
   /** Why the node's rerun for these causes may not start yet. */
   obstacle(node: SiteNode, causes: readonly Cause[]): RerunStatus | undefined {
-    return (
-      this.#damageStatus(node) ?? this.#stagedStatus(node, causes) ?? this.#busyPeersStatus(node, causes)
-    );
+    return this.damageStatus(node) ?? this.#stagedStatus(node, causes) ?? this.#busyPeersStatus(node, causes);
   }
 
   /** Counts a rerun that is about to start. */
@@ -208,7 +210,8 @@ export class Stages {
     return undefined;
   }
 
-  #damageStatus(node: SiteNode): RerunStatus | undefined {
+  /** Why the node must wait or is held because others are broken. */
+  damageStatus(node: SiteNode): RerunStatus | undefined {
     if (this.#victims.length === 0) return undefined;
     const { failuresMax } = this.#site.settings;
     let waiting: RerunStatus | undefined;
@@ -224,14 +227,23 @@ export class Stages {
           waiting ??= this.#waitingStatus(group, 'because the change has already broken a node');
       }
     }
-    return waiting;
+    const unjudged = unjudgedVictim(this.#site, this.#victims, node);
+    if (unjudged === undefined) return waiting;
+    return status(
+      'checking',
+      `waiting for the PuppetDB service to show whether a change has broken ${unjudged.node.name}`,
+    );
   }
 
   #badChangeStatus({ producers }: Cause, victims: readonly Victim[]): RerunStatus {
-    const sorted = victims.toSorted((one, other) => one.atMs - other.atMs);
+    const sorted = victims.toSorted((one, other) => one.breakage.atMs - other.breakage.atMs);
     const names = nodeNamesText(new Set(sorted.map(({ node }) => node.name)));
     const by = producers.length > 0 ? ` by ${nodeNamesText(new Set(producers))}` : '';
-    const error = sorted[0] === undefined ? '' : failureText(this.#site, sorted[0].state);
-    return status('bad_change', `stopped, because Puppet failed on ${names} after the change${by}${error}`);
+    const failed = sorted.filter(({ state, breakage }) => breakage === state.broken);
+    if (failed[0] === undefined)
+      return status('bad_change', `stopped, because ${names} went offline while applying the change${by}`);
+    const what = failed.length < sorted.length ? 'failed or was cut off' : 'failed';
+    const error = failureText(this.#site, failed[0].state);
+    return status('bad_change', `stopped, because Puppet ${what} on ${names} after the change${by}${error}`);
   }
 }

@@ -1,10 +1,16 @@
-/** Finds the victims of a change: the nodes that newly failed when they applied it, and that warn its other consumers. */
+/**
+ * Decides whom a broken node warns, and of which changes.
+ *
+ * A victim warns the consumers that have not applied what it has. It warns of its suspects, and of the later changes of their producers and
+ * inputs, because only its recovery shows that one of those is the fix.
+ */
 import type { Audiences } from './audiences.ts';
-import { suspectsOf } from './breakage.ts';
-import type { Cause, InputChange } from './causes.ts';
-import { sourcesOf } from './compare.ts';
-import { findingsOf } from './findings.ts';
-import type { NodeState, Suspect } from './node-state.ts';
+import { isReplaced, presentSourceOf, suspectsOf } from './blame.ts';
+import { kindOfInput, type Cause } from './causes.ts';
+import { absentDigest } from './compare.ts';
+import { sumOfDigests } from './digests.ts';
+import { unappliedFindingsOf } from './findings.ts';
+import { asApplied, type Breakage, type NodeState, type Suspect } from './node-state.ts';
 import { planHoldOf } from './plan-holds.ts';
 import { isReachable } from './puppet-runs.ts';
 import type { RerunSite, SiteNode } from './site.ts';
@@ -12,8 +18,10 @@ import type { RerunSite, SiteNode } from './site.ts';
 export interface Victim {
   readonly node: SiteNode;
   readonly state: NodeState;
-  readonly atMs: number;
+  readonly breakage: Breakage;
   readonly suspects: readonly Suspect[];
+  /** Some of the suspects have changed again. */
+  readonly mayBeFixed: boolean;
 }
 
 /** Among very many regular runs, some fail for other reasons. A change that most of them have survived is not to blame. */
@@ -26,38 +34,77 @@ const isPlausible = (site: RerunSite, audiences: Audiences, { part }: Suspect): 
   return 2 * brokenCount >= nodes.size;
 };
 
-export const victimsOf = (site: RerunSite, audiences: Audiences): readonly Victim[] =>
-  [...site.broken].flatMap((node) => {
-    const { state } = node;
-    if (state?.broken === undefined) return [];
-    const suspects = suspectsOf(site, state, state.broken).filter((one) => isPlausible(site, audiences, one));
-    return suspects.length === 0 ? [] : { node, state, atMs: state.broken.atMs, suspects };
-  });
-
-const matches = (suspect: Suspect, { change, source, input }: Cause): boolean =>
-  suspect.change === change || suspect.source === (source?.name ?? input.name);
-
-/** A new leader has no trace of a deleted key, so any change of its pattern may include that deletion. */
-const causesBehind = (site: RerunSite, suspect: Suspect, change: InputChange): readonly Cause[] => {
-  const cause = change.causeOf(suspect.source);
-  if (cause !== undefined) return [cause];
-  const isUntraceable =
-    suspect.input === change.input.name &&
-    !sourcesOf(site, change.input).some(({ name }) => name === suspect.source);
-  return isUntraceable ? change.causes.slice(0, 1) : [];
-};
-
-/** Whether a rerun of the victim can show if this later change is the fix. */
-const canTry = (site: RerunSite, { node, state: { hold, rerun, run } }: Victim, cause: Cause): boolean => {
+/** Whether a rerun of the victim can show if a later change is the fix. */
+const canTry = (site: RerunSite, node: SiteNode, { hold, rerun, run }: NodeState): boolean => {
   // As when the agent is disabled.
-  const wasSkipped = rerun?.end !== undefined && rerun.atMs >= cause.atMs && run.atMs < rerun.atMs;
+  const wasSkipped = rerun?.end !== undefined && run.atMs < rerun.atMs;
   const isHeld = (node.pausedBy ?? hold ?? planHoldOf(site, node)) !== undefined;
   return isReachable(site, node) && node.relay?.acceptsAgent === true && !isHeld && !wasSkipped;
 };
 
-/** Whether the victim has failed on this very change, rather than on an earlier one of the same producer. */
-const hasFailedOn = (site: RerunSite, { node, atMs }: Victim, cause: Cause): boolean =>
-  atMs >= cause.atMs && findingsOf(site, node).causes.every(({ change }) => change !== cause.change);
+export const victimsOf = (site: RerunSite, audiences: Audiences): readonly Victim[] =>
+  [...site.broken].flatMap((node) => {
+    const { state, isOffline = false } = node;
+    return [state?.broken, isOffline ? state?.vanished : undefined].flatMap((breakage) => {
+      if (state === undefined || breakage === undefined) return [];
+      const all = suspectsOf(site, state, breakage).filter((one) => isPlausible(site, audiences, one));
+      const unchanged = all.filter((suspect) => !isReplaced(site, suspect, breakage));
+      // Nobody waits for a victim that cannot try the fix.
+      const suspects = canTry(site, node, state) ? all : unchanged;
+      if (suspects.length === 0 && breakage.blameAfterMs === undefined) return [];
+      const mayBeFixed =
+        unchanged.length < all.length ||
+        all.some((one) => (presentSourceOf(site, one)?.atMs ?? 0) > breakage.atMs);
+      return { node, state, breakage, suspects, mayBeFixed };
+    });
+  });
+
+/** A failed compilation changes nothing on the node, whereas a failed restart probably leaves a service down. */
+const harmOf = ({ isUnapplied, isRefresh }: Breakage): number => (isUnapplied ? 1 : isRefresh ? 3 : 2);
+
+const warns = (victim: Victim, node: SiteNode, state: NodeState): boolean => {
+  const { breakage } = victim;
+  if (victim.node === node || breakage.atMs <= (state.resumedAtMs ?? 0)) return false;
+  if (breakage.atMs < asApplied(state).draft.atMs) return false;
+  if (state.broken === undefined || breakage !== victim.state.broken) return true;
+  // The node with the least to lose tries first, and of equal ones the last to fail. So victims cannot deadlock.
+  const [ownHarm, harm] = [harmOf(state.broken), harmOf(breakage)];
+  return ownHarm === harm ? !victim.mayBeFixed && breakage.atMs > state.run.atMs : ownHarm < harm;
+};
+
+/** A victim whose suspects are still unknown, and may be among the changes that the node's rerun would apply. */
+export const unjudgedVictim = (
+  site: RerunSite,
+  victims: readonly Victim[],
+  node: SiteNode,
+): Victim | undefined => {
+  const { state } = node;
+  return victims.find((victim) => {
+    if (state === undefined || victim.breakage.blameAfterMs === undefined) return false;
+    const kinds = new Set(state.inputs.map((input) => kindOfInput(site, input)));
+    const isShared = victim.breakage.inputs?.some((input) => kinds.has(kindOfInput(site, input)));
+    return isShared === true && warns(victim, node, state);
+  });
+};
+
+/** Whether the node shares a suspected input with the victim, and has an older state of it. That needs no trace of the change. */
+const isBehind = (site: RerunSite, victim: Victim, node: string, state: NodeState): boolean => {
+  const { inputs, draft } = asApplied(state);
+  const { inputs: readings, compiledAtMs = Infinity } = victim.breakage;
+  if (draft.atMs > compiledAtMs) return false;
+  return inputs.some(({ name, digest }) => {
+    if (victim.suspects.every(({ input }) => input !== name)) return false;
+    const read =
+      readings?.find((one) => one.name === name)?.read ??
+      victim.state.inputs.find((one) => one.name === name)?.digest;
+    const withOwnExports = (owner: string, others: number): number =>
+      sumOfDigests([others, site.answers.get(name)?.digestByNode?.get(owner) ?? absentDigest]);
+    return read === undefined || withOwnExports(node, digest) !== withOwnExports(victim.node.name, read);
+  });
+};
+
+const matches = (suspect: Suspect, { change, source, input }: Cause): boolean =>
+  suspect.change === change || suspect.source === (source?.name ?? input.name);
 
 /** The victims of the changes that the node's rerun would apply, by cause. */
 export const victimsByCause = (
@@ -66,25 +113,21 @@ export const victimsByCause = (
   node: SiteNode,
 ): ReadonlyMap<Cause, readonly Victim[]> => {
   const found = new Map<Cause, Victim[]>();
-  if (node.state === undefined) return found;
-  const { draft, resumedAtMs = 0 } = node.state;
-  const { changed, causes } = findingsOf(site, node);
-  const ownSuspects = victims.find((victim) => victim.node === node)?.suspects ?? [];
-  for (const victim of victims) {
-    // The node has run since, or an operator has accepted the risk.
-    if (victim.node === node || victim.atMs < Math.max(draft.atMs, resumedAtMs + 1)) continue;
+  const { state } = node;
+  if (state === undefined) return found;
+  const { changed, causes } = unappliedFindingsOf(site, node);
+  for (const victim of victims.filter((one) => warns(one, node, state))) {
+    const { suspects } = victim;
     const suspected = new Set([
-      ...causes.filter((cause) => victim.suspects.some((suspect) => matches(suspect, cause))),
-      ...changed.flatMap((change) =>
-        victim.suspects.flatMap((suspect) => causesBehind(site, suspect, change)),
-      ),
+      ...causes.filter((cause) => suspects.some((suspect) => matches(suspect, cause))),
+      ...changed.flatMap(({ causeOf }) => suspects.flatMap(({ source }) => causeOf(source) ?? [])),
     ]);
+    if (suspected.size === 0 && isBehind(site, victim, node.name, state))
+      for (const cause of causes)
+        if (site.inputs.get(cause.input)?.consumers.has(victim.node.name) === true) suspected.add(cause);
     for (const cause of suspected) {
-      // A node that the producer has already broken shows whether its next change is the fix.
-      const isTryingFix =
-        ownSuspects.some((suspect) => matches(suspect, cause)) && !hasFailedOn(site, victim, cause);
-      if (isTryingFix || (cause.atMs > victim.atMs && !canTry(site, victim, cause))) continue;
-      found.set(cause, [...(found.get(cause) ?? []), victim]);
+      const others = (found.get(cause) ?? []).filter((other) => other.node !== victim.node);
+      found.set(cause, [...others, victim]);
     }
   }
   return found;

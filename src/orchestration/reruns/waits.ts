@@ -4,13 +4,13 @@
  * 1. The producers finish the Puppet runs that they had started.
  * 2. PuppetDB stores all that it was sent. The wait's record keeps that time, as `storedAtMs`.
  * 3. The consumers' questions get answers from after that time. An older answer proves nothing, even if it equals what a consumer saw.
- * 4. Each consumer has run successfully with those answers. If one that has not is held, the wait fails.
+ * 4. Each consumer has applied those answers without a new failure. If one that has not is held, the wait fails.
  */
 import type { Future, Operation } from '../../protocol/index.ts';
 import { rerunQuestionKey, rerunQueueRequestKey } from '../../protocol/keys/index.ts';
 import { nodeNamesText, outcomeText, producersMax, rerunWaitWrite, type RerunWait } from '../plans/index.ts';
 import type { OpenWait } from './plan-runs.ts';
-import { isInactive } from './puppet-runs.ts';
+import { isInactive, isVanished } from './puppet-runs.ts';
 import type { StoredNode } from './queue-check.ts';
 import { recordWrite } from './records.ts';
 import type { RerunSite, SiteNode } from './site.ts';
@@ -142,7 +142,8 @@ const producersProgress = (
 /** Whether the node has applied all its inputs from the producers, and no run that may have older ones is in progress. */
 const hasApplied = (node: SiteNode, inputs: ProducersInputs, storedAtMs: number): boolean => {
   const { state, lastRun, decided } = node;
-  if (state === undefined || !state.run.isOk) return false;
+  if (state === undefined || state.broken !== undefined || isVanished(node)) return false;
+  if (!state.run.isOk && !state.run.hasOnlyOldFailures) return false;
   // After these, `inputs` are not those of the last run. A noop run changes nothing, so they still are.
   if (state.hold !== undefined && state.hold !== 'noop') return false;
   if (lastRun !== undefined && newCatalogOf(node) === undefined) return false;
@@ -226,7 +227,15 @@ const queueRequestWrites = (
   const nodes = new Set<string>();
   for (const { work } of waits.toSorted((one, other) => one.wait.startedAtMs - other.wait.startedAtMs))
     if (nodes.size < producersMax) for (const name of work.producers) nodes.add(name);
-  const request = { afterMs: Math.max(nowMs, reportedAtMs + 1), nodes: [...nodes] };
+  const checksCatalogs = [...nodes].every((name) => {
+    const node = site.nodes.get(name);
+    return node !== undefined && newCatalogOf(node) !== undefined;
+  });
+  const request = {
+    afterMs: Math.max(nowMs, reportedAtMs + 1),
+    nodes: [...nodes],
+    ...(checksCatalogs && { checksCatalogs }),
+  };
   return [recordWrite(rerunQueueRequestKey, request, queueRequest?.revision)];
 };
 

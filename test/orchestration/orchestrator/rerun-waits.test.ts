@@ -144,6 +144,31 @@ test('a change by another producer that is held elsewhere does not concern the w
   expect((await result())?.outcome).toBe('ok');
 });
 
+test.each([
+  [0, 'ok'],
+  [1, 'failed'],
+])('with an old failure and %i skipped resources, it ends as %s', async (skipped, outcome) => {
+  await begin();
+  const report = { outcome: 'failed', failed: [{ resource: 'Exec[old]' }], counts: { changed: 1, skipped } };
+  await site.add({ lb3: { collects: true, report } });
+  site.manifests.set('web3', { exports: 4 });
+  await site.start(`${deploy}, ${wait('from: web3, consumers: lb3')}`);
+  expect((await result())?.outcome).toBe(outcome);
+});
+
+test('it fails after a failed restart, although an idle run has succeeded since', async () => {
+  await begin();
+  const report = { outcome: 'failed', failed: [{ resource: 'Service[haproxy]', refresh: true }] };
+  site.manifests.set('lb1', { collects: true, report });
+  site.submit('plain', 8);
+  await site.pass(5000);
+  site.manifests.set('lb1', { collects: true });
+  site.run('lb1');
+  await site.pass(1000);
+  await site.start(wait('from: plain, consumers: lb1'));
+  expect((await result())?.cause).toContain('lb1 is held (failed): a restart failed after');
+});
+
 const failures: [what: string, steps: string, cause: string, prepare: () => unknown][] = [
   [
     'a consumer is paused',

@@ -184,6 +184,71 @@ describe('a trial', () => {
   });
 });
 
+describe('evidence of a real run', () => {
+  test('is not the empty catalog with which a classifier moves a node, even if the next compilation fails', async () => {
+    puppetDb.storeFacts('web1', Date.now());
+    puppetDb.storeCatalogOnly('web1', {}, Date.now(), {}, { version: '' });
+    await pass(3);
+    puppetDb.storeReport('web1', Date.now());
+    await restartAfter(() => undefined);
+    expect(web1()).toMatchObject({ digest: 0, trial: { doubt: 'no_run', meant } });
+    await site.run('web1', '80', feature);
+    expect([web1()?.digest, web1()?.trial]).toEqual([meant, undefined]);
+  });
+
+  test.each([{}, feature])('is not any number of catalog diffs with %j', async (options) => {
+    for (let count = 0; count < 4; count += 1) {
+      puppetDb.storeCatalogOnly('web1', { Member: '81' }, Date.now(), options, { transaction_uuid: null });
+      await pass(3);
+    }
+    await restartAfter(() => undefined);
+    expect(web1()?.trial).toEqual({ kind: 'noop', doubt: 'no_run', meant });
+    await site.run('web1', '81', feature);
+    expect(web1()?.trial).toEqual({ kind: 'environment', meant });
+  });
+
+  test('is the report of puppet apply, whose catalog names no transaction', async () => {
+    puppetDb.storeCatalog('web1', {}, Date.now());
+    puppetDb.storeCatalogOnly('web1', { Member: '81' }, Date.now(), {}, { transaction_uuid: null });
+    await pass(3);
+    puppetDb.storeReport('web1', Date.now());
+    await pass(3);
+    expect([trialsAtChanges(), web1()?.trial]).toEqual([['noop'], undefined]);
+  });
+
+  test('is the report if facts are resubmitted, also between two polls and during a restart', async () => {
+    const run = async (value: string, options: object, seconds: number): Promise<void> => {
+      puppetDb.storeCatalog('web1', { Member: value }, Date.now() - 1, options);
+      if (seconds > 0) await pass(seconds);
+      puppetDb.resubmitFacts('web1', Date.now());
+      puppetDb.storeReport('web1', Date.now());
+      await pass(3);
+    };
+    await run('80', {}, 3);
+    await run('81', noop, 0);
+    await restartAfter(() => run('82', {}, 0));
+    expect(trialsAtChanges()).toEqual(['noop', undefined]);
+  });
+
+  test('is the report if the fact clientnoop is blocked, which the service reports', async () => {
+    const facts = { clientnoop: undefined };
+    await site.run('web1', '81', { ...noop, facts });
+    expect(web1()?.trial).toEqual({ kind: 'noop', meant });
+    await site.run('web1', '82', { facts });
+    expect([trialsAtChanges(), web1()?.trial]).toEqual([['noop', 'noop'], undefined]);
+    puppetDb.empty();
+    puppetDb.storeCatalog('web1', { Member: '83' }, Date.now(), { facts });
+    await pass(35);
+    expect(web1()?.trial?.doubt).toBe('no_evidence');
+    expect(site.store.record('reruns/puppetdb')).toMatchObject({ lacks: ['reports', 'clientnoop'] });
+  });
+
+  test('is no proof of success while a class is in noop', async () => {
+    await site.run('web1', '81', { noopPending: true });
+    expect(web1()?.run).toBe('failed');
+  });
+});
+
 describe("a node's usual environment", () => {
   test('is that of its first real run', async () => {
     await site.run('new', '80', { ...noop, environment: 'other' });

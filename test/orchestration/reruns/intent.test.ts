@@ -93,6 +93,19 @@ test.each([
   expectFreeAgain(site);
 });
 
+test('a node that has come back is rerun although the PuppetDB service has stopped for good', () => {
+  const site = balanced();
+  site.add('app', { reads: ['shared/version'] });
+  site.pass(30);
+  site.deactivate('app');
+  site.pass(5);
+  site.stopService();
+  site.run('app');
+  site.put('shared/version', {});
+  site.pass(60);
+  expect(site.isUpToDate('app')).toBe(true);
+});
+
 // Promise: reruns-are-safe
 describe('wait_for_success', () => {
   const settings = { wait_for_success: ['member'] };
@@ -102,6 +115,7 @@ describe('wait_for_success', () => {
     site.export('web2', 'Member', '80', { run: 'running' });
     site.pass(1200);
     expect([site.reruns, codesOf(site)]).toEqual([[], ['producer']]);
+    expect(site.report('lb')?.detail).toContain("add puppetdb to the Puppet server's setting reports");
     site.producerRuns.delete('web2');
     site.pass(2);
     expect(site.reruns).toEqual(['lb: web2 exported Member[web2]']);

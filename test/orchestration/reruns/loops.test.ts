@@ -27,7 +27,7 @@ describe('a chain of reruns that cause each other', () => {
       site.pass(25);
       site.changeLeader();
     }
-    expect(site.reruns.length).toBeLessThanOrEqual(11);
+    expect(site.reruns.length).toBeLessThanOrEqual(10);
     expect(site.reports().find(({ code }) => code === 'loop')?.detail).toMatch(
       /keeps repeating: [ab] (changed|published)/,
     );

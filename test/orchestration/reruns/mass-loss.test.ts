@@ -50,6 +50,34 @@ describe.each(Object.entries(kinds))('members that are %s', (_, membersOf) => {
     expect(site.isUpToDate('lb1')).toBe(true);
   });
 
+  test.each([
+    ['is applied', {}],
+    ['is still being compiled', { compileSeconds: 8 }],
+  ])('a loss is held although an earlier catalog %s, and the leader changes', (_name, manifest) => {
+    const { site, remove } = membersOf(20);
+    site.add('lb1', { ...site.manifests.get('lb1'), ...manifest });
+    site.pass(2);
+    remove(...names('web', 20));
+    site.pass(2);
+    site.changeLeader();
+    site.pass(120);
+    expect([site.reruns, codesOf(site)]).toEqual([[], ['mass_loss']]);
+  });
+
+  test('neither a failed compilation nor an upgrade ends the hold', () => {
+    const { site, add, remove } = membersOf(20);
+    remove(...names('web', 20));
+    site.pass(120);
+    const state = site.stateOf('lb1');
+    const headcounts = state.headcounts?.map(({ name, count, isHeld }) => ({ name, count, isHeld }));
+    site.put('reruns/nodes/lb1', { ...state, headcounts });
+    site.add('lb1', { ...site.manifests.get('lb1'), failsToCompile: true });
+    site.pass(60);
+    add(...names('web', 12));
+    site.pass(60);
+    expect([site.reruns, codesOf(site)]).toEqual([[], ['mass_loss']]);
+  });
+
   test('a new leader holds a loss that no leader has seen', () => {
     const { site, remove } = membersOf(5);
     remove(...names('web', 3));

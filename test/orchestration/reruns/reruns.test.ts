@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { seedOr, shortOrLong } from '../../support/length.ts';
 import { ModelSite, type Manifest } from './support/model-site.ts';
 import { balanced, names, runAll } from './support/sites.ts';
 
@@ -361,59 +362,64 @@ describe('no surprises', () => {
 });
 
 // Promise: up-to-date-or-reported
-test('once changes stop, every node is up to date or has a reason, and an idle site causes no reruns', () => {
-  const type = fc.constantFrom('A', 'B');
-  const manifest = fc.record({
-    collects: fc.subarray(['A', 'B']),
-    reads: fc.subarray(['shared/A', 'shared/*']),
-    runSeconds: fc.integer({ min: 1, max: 20 }),
-    exported: type,
-  });
-  const event = fc.record({
-    kind: fc.constantFrom('export', 'export', 'value', 'run', 'election', 'stall'),
-    type,
-    value: fc.constantFrom('1', '2', 'bad', undefined),
-    node: fc.nat(5),
-    seconds: fc.nat(15),
-  });
-  const property = fc.property(
-    fc.array(manifest, { minLength: 1, maxLength: 6 }),
-    fc.array(event, { maxLength: 25, size: 'max' }),
-    fc.integer({ min: 1, max: 3 }),
-    (manifests, events, concurrency) => {
-      const site = new ModelSite({ concurrency, loop_runs_max: 30 });
-      for (const [at, one] of manifests.entries())
-        site.add(`n${at}`, { ...one, exports: () => ({ [one.exported]: '1' }) });
-      for (const { kind, type: name, value, node, seconds } of events) {
-        site.isServiceStalled = kind === 'stall';
-        if (kind === 'export') site.export(`plain${node % 2}`, name, value);
-        else if (kind === 'run') site.run(`n${node % manifests.length}`);
-        else if (kind === 'election') site.changeLeader();
-        else if (value === undefined) site.delete(`shared/${name}`);
-        else site.put(`shared/${name}`, { value });
-        site.pass(seconds);
-      }
-      site.isServiceStalled = false;
-      site.pass(600);
-      expect(site.reports()).toHaveLength(manifests.length);
-      for (const { node, code } of site.reports())
-        expect(site.isUpToDate(node) ? ['current', 'failed'] : ['bad_change', 'mass_loss'], node).toContain(
-          code,
-        );
-      expect(site.mostAtOnce).toBeLessThanOrEqual(concurrency);
+test(
+  'once changes stop, every node is up to date or has a reason, and an idle site causes no reruns',
+  () => {
+    const type = fc.constantFrom('A', 'B');
+    const manifest = fc.record({
+      collects: fc.subarray(['A', 'B']),
+      reads: fc.subarray(['shared/A', 'shared/*']),
+      runSeconds: fc.integer({ min: 1, max: 20 }),
+      exported: type,
+    });
+    const event = fc.record({
+      kind: fc.constantFrom('export', 'export', 'value', 'run', 'election', 'stall'),
+      type,
+      value: fc.constantFrom('1', '2', 'bad', undefined),
+      node: fc.nat(5),
+      seconds: fc.nat(15),
+    });
+    const property = fc.property(
+      fc.array(manifest, { minLength: 1, maxLength: 6 }),
+      fc.array(event, { maxLength: 25, size: 'max' }),
+      fc.integer({ min: 1, max: 3 }),
+      (manifests, events, concurrency) => {
+        const site = new ModelSite({ concurrency, loop_runs_max: 30 });
+        // These stay, so no loss is a mass loss, and any hold for one is false.
+        for (const node of names('steady', 2)) {
+          for (const name of ['A', 'B']) site.export(node, name, '1');
+          site.put(`shared/${node}`, {});
+        }
+        for (const [at, one] of manifests.entries())
+          site.add(`n${at}`, { ...one, exports: () => ({ [one.exported]: '1' }) });
+        for (const { kind, type: name, value, node, seconds } of events) {
+          site.isServiceStalled = kind === 'stall';
+          if (kind === 'export') site.export(`plain${node % 2}`, name, value);
+          else if (kind === 'run') site.run(`n${node % manifests.length}`);
+          else if (kind === 'election') site.changeLeader();
+          else if (value === undefined) site.delete(`shared/${name}`);
+          else site.put(`shared/${name}`, { value });
+          site.pass(seconds);
+        }
+        site.isServiceStalled = false;
+        site.pass(600);
+        expect(site.reports()).toHaveLength(manifests.length);
+        for (const { node, code } of site.reports())
+          expect(site.isUpToDate(node) ? ['current', 'failed'] : ['bad_change'], node).toContain(code);
+        expect(site.mostAtOnce).toBeLessThanOrEqual(concurrency);
 
-      for (const node of ['plain0', 'plain1']) for (const name of ['A', 'B']) site.export(node, name);
-      site.pass(600);
-      for (const { node, code } of site.reports()) if (code === 'mass_loss') site.resume(node);
-      site.pass(600);
-      expect(site.reports().filter(({ code }) => code !== 'current')).toEqual([]);
-      const { length } = site.reruns;
-      runAll(site, 1);
-      expect(site.reruns).toHaveLength(length);
-    },
-  );
-  fc.assert(property, { seed: 64, numRuns: 40, endOnFailure: true });
-}, 120_000);
+        for (const node of ['plain0', 'plain1']) for (const name of ['A', 'B']) site.export(node, name);
+        site.pass(600);
+        expect(site.reports().filter(({ code }) => code !== 'current')).toEqual([]);
+        const { length } = site.reruns;
+        runAll(site, 1);
+        expect(site.reruns).toHaveLength(length);
+      },
+    );
+    fc.assert(property, { seed: seedOr(64), numRuns: shortOrLong(40, 2000), endOnFailure: true });
+  },
+  shortOrLong(120_000, 1_200_000),
+);
 
 test('a question that an earlier release has stored gets its filter from the next draft, without a rerun', () => {
   const site = balanced();

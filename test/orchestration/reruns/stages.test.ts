@@ -87,6 +87,15 @@ describe('a change reaches its consumers in stages', () => {
       4,
       (site: ModelSite) => (manifestOf(site, 'lb1').orderResult = { outcome: 'skipped', cause: 'off' }),
     ],
+    [
+      'slow, with a session grace of ten minutes,',
+      784,
+      (site: ModelSite) => {
+        const manifest = site.add('lb1', { collects: ['Member'], graceSeconds: 600 });
+        site.pass(30);
+        manifest.runSeconds = 3000;
+      },
+    ],
     ['offline', 4, (site: ModelSite) => site.put('nodes/lb1/relay/connection', 'rejected')],
   ])('a first consumer that is %s delays the second by at most %i s', (_, seconds, hinder) => {
     const site = pool(1, 2);
@@ -213,6 +222,71 @@ describe('a change that breaks its consumers', () => {
     site.run('lb1');
     site.pass(60);
     expect([...site.down]).toEqual(['lb1']);
+  });
+
+  test.each([
+    ['the broken node is resumed', (site: ModelSite) => [site.pass(60), site.resume('lb1')]],
+    ['its draft is lost', (site: ModelSite) => (manifestOf(site, 'lb1').draft = null)],
+    [
+      'it breaks while the PuppetDB service is down',
+      (site: ModelSite) => [site.stopService(), site.run('lb1'), site.pass(15), site.startService()],
+    ],
+    [
+      'a key changes with it, and then again',
+      (site: ModelSite) => [site.put('shared/version', {}), site.pass(60), site.put('shared/version', {})],
+    ],
+  ])('spares the second if %s', (_, disturb) => {
+    const site = pool(1, 2, {}, { reads: ['shared/version'] });
+    site.export('web2', 'Member', 'broken');
+    disturb(site);
+    site.pass(120);
+    expect([[...site.down], site.report('lb2')?.code]).toEqual([['lb1'], 'bad_change']);
+  });
+
+  test.each([
+    [2, 1],
+    [10, 3],
+  ])('by cutting them off reaches, of %i, only %i until those are heard from', (count, lost) => {
+    const site = pool(1, count, {}, { graceSeconds: 600 });
+    site.export('web2', 'Member', 'firewall');
+    site.pass(3 * 3600);
+    expect(site.cutOff.size).toBe(lost);
+    expect(site.report(count === 2 ? 'lb2' : 'lb9')?.detail).toContain(
+      'went offline while applying the change by web2',
+    );
+    for (const reconnect of site.cutOff.values()) reconnect();
+    site.pass(5);
+    expect(site.starts.length).toBeGreaterThan(lost);
+  });
+
+  test('stays stopped, and its fix arrives, with a state and a module of the previous release', () => {
+    const site = pool(1, 2, {}, { record: { restarted: undefined } });
+    site.export('web2', 'Member', 'broken');
+    site.pass(60);
+    const state = site.stateOf('lb1');
+    const fields = 'causes suspects source input change part reason health isRefresh atMs'.split(' ');
+    site.put('reruns/nodes/lb1', { ...state, broken: JSON.parse(JSON.stringify(state.broken, fields)) });
+    site.changeLeader();
+    site.run('lb1');
+    site.pass(60);
+    expect(codesOf(site)).toEqual(['failed', 'bad_change']);
+    site.export('web2', 'Member', '80');
+    site.pass(60);
+    expect(codesOf(site)).toEqual(['current', 'current']);
+  });
+
+  test('does not leave two nodes that failed by chance waiting for each other', () => {
+    const site = pool(1, 2);
+    site.export('web2', 'Member', '80');
+    site.add('lb1', { collects: ['Member'], failing: ['Package[mirror]'] });
+    site.pass(15);
+    site.export('web3', 'Member', '80');
+    site.add('lb2', { collects: ['Member'], failsToCompile: true });
+    for (const node of names('lb', 2)) site.manifests.set(node, { collects: ['Member'] });
+    site.pass(11);
+    site.export('web4', 'Member', '80');
+    site.pass(90);
+    expect(codesOf(site)).toEqual(['current', 'current']);
   });
 
   test('is stopped if a regular run was the first to break', () => {

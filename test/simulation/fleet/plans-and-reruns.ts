@@ -72,8 +72,8 @@ export class PlansAndReruns {
     this.#isExporting = value !== undefined;
     const hasChange = (node: string): boolean =>
       value === undefined ? !puppet.hasCollected(node, producer) : puppet.hasCollected(node, value);
-    // The first node has a resource that always fails, so no wait for it succeeds.
-    const consumers = this.#nodes.slice(1);
+    // The first node has a resource that always fails, which must not fail the wait.
+    const consumers = this.#nodes;
     const lacking = new Set(consumers.filter((node) => !hasChange(node)));
     puppet.onReport = (node) => void (hasChange(node) && lacking.delete(node));
     const stored = this.#throughQueue(() =>

@@ -7,7 +7,12 @@ import { OrchestrationError } from '../errors.ts';
 /** `unused`: reruns are off, or the site shows no sign of a service or of a question for it. `problem`: why PuppetDB does not answer the service. */
 type RerunService =
   | { readonly kind: 'unused' | 'stopped' }
-  | { readonly kind: 'running'; readonly problem?: string | undefined };
+  | {
+      readonly kind: 'running';
+      readonly problem?: string | undefined;
+      /** The evidence that reruns need, and that PuppetDB does not store. */
+      readonly lacks: readonly string[];
+    };
 
 export const rerunService = async ({
   client,
@@ -22,7 +27,11 @@ export const rerunService = async ({
   if (settings.value.mode === 'off') return { kind: 'unused' };
   const record = await client.get(rerunServiceKey, { timeoutMs });
   const health = readServiceHealth(record?.value);
-  if (health.ok) return { kind: 'running', problem: health.value.problem };
+  if (health.ok) {
+    const { problem, lacks = [] } = health.value;
+    const needsReports = settings.value.waitForSuccess.length > 0 || lacks.includes('clientnoop');
+    return { kind: 'running', problem, lacks: lacks.filter((what) => what !== 'reports' || needsReports) };
+  }
   // It has expired.
   if (record !== undefined) return { kind: 'stopped' };
   const questions = await client.list(rerunQuestionKey('*'), { timeoutMs, limit: 1 });

@@ -15,6 +15,7 @@ import {
   rerunSettingsKey,
 } from '../../../protocol/keys/index.ts';
 import {
+  heldChanges,
   nodeReports,
   planHoldsSinceMs,
   planRunIndexPatterns,
@@ -26,7 +27,7 @@ import {
   rerunSitePatterns,
   resumedState,
 } from '../../reruns/index.ts';
-import type { NodeReport, PresentInput, RerunSettings } from '../../reruns/index.ts';
+import type { HeldChange, NodeReport, PresentInput, RerunSettings } from '../../reruns/index.ts';
 import { clusterTime, warn, type OperationContext, type StoreReader } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { ifAllowed, inParallel, listAll, listAllOfPatterns, readFutureStates } from '../reads.ts';
@@ -91,15 +92,8 @@ export const readRerunMode = async ({
   );
 };
 
-/** Reports the rerun status of the selected nodes, or of all. The status is computed here, so no orchestrator has to be running. */
-export const reportReruns = async (
-  context: OperationContext,
-  selectors: readonly string[],
-): Promise<RerunReport> => {
+const loadSite = async (context: OperationContext): Promise<RerunSite> => {
   const { client, timeoutMs } = context;
-  const mode = await readRerunMode(context);
-  if (mode === 'off') return { mode, nodes: [] };
-  const selected = selectors.length === 0 ? undefined : await selectAmongAll(context, selectors);
   // Throws if a pattern is denied, which would otherwise look like an empty list.
   await Promise.all(rerunSitePatterns.map((pattern) => client.list(pattern, { timeoutMs, limit: 1 })));
   const site = new RerunSite();
@@ -109,6 +103,18 @@ export const reportReruns = async (
   await loadPatterns(context, site, planRunPatterns(planRuns, planHoldsSinceMs(site)));
   for (const [input, futures] of await listInputs(context, [...site.inputs.awaitingListing]))
     site.inputs.applyListing(input, futures);
+  return site;
+};
+
+/** Reports the rerun status of the selected nodes, or of all. The status is computed here, so no orchestrator has to be running. */
+export const reportReruns = async (
+  context: OperationContext,
+  selectors: readonly string[],
+): Promise<RerunReport> => {
+  const mode = await readRerunMode(context);
+  if (mode === 'off') return { mode, nodes: [] };
+  const selected = selectors.length === 0 ? undefined : await selectAmongAll(context, selectors);
+  const site = await loadSite(context);
   const { pausedBy } = site;
   return {
     mode,
@@ -148,11 +154,11 @@ const clearHolds = async (context: OperationContext, key: string, nowMs: number)
   }
 };
 
-/** Ends a pause with the same selectors, and accepts the changes for which the nodes are held. */
+/** Ends a pause with the same selectors, and accepts the changes for which the nodes are held. Returns those nodes and changes. */
 export const resumeReruns = async (
   context: OperationContext,
   selectors: readonly string[],
-): Promise<readonly string[]> => {
+): Promise<{ readonly nodes: readonly string[]; readonly accepted: readonly HeldChange[] }> => {
   const { client, timeoutMs } = context;
   const isWholeSite = selectors.length === 0;
   const nodes = isWholeSite ? [] : await selectAmongAll(context, selectors);
@@ -160,6 +166,10 @@ export const resumeReruns = async (
     ? (await listAll(client, rerunNodeKey('*'), { timeoutMs })).map(({ key }) => key)
     : nodes.map(rerunNodeKey);
   const nowMs = await clusterTime(context);
+  const site = await ifAllowed(loadSite(context));
+  if (site === undefined)
+    warn(context, 'the accepted changes cannot be shown: that needs the permissions of futurestore reruns');
+  const accepted = site === undefined ? [] : heldChanges(site, nowMs, isWholeSite ? undefined : nodes);
   await inParallel(stateKeys, (key) => clearHolds(context, key, nowMs));
   const pauseKeys = isWholeSite ? [sitePauseKey] : nodes.map(rerunPauseKey);
   await inParallel(pauseKeys, async (key) => {
@@ -175,7 +185,7 @@ export const resumeReruns = async (
     if (sitePauses.length > 0)
       warn(context, 'the whole site is still paused: futurestore reruns resume without nodes resumes it');
   }
-  return nodes;
+  return { nodes, accepted };
 };
 
 /** Whether this plan run repeats a rerun that was lost. That is known only until the node's next rerun. */

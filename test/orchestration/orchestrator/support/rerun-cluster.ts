@@ -27,6 +27,8 @@ export interface Manifest {
   /** Keys that it reads. */
   reads?: readonly string[];
   fails?: boolean;
+  /** Further fields of its run's record. */
+  report?: object;
 }
 
 export const record = (key: string, value: object): Operation => {
@@ -108,7 +110,7 @@ export class RerunCluster {
 
   /** A Puppet run. Returns its outcome. */
   run(node: string): 'changed' | 'failed' {
-    const { exports, collects = false, reads = [], fails = false } = this.manifests.get(node) ?? {};
+    const { exports, collects = false, reads = [], fails = false, report } = this.manifests.get(node) ?? {};
     const uuid = `c${(this.#runCount += 1)}`;
     const members = [...this.#members()].filter(([name]) => name !== node);
     const digest = members.reduce((sum, [, one]) => sum + one, 0);
@@ -123,7 +125,7 @@ export class RerunCluster {
       );
     this.plans.agent.write([
       record(`reruns/drafts/${node}/${uuid}`, { complete: true, inputs: collects ? [question] : [] }),
-      record(`nodes/${node}/runs/${uuid}`, { outcome, catalog: { uuid }, inputs }),
+      record(`nodes/${node}/runs/${uuid}`, { outcome, catalog: { uuid }, inputs, ...report }),
     ]);
     return outcome;
   }

@@ -46,6 +46,7 @@ export interface RunOptions {
   readonly title?: string;
   /** For the report. */
   readonly failed?: boolean;
+  readonly noopPending?: boolean;
 }
 
 interface StoredNode {
@@ -53,6 +54,7 @@ interface StoredNode {
   facts?: Row;
   /** The run whose facts were stored last. */
   run?: RunOptions & { readonly hasCatalog?: true };
+  catalog?: Row;
   resources: readonly Row[];
   /** The newest first. */
   reports: readonly Row[];
@@ -95,6 +97,7 @@ export class MemoryPuppetDb {
   /** Its clock shows the time of the last command. */
   #nowMs = 0;
   #reportCount = 0;
+  #catalogCount = 0;
 
   /** A whole Puppet run: facts, catalog and report. */
   run(node: string, exports: Exports, atMs: number, options: RunOptions = {}): void {
@@ -124,12 +127,28 @@ export class MemoryPuppetDb {
     const started = this.#nodes.get(node)?.run;
     const run = started === undefined || started.hasCatalog ? options : started;
     if (run !== started) this.storeFacts(node, atMs, run);
+    this.storeCatalogOnly(node, exports, atMs, run);
+    this.#update(node, atMs, {}).run = { ...run, hasCatalog: true };
+  }
+
+  /** Stores the same facts again, as with `resubmit_facts`. */
+  resubmitFacts(node: string, atMs: number): void {
+    this.storeFacts(node, atMs, this.#nodes.get(node)?.run);
+  }
+
+  /** As for any request to a Puppet server. `columns` replace those of an agent's catalog. */
+  storeCatalogOnly(node: string, exports: Exports, atMs: number, run: RunOptions, columns: Row = {}): void {
     const { environment = 'production', title = node } = run;
     const stored = this.#update(node, atMs, {
       catalog_timestamp: isoTime(atMs),
       catalog_environment: environment,
     });
-    stored.run = { ...run, hasCatalog: true };
+    stored.catalog = {
+      certname: node,
+      version: '1',
+      transaction_uuid: `run-${(this.#catalogCount += 1)}`,
+      ...columns,
+    };
     stored.resources = Object.entries(exports).map(([type, value]) => ({
       certname: node,
       environment,
@@ -142,7 +161,7 @@ export class MemoryPuppetDb {
   }
 
   /** Ends the node's run. */
-  storeReport(node: string, atMs: number, { failed = false }: RunOptions = {}): void {
+  storeReport(node: string, atMs: number, { failed = false, noopPending = false }: RunOptions = {}): void {
     const { noop = false, environment = 'production', hasCatalog = false } = this.#nodes.get(node)?.run ?? {};
     const hash = `report-${(this.#reportCount += 1)}`;
     const stored = this.#update(node, atMs, {
@@ -150,10 +169,18 @@ export class MemoryPuppetDb {
       report_environment: environment,
       latest_report_hash: hash,
       latest_report_noop: noop,
+      latest_report_noop_pending: noopPending,
       latest_report_status: failed || !hasCatalog ? 'failed' : 'changed',
     });
     stored.run = { hasCatalog: true };
-    const report = { certname: node, hash, noop, environment, receive_time: isoTime(atMs) };
+    const report = {
+      certname: node,
+      hash,
+      noop,
+      environment,
+      receive_time: isoTime(atMs),
+      transaction_uuid: hasCatalog ? stored.catalog?.['transaction_uuid'] : hash,
+    };
     stored.reports = [report, ...stored.reports.slice(0, 20)];
   }
 
@@ -218,9 +245,10 @@ export class MemoryPuppetDb {
   }
 }
 
-const rowsOf = ({ row, facts, resources, reports }: StoredNode, entity: string): readonly Row[] => {
+const rowsOf = ({ row, facts, catalog, resources, reports }: StoredNode, entity: string): readonly Row[] => {
   if (entity === 'nodes') return [row];
   if (entity === 'inventory') return facts === undefined ? [] : [facts];
+  if (entity === 'catalogs') return catalog === undefined ? [] : [catalog];
   if (entity === 'resources') return resources;
   return reports.map((report, at) => ({ ...report, 'latest_report?': at === 0 }));
 };

@@ -23,19 +23,36 @@ export interface Manifest {
   filter?: string;
   /** Keys and patterns. */
   reads?: readonly string[];
-  /** A value for each type, given the collected values. The value `bad` fails the compilations that collect it, and `broken` the restart. */
+  /**
+   * A value for each type, given the collected values. A value that starts with `bad` fails the compilations that collect it, `broken` fails
+   * the restart, and `firewall` cuts the node off the network.
+   */
   exports?: (collected: readonly string[]) => Readonly<Record<string, string>>;
   /** Is set to a new value in each run. */
   publishes?: string;
   runSeconds?: number;
+  /** The time between the reading of the inputs and the draft. */
+  compileSeconds?: number;
   /** Resources that fail in every run. */
   failing?: readonly string[];
+  /** The compilation fails for a reason of its own, after it has read its inputs. */
+  failsToCompile?: boolean;
+  /** Of its relay. The servers notice only after this time that the node is cut off. */
+  graceSeconds?: number;
   /** Further fields. Null: no draft is written. */
   draft?: object | null;
   record?: object;
   catalog?: object;
   /** Its orders end like this, without a Puppet run. */
   orderResult?: { readonly outcome: string; readonly cause: string } | undefined;
+}
+
+/** What a Puppet run has really done. */
+export interface ModelRun {
+  readonly node: string;
+  readonly isRerun: boolean;
+  readonly collected: readonly string[];
+  readonly hasCatalog: boolean;
 }
 
 type Row = AnswerRow & { readonly value: string };
@@ -59,6 +76,11 @@ export class ModelSite {
     [];
   /** The nodes whose last restart has failed. */
   readonly down = new Set<string>();
+  /** The nodes that are cut off, each with what its relay does when it is back. */
+  readonly cutOff = new Map<string, () => void>();
+  readonly running = new Set<string>();
+  /** Is called before the run has any effect. */
+  onRun: (run: ModelRun) => void = () => undefined;
   readonly producerRuns = new Map<string, ProducerRun>();
   /** The nodes for which the orchestrator has computed a status. */
   readonly examined = new Set<string>();
@@ -119,7 +141,14 @@ export class ModelSite {
     this.manifests.set(node, manifest);
     this.put(
       `nodes/${node}/relay`,
-      { version: '1', takes: ['agent'], knows: ['reruns'], variables: {}, start: '1' },
+      {
+        version: '1',
+        takes: ['agent'],
+        knows: ['reruns'],
+        variables: {},
+        start: '1',
+        sessionGraceMs: manifest.graceSeconds && manifest.graceSeconds * 1000,
+      },
       node,
     );
     this.run(node);
@@ -177,7 +206,10 @@ export class ModelSite {
       exports,
       publishes,
       runSeconds = 10,
+      compileSeconds,
+      graceSeconds = 60,
       failing = [],
+      failsToCompile = false,
       draft,
       record,
       catalog,
@@ -185,9 +217,16 @@ export class ModelSite {
     const id = `r${this.#revision}`;
     const collected = collects.flatMap((type) => this.#rows(type, node).map(({ value }) => value));
     this.#activate(node);
-    const complete = !collected.includes('bad');
+    const has = (prefix: string): boolean => collected.some((value) => value.startsWith(prefix));
+    const complete = !has('bad') && !failsToCompile;
+    this.onRun({ node, isRerun: done !== undefined, collected, hasCatalog: complete });
+    this.running.add(node);
     const [questions, inputs] = this.#inputsOf(node);
-    if (draft !== null) this.put(`reruns/drafts/${node}/${id}`, { complete, inputs: questions, ...draft });
+    const saveDraft = (): void => {
+      if (draft !== null) this.put(`reruns/drafts/${node}/${id}`, { complete, inputs: questions, ...draft });
+    };
+    if (compileSeconds === undefined) saveDraft();
+    else this.#endings.push({ atMs: this.nowMs + compileSeconds * 1000, end: saveDraft });
     if (complete)
       for (const [type, value] of Object.entries(exports?.(collected) ?? {}))
         this.export(node, type, value, { run: 'running' });
@@ -195,7 +234,7 @@ export class ModelSite {
     this.put(`nodes/${node}/runs/${id}`, 'pending', node);
     const isRestarted = complete && this.#configured.get(node) !== collected.join();
     if (complete) this.#configured.set(node, collected.join());
-    const isRestartFailing = isRestarted && collected.includes('broken');
+    const isRestartFailing = isRestarted && has('broken');
     if (isRestartFailing) this.down.add(node);
     else if (isRestarted) this.down.delete(node);
     const failed = [
@@ -203,27 +242,66 @@ export class ModelSite {
       ...(isRestartFailing ? [restartFailure] : []),
     ];
     const outcome = complete && failed.length === 0 ? 'changed' : 'failed';
-    const end = (): void => {
+    const restarted = isRestarted && !isRestartFailing ? [restartFailure.resource] : [];
+    const report = (): void => {
       if (exports !== undefined) this.producerRuns.set(node, outcome === 'failed' ? { run: 'failed' } : {});
       this.#seen.set(node, JSON.stringify([questions, inputs]));
       this.put(
         `nodes/${node}/runs/${id}`,
-        { outcome, inputs, failed, catalog: { uuid: complete ? id : null, ...catalog }, ...record },
+        {
+          outcome,
+          inputs,
+          failed,
+          restarted,
+          catalog: { uuid: complete ? id : null, ...catalog },
+          ...record,
+        },
         node,
       );
-      done?.(outcome, id);
     };
-    this.#endings.push({ atMs: this.nowMs + runSeconds * 1000, end });
+    const isCutOff = isRestarted && has('firewall');
+    const end = (): void => {
+      this.running.delete(node);
+      if (isCutOff) this.#cutOff(node, id, report);
+      else report();
+      done?.(isCutOff ? 'lost' : outcome, id);
+    };
+    this.#endings.push({ atMs: this.nowMs + (isCutOff ? graceSeconds : runSeconds) * 1000, end });
+  }
+
+  #cutOff(node: string, run: string, report: () => void): void {
+    this.put(`nodes/${node}/relay/connection`, 'rejected');
+    this.put(`nodes/${node}/runs/${run}`, 'rejected');
+    this.cutOff.set(node, () => {
+      this.cutOff.delete(node);
+      this.put(`nodes/${node}/relay/connection`, 'pending');
+      report();
+    });
+  }
+
+  stopService(): void {
+    this.isServiceStalled = true;
+    this.put('reruns/puppetdb', 'expired');
+  }
+
+  startService(): void {
+    this.isServiceStalled = false;
+    this.put('reruns/puppetdb', {});
   }
 
   /** The orchestrator decides only after a change, or when it has asked to be woken. */
   pass(seconds: number): void {
+    let answeredRevision = 0;
     for (let second = 0; second < seconds; second += 1) {
       this.nowMs += 1000;
       const due = this.#endings.filter(({ atMs }) => atMs <= this.nowMs);
       this.#endings = this.#endings.filter(({ atMs }) => atMs > this.nowMs);
       for (const { end } of due) end();
-      if (!this.isServiceStalled) this.#answer();
+      // Nothing can have changed for the service in a second without a write.
+      if (!this.isServiceStalled && (second === 0 || answeredRevision !== this.#revision)) {
+        answeredRevision = this.#revision;
+        this.#answer();
+      }
       for (let writes = 0; this.#wakeAtMs <= this.nowMs; writes += 1) {
         assert(writes < 100, 'the orchestrator never comes to rest');
         const { operations, wakeAtMs, statuses } = decideReruns(
