@@ -347,6 +347,13 @@ export class Store {
 
   // ---- sessions and their connections ----
 
+  /** When the session lost its connection. Undefined if it has one, or is not a session of this principal. */
+  detachedAtMs(sessionId: string, principal: string): number | undefined {
+    const session = this.#tables.sessions.find(sessionId);
+    if (session?.principal !== principal || isAttached(session)) return undefined;
+    return session.expiresAtMs - session.graceMs;
+  }
+
   /** Whether this write of the session has been applied, and its answer is still remembered. */
   hasAnswered(sessionId: string, sequence: number): boolean {
     return this.#tables.sessions.find(sessionId)?.answers?.get(sequence) !== undefined;

@@ -81,3 +81,21 @@ describe('while a server keeps new connections waiting', () => {
     expect(stateOf(cluster, 'tied')).toBe('rejected');
   });
 });
+
+test.each([
+  { who: 'a crowd that is still returning keeps its sessions', agents: 80, everyMs: 1_000, expired: 0 },
+  { who: 'a few late agents delay no expiry', agents: 10, everyMs: 7_000, expired: 2 },
+])('$who', async ({ agents, everyMs, expired }) => {
+  const cluster = await ServerCluster.start({ servers: 1 });
+  const sessions = Array.from({ length: agents }, (_, index) => String(index).padStart(32, '0'));
+  const connected = sessions.map((id) => cluster.agent(1, id));
+  for (const agent of connected) await cluster.answer(agent, agent.open(false, 60_000));
+  for (const agent of connected) agent.close();
+  const answers: string[] = [];
+  for (const id of sessions) {
+    await cluster.time.run(everyMs);
+    const back = cluster.agent(1, id);
+    answers.push((await cluster.answer(back, back.open(true, 60_000))).kind);
+  }
+  expect(answers.filter((kind) => kind !== 'session_opened')).toHaveLength(expired);
+});

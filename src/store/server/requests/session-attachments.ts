@@ -3,6 +3,7 @@
  * A subject is a client's principal together with its credential.
  */
 import type { CommandBody, Store, Subject } from '../../state/index.ts';
+import type { SessionHold } from '../agents/session-hold.ts';
 import type { ConnectionId, GatewayRequest } from '../port.ts';
 import { connectionIdOf, connectionNumber, gatewayOf } from './connection-numbers.ts';
 import type { AttachedSession, InFlight, Requests } from './in-flight.ts';
@@ -11,6 +12,7 @@ export interface SessionAttachmentsOptions {
   readonly self: number;
   readonly store: () => Store;
   readonly clusterMs: () => number;
+  readonly sessionHold: SessionHold;
   readonly submitCommand: (command: CommandBody, waiter?: InFlight) => void;
 }
 
@@ -30,6 +32,8 @@ export class SessionAttachments {
     const connection = connectionNumber(gateway, request.connection);
     const subjectField = this.#subjectField(subject);
     const askedAtMs = Math.max(0, Math.floor(this.#options.clusterMs()));
+    const detachedAtMs = this.#options.store().detachedAtMs(session, principal);
+    if (detachedAtMs !== undefined) this.#options.sessionHold.agentReturned(askedAtMs - detachedAtMs);
     this.#options.submitCommand(
       { kind: 'session_open', session, principal, graceMs, resume, connection, askedAtMs, ...subjectField },
       inFlight,
