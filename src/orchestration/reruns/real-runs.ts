@@ -4,7 +4,7 @@
  */
 import type { Source } from './records.ts';
 
-export interface RunEvidence {
+interface RunEvidence {
   /** False for a catalog that no agent applies: that of a catalog diff, or the empty one that sends an agent to another environment. */
   readonly isForAgent: boolean;
   /** Undefined if nothing shows it. */
