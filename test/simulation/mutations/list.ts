@@ -8,6 +8,7 @@ import { approvalMutations } from './modules/approvals.ts';
 import { clientMutations } from './modules/client.ts';
 import { feedMutations } from './modules/feed.ts';
 import { gatewayMutations } from './modules/gateway.ts';
+import { healthMutations } from './modules/health.ts';
 import { orchestrationMutations } from './modules/orchestration.ts';
 import { peersMutations } from './modules/peers.ts';
 import { raftMutations } from './modules/raft.ts';
@@ -28,6 +29,7 @@ export const mutations: readonly Mutation[] = [
   ...diskMutations,
   ...stateMutations,
   ...serverMutations,
+  ...healthMutations,
   ...feedMutations,
   ...gatewayMutations,
   ...clientMutations,
