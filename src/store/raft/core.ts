@@ -94,6 +94,8 @@ export class Core {
   readonly preVotes = new Map<MemberId, boolean>();
   /** The answers to this member's candidacy in the present term. They outlast a pre-vote for the next term. */
   readonly votes = new Map<MemberId, boolean>();
+  /** Counts up while this member writes its vote, and down afterwards, while the others may still be writing theirs. */
+  voteTicks = 0;
   /** Whether the leader asked for the present campaign, to hand over. */
   campaignIsTransfer = false;
   /**

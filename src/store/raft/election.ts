@@ -97,6 +97,12 @@ const countVotes = (core: Core): void => {
 const isWritingVote = (core: Core): boolean =>
   core.leader === undefined && core.vote !== undefined && !core.hardStateIsDurable;
 
+/** Limits how long a disk that has hung delays the next election. */
+const voteTimeoutsMax = 5;
+
+/** Without this wait, the first voters would help a rival to start the next term before the deciding vote is written. */
+const awaitsOtherVotes = (core: Core): boolean => core.leader === undefined && core.voteTicks > 1;
+
 /** Begins with a pre-vote, which asks whether this member could win. Does nothing if it may not campaign. */
 export const campaign = (core: Core): void => {
   if (!mayCampaign(core)) return;
@@ -119,7 +125,12 @@ export const countOwnVote = (core: Core): void => {
 };
 
 export const tickElection = (core: Core): void => {
-  if (isWritingVote(core)) return;
+  if (isWritingVote(core)) {
+    core.voteTicks = Math.min(core.voteTicks + 1, voteTimeoutsMax * core.settings.electionTicks);
+    return;
+  }
+  core.voteTicks = awaitsOtherVotes(core) ? core.voteTicks - 1 : 0;
+  if (core.voteTicks > 0) return;
   core.electionElapsed += 1;
   if (core.electionElapsed < core.electionTimeout) return;
   if (mayCampaign(core) && !leavesElectionToOthers(core)) return campaign(core);
@@ -158,7 +169,7 @@ export const processEnded = (core: Core, peer: MemberId): void => {
 export const handlePreVoteRequest = (core: Core, message: MessageOf<'pre_vote_request'>): void => {
   const { campaignTerm, lastIndex, lastTerm } = message;
   const mayWin = campaignTerm > core.term && !hearsLeader(core) && core.log.isUpToDate(lastIndex, lastTerm);
-  const granted = mayWin && !isWritingVote(core);
+  const granted = mayWin && !isWritingVote(core) && !awaitsOtherVotes(core);
   core.send(message.from, { kind: 'pre_vote_response', campaignTerm, granted });
 };
 
