@@ -309,6 +309,7 @@ export class Components {
       raftState: this.#loop.raftState,
       membership: this.membership,
       statuses: this.peerStatuses,
+      isInStorm: () => this.sessionHold.isActive,
       ownHealth: () => this.health.report,
       outgoing: this.outgoing,
       isDraining: this.#isDraining,

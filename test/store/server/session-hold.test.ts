@@ -34,6 +34,16 @@ const stateOf = (cluster: ServerCluster, key: string): string | undefined =>
     .store.get(key)?.state;
 
 describe('while a server keeps new connections waiting', () => {
+  test('a pause of its event loop does not cost it the leadership', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const leader = await cluster.newLeader();
+    await overload(cluster, leader, 2);
+    const clock = cluster.clocks.get(leader);
+    if (clock) clock.stoppedUntilMs = cluster.time.nowMs + 650;
+    await cluster.time.run(20_000);
+    expect(cluster.leader).toBe(leader);
+  });
+
   // Promise: lost-producers
   test.each(['leader', 'follower'])('no session expires, but deadlines pass: the %s', async (role) => {
     const cluster = await withDetachedProducer();

@@ -27,6 +27,8 @@ export interface BetterLeaderOptions {
   readonly membership: Membership;
   readonly statuses: PeerStatuses;
   readonly ownHealth: () => PeerHealth;
+  /** Whether a crowd of agents is connecting. */
+  readonly isInStorm: () => boolean;
   readonly electionTimeoutMs: number;
 }
 
@@ -87,7 +89,8 @@ export class BetterLeader {
     if (this.#pause !== undefined && nowMs - this.#pause.endedMs > reportsAfterPauseMs.most)
       this.#pause = undefined;
     if (lateMs > this.#slowMs) this.#pause ??= { ms: lateMs, endedMs: nowMs };
-    if (this.#pause === undefined) return undefined;
+    // A storm pauses each server in turn.
+    if (this.#pause === undefined || this.#options.isInStorm()) return undefined;
     const { ms, endedMs } = this.#pause;
     return candidates.find(({ id }) => {
       const health = statuses.statusOf(id, endedMs + reportsAfterPauseMs.least)?.health;

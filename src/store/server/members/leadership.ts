@@ -6,15 +6,12 @@
  */
 import type { AnswerBody } from '../../../protocol/index.ts';
 import { asMemberId, type MemberId, type Raft, type RaftStatus, type SoftState } from '../../raft/index.ts';
-import { BetterLeader } from '../health/better-leader.ts';
+import { BetterLeader, type BetterLeaderOptions } from '../health/better-leader.ts';
 import type { Timing } from '../health/health.ts';
-import type { PeerHealth } from '../../peers/index.ts';
 import type { Environment, Logger } from '../environment.ts';
 import { allVoters } from './member-directory.ts';
-import type { Membership } from './membership.ts';
 import type { Outgoing } from '../outgoing.ts';
 import type { InFlight } from '../requests/in-flight.ts';
-import type { PeerStatuses } from './peer-statuses.ts';
 
 /** An operator's request fails after this many election timeouts. */
 const electionTimeoutsMax = 3;
@@ -38,20 +35,16 @@ interface TransferRequest {
 
 type PeerProgress = RaftStatus['progress'][number];
 
-export interface LeadershipOptions {
+export interface LeadershipOptions extends BetterLeaderOptions {
   readonly self: number;
   readonly raft: Raft;
   /** Raft's "soft state": the current role, term and leader. */
   readonly raftState: () => SoftState;
-  readonly membership: Membership;
-  readonly statuses: PeerStatuses;
-  readonly ownHealth: () => PeerHealth;
   readonly outgoing: Outgoing;
   /** Whether a member is drained, and should lead only if no other one can. `member` may be this server. */
   readonly isDraining: (member: number) => boolean;
   readonly environment: Environment;
   readonly logger: Logger;
-  readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
   readonly answer: (inFlight: InFlight, body: AnswerBody) => void;
   /** Asks for another iteration, because raft was given something to do. */
