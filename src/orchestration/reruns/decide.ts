@@ -133,14 +133,12 @@ const questionsInDrafts = (site: RerunSite): ReadonlyMap<string, Question> => {
 /** The answers that are needed to find out what has broken a node. */
 const blameRequests = (site: RerunSite): NonNullable<RerunStatus['requests']> =>
   [...site.broken].flatMap(({ name: node, state }) =>
-    [state?.broken ?? [], state?.vanished ?? []]
-      .flat()
-      .flatMap((breakage) =>
-        unansweredInputs(site, node, breakage).map(({ name }) => ({
-          id: name,
-          afterMs: breakage.blameAfterMs ?? 0,
-        })),
-      ),
+    [state?.broken ?? [], state?.vanished ?? []].flat().flatMap((breakage) =>
+      unansweredInputs(site, node, breakage).map(({ name }) => ({
+        id: name,
+        afterMs: breakage.blameAfterMs ?? 0,
+      })),
+    ),
   );
 
 /** Stores new questions, and requests newer answers to existing ones. */

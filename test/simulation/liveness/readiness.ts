@@ -6,7 +6,7 @@ import type { World } from '../world.ts';
 import { stalledServerMs } from './bounds.ts';
 import { programNumbers, startClient } from './users.ts';
 
-export const honestReadiness = 'readiness is honest';
+const honestReadiness = 'readiness is honest';
 
 const probePauseMs = 2000;
 /** The time that the client gets to return to a server that has just become ready. */
