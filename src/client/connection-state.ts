@@ -118,6 +118,8 @@ type Goaway = Extract<ConnectionEvent, { kind: 'goaway' }>;
 
 /** A `goaway` this soon after the welcome counts as a bounce. */
 const arrivalMs = 2_000;
+/** After repeated bounces, a load balancer gets this time for its health checks to fail. */
+const bouncePauseMsMin = 1_500;
 
 export function initialTransition(inputs: TransitionInputs): Transition {
   return startDialing({ history: emptyHistory }, inputs);
@@ -248,7 +250,8 @@ const waitingToMove = (state: Established, retryAtMs: number, lastError: Futures
 function sentAway(state: Established, { graceMs, hint, here }: Goaway, inputs: TransitionInputs): Moving {
   // A load balancer may choose the same server again and again, and all servers may send their clients away.
   const bounces = !here && inputs.nowMs - state.sinceMs < arrivalMs ? state.bounces + 1 : 0;
-  const waitMs = Math.max(inputs.spreadMs(graceMs), bounces > 1 ? inputs.backoffMs(bounces - 2) : 0);
+  const pauseMs = bounces > 1 ? bouncePauseMsMin + inputs.backoffMs(bounces - 2) : 0;
+  const waitMs = Math.max(inputs.spreadMs(graceMs), pauseMs);
   const error = new FuturestoreError('UNAVAILABLE', `${state.endpoint} asked this client to reconnect`);
   const next = { ...waitingToMove(state, inputs.nowMs + waitMs, error), ...(hint !== undefined && { hint }) };
   return { ...state, kind: 'moving', next, bounces, isSentAway: true, ...(here && { here }) };

@@ -90,6 +90,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #link: Link | undefined;
   #isFlushScheduled = false;
   #everConnected = false;
+  #lastAttemptError: FuturestoreError | undefined;
   /** Set once the client is closed or has failed permanently. New requests throw it. */
   #finalError: FuturestoreError | undefined;
   #closing: Closing | undefined;
@@ -344,6 +345,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   }
 
   #onStateChange(state: ConnectionState): void {
+    if (state.kind === 'waiting') this.#lastAttemptError = state.lastError;
     if (state.kind === 'closed') {
       this.#timers.clear(this.#closeDeadline);
       for (const resolve of this.#closing?.resolvers ?? []) resolve();
@@ -540,6 +542,11 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #timeoutError(pending: Pending): FuturestoreError {
     const state = this.#connection.state;
     const endpoints = this.#options.endpoints.length;
-    return requestTimeoutError(pending, { state, endpoints, everConnected: this.#everConnected });
+    return requestTimeoutError(pending, {
+      state,
+      endpoints,
+      everConnected: this.#everConnected,
+      lastAttemptError: this.#lastAttemptError,
+    });
   }
 }

@@ -10,20 +10,22 @@ interface ConnectionFacts {
   /** How many endpoints the client has. */
   readonly endpoints: number;
   readonly everConnected: boolean;
+  /** Why the last finished connection attempt failed. Another may be in progress. */
+  readonly lastAttemptError: FuturestoreError | undefined;
 }
 
 export function requestTimeoutError(
   pending: Pending,
-  { state, endpoints, everConnected }: ConnectionFacts,
+  { state, endpoints, everConnected, lastAttemptError }: ConnectionFacts,
 ): FuturestoreError {
   const { content, lastFailure } = pending;
   const withinTimeout = pending.timeoutMs === undefined ? '' : ` within ${String(pending.timeoutMs)} ms`;
   const caveat = pending.mayHaveHappened ? '; it was already sent, and may still take effect' : '';
-  // No server was ever reached. In the state `waiting`, between two connection attempts, the last attempt's error says why.
+  // No server was ever reached.
   if (!everConnected && !pending.sent) {
     const servers =
       endpoints === 1 ? 'the server could not' : `none of the ${String(endpoints)} servers could`;
-    const connectionProblem = state.kind === 'waiting' ? `: ${state.lastError.message}` : '';
+    const connectionProblem = lastAttemptError === undefined ? '' : `: ${lastAttemptError.message}`;
     const code = state.kind === 'waiting' ? state.lastError.code : 'UNAVAILABLE';
     return new FuturestoreError(code, `${servers} be reached${withinTimeout}${connectionProblem}`);
   }
