@@ -140,8 +140,9 @@ export function historyAfterDisconnect(
   problem: LinkProblem,
   inputs: RetryInputs,
 ): AttemptHistory {
-  const wasStable = inputs.nowMs - sinceMs >= stableAfterMs;
-  const attempt = wasStable ? 1 : history.attempt + 1;
+  // The longer the connection has lasted, the more of the earlier failures are forgotten.
+  const remembered = Math.max(0, 1 - (inputs.nowMs - sinceMs) / stableAfterMs);
+  const attempt = Math.ceil(history.attempt * remembered) + 1;
   const fullEndpoints = fullEndpointsAfter(history, endpoint, problem, inputs);
   return { attempt, refusedBy: [], refusals: 0, wasEverAccepted: true, fullEndpoints };
 }

@@ -135,19 +135,22 @@ describe.skipIf(!hasPrometheus)('promtool', () => {
     expect(status, stdout + stderr).toBe(0);
   };
 
-  test('fires the right alert for each fault, and none for what passes', () => {
-    const tests = cases.map(([name, series, alert]) => ({
-      name,
-      interval: '1m',
-      input_series: inputOf(series),
-      promql_expr_test: [
-        {
-          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
-          eval_time: '2h',
-          exp_samples: alert === undefined ? [] : [{ labels: `{alertname="Futurestore${alert}"}`, value: 1 }],
-        },
-      ],
-    }));
+  test.for(cases)('fires the right alert, or none, if %s', ([name, series, alert]) => {
+    const tests = [
+      {
+        name,
+        interval: '1m',
+        input_series: inputOf(series),
+        promql_expr_test: [
+          {
+            expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+            eval_time: '2h',
+            exp_samples:
+              alert === undefined ? [] : [{ labels: `{alertname="Futurestore${alert}"}`, value: 1 }],
+          },
+        ],
+      },
+    ];
     expectAccepted('test', { rule_files: [alertsFile], evaluation_interval: '1m', tests });
   });
 

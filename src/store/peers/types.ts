@@ -10,7 +10,7 @@ export interface PeerHealth {
   readonly hears: readonly number[];
   /** Those of them that also get this server's messages. */
   readonly reaches: readonly number[];
-  /** Its longest recent disk write or event loop pause. */
+  /** Its longest recent disk write, event loop pause or transfer of one message. */
   readonly delayMs: number;
 }
 

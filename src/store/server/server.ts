@@ -431,6 +431,7 @@ export class Server {
         this.#parts.housekeeping.heard(peer, nowMs);
         if (direction === 'in') this.#parts.health.receiving(peer, nowMs);
         this.#parts.state.postponeResend(nowMs);
+        commands.linkBusy();
         this.#stepRaft({ kind: 'transferring', peer, direction });
       },
       snapshotPart: (from: MemberId, stream: SnapshotStreamPart) => snapshots.receive(from, stream),

@@ -2,7 +2,7 @@
  * Decides whether this server makes progress. Readiness, the redirection of agents and the status for operators all follow from that.
  *
  * A server has a *stall* if it cannot serve for longer than an election explains. Slowness is judged against the peers, so servers that are
- * all equally slow have none. A server's *delay* is its longest recent disk write or event loop pause.
+ * all equally slow have none. A server's *delay* is its longest recent disk write, event loop pause or transfer of one message.
  */
 import type { PeerBatch, PeerHealth } from '../../peers/index.ts';
 import type { Raft, RaftStatus } from '../../raft/index.ts';
@@ -95,6 +95,8 @@ export class Health {
   #reachesLeader = false;
   #hadLeader = false;
   #delay = { ms: 0, atMs: 0 };
+  /** By peer: when its large message began to arrive, and when the last part did. */
+  readonly #transfers = new Map<number, { readonly sinceMs: number; readonly lastMs: number }>();
   #reported = '';
 
   #lastTickMs: number | undefined;
@@ -136,6 +138,7 @@ export class Health {
 
   heard(peer: number, { raft }: PeerBatch, nowMs: number): void {
     this.#contacts.heard(peer, nowMs);
+    this.#transfers.delete(peer);
     // A heartbeat's commit index never exceeds what its receiver has acknowledged.
     for (const message of raft)
       if (message.kind === 'heartbeat_request')
@@ -145,7 +148,13 @@ export class Health {
   /** A large message from the peer is arriving, with its reports behind it. */
   receiving(peer: number, nowMs: number): void {
     this.#contacts.heard(peer, nowMs);
-    // So are the heartbeats that would confirm this server's acknowledgements.
+    const earlier = this.#transfers.get(peer);
+    // After a gap, the link has broken within the earlier message.
+    const sinceMs =
+      earlier !== undefined && nowMs - earlier.lastMs < this.#timeoutMs ? earlier.sinceMs : nowMs;
+    this.#transfers.set(peer, { sinceMs, lastMs: nowMs });
+    this.#recordDelay(nowMs - sinceMs, nowMs);
+    // The heartbeats that would confirm this server's acknowledgements are behind it too.
     this.#acknowledged = Math.max(this.#acknowledged, this.#applied);
   }
 

@@ -215,6 +215,11 @@ export class Commands {
     return this.#take(number);
   }
 
+  /** See `LogWindow.linkBusy`. */
+  linkBusy(): void {
+    this.#window.linkBusy();
+  }
+
   /** The command's result is no longer wanted, so it is not sent again. */
   abandon(number: number): void {
     this.#abandonedBytes += this.#take(number)?.encoded.length ?? 0;

@@ -26,8 +26,15 @@ type Send<Item> = (item: Item, from: keyof Room | undefined) => boolean;
 /** The size up to which a write is small, and what a backlog may send in each round. */
 const quantumBytes = 8 * 1024;
 
+/**
+ * A principal has a backlog for each server that it writes through. A follower's window is full of what it has forwarded, so behind
+ * another server's whole flood, those commands would hold up all of that follower's agents.
+ */
+const ownerOf = ({ origin, principal }: Extract<Command, { kind: 'write' }>): string =>
+  `${origin.member} ${principal}`;
+
 interface Backlog<Item> {
-  readonly principal: string;
+  readonly owner: string;
   readonly items: Queue<Item>;
   /** Saved up over several rounds for a large write. */
   creditBytes: number;
@@ -89,7 +96,7 @@ export class FairQueue<Item extends EncodedCommand> {
           this.#sendAllOf(command.member, send);
         send(item, undefined);
       } else if (encoded.length > Math.min(quantumBytes, leftBytes)) {
-        this.#append(this.#addBacklog(command.principal), item);
+        this.#append(this.#addBacklog(ownerOf(command)), item);
       } else if (send(item, 'smallBytes')) {
         leftBytes -= encoded.length;
       }
@@ -116,7 +123,7 @@ export class FairQueue<Item extends EncodedCommand> {
   /** Only writes wait for their principal's other sessions, so a flood does not keep those from connecting. */
   #backlogAheadOf(command: Command): Backlog<Item> | undefined {
     const ofSession = 'session' in command ? this.#sessions.get(command.session)?.backlog : undefined;
-    return ofSession ?? (command.kind === 'write' ? this.#backlogs.get(command.principal) : undefined);
+    return ofSession ?? (command.kind === 'write' ? this.#backlogs.get(ownerOf(command)) : undefined);
   }
 
   #sendAllOf(member: number, send: Send<Item>): void {
@@ -138,16 +145,16 @@ export class FairQueue<Item extends EncodedCommand> {
     return removed;
   }
 
-  #addBacklog(principal: string): Backlog<Item> {
-    const backlog = { principal, items: new Queue<Item>(), creditBytes: 0 };
-    this.#backlogs.set(principal, backlog);
+  #addBacklog(owner: string): Backlog<Item> {
+    const backlog = { owner, items: new Queue<Item>(), creditBytes: 0 };
+    this.#backlogs.set(owner, backlog);
     this.#turns.push(backlog);
     return backlog;
   }
 
   #endTurn(backlog: Backlog<Item>): void {
     if (backlog.items.length > 0) this.#turns.push(backlog);
-    else this.#backlogs.delete(backlog.principal);
+    else this.#backlogs.delete(backlog.owner);
   }
 
   #append(backlog: Backlog<Item>, item: Item): void {

@@ -48,6 +48,7 @@ export class LogWindow<Key> {
   #backlogBytes = 0;
   #windowBytes = windowBytesMin;
   #roundTripMs = 0;
+  #linkBusyAtMs = -Infinity;
   #appliedBytes = 0;
   /** When a flight was last applied, or the first one after a pause was sent. */
   #appliedAtMs = 0;
@@ -89,6 +90,11 @@ export class LogWindow<Key> {
     });
   }
 
+  /** A large message is on a link, perhaps another server's. The flights that wait for it say nothing about the round trip. */
+  linkBusy(): void {
+    this.#linkBusyAtMs = this.#options.nowMs();
+  }
+
   /** Ignores an unknown key. */
   applied(key: Key): void {
     const flight = this.#flights.get(key);
@@ -97,7 +103,10 @@ export class LogWindow<Key> {
     const nowMs = this.#options.nowMs();
     this.#appliedBytes += flight.smallBytes + flight.backlogBytes;
     this.#appliedAtMs = nowMs;
-    this.#measureRoundTrip(nowMs - flight.sentAtMs, flight.loadBytes);
+    this.#measureRoundTrip(
+      nowMs - flight.sentAtMs,
+      flight.sentAtMs <= this.#linkBusyAtMs ? Infinity : flight.loadBytes,
+    );
     // An entry may wait for one sync, and needs another. This also notices disks that slow down during a flood.
     const roundTripMs = Math.max(this.#roundTripMs, 2 * this.#options.lastSyncMs());
     const growth = Math.min(growthMax, (2 * roundTripMs + queueMs) / (nowMs - flight.appliedAtMs));

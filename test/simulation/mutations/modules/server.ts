@@ -114,7 +114,7 @@ export const serverMutations: readonly Mutation[] = [
     name: 'one-backlog-for-all',
     rule: "A write does not wait for another principal's backlog.",
     file: 'store/server/requests/fair-queue.ts',
-    find: 'this.#backlogs.get(command.principal)',
+    find: 'this.#backlogs.get(ownerOf(command))',
     replace: 'this.#turns.peek()',
     liveness: true,
     needs: ['flood'],
