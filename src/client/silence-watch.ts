@@ -38,6 +38,8 @@ interface Watched {
   readonly sinceMs: number;
   heardAtMs: number;
   answerDueSinceMs: number | undefined;
+  /** Nothing has arrived since the last request. Even an await then gets one early ping, which shows that it has reached the server. */
+  hasSentLast: boolean;
   /** The ping since which nothing has arrived. */
   ping: { readonly atMs: number; readonly patienceMs: number; isOverdue: boolean } | undefined;
 }
@@ -75,7 +77,14 @@ export class SilenceWatch {
     this.stop();
     const nowMs = this.#environment.now();
     this.#raisePatience(nowMs - link.dialedAtMs);
-    this.#watched = { link, sinceMs: nowMs, heardAtMs: nowMs, answerDueSinceMs: nowMs, ping: undefined };
+    this.#watched = {
+      link,
+      sinceMs: nowMs,
+      heardAtMs: nowMs,
+      answerDueSinceMs: nowMs,
+      hasSentLast: false,
+      ping: undefined,
+    };
     this.#arm(this.#watched);
   }
 
@@ -89,7 +98,9 @@ export class SilenceWatch {
 
   requestsSent(): void {
     const watched = this.#watched;
-    if (watched === undefined || watched.answerDueSinceMs !== undefined) return;
+    if (watched === undefined) return;
+    watched.hasSentLast = true;
+    if (watched.answerDueSinceMs !== undefined) return;
     watched.answerDueSinceMs = this.#environment.now();
     this.#arm(watched);
   }
@@ -98,6 +109,7 @@ export class SilenceWatch {
     const watched = this.#watched;
     if (watched?.link !== link) return;
     watched.heardAtMs = this.#environment.now();
+    watched.hasSentLast = false;
     const { ping } = watched;
     if (ping === undefined) return;
     watched.ping = undefined;
@@ -127,7 +139,7 @@ export class SilenceWatch {
   #check(firedAtMs: number): void {
     const watched = this.#watched;
     if (watched === undefined) return;
-    if (!this.#owner.isAnswerDue()) watched.answerDueSinceMs = undefined;
+    if (!watched.hasSentLast && !this.#owner.isAnswerDue()) watched.answerDueSinceMs = undefined;
     if (firedAtMs >= this.#nextStepAtMs(watched)) this.#takeNextStep(watched);
     if (this.#watched === watched) this.#arm(watched);
   }
