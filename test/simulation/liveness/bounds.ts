@@ -20,11 +20,11 @@ const transfersPerRequest = 6;
 /** How long a large value takes to cross an agent's narrow link. */
 export const largeTransferMs = 8000;
 
+/** A server that only fails to receive is not silent. Its pings count as signs of life, because a busy server sends them instead of pongs. */
 const silentKinds: ReadonlySet<string> = new Set<ServerFault['kind']>([
   'killed',
   'frozen',
   'machine_lost',
-  'deaf_to_agents',
   'mute_to_agents',
 ]);
 
