@@ -66,8 +66,20 @@ describe('a server is not ready, and redirects its agents,', () => {
     const { members } = await statusAt(cluster, followers[1]);
     expect(members[sick - 1]?.warnings).toEqual([expect.stringMatching(/^not ready: it has fallen behind/)]);
     syncMs = 1;
-    await cluster.time.run(18_000);
+    await cluster.time.run(21_000);
     expect([redirecting(cluster), unready(cluster)]).toEqual([[], []]);
+  });
+
+  test('without a break, while only its own disk is slow', async () => {
+    const { cluster, leader, followers } = await settled(3);
+    cluster.slowDisk(followers[0], () => 2500 * (0.5 + cluster.time.random()));
+    let readiness = '';
+    for (let count = 0; count < 200; count += 1) {
+      await write(cluster, leader, 1);
+      await cluster.time.run(200);
+      readiness += unready(cluster).length;
+    }
+    expect(readiness).toMatch(/^0+1+$/);
   });
 
   test('if nobody hears it, although nothing is written', async () => {

@@ -105,6 +105,7 @@ export class Health {
   /** Like `#runningMs`, but it also stops during elections, when no server can catch up. */
   #ledMs = 0;
   readonly #withoutLeader = new Streak();
+  readonly #keepingUp = new Streak();
   readonly #leftOut = new Streak();
   readonly #withoutApplying = new Streak();
   /** By `#ledMs`. */
@@ -227,8 +228,9 @@ export class Health {
     }
     const behindMs = this.#ledMs - (this.#appliedByPeers.firstAfter(index) ?? this.#ledMs);
     const limitMs = Math.max(timeouts.behind * this.#timeoutMs, betterFactor * bestDelayMs);
-    // A server near the limit must not attract agents and send them away in turn.
-    return behindMs > (this.#stall === stalls.behind ? limitMs / 2 : limitMs);
+    // A slow disk catches up for a moment after each write. Its server must not attract agents and send them away in turn.
+    const keptUpMs = this.#keepingUp.durationMs(behindMs <= limitMs / 2, this.#runningMs);
+    return this.#stall === stalls.behind ? keptUpMs < timeouts.behind * this.#timeoutMs : behindMs > limitMs;
   }
 
   #setStall(stall: Stall | undefined): void {
