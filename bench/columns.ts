@@ -27,6 +27,8 @@ export interface Wanted {
   readonly mainNode: string;
   /** Another Node for the servers of this build, in a column of its own. */
   readonly node?: string | undefined;
+  /** Another number of gateway threads than the default, in a column of its own. */
+  readonly workers?: number | undefined;
   readonly parts: boolean;
   /** `etcd`: only etcd with TLS, which the goals are relative to. */
   readonly others: 'all' | 'etcd' | 'none';
@@ -56,6 +58,17 @@ const column = <Running extends { stop(): Promise<void> }>(
     start: async (workload) => {
       const run = work(workload);
       if (run === undefined) return undefined;
+      if (workload.freshServers) {
+        const round = async (conditions: Conditions): Promise<Measured> => {
+          const fresh = await system.start();
+          try {
+            return await run(fresh, conditions);
+          } finally {
+            await fresh.stop();
+          }
+        };
+        return { round, stop: async () => {} };
+      }
       const running = await system.start();
       return { round: (conditions) => run(running, conditions), stop: () => running.stop() };
     },
@@ -63,7 +76,7 @@ const column = <Running extends { stop(): Promise<void> }>(
 };
 
 /** Throws if the other Node does not run this build. */
-export const columnsOf = ({ mainNode, node, parts, others }: Wanted): Columns => {
+export const columnsOf = ({ mainNode, node, workers, parts, others }: Wanted): Columns => {
   const columns: Column[] = [];
   const absent: string[] = [];
   const add = (name: string, found: Column | undefined): void => {
@@ -72,14 +85,25 @@ export const columnsOf = ({ mainNode, node, parts, others }: Wanted): Columns =>
   };
   add(
     futurestoreName,
-    column(futurestoreOn(mainNode, futurestoreName), (workload) => workload.futurestore),
+    column(
+      futurestoreOn({ node: mainNode, workers: 'auto' }, futurestoreName),
+      (workload) => workload.futurestore,
+    ),
   );
-  const other = node === undefined ? undefined : futurestoreOn(node);
+  const other = node === undefined ? undefined : futurestoreOn({ node, workers: 'auto' });
   if (other !== undefined) {
     if (other.version() === undefined) throw new Error(`${node} does not run this build`);
     add(
       other.name,
       column(other, (workload) => workload.futurestore),
+    );
+  }
+  const threads =
+    workers === undefined ? undefined : futurestoreOn({ node: mainNode, workers }, `workers: ${workers}`);
+  if (threads !== undefined) {
+    add(
+      threads.name,
+      column(threads, (workload) => workload.futurestore),
     );
   }
   if (parts) {
@@ -105,6 +129,6 @@ export const columnsOf = ({ mainNode, node, parts, others }: Wanted): Columns =>
       column(consul, (workload) => workload.consul),
     );
   }
-  const beside = [other?.name ?? [], parts ? bareParts.name : []].flat();
+  const beside = [other?.name ?? [], threads?.name ?? [], parts ? bareParts.name : []].flat();
   return { columns, absent, onOtherNode: other?.name, beside };
 };

@@ -110,6 +110,9 @@ export const residentBytes = (pids: readonly number[]): number => {
   return pages * 4096;
 };
 
+export const peakResidentBytes = (pid: number): number =>
+  1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
+
 const statOf = (pid: number): readonly string[] => {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'utf8');

@@ -28,6 +28,7 @@ interface Options {
   readonly rounds?: string;
   readonly agents?: string;
   readonly node?: string;
+  readonly workers?: string;
   readonly parts?: boolean;
   readonly json?: string;
   readonly markdown?: string;
@@ -36,13 +37,14 @@ interface Options {
 
 const program = new Command('npm run bench --')
   .argument('[NAME...]', `of ${workloads.map(({ name }) => name).join(', ')}; none: all`)
-  .option('--goals', 'only what the table of goals needs, beside etcd with TLS (about 20 minutes)')
+  .option('--goals', 'only what the table of goals needs, beside etcd with TLS')
   .option('--quick', 'one short round of each workload, for a first look')
   .option('--alone', 'measure only this build, not the other stores')
   .option('--node <file>', 'also measure this build with its servers on another Node (path of the program)')
+  .option('--workers <n>', 'also measure this build with this number of gateway threads, such as 0')
   .option('--parts', 'also measure what sockets, TLS, codec and disks need for a write by themselves')
   .option('--rounds <n>', 'rounds of each workload (default 3, or 1 if a round takes minutes)')
-  .option('--agents <n>', 'agents in connect-storm (default 5000)')
+  .option('--agents <n>', 'agents in connect-storm and scoped (default 5000)')
   .option('--json <file>', 'write all results to this file')
   .option('--markdown <file>', 'write the tables to this file, for a page of documentation')
   .option('--svg <file>', 'draw the ratios to etcd into this file')
@@ -57,6 +59,9 @@ if (asked !== undefined && (!Number.isInteger(asked) || asked < 1))
 const agents = options.agents === undefined ? undefined : Number(options.agents);
 if (agents !== undefined && (!Number.isInteger(agents) || agents < 1))
   program.error(`--agents: ${String(options.agents)} is not a number of agents`);
+const workers = options.workers === undefined ? undefined : Number(options.workers);
+if (workers !== undefined && (!Number.isInteger(workers) || workers < 0))
+  program.error(`--workers: ${String(options.workers)} is not a number of threads`);
 
 const mainNode = await bundledNode().catch((error: unknown) => {
   console.log(
@@ -68,7 +73,7 @@ const mainNode = await bundledNode().catch((error: unknown) => {
 const wantedColumns = (): Columns => {
   const others = options.alone ? 'none' : options.goals ? 'etcd' : 'all';
   try {
-    return columnsOf({ mainNode, node: options.node, parts: options.parts ?? false, others });
+    return columnsOf({ mainNode, node: options.node, workers, parts: options.parts ?? false, others });
   } catch (error) {
     return program.error(`--node: ${error instanceof Error ? error.message : String(error)}`);
   }

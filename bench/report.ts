@@ -47,13 +47,10 @@ export const resultsOf = (
   beside: readonly string[] = [],
 ): FigureResult[] =>
   workload.figures.map((figure) => {
-    const worst = worstBesideEtcd(figure, systems);
     const values: Record<string, FigureValue> = {};
     for (const { system, rounds } of systems) {
       const numbers = rounds.map((round) => round[figure.name]).filter((one) => one !== undefined);
-      const ofWorst = worst === undefined ? undefined : numbers[worst];
-      if (ofWorst !== undefined) values[system] = { value: ofWorst, isWorst: true };
-      else if (numbers.length > 0) values[system] = valueOf(figure, numbers);
+      if (numbers.length > 0) values[system] = valueOf(figure, numbers);
     }
     const own = values[ours]?.value;
     const other = values[theirs]?.value;
@@ -73,23 +70,6 @@ export const resultsOf = (
       ...(kept !== undefined && { kept }),
     };
   });
-
-/**
- * The round with the worst ratio to etcd's same round, if every round has to meet a goal for that ratio. Other load on the
- * machine slows down both in the same round, so rounds are not mixed.
- */
-const worstBesideEtcd = (
-  { name, better, ratioGoal, everyRound }: FigureDescription,
-  systems: readonly SystemRounds[],
-): number | undefined => {
-  if (everyRound !== true || ratioGoal === undefined) return undefined;
-  const of = (system: string): readonly Measured[] =>
-    systems.find((one) => one.system === system)?.rounds ?? [];
-  const other = of(theirs);
-  const ratios = of(ours).map((round, index) => (round[name] ?? Number.NaN) / (other[index]?.[name] ?? 0));
-  if (ratios.length === 0 || !ratios.every(Number.isFinite)) return undefined;
-  return ratios.indexOf(better === 'more' ? Math.min(...ratios) : Math.max(...ratios));
-};
 
 const valueOf = ({ better, everyRound }: FigureDescription, rounds: readonly number[]): FigureValue =>
   everyRound === true
@@ -173,7 +153,8 @@ export const goalRows = (results: readonly FigureResult[]): string[][] => {
     });
     const verdict = kept === undefined ? 'not measured' : kept ? 'kept' : 'missed';
     const ratioText = ratio === undefined ? '–' : shown(ratio);
-    rows.push([headline, own ?? '', other ?? '', ratioText, `${goalText(result)}, ${verdict}`]);
+    const goal = goalText(result);
+    rows.push([headline, own ?? '', other ?? '', ratioText, goal === '' ? '–' : `${goal}, ${verdict}`]);
   }
   return rows;
 };

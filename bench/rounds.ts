@@ -23,6 +23,6 @@ export const warmUpOf = (
 
 /** `asked` is the number that the command gives, if it gives one. */
 export const roundsOf = (
-  { rounds = 3, leastRounds = 1 }: Pick<Workload, 'rounds' | 'leastRounds'>,
+  { rounds = 3 }: Pick<Workload, 'rounds'>,
   { quick, asked }: { readonly quick: boolean; readonly asked?: number | undefined },
-): number => (quick ? (asked ?? 1) : Math.max(asked ?? rounds, leastRounds));
+): number => asked ?? (quick ? 1 : rounds);

@@ -8,7 +8,7 @@ import type { RunningKeyValue } from './systems/system.ts';
 export interface Conditions {
   /** A shorter run, for a first look. */
   readonly quick: boolean;
-  /** The size of a connection storm, if the command gives it. */
+  /** The number of agents, if the command gives it. */
   readonly agents?: number | undefined;
   /** Counted from 0. Each round uses its own keys. */
   readonly round: number;
@@ -26,10 +26,7 @@ export interface FigureDescription {
   readonly better: 'more' | 'less';
   /** The goal for the ratio to etcd in the same run: at least this if more is better, at most this if less is. */
   readonly ratioGoal?: number;
-  /**
-   * Every round has to meet the goal, so the worst round is reported instead of the median. If the goal is a ratio to etcd,
-   * that is the round with the worst ratio to etcd's same round.
-   */
+  /** Every round has to meet the goal, so the worst round is reported instead of the median. */
   readonly everyRound?: true;
   /** The goal for Futurestore's own value: at least this if more is better, at most this if less is. */
   readonly limit?: number;
@@ -43,8 +40,6 @@ interface Described {
   readonly figures: readonly FigureDescription[];
   /** Rounds, unless the command says how many. Default 3. Workloads whose rounds take minutes have one. */
   readonly rounds?: number;
-  /** Not fewer rounds than this, whatever the command says, except for a quick run. */
-  readonly leastRounds?: number;
 }
 
 /** A workload that runs on three servers of each system. */
@@ -54,6 +49,8 @@ export interface SystemsWorkload extends Described {
    * in service have their code compiled, so they are measured that way.
    */
   readonly warm?: 'loads' | 'round';
+  /** Each round gets new servers, and those of the other systems do not run meanwhile. It does its own warm-up. */
+  readonly freshServers?: true;
   readonly futurestore: (system: RunningFuturestore, conditions: Conditions) => Promise<Measured>;
   /** undefined if etcd has no such operation. */
   readonly etcd?: (system: RunningEtcd, conditions: Conditions) => Promise<Measured>;

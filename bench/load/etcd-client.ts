@@ -1,8 +1,8 @@
 /** A client for the part of etcd's gRPC interface that the workloads need: put, range, lease, watch, status, users. */
-import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import protobuf from 'protobufjs';
 // Imported first, because it configures protobuf to read 64-bit fields as numbers. That only affects types parsed later.
 import '../../src/protocol/protobuf.ts';
+import { GrpcConnection } from './grpc-connection.ts';
 
 /** The needed fields, numbered as in etcd's rpc.proto, kv.proto and auth.proto (v3.4). */
 const schema = `
@@ -10,7 +10,9 @@ syntax = "proto3";
 message KeyValue { bytes key = 1; int64 create_revision = 2; int64 mod_revision = 3; int64 version = 4; bytes value = 5; int64 lease = 6; }
 message PutRequest { bytes key = 1; bytes value = 2; int64 lease = 3; }
 message RequestOp { oneof request { PutRequest request_put = 2; } }
-message TxnRequest { repeated RequestOp success = 2; }
+message Compare { int32 target = 2; bytes key = 3; oneof target_union { int64 create_revision = 5; } }
+message TxnResponse { bool succeeded = 2; }
+message TxnRequest { repeated Compare compare = 1; repeated RequestOp success = 2; }
 message RangeRequest { bytes key = 1; bytes range_end = 2; int64 limit = 3; bool serializable = 7; bool keys_only = 8; bool count_only = 9; }
 message RangeResponse { repeated KeyValue kvs = 2; bool more = 3; int64 count = 4; }
 message LeaseGrantRequest { int64 TTL = 1; int64 ID = 2; }
@@ -32,11 +34,11 @@ message AuthUserGrantRoleRequest { string user = 1; string role = 2; }
 `;
 
 const { root } = protobuf.parse(schema, { keepCase: true });
-const typeOf = (name: string): protobuf.Type => root.lookupType(name);
+const typeOf = (name: string): protobuf.Type => root.get(name) as protobuf.Type;
 
 /** A gRPC message: one byte for "not compressed", four for the length, then the bytes. */
 export const grpcFrame = (name: string, fields: object): Buffer => {
-  const bytes = typeOf(name).encode(typeOf(name).create(fields)).finish();
+  const bytes = typeOf(name).encode(fields).finish();
   const frame = Buffer.allocUnsafe(5 + bytes.length);
   frame.writeUInt8(0, 0);
   frame.writeUInt32BE(bytes.length, 1);
@@ -44,19 +46,11 @@ export const grpcFrame = (name: string, fields: object): Buffer => {
   return frame;
 };
 
-/** Splits the incoming bytes into messages. */
-class FrameReader {
-  #pending: Buffer = Buffer.alloc(0);
-
-  *read(chunk: Buffer): Generator<Buffer> {
-    this.#pending = this.#pending.length === 0 ? chunk : Buffer.concat([this.#pending, chunk]);
-    while (this.#pending.length >= 5) {
-      const end = 5 + this.#pending.readUInt32BE(1);
-      if (this.#pending.length < end) return;
-      yield this.#pending.subarray(5, end);
-      this.#pending = this.#pending.subarray(end);
-    }
-  }
+interface WatchResponse {
+  readonly watch_id: unknown;
+  readonly created: boolean;
+  readonly canceled: boolean;
+  readonly events: readonly { readonly kv: { readonly key: Uint8Array; readonly value: Uint8Array } }[];
 }
 
 export interface WatchedEvent {
@@ -72,8 +66,10 @@ export interface EtcdTls {
   readonly key?: string;
 }
 
-/** The value of READ in auth.proto. */
-const permissionToRead = 0;
+/** READWRITE in auth.proto. */
+const readAndWrite = 2;
+/** CREATE in rpc.proto. A key that does not exist has the creation revision 0. */
+const creationRevision = 1;
 
 /** The first key after all keys with this prefix. */
 const endOf = (prefix: string): Buffer => {
@@ -88,12 +84,21 @@ interface RangeOptions {
 }
 
 export class EtcdClient {
-  readonly #session: ClientHttp2Session;
+  readonly #connection: GrpcConnection;
 
   constructor(endpoint: string, tls: EtcdTls | undefined) {
-    this.#session = connect(endpoint, tls === undefined ? {} : { ...tls, ALPNProtocols: ['h2'] });
-    // Ignored here, because each open request fails with the error.
-    this.#session.on('error', () => {});
+    this.#connection = new GrpcConnection(endpoint, tls);
+  }
+
+  /** Rejects if the key exists. */
+  async create(name: string, value: string): Promise<void> {
+    const key = Buffer.from(name);
+    const request = {
+      compare: [{ target: creationRevision, key, create_revision: 0 }],
+      success: [{ request_put: { key, value: Buffer.from(value) } }],
+    };
+    const answer = await this.#unary('etcdserverpb.KV/Txn', 'TxnRequest', request, 'TxnResponse');
+    if (!(answer as { succeeded: boolean }).succeeded) throw new Error(`${name} exists already`);
   }
 
   async put(key: string, value: string, lease = 0): Promise<void> {
@@ -157,16 +162,27 @@ export class EtcdClient {
   }
 
   /** Makes one watch per key, all on one stream. Resolves when all watches are active. */
-  async watch(keys: readonly string[], told: (event: WatchedEvent) => void): Promise<() => void> {
-    return await this.#watch(
-      keys.map((key) => ({ key: Buffer.from(key) })),
-      told,
+  watch(keys: readonly string[], told: (event: WatchedEvent) => void): Promise<() => void> {
+    const requests = keys.map((key) =>
+      grpcFrame('WatchRequest', { create_request: { key: Buffer.from(key) } }),
     );
-  }
-
-  /** Makes one watch for all keys with this prefix. Resolves when it is active. */
-  async watchPrefix(prefix: string, told: (event: WatchedEvent) => void): Promise<() => void> {
-    return await this.#watch([{ key: Buffer.from(prefix), range_end: endOf(prefix) }], told);
+    let made = 0;
+    return new Promise((resolve, reject) => {
+      const refused = (error = new Error('etcd has refused a watch')): void => reject(error);
+      const cancel = this.#connection.call('etcdserverpb.Watch/Watch', 'stream', Buffer.concat(requests), {
+        ended: refused,
+        message: (bytes) => {
+          const answer = typeOf('WatchResponse').decode(bytes) as unknown as WatchResponse;
+          if (answer.canceled) refused();
+          if (answer.created) {
+            made += 1;
+            if (made === keys.length) resolve(cancel);
+          }
+          for (const { kv } of answer.events)
+            told({ key: Buffer.from(kv.key).toString(), value: kv.value, watch: Number(answer.watch_id) });
+        },
+      });
+    });
   }
 
   /** Turns on authentication. Before that there has to be a user `root` with the role `root`. */
@@ -174,15 +190,15 @@ export class EtcdClient {
     await this.#unary('etcdserverpb.Auth/AuthEnable', 'AuthEnableRequest', {});
   }
 
-  /** Adds a user that is known by its certificate, with a role of the same name that may read keys with the prefix `reads`. */
-  async addUser(name: string, reads?: string): Promise<void> {
+  /** Adds a user that is known by its certificate, with a role of the same name that may read and write keys with this prefix. */
+  async addUser(name: string, prefix?: string): Promise<void> {
     await this.#unary('etcdserverpb.Auth/UserAdd', 'AuthUserAddRequest', {
       name,
       options: { no_password: true },
     });
     await this.#unary('etcdserverpb.Auth/RoleAdd', 'AuthRoleAddRequest', { name });
-    if (reads !== undefined) {
-      const perm = { permType: permissionToRead, key: Buffer.from(reads), range_end: endOf(reads) };
+    if (prefix !== undefined) {
+      const perm = { permType: readAndWrite, key: Buffer.from(prefix), range_end: endOf(prefix) };
       await this.#unary('etcdserverpb.Auth/RoleGrantPermission', 'AuthRoleGrantPermissionRequest', {
         name,
         perm,
@@ -194,78 +210,22 @@ export class EtcdClient {
     });
   }
 
-  async #watch(ranges: readonly object[], told: (event: WatchedEvent) => void): Promise<() => void> {
-    const stream = this.#request('etcdserverpb.Watch/Watch');
-    const reader = new FrameReader();
-    let made = 0;
-    const ready = new Promise<void>((resolve, reject) => {
-      stream.on('error', reject);
-      stream.on('data', (chunk: Buffer) => {
-        for (const frame of reader.read(chunk)) {
-          const answer = typeOf('WatchResponse').decode(frame) as unknown as {
-            watch_id: unknown;
-            created: boolean;
-            canceled: boolean;
-            events: { kv: { key: Uint8Array; value: Uint8Array } }[];
-          };
-          if (answer.canceled) reject(new Error('etcd has refused a watch'));
-          if (answer.created) {
-            made += 1;
-            if (made === ranges.length) resolve();
-          }
-          for (const { kv } of answer.events)
-            told({
-              key: Buffer.from(kv.key).toString(),
-              value: kv.value,
-              watch: Number(answer.watch_id),
-            });
-        }
-      });
-    });
-    for (const range of ranges) stream.write(grpcFrame('WatchRequest', { create_request: range }));
-    await ready;
-    return () => stream.close();
-  }
-
   close(): void {
-    this.#session.destroy();
-  }
-
-  #request(method: string): ClientHttp2Stream {
-    return this.#session.request(
-      {
-        [constants.HTTP2_HEADER_METHOD]: 'POST',
-        [constants.HTTP2_HEADER_PATH]: `/${method}`,
-        'content-type': 'application/grpc',
-        te: 'trailers',
-      },
-      { endStream: false },
-    );
+    this.#connection.close();
   }
 
   #unary(method: string, request: string, fields: object, answer?: string): Promise<object | undefined> {
     return new Promise((resolve, reject) => {
-      const stream = this.#request(method);
-      const reader = new FrameReader();
-      let decoded: object | undefined;
-      let problem: string | undefined;
-      const refused = (headers: Record<string, unknown>): void => {
-        const status = headers['grpc-status'];
-        if (status !== undefined && status !== '0')
-          problem = `${method}: status ${JSON.stringify(status)} ${JSON.stringify(headers['grpc-message'])}`;
-      };
-      stream.on('response', refused);
-      stream.on('trailers', refused);
-      stream.on('error', reject);
-      stream.on('data', (chunk: Buffer) => {
-        for (const frame of reader.read(chunk))
-          if (answer !== undefined) decoded = typeOf(answer).decode(frame);
+      let isAnswered = false;
+      this.#connection.call(method, 'unary', grpcFrame(request, fields), {
+        message: (bytes) => {
+          isAnswered = true;
+          resolve(answer === undefined ? undefined : typeOf(answer).decode(bytes));
+        },
+        ended: (error) => {
+          if (!isAnswered) reject(error ?? new Error(`etcd has refused ${method}`));
+        },
       });
-      stream.on('close', () => {
-        if (problem === undefined) resolve(decoded);
-        else reject(new Error(problem));
-      });
-      stream.end(grpcFrame(request, fields));
     });
   }
 }

@@ -12,20 +12,6 @@ export interface FleetOptions {
   readonly authority: Credentials;
   /** How many connections may be opened at the same time. */
   readonly handshakesAtOnce: number;
-  /** The total number of changes that the fleet will see. */
-  readonly changes: number;
-}
-
-/** A fleet whose agents are notified of changes, by any of the stores. */
-export interface Fleet {
-  /** Makes the agents and their certificates. */
-  prepare(): Promise<void>;
-  /** Connects all agents. Resolves when each is subscribed. */
-  connect(): Promise<void>;
-  /** How many different changes have arrived. */
-  told(): Promise<number>;
-  /** For each change, by its number: how many milliseconds after its scheduled time it arrived; NaN if it never did. */
-  toldAfterMs(): Promise<Float64Array>;
 }
 
 /** The prefix of all keys that an agent may see. */

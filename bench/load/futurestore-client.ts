@@ -65,11 +65,16 @@ export class FuturestoreClient implements KeyValueClient {
   }
 
   put(key: string, value: string, done: Done): void {
-    this.#resolve(key, value, false, done);
+    this.#resolve(key, value, 'put', done);
+  }
+
+  /** Rejects if the key exists. */
+  create(key: string, value: string): Promise<void> {
+    return whenDone((done) => this.#resolve(key, value, 'create', done));
   }
 
   overwrite(key: string, value: string, done: Done): void {
-    this.#resolve(key, value, true, done);
+    this.#resolve(key, value, 'overwrite', done);
   }
 
   get(key: string, stale: boolean, done: Done): void {
@@ -84,25 +89,25 @@ export class FuturestoreClient implements KeyValueClient {
       });
     }
     // A read is answered after the server has handled the awaits that were sent before it.
-    await whenDone((done) => this.get('bench/none', true, done));
+    await whenDone((done) => this.get(keys[0] ?? 'bench/none', true, done));
   }
 
   close(): void {
     this.#ws.terminate();
   }
 
-  #resolve(key: string, text: string, supersede: boolean, done: Done): void {
+  #resolve(key: string, text: string, how: 'put' | 'create' | 'overwrite', done: Done): void {
     this.#lastSequence += 1;
     const sequence = this.#lastSequence;
     this.#unanswered.set(sequence, true);
     const operation: Operation = {
       kind: 'resolve',
       key,
-      preconditions: {},
+      preconditions: how === 'create' ? { ifAbsent: true } : {},
       value: encoder.encode(text),
       contentType: 'text/plain',
       sensitive: false,
-      supersede,
+      supersede: how === 'overwrite',
     };
     const [answeredBelow = sequence] = this.#unanswered.keys();
     this.#ask({ kind: 'write', sequence, answeredBelow, operations: [operation] }, 'written', (error) => {

@@ -26,6 +26,12 @@ export interface Work {
   readonly failures: Readonly<Record<string, number>>;
 }
 
+export interface SiteLoad {
+  readonly runIntervalMs: number;
+  /** The names of each node's values, which must exist. */
+  readonly values: readonly string[];
+}
+
 interface Agent {
   readonly client: Client;
   /** The keys that the agent may write start with this. */
@@ -34,6 +40,8 @@ interface Agent {
 }
 
 const operationTimeoutMs = 30_000;
+/** A relay reads cluster time this often. */
+const clockIntervalMs = 60_000;
 const floodValueBytes = 1_000_000;
 const floodWritesInFlight = 16;
 
@@ -113,6 +121,27 @@ export class LibraryFleet {
         throw error;
       }
     });
+  }
+
+  /** Plays this process's share of a site's relays and Puppet runs, evenly splayed. A run awaits and replaces one value after another. */
+  async playSite({ runIntervalMs, values }: SiteLoad, nodes: number, forMs: number): Promise<void> {
+    const splayed = (intervalMs: number, work: (agent: Agent) => Promise<unknown>): Promise<unknown>[] =>
+      this.#agents.flatMap((agent, index) => {
+        const firstMs = (intervalMs * (this.#options.first + index)) / nodes;
+        const length = Math.ceil((forMs - firstMs) / intervalMs);
+        return Array.from({ length }, (_, turn) =>
+          sleep(firstMs + turn * intervalMs).then(() => work(agent)),
+        );
+      });
+    await Promise.all([
+      ...splayed(clockIntervalMs, ({ client }) => client.clock()),
+      ...splayed(runIntervalMs, async ({ client, prefix }) => {
+        for (const name of values) {
+          await client.await(`${prefix}/${name}`);
+          await client.resolve(`${prefix}/${name}`, randomBytes(256), { supersede: true });
+        }
+      }),
+    ]);
   }
 
   async stop(): Promise<void> {

@@ -20,6 +20,8 @@ export const openLoop = async (
       continue;
     }
     const answer = request(index, dueMs);
+    // A failure is thrown at the end. Until then, it must not end the process as an unhandled rejection.
+    answer?.catch(() => {});
     if (answer !== undefined) answers.push(answer);
     index += 1;
   }

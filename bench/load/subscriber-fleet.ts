@@ -6,20 +6,19 @@ import { patternOf, planAgents } from '../../test/agents/plan.ts';
 import { LightClient } from '../../test/support/light-client.ts';
 import { sleep } from '../../test/support/process-cluster.ts';
 import { Turnstile } from '../../test/support/turnstile.ts';
-import type { Fleet, FleetOptions } from './fleet.ts';
+import type { FleetOptions } from './fleet.ts';
 import { ToldTimes } from './told-times.ts';
 
 const problemsMax = 10;
 
-export class SubscriberFleet implements Fleet {
+export class SubscriberFleet {
   readonly #options: FleetOptions;
   readonly #agents: LightClient[] = [];
-  readonly #times: ToldTimes;
+  #times = new ToldTimes(0);
   readonly #problems: string[] = [];
 
   constructor(options: FleetOptions) {
     this.#options = options;
-    this.#times = new ToldTimes(options.changes);
   }
 
   async prepare(): Promise<void> {
@@ -65,6 +64,11 @@ export class SubscriberFleet implements Fleet {
       this.#throwProblems();
       await sleep(50);
     }
+  }
+
+  /** Starts a measurement of this many changes, numbered from 0. */
+  async expect(changes: number): Promise<void> {
+    this.#times = new ToldTimes(changes);
   }
 
   async told(): Promise<number> {

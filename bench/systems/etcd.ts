@@ -11,8 +11,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Credentials } from '../../src/lib/issuing/index.ts';
+import { AgentIssuer } from '../../test/agents/certificates.ts';
+import { planAgents } from '../../test/agents/plan.ts';
 import { eventually, freeBasePort } from '../../test/support/process-cluster.ts';
 import { EtcdClient } from '../load/etcd-client.ts';
+import { scopeOf } from '../load/fleet.ts';
 import { makeCertificates, type CertificateFiles } from './certificates.ts';
 import { endProgram, pidOf, startProgram, versionOf } from './programs.ts';
 import type { RunningSystem, System } from './system.ts';
@@ -72,7 +75,7 @@ export interface RunningEtcd extends RunningSystem {
 }
 
 /** The certificates of clients that etcd knows by name. */
-export interface EtcdUsers {
+interface EtcdUsers {
   /** The CA that signs their certificates, in PEM. */
   readonly authority: string;
   /** The certificate that `client` uses. */
@@ -150,8 +153,30 @@ export const etcd: System<RunningEtcd> = {
   start: () => start(true),
 };
 
-/** Starts another etcd cluster, with TLS and users. */
-export const startEtcdWithUsers = (users: EtcdUsers): Promise<RunningEtcd> => start(true, users);
+const usersAtOnce = 32;
+
+/** Starts an etcd cluster with TLS, in which each agent is a user with its own scope. `authority` signs their certificates. */
+export const startEtcdWithAgents = async (authority: Credentials, agents: number): Promise<RunningEtcd> => {
+  const issuer = await AgentIssuer.of(authority);
+  const own = await issuer.issue({ index: agents, name: 'root', role: 'root' });
+  const system = await start(true, { authority: authority.certificate, own });
+  const client = system.client(0);
+  try {
+    await client.addUser('root');
+    const remaining = planAgents(0, agents).values();
+    const addRemaining = async (): Promise<void> => {
+      for (const plan of remaining) await client.addUser(plan.name, scopeOf(plan));
+    };
+    await Promise.all(Array.from({ length: usersAtOnce }, addRemaining));
+    await client.enableAuth();
+    return system;
+  } catch (error) {
+    await system.stop();
+    throw error;
+  } finally {
+    client.close();
+  }
+};
 
 export const etcdWithoutTls: System<RunningEtcd> = {
   name: 'etcd, no TLS',

@@ -10,7 +10,15 @@ import type { KeyValueEndpoint } from '../load/key-value-client.ts';
 import { versionOf } from './programs.ts';
 import type { RunningSystem, System } from './system.ts';
 
+export interface ServerSetup {
+  /** The Node program that runs the servers. Load generators always run on the Node of this process. */
+  readonly node: string;
+  /** The setting `gateway.workers`. A server on its own machine has `auto`; `init` writes 0 for servers that share one. */
+  readonly workers: number | 'auto';
+}
+
 export interface RunningFuturestore extends RunningSystem {
+  readonly setup: ServerSetup;
   /** The profile of the administrator. */
   readonly profile: string;
   readonly cluster: ProcessCluster;
@@ -18,7 +26,8 @@ export interface RunningFuturestore extends RunningSystem {
   readonly loadEndpoints: readonly KeyValueEndpoint[];
 }
 
-const runningFuturestore = (cluster: ProcessCluster): RunningFuturestore => ({
+const runningFuturestore = (cluster: ProcessCluster, setup: ServerSetup): RunningFuturestore => ({
+  setup,
   cluster,
   profile: cluster.path('admin.yaml'),
   endpoints: cluster.ids.map((id) => `wss://127.0.0.1:${cluster.port + id - 1}`),
@@ -55,32 +64,35 @@ const idAt = (cluster: ProcessCluster, index: number): number => {
   return id;
 };
 
-/** `node` is the Node program that runs the servers. Load generators always run on the Node of this process. */
-const started = async (node: string, servers = 3): Promise<RunningFuturestore> => {
-  const cluster = await ProcessCluster.start({ servers, node, env: serverMallocVariables });
+const started = async (setup: ServerSetup, servers = 3): Promise<RunningFuturestore> => {
+  const { node, workers } = setup;
+  const settings = { gateway: { workers } };
+  const cluster = await ProcessCluster.start({ servers, node, settings, env: serverMallocVariables });
   await cluster.someLeader();
-  return runningFuturestore(cluster);
+  return runningFuturestore(cluster, setup);
 };
 
 /** The name of the main column, which the goals apply to. */
 export const futurestoreName = 'futurestore';
 
 /** This build, with its servers on the given Node. The column is named after that Node by default. */
-export const futurestoreOn = (node: string, name?: string): System<RunningFuturestore> => ({
+export const futurestoreOn = ({ node, workers }: ServerSetup, name?: string): System<RunningFuturestore> => ({
   name: name ?? `on Node ${versionOf(node, ['--version'], /v(\d+)/) ?? '?'}`,
   version: () => {
     const build = versionOf(node, [command, '--version'], /(\d\S*)/);
-    return build === undefined ? undefined : `${build}, Node ${versionOf(node, ['--version'], /v(\S+)/)}`;
+    return build === undefined
+      ? undefined
+      : `${build}, Node ${versionOf(node, ['--version'], /v(\S+)/)}, gateway.workers: ${workers}`;
   },
-  start: () => started(node),
+  start: () => started({ node, workers }),
 });
 
-/** On the Node of this process. */
-export const futurestore = futurestoreOn(process.execPath, futurestoreName);
+/** As `init` sets it up on one machine, on the Node of this process. */
+export const futurestore = futurestoreOn({ node: process.execPath, workers: 0 }, futurestoreName);
 
-/** Starts a second cluster, on the same Node as the first. */
-export const another = ({ cluster }: RunningFuturestore, servers?: number): Promise<RunningFuturestore> =>
-  started(cluster.node, servers);
+/** Starts a second cluster, set up like the first. */
+export const another = ({ setup }: RunningFuturestore, servers?: number): Promise<RunningFuturestore> =>
+  started(setup, servers);
 
 /** The administrator's client for one server. */
 export const clientOf = (system: RunningFuturestore, index: number): Client => {

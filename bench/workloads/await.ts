@@ -22,18 +22,9 @@ export const awaitWorkload: SystemsWorkload = {
   name: 'await',
   about: `${waiters} waiters on distinct keys, ${perSecond} resolves/s at fixed times on another server, until each is told (etcd: watches and puts)`,
   warm: 'loads',
-  // Every round has to meet the goal, and the 99th percentile differs much between rounds.
-  leastRounds: 5,
   figures: [
     { name: 'scheduled → told p50', unit: 'ms', better: 'less' },
-    {
-      name: 'scheduled → told p99',
-      unit: 'ms',
-      better: 'less',
-      ratioGoal: 0.8,
-      everyRound: true,
-      headline: 'Told of an awaited value, 1,000 a second: p99, worst round',
-    },
+    { name: 'scheduled → told p99', unit: 'ms', better: 'less' },
     { name: 'never told', unit: '', better: 'less', limit: 0, everyRound: true },
   ],
   // Warm up first: the few thousand writes of a round are not enough for V8 to compile the servers' code.

@@ -13,10 +13,13 @@ import { matcherWorkload } from './matcher.ts';
 import { readWorkloads } from './read.ts';
 import { relayWorkload } from './relay.ts';
 import { replaceWorkload } from './replace.ts';
+import { sameJobWorkload } from './same-job.ts';
 import { scopedWorkload } from './scoped.ts';
 import { settleWorkloads } from './settle.ts';
+import { sizingWorkloads } from './sizing.ts';
 
 export const workloads: readonly Workload[] = [
+  sameJobWorkload,
   ...settleWorkloads,
   ...readWorkloads,
   awaitWorkload,
@@ -25,6 +28,7 @@ export const workloads: readonly Workload[] = [
   relayWorkload,
   fanOutWorkload,
   scopedWorkload,
+  ...sizingWorkloads,
   floodWorkload,
   connectStormWorkload,
   stormWorkload,

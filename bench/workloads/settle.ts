@@ -137,26 +137,17 @@ const putAll = async ({ endpoints }: RunningKeyValue, keys: number): Promise<voi
 const newFuture = 'a new future each (etcd: put)';
 
 export const manySettles = settleWorkload('settle-1000', newFuture, 100, 10, {
-  throughput: { ratioGoal: 2, headline: 'New futures: 100 connections, 10 in flight on each' },
-  p99: { ratioGoal: 0.4 },
+  throughput: { headline: 'Plain put, 100 × 10' },
 });
 
+/** These have no goals, because etcd does less: it overwrites one key for an anonymous client. */
 export const settleWorkloads: readonly SystemsWorkload[] = [
-  settleWorkload('settle-1', newFuture, 1, 1, {
-    p50: { ratioGoal: 1.2, headline: 'New futures, one at a time: median' },
-    processor: { ratioGoal: 1.1, headline: '– processor time of the servers' },
-  }),
-  settleWorkload('settle-100', newFuture, 100, 1, {
-    throughput: { ratioGoal: 1.1, headline: 'New futures: 100 connections, one in flight on each' },
-  }),
+  settleWorkload('settle-1', newFuture, 1, 1, { p50: { headline: 'Plain put, one at a time: median' } }),
+  settleWorkload('settle-100', newFuture, 100, 1, { throughput: { headline: 'Plain put, 100 × 1' } }),
   manySettles,
-  settleWorkload('settle-wide', newFuture, 1000, 1, { throughput: { ratioGoal: 1.1 } }),
-  settleWorkload(
-    'overwrite',
-    'the values of 1,000 keys replaced',
-    100,
-    10,
-    { throughput: { ratioGoal: 2 } },
-    () => ({ kind: 'overwrite', keys: 1000 }),
-  ),
+  settleWorkload('settle-wide', newFuture, 1000, 1, {}),
+  settleWorkload('overwrite', 'the values of 1,000 keys replaced', 100, 10, {}, () => ({
+    kind: 'overwrite',
+    keys: 1000,
+  })),
 ];

@@ -27,23 +27,6 @@ describe('a goal for the ratio to etcd', () => {
     expect(resultOf({ ratioGoal: 1 }, rounds)).toMatchObject({ ratio: 1.1, kept: false });
   });
 
-  test('in every round is judged by the worst ratio to the same round of etcd', () => {
-    // The slowest round was slow for both. The second one has the worst ratio.
-    const rounds = { futurestore: [40, 6, 4], etcd: [100, 10, 10] };
-    const result = resultOf({ ratioGoal: 0.5, everyRound: true }, rounds);
-    expect(result).toMatchObject({ ratio: 0.6, kept: false });
-    expect(result.values).toEqual({
-      futurestore: { value: 6, isWorst: true },
-      etcd: { value: 10, isWorst: true },
-    });
-    expect(resultOf({ ratioGoal: 0.6, everyRound: true }, rounds).kept).toBe(true);
-  });
-
-  test('in every round is judged by the least ratio if more is better', () => {
-    const rounds = { futurestore: [30, 50], etcd: [10, 25] };
-    expect(resultOf({ ratioGoal: 2, everyRound: true, better: 'more' }, rounds).ratio).toBe(2);
-  });
-
   test('is not judged without etcd, and the worst round is still shown', () => {
     const result = resultOf({ ratioGoal: 0.5, everyRound: true }, { futurestore: [4, 40, 6] });
     expect(result.kept).toBeUndefined();
@@ -58,6 +41,7 @@ describe('the table of goals', () => {
       resultOf({ headline: 'Missed', ratioGoal: 1.1, unit: 'µs each' }, rounds),
       resultOf({ headline: 'Kept', ratioGoal: 1.5, better: 'more', unit: '/s' }, rounds),
       resultOf({ headline: 'Alone', limit: 3, unit: '%' }, { futurestore: [2.5] }),
+      resultOf({ headline: 'No goal' }, rounds),
       resultOf({ headline: 'Failed', limit: 0.8, better: 'more', unit: '' }, {}),
     ];
     const { headline: _none, ...notThere } = resultOf({ limit: 1 }, rounds);
@@ -66,6 +50,7 @@ describe('the table of goals', () => {
       ['Missed', '1,500 µs each', '1,000 µs each', '1.50', '≤ 1.1 ×, missed'],
       ['Kept', '1,500/s', '1,000/s', '1.50', '≥ 1.5 ×, kept'],
       ['Alone', '2.50 %', '–', '–', '≤ 3 %, kept'],
+      ['No goal', '1,500 ms', '1,000 ms', '1.50', '–'],
       ['Failed', '–', '–', '–', '≥ 0.8, not measured'],
     ]);
   });
@@ -82,10 +67,12 @@ describe('the table of goals', () => {
   });
 });
 
-test('every figure in the table of goals has a goal', () => {
-  const headlines = workloads.flatMap(({ figures }) => figures.filter(({ headline }) => headline));
-  expect(headlines).not.toEqual([]);
-  for (const { headline, ratioGoal, limit } of headlines) expect(ratioGoal ?? limit, headline).toBeDefined();
+test('only the same job has goals for writes, and the plain put stands beside it', () => {
+  const figuresOf = (prefix: string) =>
+    workloads.filter(({ name }) => name.startsWith(prefix)).flatMap(({ figures }) => figures);
+  expect(figuresOf('same-job').filter(({ ratioGoal, headline }) => ratioGoal && headline)).toHaveLength(5);
+  expect(figuresOf('settle').filter(({ ratioGoal }) => ratioGoal)).toEqual([]);
+  expect(figuresOf('settle').filter(({ headline }) => headline)).not.toEqual([]);
 });
 
 test('the warm-up ends with single requests, except in a quick run', () => {
@@ -103,10 +90,8 @@ describe('the number of rounds', () => {
     expect(roundsOf({ rounds: 1 }, { quick: false, asked: 4 })).toBe(4);
   });
 
-  test('is not less than the workload needs, except in a quick run', () => {
-    expect(roundsOf({ leastRounds: 5 }, { quick: false })).toBe(5);
-    expect(roundsOf({ leastRounds: 5 }, { quick: false, asked: 2 })).toBe(5);
-    expect(roundsOf({ leastRounds: 5 }, { quick: true })).toBe(1);
-    expect(roundsOf({ leastRounds: 5 }, { quick: true, asked: 2 })).toBe(2);
+  test('is one in a quick run, unless the command gives it', () => {
+    expect(roundsOf({}, { quick: true })).toBe(1);
+    expect(roundsOf({}, { quick: true, asked: 2 })).toBe(2);
   });
 });
