@@ -29,6 +29,7 @@ export const commandModules: readonly CommandModule[] = [
     load: async () => (await import('./configuration/check/command.ts')).addCheckConfigCommand,
   },
   { names: ['doctor'], load: async () => (await import('./doctor/command.ts')).addDoctorCommand },
+  { names: ['bench'], load: async () => (await import('./bench/command.ts')).addBenchCommand },
   {
     names: ['dashboard'],
     load: async () => (await import('./daemons/dashboard-command.ts')).addDashboardCommand,

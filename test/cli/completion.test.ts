@@ -43,6 +43,7 @@ describe('completion', () => {
     ['a path for an option after a list', ['init', '--host', 'a', 'b', '--puppet-ca', ''], [], true],
     ['a path for a socket', ['relay', '--socket', ''], [], true],
     ['an option of the doctor', ['doctor', '--rel'], ['--relay-profile'], false],
+    ['an option of bench', ['bench', '--ra'], ['--rate'], false],
     ['paths of certificates', ['cert', 'list', 'a.pem', ''], [], true],
     ['no option twice', ['get', '--json', '--js'], [], false],
     ['no option behind --', ['check-config', '--', '--j'], [], true],

@@ -85,6 +85,7 @@ const testedElsewhere = new Set([
   'cert renew',
   'check-config',
   'doctor',
+  'bench',
   'net check',
   'drain',
   'rebalance',

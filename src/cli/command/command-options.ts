@@ -29,6 +29,8 @@ export const connectionOptionsText = (
 
 /** Long enough for an election and a reconnect. */
 export const defaultTimeout = '30s';
+/** Short enough that `bench` ends within a minute even if a server hangs. */
+export const defaultBenchTimeout = '5s';
 
 /** The help texts for --timeout, by what the option limits in a command. */
 export const timeoutHelp = {
@@ -40,6 +42,7 @@ export const timeoutHelp = {
   reruns: 'how long to wait, such as 30s or 5m (default: 30m)',
   part: `the time limit for each part of about 256 KiB (default: ${defaultTimeout})`,
   check: `the time limit for each request of a check (default: ${defaultTimeout})`,
+  bench: `the time limit for each request (default: ${defaultBenchTimeout})`,
 } as const;
 
 /** The help text for node selectors. */

@@ -13,7 +13,7 @@ export const exitCodes = {
   conflict: 7,
   noValue: 8,
   unusableData: 9,
-  /** The next two are exit codes of `net check` and `doctor` only. */
+  /** The next two are exit codes of `net check`, `doctor` and `bench` only. */
   troubleFound: 3,
   undecided: 4,
   /** The outcomes of plans, beside `done` and `timedOut`. */

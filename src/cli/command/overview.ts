@@ -103,6 +103,7 @@ export const helpGroups: readonly HelpGroup[] = [
       { name: 'turns', summary: 'show which nodes hold a turn or wait for one' },
       { name: 'check-config', summary: 'validate a configuration, policy or certificate file' },
       { name: 'doctor', summary: 'check a node or server end to end, and print what to fix' },
+      { name: 'bench', summary: 'measure whether the cluster is fast enough' },
     ],
   },
   {

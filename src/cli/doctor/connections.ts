@@ -1,13 +1,12 @@
 /** Checks the connections to the servers, and a server's own ports. */
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { get, type IncomingMessage } from 'node:http';
 import { connect as connectTcp } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { connect, consoleToken, loadProfile, type Client, type ConnectOptions } from '../../client/index.ts';
-import { readTokenText } from '../../lib/text/index.ts';
+import type { Client } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { formatHostAndPort, type Welcome } from '../../protocol/index.ts';
+import { dialEach } from '../command/single-server.ts';
 import { hostOf } from '../configuration/check/host-names.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { checkOneCluster } from './one-cluster.ts';
@@ -38,64 +37,30 @@ const connectionFailure = (
   return failed(`${problem}; check that this server is running, and that no firewall blocks its port`);
 };
 
-/** Makes one attempt, whereas a client would retry. */
-const dialOnce = (options: ConnectOptions, endpoint: string, timeoutMs: number): Promise<ConnectionAttempt> =>
-  new Promise((resolve) => {
-    let isSettled = false;
-    const client = connect({
-      ...options,
-      endpoints: [endpoint],
-      name: 'futurestore-doctor',
-      connectTimeoutMs: timeoutMs,
-      onStateChange: (state) => {
-        if (isSettled || state.kind === 'connecting') return;
-        isSettled = true;
-        if (state.kind === 'connected') {
-          const { server } = state;
-          return resolve({
-            findings: [ok(`${endpoint} accepts ${server.principal}`)],
-            connection: { client, server, timeoutMs },
-          });
-        }
-        // The attempt has failed: the client is either waiting to retry, or has given up.
-        const error = state.kind === 'waiting' ? state.lastError : state.error;
-        const findings = [connectionFailure(endpoint, error)];
-        // Let the client finish its state change before it is closed.
-        setImmediate(() => resolve(client.close().then(() => ({ findings }))));
-      },
-    });
-  });
-
-/**
- * Connects to each endpoint of a profile separately, because a client's failover would hide a blocked one. The addresses that it learns
- * from the servers are not saved to disk.
- */
+/** Connects to each endpoint of a profile separately, and keeps the first connection. */
 export const dial = async (
   file: string,
   timeoutMs: number,
   givenTokenFile?: string,
 ): Promise<ConnectionAttempt> => {
   try {
-    const hasToken = givenTokenFile !== undefined;
-    const { login, ...profile } = loadProfile(file, hasToken);
-    const tokenFile = givenTokenFile ?? profile.tokenFile;
-    let token: string | undefined;
-    if (tokenFile !== undefined) token = readTokenText(await readFile(tokenFile));
-    else if (login !== undefined) token = (await consoleToken(login)).token;
-    const options = token === undefined ? profile : { ...profile, token };
-    const results = await Promise.all(
-      profile.endpoints.map((endpoint) => dialOnce(options, endpoint, timeoutMs)),
-    );
-    const [connection, ...others] = results.flatMap((result) => result.connection ?? []);
-    await Promise.all(others.map(({ client }) => client.close()));
-    const greetings = profile.endpoints.flatMap((endpoint, at) => {
-      const welcome = results[at]?.connection?.server;
-      return welcome === undefined ? [] : [{ endpoint, welcome }];
+    const results = await dialEach(file, givenTokenFile, {
+      name: 'futurestore-doctor',
+      connectTimeoutMs: timeoutMs,
     });
+    const accepted = results.filter((result) => 'client' in result);
+    const [first, ...others] = accepted;
+    await Promise.all(others.map(({ client }) => client.close()));
+    const findings = results.map((result) =>
+      'error' in result
+        ? connectionFailure(result.endpoint, result.error)
+        : ok(`${result.endpoint} accepts ${result.server.principal}`),
+    );
+    const greetings = accepted.map(({ endpoint, server }) => ({ endpoint, welcome: server }));
     return {
-      findings: [...results.flatMap(({ findings }) => findings), ...checkOneCluster(greetings)],
-      connection,
-      endpoints: profile.endpoints,
+      findings: [...findings, ...checkOneCluster(greetings)],
+      connection: first && { client: first.client, server: first.server, timeoutMs },
+      endpoints: results.map(({ endpoint }) => endpoint),
     };
   } catch (error) {
     return { findings: [unknown(`cannot connect: ${findingOfError(error).message}`)] };
