@@ -1,4 +1,5 @@
 /** Text that is safe to print on one line of a terminal. */
+import { stripVTControlCharacters } from 'node:util';
 
 const shortEscapes: Readonly<Record<string, string>> = {
   '\n': '\\n',
@@ -14,7 +15,5 @@ export const escapeForTerminal = (text: string): string =>
     (character) => shortEscapes[character] ?? `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`,
   );
 
-/** Removes the sequences with which programs colour their messages. */
-export const withoutColours = (text: string): string =>
-  // oxlint-disable-next-line no-control-regex -- it matches the escape character
-  text.replaceAll(/\u001b\[[\d;:]*[mK]/g, '');
+/** Removes colours and other terminal sequences. For pure modules, which may not import `node:util`. */
+export const withoutColours: (text: string) => string = stripVTControlCharacters;
