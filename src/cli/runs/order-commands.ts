@@ -344,7 +344,7 @@ export const withNodeOptions = (command: Command, canDetach = true): Command => 
       'only nodes that use an outdated value of this key; can be repeated',
       collectRepeated,
     )
-    .option('--concurrency <n>', 'how many nodes work at the same time (default: all)')
+    .option('--concurrency <n>', 'how many nodes work at the same time (default: all; 1 for reboot)')
     .option('--begin-within <duration>', 'how long to wait for an offline node to start (default: 10m)');
   return canDetach ? command.option('--no-wait', 'start the run, print its id and exit') : command;
 };
