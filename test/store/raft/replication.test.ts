@@ -192,9 +192,16 @@ describe('replication', () => {
     cluster.compact(1);
     cluster.heal();
     cluster.run(4);
+    expect(cluster.status(3)).toMatchObject({ firstIndex: 4, applied: 3 });
+
+    // A late report about the replaced entry must not move the applied index back.
+    cluster.step(3, { kind: 'applied', index: asLogIndex(2) });
+    expect(cluster.status(3).applied).toBe(3);
+
+    cluster.propose(1, 'c');
     cluster.convergeOrFail();
     expect(cluster.sentOf('install_snapshot', 1)).toHaveLength(1);
-    expect(cluster.machine(3).items).toEqual(['a', 'b']);
+    expect(cluster.machine(3).items).toEqual(['a', 'b', 'c']);
   });
 
   test('while a snapshot is being written, no entries are added to the log that it replaces', () => {
