@@ -1,8 +1,8 @@
 /** The shipped alert rules and dashboard queries, with the real promtool. test/processes/upkeep.test.ts checks that their metrics exist. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { alertRules, alertsFile, dashboardQueries, hasPrometheus } from '../support/monitoring-files.ts';
 
@@ -117,12 +117,14 @@ const inputOf = (series: Series) =>
     };
   });
 
-test('every rule has a case in which it fires, and a row in docs/guides/monitoring.md', () => {
+test('every rule has a case in which it fires, and says what to do', () => {
   const names = alertRules.map(({ alert }) => alert).sort();
   const tested = new Set(cases.flatMap(([, , alert]) => (alert === undefined ? [] : `Futurestore${alert}`)));
   expect([...tested].sort()).toEqual(names);
-  const page = readFileSync(resolve('docs', 'guides', 'monitoring.md'), 'utf8');
-  expect([...page.matchAll(/^\| `(Futurestore\w+)`/gm)].map(([, name = '']) => name).sort()).toEqual(names);
+  for (const rule of alertRules)
+    expect(rule).toMatchObject({
+      annotations: { summary: expect.any(String), description: expect.any(String) },
+    });
 });
 
 describe.skipIf(!hasPrometheus)('promtool', () => {
