@@ -11,7 +11,8 @@ export const highestRate = async (
 ): Promise<number> => {
   let [passed, failed] = [0, Infinity];
   for (let rate = first; rate >= rateMin && failed > passed * precision;) {
-    if (await passes(rate)) passed = rate;
+    // A single stall of the machine would end the search far too low, so two further trials can outvote a failed one.
+    if ((await passes(rate)) || ((await passes(rate)) && (await passes(rate)))) passed = rate;
     else failed = rate;
     rate = failed === Infinity ? 2 * rate : Math.round((passed + failed) / 2);
   }

@@ -12,9 +12,15 @@ test.each([20, 499, 500, 1_000, 3_333, 20_000])(
     expect(rate).toBeLessThanOrEqual(limit);
     expect(rate * 1.1).toBeGreaterThan(limit);
     expect(tried).toContain(rate);
-    expect(tried.length).toBeLessThanOrEqual(11);
+    expect(new Set(tried).size).toBeLessThanOrEqual(11);
   },
 );
+
+test('a rate that has failed once needs two passes', async () => {
+  const withFirst = (...results: boolean[]) => highestRate(500, async (rate) => results.shift() ?? rate <= 2_000);
+  expect(await withFirst(false)).toBe(2_000);
+  expect(await withFirst(false, true, false)).toBeLessThan(500);
+});
 
 test('the search reports 0 if no rate passes', async () => {
   expect(await highestRate(500, async () => false)).toBe(0);
