@@ -17,7 +17,8 @@ test.each([20, 499, 500, 1_000, 3_333, 20_000])(
 );
 
 test('a rate that has failed once needs two passes', async () => {
-  const withFirst = (...results: boolean[]) => highestRate(500, async (rate) => results.shift() ?? rate <= 2_000);
+  const withFirst = (...results: boolean[]) =>
+    highestRate(500, async (rate) => results.shift() ?? rate <= 2_000);
   expect(await withFirst(false)).toBe(2_000);
   expect(await withFirst(false, true, false)).toBeLessThan(500);
 });

@@ -99,6 +99,15 @@ describe('the verdict', () => {
     expect(verdictOf({ ...good, sendDelaysMs: withP99(50) }, { ...calm, busyShare: 0.9 }).status).toBe('ok');
   });
 
+  test('blames the cluster only for what the delays of the command cannot explain', () => {
+    const statusOf = (samples: Partial<Samples>) =>
+      verdictOf({ ...good, sendDelaysMs: [60], ...samples }, calm).status;
+    expect(statusOf({ writesMs: withP99(370) })).toBe('unknown');
+    expect(statusOf({ writesMs: withP99(371) })).toBe('failed');
+    expect(statusOf({ failure: 'timed out' })).toBe('failed');
+    expect(statusOf({ failure: 'timed out', sendDelaysMs: [...fast, 6_000] })).toBe('unknown');
+  });
+
   test('is no pass with too few writes, or without one of the servers', () => {
     expect(verdictOf({ ...good, writesMs: fast.slice(1) }, calm).status).toBe('unknown');
     expect(verdictOf(good, { ...calm, unmeasured: ['down'] }).status).toBe('unknown');

@@ -75,6 +75,12 @@ test("outside a node's scope, it names a prefix that works", async () => {
   expect(stdout).toMatch(/^write to waiter +10 /m);
 });
 
+test('a missing token file is a usage error', async () => {
+  const { code, stderr } = await run(line('--token-file missing'));
+  expect(code).toBe(2);
+  expect(stderr).toContain('cannot read the token file');
+});
+
 test('it does not pass while a server is down, and exits with 6 when all are', async () => {
   await admin.close();
   await cluster.kill(3);

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { FuturestoreError } from '../../protocol/index.ts';
+import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import { keyProblem } from '../../protocol/scopes/index.ts';
 import {
   clientCommand,
@@ -59,7 +59,7 @@ const settingsOf = async (options: BenchOptions): Promise<Settings> => {
     throw badOption('--prefix', given, `not the start of a key: such a key ${problem}`);
   const durationMs = await durationOption('--duration', duration);
   if (durationMs > secondsMax * 1000) throw badOption('--duration', duration, `longer than ${secondsMax}s`);
-  const timeoutMs = await durationOption('--timeout', timeout);
+  const timeoutMs = Math.min(await durationOption('--timeout', timeout), timerMsMax);
   return { rate: wholeNumber('--rate', rate, 1, rateMax), durationMs, prefix, timeoutMs };
 };
 

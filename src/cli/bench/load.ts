@@ -44,11 +44,12 @@ export const runLoad = async (
       await pause(Math.max(0, Math.ceil(dueMs - performance.now())));
       awokeMs = performance.now();
     }
+    // Also if the load stops here, because a stall of this process may be the reason.
+    sendDelaysMs.push(Math.max(0, performance.now() - dueMs));
     if (unanswered.size > backlogSecondsMax * perSecond)
       failure ??= `the load was stopped early, because ${unanswered.size} requests were unanswered`;
     const route = routes[Math.floor(index / 2) % routes.length];
     if (failure !== undefined || route === undefined) break;
-    sendDelaysMs.push(Math.max(0, performance.now() - dueMs));
     const request: Promise<unknown> = (index % 2 === 0 ? route.write() : route.read())
       .catch(fail)
       .then(() => unanswered.delete(request));

@@ -2,7 +2,7 @@
 import type { Samples } from './load.ts';
 
 /** The times are null without samples. */
-export interface Latencies {
+interface Latencies {
   readonly count: number;
   readonly medianMs: number | null;
   readonly p99Ms: number | null;
@@ -48,14 +48,21 @@ const latenciesOf = (samplesMs: readonly number[]): Latencies => {
   return { count: sorted.length, medianMs: percentile(50), p99Ms: percentile(99), maxMs: percentile(100) };
 };
 
-const ownBottleneck = ({ sendDelaysMs }: Samples, busyShare: number): string | undefined => {
-  const delayMs = latenciesOf(sendDelaysMs).p99Ms ?? 0;
-  if (delayMs <= sendDelayMsMax && busyShare <= busyShareMax) return undefined;
-  const evidence =
-    delayMs > sendDelayMsMax
-      ? `it sent requests ${Math.round(delayMs)} ms late`
-      : `it was busy ${Math.round(busyShare * 100)}% of the time`;
-  return `this command was itself the bottleneck (${evidence}): lower --rate, or run it on a machine with an idle CPU`;
+/** The evidence that this process was the bottleneck. Its delays are none if they are too short to explain the result. */
+const ownBottleneck = (
+  { sendDelaysMs, failure }: Samples,
+  busyShare: number,
+  worstP99Ms: number,
+): string | undefined => {
+  if (busyShare > busyShareMax) return `it was busy ${Math.round(busyShare * 100)}% of the time`;
+  const { p99Ms, maxMs } = latenciesOf(sendDelaysMs);
+  const longestMs = maxMs ?? 0;
+  // One stall is enough for a timeout. A latency includes at most two: before the request leaves, and before its answer is read.
+  const explainsResult =
+    failure === undefined
+      ? (p99Ms ?? 0) > sendDelayMsMax && worstP99Ms <= p99MsMax + 2 * longestMs
+      : longestMs > p99MsMax;
+  return explainsResult ? `it sent requests up to ${Math.round(longestMs)} ms late` : undefined;
 };
 
 export const verdictOf = (samples: Samples, { busyShare, unmeasured }: Circumstances): Verdict => {
@@ -72,9 +79,14 @@ export const verdictOf = (samples: Samples, { busyShare, unmeasured }: Circumsta
   if (samples.failure !== undefined) failures.unshift(samples.failure);
   else if (count < samplesMin)
     doubts.push(`a verdict needs ${samplesMin} writes, not ${count}: raise --rate or --duration`);
-  const bottleneck = ownBottleneck(samples, busyShare);
-  const problems = [bottleneck ?? [], failures, doubts].flat();
-  const clientWasBottleneck = bottleneck !== undefined;
+  const worstP99Ms = Math.max(...measures.map(([name]) => latencies[name].p99Ms ?? 0));
+  const evidence = ownBottleneck(samples, busyShare, worstP99Ms);
+  const clientWasBottleneck = evidence !== undefined;
+  const problems = [...failures, ...doubts];
+  if (clientWasBottleneck)
+    problems.unshift(
+      `this command was itself the bottleneck (${evidence}): lower --rate, or run it on a machine with an idle CPU`,
+    );
   // A slow client also causes late answers and timeouts, so they prove nothing about the cluster.
   const hasFailed = failures.length > 0 && !clientWasBottleneck;
   const status = hasFailed ? 'failed' : problems.length > 0 ? 'unknown' : 'ok';

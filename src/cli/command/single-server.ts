@@ -2,7 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import { connect, consoleToken, loadProfile, type Client, type ConnectOptions } from '../../client/index.ts';
 import { readTokenText } from '../../lib/text/index.ts';
-import type { FuturestoreError, Welcome } from '../../protocol/index.ts';
+import { errorMessage } from '../../lib/values/index.ts';
+import { FuturestoreError, type Welcome } from '../../protocol/index.ts';
 
 export type Dialled =
   | { readonly endpoint: string; readonly client: Client; readonly server: Welcome }
@@ -27,6 +28,14 @@ const dialOnce = (options: ConnectOptions, endpoint: string): Promise<Dialled> =
     });
   });
 
+const readToken = async (file: string): Promise<string> => {
+  try {
+    return readTokenText(await readFile(file));
+  } catch (error) {
+    throw new FuturestoreError('CONFIGURATION_INVALID', `cannot read the token file: ${errorMessage(error)}`);
+  }
+};
+
 /** Connects to each endpoint of a profile. The caller closes the clients. The addresses that they learn are not saved to disk. */
 export const dialEach = async (
   file: string,
@@ -36,7 +45,7 @@ export const dialEach = async (
   const { login, ...profile } = loadProfile(file, givenTokenFile !== undefined);
   const tokenFile = givenTokenFile ?? profile.tokenFile;
   let token: string | undefined;
-  if (tokenFile !== undefined) token = readTokenText(await readFile(tokenFile));
+  if (tokenFile !== undefined) token = await readToken(tokenFile);
   else if (login !== undefined) token = (await consoleToken(login)).token;
   const options = { ...profile, ...settings, ...(token !== undefined && { token }) };
   return Promise.all(profile.endpoints.map((endpoint) => dialOnce(options, endpoint)));
