@@ -54,3 +54,5 @@ await vitest.close();
 if (failed.length > 0) console.log('To repeat a failure:');
 for (const { moduleId } of failed)
   console.log(`  npm run test:properties -- ${settings} ${relative(root, moduleId)}`);
+if (failed.length > 0 && cases !== undefined)
+  console.log('A failure without a counterexample can mean too few cases: try it without --cases.');
