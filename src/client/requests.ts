@@ -288,9 +288,11 @@ export const writeSessionLostError = (content: RequestContent): FuturestoreError
 /**
  * Whether a retry can fail like this although an earlier attempt, whose answer was lost, has succeeded:
  * - If the policies have changed in between, the server refuses the retry before it looks up the earlier answer.
+ * - The size limit and a policy file's quotas are checked before the log. Only the log's refusals name an operation.
  * - A successful `acl_apply` changes the policies' revision, so its own retry fails the `ifRevision` condition.
  */
-export const concernsOnlyThisAttempt = ({ kind }: RequestContent, { code }: Failure): boolean => {
+export const concernsOnlyThisAttempt = ({ kind }: RequestContent, { code, operation }: Failure): boolean => {
+  if (code === 'QUOTA_EXCEEDED') return operation === undefined;
   if (kind === 'write') return code === 'PERMISSION_DENIED' || code === 'VALUE_TOO_LARGE';
   return kind === 'acl_apply' && (code === 'PERMISSION_DENIED' || code === 'PRECONDITION_FAILED');
 };

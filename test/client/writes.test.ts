@@ -269,6 +269,7 @@ describe('writes', () => {
   test.each([
     ['PERMISSION_DENIED', 'OUTCOME_UNKNOWN'],
     ['VALUE_TOO_LARGE', 'OUTCOME_UNKNOWN'],
+    ['QUOTA_EXCEEDED', 'OUTCOME_UNKNOWN'],
     ['ALREADY_SETTLED', 'ALREADY_SETTLED'],
   ] as const)('whose answer was lost and that are refused now with %s fail with %s', async (code, told) => {
     const world = new World();
@@ -285,6 +286,20 @@ describe('writes', () => {
     await world.settle();
     expect(before).toMatchObject({ state: 'rejected', error: { code: told } });
     expect(after).toMatchObject({ state: 'rejected', error: { code } });
+  });
+
+  test('whose answer was lost keep a refusal for a quota that the log has decided', async () => {
+    const world = new World();
+    const server = world.server('wss://a');
+    server.handle = opensSessions;
+    const write = watch(world.client().resolve('a', 'x'));
+    await world.settle();
+    server.connection.break();
+    const failure = { code: 'QUOTA_EXCEEDED', message: 'it is so', operation: 0 } as const;
+    server.handle = (request) =>
+      request.body.kind === 'write' ? { kind: 'failed', failure } : opensSessions(request);
+    await world.advance(1000);
+    expect(write).toMatchObject({ state: 'rejected', error: { code: 'QUOTA_EXCEEDED' } });
   });
 
   test.each(['PERMISSION_DENIED', 'PRECONDITION_FAILED'] as const)(

@@ -179,6 +179,18 @@ describe('quotas in the policy file', () => {
     expect(await outcomes(cluster, web, ...operations)).toEqual(['ok', 'ok', 'ok', refused, 'ok', 'ok']);
   });
 
+  // Promise: idempotent-retries
+  test('a refusal names an operation only if the log has decided it', async () => {
+    const { cluster, web } = await startWithQuotas({ keys: 1 });
+    const refusal = () => cluster.answer(web, web.write([put('a', 1), put('b', 1)]));
+    const failure = { code: refused, message: expect.any(String) };
+    expect(await refusal()).toEqual({ kind: 'failed', failure });
+    const document = Buffer.from(canonicalJson(policiesWith({ keys: 1 })));
+    await cluster.answer(web, web.send({ kind: 'acl_apply', document }));
+    await cluster.time.run(100);
+    expect(await refusal()).toEqual({ kind: 'failed', failure: { ...failure, operation: 1 } });
+  });
+
   test('a deletion that fails makes no room', async () => {
     const { cluster, web } = await startWithQuotas({ keys: 1 });
     expect(await outcomes(cluster, web, put('a', 1), remove('a', { ifRevision: 99 }), put('b', 1))).toEqual([

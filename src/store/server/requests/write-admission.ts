@@ -3,6 +3,8 @@
  *
  * These are settings of one server, so they must not affect how the log is applied. The server that has received a write decides, just
  * before it first sends the write. It counts its own unapplied writes, and misses only those in the other servers' windows.
+ *
+ * An earlier attempt of a refused write may be among those. So a refusal names no `operation`, which tells clients that it is not the log's.
  */
 import { TransientMap } from '../../../lib/collections/index.ts';
 import type { Failure } from '../../../protocol/index.ts';

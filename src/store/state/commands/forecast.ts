@@ -43,7 +43,7 @@ export const forecastWrite = ({ futures, counters, access }: Tables, query: Fore
   let growthBytes = 0;
   let quotaFailure: Failure | undefined;
   let isLikelyToFail = false;
-  for (const [index, operation] of operations.entries()) {
+  for (const operation of operations) {
     const { key } = operation;
     const expected = keys.get(key) ?? query.lastForecastOf(key)?.keys.get(key);
     const before = expected ?? futures.find(key) ?? absentKeyState(counters.generationFloor);
@@ -55,7 +55,7 @@ export const forecastWrite = ({ futures, counters, access }: Tables, query: Fore
     }
     if (outcome.kind !== 'changed') continue;
     const failure = quota?.admit(operation, before, outcome.slot);
-    quotaFailure ??= failure && { ...failure, operation: index };
+    quotaFailure ??= failure;
     growthBytes += sizeOfFuture(outcome.slot.future) - sizeOfFuture(before.future);
     keys.set(key, outcome.slot);
   }
