@@ -67,11 +67,16 @@ export class SessionRecovery {
   }
 
   /**
-   * Abandons a session that the cluster may have forgotten and recreated, because a resent write could then be applied twice. Once the
-   * link has asked for the session, it cannot switch to another, so `#onSessionOpened` handles that case by reconnecting.
+   * Abandons a lasting session that may have lost its answers, because its program resends writes by itself. Once the link has asked for
+   * the session, it cannot switch to another, so `#onSessionOpened` handles that case by reconnecting.
    */
   abandonIfUnsafe(nowMs: number): void {
-    if (this.#parts.session.state.kind === 'detached' && this.#parts.session.isUnsafeToResume(nowMs))
+    const { session, lastingSession } = this.#parts;
+    if (
+      lastingSession !== undefined &&
+      session.state.kind === 'detached' &&
+      session.mayHaveLostAnswers(nowMs)
+    )
       this.#abandonSession('the session was disconnected for too long to be resumed safely');
   }
 
@@ -101,9 +106,12 @@ export class SessionRecovery {
     this.#retries = 0;
     const openingMs = this.#parts.environment.now() - this.#openingSinceMs;
     if (openingMs < this.#parts.connection.patienceMs) this.#stalls = 0;
-    if (this.#parts.session.isUnsafeToResume(this.#parts.environment.now())) {
-      this.abandonAndReconnect('the session was resumed too late to be used safely');
-      return;
+    if (this.#parts.session.mayHaveLostAnswers(this.#parts.environment.now())) {
+      const reason = 'the session was resumed too late to repeat writes safely';
+      if (this.#parts.lastingSession !== undefined) return this.abandonAndReconnect(reason);
+      // The session itself is kept, and with it the tied futures.
+      for (const pending of this.#parts.outbox.unansweredWrites)
+        this.#parts.fail(pending, outcomeUnknown(reason));
     }
     this.#parts.session.opened();
     this.#parts.lastingSession?.opened(id);

@@ -8,8 +8,8 @@
  * 2. A write is applied, but its answer is lost. The client stays disconnected, and the cluster forgets the session.
  * 3. The delayed request recreates the session, without its answers. The client resumes it, and resends the write.
  *
- * Two rules prevent this. No write is sent before the server has confirmed the session. And a session whose creation was requested more
- * than once is abandoned if it is not resumed within half of the grace period.
+ * Two rules prevent this. No write is sent before the server has confirmed the session. And if its creation was requested more than once,
+ * no write is resent unless the session is resumed within half of the grace period.
  */
 import { strict as assert } from 'node:assert';
 import type { FuturestoreError, RequestBody } from '../protocol/index.ts';
@@ -95,8 +95,8 @@ export class Session {
     return chosen;
   }
 
-  /** Whether the session must be abandoned, because a delayed `open_session` could recreate it. See the file header. */
-  isUnsafeToResume(nowMs: number): boolean {
+  /** Whether a delayed `open_session` may have recreated the session without its answers. See the file header. */
+  mayHaveLostAnswers(nowMs: number): boolean {
     const state = this.#state;
     if (state.kind === 'absent' || state.kind === 'attached') return false;
     const { confirmed, createRequests } = state.identity;

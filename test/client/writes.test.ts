@@ -103,7 +103,7 @@ describe('the session', () => {
     expect(write.state).toBe('fulfilled');
   });
 
-  test('that was opened twice is given up after half of its grace without a server', async () => {
+  test('that was opened twice repeats no write after half of its grace without a server, but is kept', async () => {
     const world = new World();
     const server = world.server('wss://a');
     const client = world.client({ sessionGraceMs: 10_000 });
@@ -119,12 +119,43 @@ describe('the session', () => {
     await world.advance(5000);
     server.failure = undefined;
     server.handle = serves;
+    const unsent = watch(client.resolve('c', 'x'));
     await world.advance(20_000);
     expect(sent).toMatchObject({ state: 'rejected', error: { code: 'OUTCOME_UNKNOWN' } });
+    expect(unsent.state).toBe('fulfilled');
+    expect(server.connection.of('open_session')).toMatchObject([{ body: { resume: true } }]);
+    expect(server.connection.of('write')).toMatchObject([{ body: { sequence: 3, answeredBelow: 3 } }]);
   });
 
+  test.each(['no server', 'a late answer'])(
+    'that is lasting and was opened twice is lost after half of its grace with %s',
+    async (delay) => {
+      const world = new World();
+      const server = world.server('wss://a');
+      const lost: string[] = [];
+      world.client({
+        sessionGraceMs: 10_000,
+        session: { opened: () => undefined, lost: (id) => lost.push(id) },
+      });
+      await world.settle();
+      server.connection.break();
+      server.handle = opensSessions;
+      await world.advance(1000);
+      server.connection.break();
+      if (delay === 'no server') server.failure = { kind: 'unreachable', text: 'connect ECONNREFUSED' };
+      else server.handle = () => undefined;
+      await world.advance(5000);
+      server.failure = undefined;
+      server.handle = serves;
+      if (delay === 'a late answer')
+        server.connection.answer(server.connection.of('open_session')[0]?.id ?? 0, opened);
+      await world.advance(20_000);
+      expect(lost).toEqual(['01'.repeat(16)]);
+    },
+  );
+
   test.each(['flapping', 'retrying', 'a late answer'])(
-    'that was opened twice is given up after half of its grace, despite %s',
+    'that was opened twice repeats no write after half of its grace, despite %s',
     async (delay) => {
       const world = new World();
       const server = world.server('wss://a');
