@@ -286,6 +286,7 @@ export class Components {
       others: () => this.membership.otherMemberIds,
       areSessionsHeld: () =>
         this.sessionHold.isActive || this.peerStatuses.holdSessions(environment.monotonicMs()),
+      outageEnded: (graceMs) => this.sessionHold.outageEnded(graceMs),
       // A server that is silent for this long is declared lost, which detaches its clients' sessions.
       lostAfterMs: Math.max(5000, 5 * electionTimeoutMs),
       randomBytes: (count) => environment.randomBytes(count),

@@ -633,7 +633,7 @@ export class Server {
     const nowMs = this.#options.environment.monotonicMs();
     if (soft.role === 'leader' && before.role !== 'leader') {
       clock.lead(state.store.timeMs);
-      housekeeping.lead(state.store, nowMs);
+      housekeeping.lead(state.store, nowMs, this.#parts.clusterMs());
     }
     if (soft.role !== 'leader') {
       clock.follow();

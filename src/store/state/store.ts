@@ -448,6 +448,14 @@ export class Store {
     return { futures, sessions };
   }
 
+  /** The longest grace period that had ended at that time, or 0. It visits all sessions. */
+  longestGraceEndedBy(timeMs: number): number {
+    let longestMs = 0;
+    for (const { member, expiresAtMs, graceMs } of this.#tables.sessions.all())
+      if (member === 0 && expiresAtMs <= timeMs) longestMs = Math.max(longestMs, graceMs);
+    return longestMs;
+  }
+
   /** For a new leader: `due` returns everything again that is still due, because the earlier command may be lost. */
   resetDue(): void {
     this.#tables.sessions.timers.rearm();

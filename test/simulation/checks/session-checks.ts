@@ -19,6 +19,9 @@ const serverOf = ({ member, incarnation }: Write['origin']): string => `${member
 const outOfOrder = (session: string, sequence: number, last: number): never =>
   violated('order of writes', `write ${sequence} of session ${session} took effect after write ${last}`);
 
+const outageMsMin = 5_000;
+const holdMsMax = 20_000;
+
 export class SessionChecks {
   readonly #attached = new Map<string, Attached>();
   /** The cluster time at which each detached session ends. */
@@ -35,6 +38,8 @@ export class SessionChecks {
   readonly #putOff = new Set<string>();
   /** Members whose removal was requested. They no longer propose anything. */
   readonly #leaving = new Set<number>();
+  #lastEntry = { term: Infinity, timeMs: 0 };
+  #heldUntilMs = -Infinity;
 
   applied(command: Command, result: CommandResult | undefined, timeMs: number): void {
     switch (command.kind) {
@@ -112,7 +117,16 @@ export class SessionChecks {
     }
   }
 
+  /** Call it for each new entry. A leader that follows an outage, or another leader's hold, may hold overdue sessions. */
+  entryApplied(term: number, timeMs: number): void {
+    const last = this.#lastEntry;
+    const mayFindOverdue = timeMs - last.timeMs >= outageMsMin || last.timeMs < this.#heldUntilMs;
+    if (term > last.term && mayFindOverdue) this.#heldUntilMs = timeMs + holdMsMax;
+    this.#lastEntry = { term, timeMs };
+  }
+
   overdue(timeMs: number): void {
+    if (timeMs < this.#heldUntilMs) return;
     for (const [session, endsMs] of this.#detached) {
       if (endsMs > timeMs) continue;
       violated('sessions end', `session ${session} should have ended at ${endsMs}, and it is ${timeMs}`);

@@ -5,11 +5,10 @@ import { ServerCluster } from './support/server-cluster.ts';
 const session = 'a'.repeat(32);
 const declare = { kind: 'declare', preconditions: {}, renew: false } as const;
 
-/** The producer's grace period is 5 s. */
-const withDetachedProducer = async (servers = 3): Promise<ServerCluster> => {
+const withDetachedProducer = async (servers = 3, graceMs = 5_000): Promise<ServerCluster> => {
   const cluster = await ServerCluster.start({ servers });
   const producer = cluster.agent(1, session);
-  producer.open();
+  producer.open(false, graceMs);
   const tied = { ...declare, key: 'tied', tied: true };
   await cluster.answer(
     producer,
@@ -64,6 +63,22 @@ describe('while a server keeps new connections waiting', () => {
     await cluster.time.run(40_000);
     expect(stateOf(cluster, 'tied')).toBe('pending');
     await cluster.time.run(7_000);
+    expect(stateOf(cluster, 'tied')).toBe('rejected');
+  });
+
+  // Promise: lost-producers
+  test.each([
+    { graceMs: 5_000, heldMs: 5_000 },
+    { graceMs: 30_000, heldMs: 20_000 },
+  ])('a restart of all servers leaves a held agent $heldMs ms to return', async ({ graceMs, heldMs }) => {
+    const cluster = await withDetachedProducer(3, graceMs);
+    await overload(cluster, 1, graceMs / 1000 + 10);
+    for (const id of cluster.ids) cluster.crash(id);
+    for (const id of cluster.ids) await cluster.start(id);
+    await cluster.newLeader();
+    await cluster.time.run(heldMs - 1_000);
+    expect(stateOf(cluster, 'tied')).toBe('pending');
+    await cluster.time.run(2_000);
     expect(stateOf(cluster, 'tied')).toBe('rejected');
   });
 

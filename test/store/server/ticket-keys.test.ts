@@ -38,6 +38,7 @@ describe('keys for TLS session tickets', () => {
       commands: { submit: (body: CommandBody) => ({ number: commands.push(body) }) } as unknown as Commands,
       others: () => [],
       areSessionsHeld: () => false,
+      outageEnded: () => undefined,
       lostAfterMs: 5000,
       randomBytes: (count) => new Uint8Array(count).fill(commands.length),
     });

@@ -19,6 +19,9 @@ const holdAfterOverloadMsMax = 45_000;
 const lateAfterMs = 20_000;
 const crowdMin = 10;
 
+/** A client's longest pause while there is no server, and its next attempt. */
+const holdAfterOutageMsMax = 20_000;
+
 export class SessionHold {
   readonly #options: Pick<ServerOptions, 'environment' | 'logger'>;
   #untilMs = -Infinity;
@@ -47,11 +50,17 @@ export class SessionHold {
     this.#extend('agents connect faster than this server can accept them');
   }
 
-  #extend(reason: string): void {
+  /** A new leader has found sessions that are long overdue. Either it has lost the hold on them, or no server could take their agents. */
+  outageEnded(graceMs: number): void {
+    if (!this.isActive)
+      this.#extend('agents may not have been able to return', Math.min(graceMs, holdAfterOutageMsMax));
+  }
+
+  #extend(reason: string, byMs = holdPerReportMs): void {
     const { environment, logger } = this.#options;
     if (!this.isActive) logger.warn({}, `${reason}: delaying session expiry`);
     const nowMs = environment.monotonicMs();
-    const extendedMs = Math.max(this.#untilMs, nowMs) + holdPerReportMs;
+    const extendedMs = Math.max(this.#untilMs, nowMs) + byMs;
     this.#untilMs = Math.min(extendedMs, nowMs + holdAfterOverloadMsMax);
   }
 }

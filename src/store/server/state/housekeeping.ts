@@ -21,6 +21,9 @@ const expiriesUnderWayMax = 2;
  */
 const ticketKeysMs = 12 * 3600 * 1000;
 
+/** A session that is overdue by more than this has waited for more than an election. */
+const longOverdueMs = 5_000;
+
 export interface HousekeepingOptions {
   /** Proposes commands for the log. Each gets a number, which is later passed to `applied`. */
   readonly commands: Commands;
@@ -28,6 +31,8 @@ export interface HousekeepingOptions {
   readonly others: () => readonly number[];
   /** Whether any server is too busy to take agents back. */
   readonly areSessionsHeld: () => boolean;
+  /** See `SessionHold.outageEnded`. */
+  readonly outageEnded: (graceMs: number) => void;
   /** After this much silence a server counts as lost. */
   readonly lostAfterMs: number;
   /** Random bytes that are good enough for secrets. */
@@ -54,8 +59,10 @@ export class Housekeeping {
   }
 
   /** This server leads from now on. Everything that is due is proposed again, and no server counts as lost yet. */
-  lead(store: Store, nowMs: number): void {
+  lead(store: Store, nowMs: number, clusterMs: number): void {
     store.resetDue();
+    const graceMs = store.longestGraceEndedBy(clusterMs - longOverdueMs);
+    if (graceMs > 0) this.#options.outageEnded(graceMs);
     this.#expiriesUnderWay.clear();
     this.#ticketKeysUnderWay = undefined;
     this.#lost.clear();
