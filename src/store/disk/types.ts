@@ -20,20 +20,20 @@ export interface PeerWrite {
 
 /** All changes of one iteration of the server's loop. They are written together or not at all. */
 export interface WriteBatch {
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
   /** Deletes the entries from this index on, before the new ones are added. */
-  readonly truncateFrom?: LogIndex;
+  readonly truncateFrom?: LogIndex | undefined;
   readonly entries: readonly Entry[];
   /**
    * Replaces the state by the staged snapshot of this point, and empties the log, before new entries are added. The
    * snapshot must be staged completely.
    */
-  readonly activate?: SnapshotPoint;
+  readonly activate?: SnapshotPoint | undefined;
   readonly stateWrites: readonly StateWrite[];
   /** The last entry whose changes are in `stateWrites` or were written earlier. */
-  readonly applied?: { readonly index: LogIndex; readonly term: Term };
+  readonly applied?: { readonly index: LogIndex; readonly term: Term } | undefined;
   /** Deletes the log up to this index, inclusive. The log then begins after this point. */
-  readonly compactTo?: SnapshotPoint;
+  readonly compactTo?: SnapshotPoint | undefined;
   /**
    * The incarnations (process lifetimes) that have used this directory, including the present one. Replaces the earlier list. Peers use it
    * to recognise an outdated copy of the disk.

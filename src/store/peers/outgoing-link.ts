@@ -106,7 +106,8 @@ export class OutgoingLink {
     // Raft's messages leave at once: the peer waits for them, and this server is about to write to its own disk. Other batches are
     // collected until the next tick, and share one write.
     const isUrgent = batch.raft.length > 0;
-    if (!this.#corked) {
+    const sharesWrite = !isUrgent || !this.#pingedInRound;
+    if (sharesWrite && !this.#corked) {
       this.#corked = true;
       socket.cork();
       if (!isUrgent) process.nextTick(() => this.#uncork(socket));

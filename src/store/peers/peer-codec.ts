@@ -9,7 +9,7 @@
  * The usual frame is a batch: Raft messages, commands that a follower forwards to the leader (`forward`), and optional extras.
  */
 import assert from 'node:assert/strict';
-import { Writer } from 'protobufjs/minimal.js';
+import type { Writer } from 'protobufjs/minimal.js';
 import { errorMessage } from '../../lib/values/index.ts';
 import {
   encodeSized,
@@ -145,21 +145,24 @@ const batchToMessage = ({
   waitsAnswer,
   policyQuestion,
   policyAnswer,
-}: PeerBatch): FrameProperties => ({
-  raft: raft.map(raftToProtobuf),
-  forward: [...forward],
-  forwardTerm: asWhole(forwardTerm),
-  ...(clusterTimeMs === undefined ? {} : { clusterTimeMs: asWhole(clusterTimeMs) }),
-  ...(wallTimeMs === undefined ? {} : { wallTimeMs: asWhole(wallTimeMs) }),
-  ...(status === undefined ? {} : { status: statusToMessage(status) }),
-  ...(transferTo === undefined ? {} : { transferTo: asMemberId(transferTo) }),
-  ...(agentsOrder === undefined ? {} : { agentsOrder: orderToMessage(agentsOrder) }),
-  ...(agentsOutcome === undefined ? {} : { agentsOutcome: outcomeToMessage(agentsOutcome) }),
-  ...(waitsQuestion === undefined ? {} : { waitsQuestion: waitsQuestionToMessage(waitsQuestion) }),
-  ...(waitsAnswer === undefined ? {} : { waitsAnswer: waitsAnswerToMessage(waitsAnswer) }),
-  ...(policyQuestion && { policyQuestion: policyQuestionToMessage(policyQuestion) }),
-  ...(policyAnswer && { policyAnswer: policyAnswerToMessage(policyAnswer) }),
-});
+}: PeerBatch): FrameProperties => {
+  const message: FrameProperties = {
+    raft: raft.map(raftToProtobuf),
+    forward: [...forward],
+    forwardTerm: asWhole(forwardTerm),
+  };
+  if (clusterTimeMs !== undefined) message.clusterTimeMs = asWhole(clusterTimeMs);
+  if (wallTimeMs !== undefined) message.wallTimeMs = asWhole(wallTimeMs);
+  if (status !== undefined) message.status = statusToMessage(status);
+  if (transferTo !== undefined) message.transferTo = asMemberId(transferTo);
+  if (agentsOrder !== undefined) message.agentsOrder = orderToMessage(agentsOrder);
+  if (agentsOutcome !== undefined) message.agentsOutcome = outcomeToMessage(agentsOutcome);
+  if (waitsQuestion !== undefined) message.waitsQuestion = waitsQuestionToMessage(waitsQuestion);
+  if (waitsAnswer !== undefined) message.waitsAnswer = waitsAnswerToMessage(waitsAnswer);
+  if (policyQuestion !== undefined) message.policyQuestion = policyQuestionToMessage(policyQuestion);
+  if (policyAnswer !== undefined) message.policyAnswer = policyAnswerToMessage(policyAnswer);
+  return message;
+};
 
 const helloToMessage = ({
   incarnation,
@@ -219,17 +222,19 @@ const frameToMessage = (frame: PeerFrame): FrameProperties => {
   }
 };
 
+/** `fixed32(0)` reserves room for the length. */
+const writeFrame = (writer: Writer, frame: PeerFrame): Writer =>
+  messages.peer.PeerFrame.encode(frameToMessage(frame), writer.fixed32(0));
+
+/** The size of the frame's first buffer. One that is too small costs a copy. */
+const expectedBytes = (frame: PeerFrame): number => {
+  if (frame.kind === 'batch') return overheadBytes + batchBytes(frame.batch);
+  return frame.kind === 'stream' ? packetBytes(frame.packet) : overheadBytes;
+};
+
 /** The frame with its length in front, ready for the socket. */
 export const encodeFrame = (frame: PeerFrame): Buffer => {
-  // `fixed32(0)` reserves room for the length, which is filled in below.
-  const write = (writer: Writer): Writer =>
-    messages.peer.PeerFrame.encode(frameToMessage(frame), writer.fixed32(0));
-  // A stream packet's size is known in advance, so its buffer can be sized for it.
-  const bytes =
-    frame.kind === 'stream'
-      ? encodeSized(write, frame, packetBytes(frame.packet))
-      : write(Writer.create()).finish();
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const buffer = encodeSized(writeFrame, frame, expectedBytes(frame));
   const length = buffer.length - lengthBytes;
   assert(
     length <= frameBytesMax,
@@ -248,6 +253,13 @@ const sizeOf = (message: Message): number => {
   let size = overheadBytes;
   if (message.kind === 'append_request')
     for (const { payload } of message.entries) size += payload.length + overheadBytes;
+  return size;
+};
+
+const batchBytes = ({ raft, forward }: PeerBatch): number => {
+  let size = 0;
+  for (const message of raft) size += sizeOf(message);
+  for (const command of forward) size += command.length + overheadBytes;
   return size;
 };
 
@@ -278,10 +290,7 @@ const splitBatch = ({ raft, forward }: PeerBatch): readonly BatchPart[] => {
 
 /** The frames that carry a batch, in order. There is nearly always just one. */
 export const encodeBatch = (batch: PeerBatch): readonly Buffer[] => {
-  let size = 0;
-  for (const message of batch.raft) size += sizeOf(message);
-  for (const command of batch.forward) size += command.length + overheadBytes;
-  if (size <= splitBytes) return [encodeFrame({ kind: 'batch', batch })];
+  if (batchBytes(batch) <= splitBytes) return [encodeFrame({ kind: 'batch', batch })];
 
   return splitBatch(batch).map(({ raft, forward }, index) => {
     // Only the first frame carries the batch's optional extras.
@@ -417,16 +426,16 @@ const batchFromMessage = ({
   raft: raft.map(raftFromProtobuf),
   forward,
   forwardTerm: asWhole(forwardTerm),
-  ...(clusterTimeMs ? { clusterTimeMs: asWhole(clusterTimeMs) } : {}),
-  ...(wallTimeMs ? { wallTimeMs: asWhole(wallTimeMs) } : {}),
-  ...(status ? { status: statusFromMessage(status) } : {}),
-  ...(transferTo ? { transferTo: asMemberId(transferTo) } : {}),
-  ...(agentsOrder ? { agentsOrder: orderFromMessage(agentsOrder) } : {}),
-  ...(agentsOutcome ? { agentsOutcome: outcomeFromMessage(agentsOutcome) } : {}),
-  ...(waitsQuestion ? { waitsQuestion: waitsQuestionFromMessage(waitsQuestion) } : {}),
-  ...(waitsAnswer ? { waitsAnswer: waitsAnswerFromMessage(waitsAnswer) } : {}),
-  ...(policyQuestion && { policyQuestion: policyQuestionFromMessage(policyQuestion) }),
-  ...(policyAnswer && { policyAnswer: policyAnswerFromMessage(policyAnswer) }),
+  clusterTimeMs: clusterTimeMs ? asWhole(clusterTimeMs) : undefined,
+  wallTimeMs: wallTimeMs ? asWhole(wallTimeMs) : undefined,
+  status: status ? statusFromMessage(status) : undefined,
+  transferTo: transferTo ? asMemberId(transferTo) : undefined,
+  agentsOrder: agentsOrder ? orderFromMessage(agentsOrder) : undefined,
+  agentsOutcome: agentsOutcome ? outcomeFromMessage(agentsOutcome) : undefined,
+  waitsQuestion: waitsQuestion ? waitsQuestionFromMessage(waitsQuestion) : undefined,
+  waitsAnswer: waitsAnswer ? waitsAnswerFromMessage(waitsAnswer) : undefined,
+  policyQuestion: policyQuestion ? policyQuestionFromMessage(policyQuestion) : undefined,
+  policyAnswer: policyAnswer ? policyAnswerFromMessage(policyAnswer) : undefined,
 });
 
 /** Only packets that belong to a stream pass between servers. The others, such as probes, stay between a client and its gateway. */

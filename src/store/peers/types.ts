@@ -51,21 +51,21 @@ export interface PeerBatch {
   /** The term in which the sender believes that the receiver leads. */
   readonly forwardTerm: number;
   /** The sender's estimate of cluster time. Absent if the sender does not know it. */
-  readonly clusterTimeMs?: number;
+  readonly clusterTimeMs?: number | undefined;
   /** The sender's own clock, if it does not know cluster time. Sent from protocol version 8 on. */
-  readonly wallTimeMs?: number;
-  readonly status?: PeerStatus;
+  readonly wallTimeMs?: number | undefined;
+  readonly status?: PeerStatus | undefined;
   /** Asks the leader to hand leadership over to this member. */
-  readonly transferTo?: MemberId;
+  readonly transferTo?: MemberId | undefined;
   /** An instruction to drain the receiver or to move its agents. It is unrelated to orders for nodes. */
-  readonly agentsOrder?: NumberedOrder;
-  readonly agentsOutcome?: NumberedOutcome;
+  readonly agentsOrder?: NumberedOrder | undefined;
+  readonly agentsOutcome?: NumberedOutcome | undefined;
   /** Sent from protocol version 8 on, as is the answer. */
-  readonly waitsQuestion?: WaitsQuestion;
-  readonly waitsAnswer?: WaitsAnswer;
+  readonly waitsQuestion?: WaitsQuestion | undefined;
+  readonly waitsAnswer?: WaitsAnswer | undefined;
   /** Sent from protocol version 9 on, as is the answer. */
-  readonly policyQuestion?: PolicyQuestion;
-  readonly policyAnswer?: PolicyAnswer;
+  readonly policyQuestion?: PolicyQuestion | undefined;
+  readonly policyAnswer?: PolicyAnswer | undefined;
 }
 
 /** Policies that are about to be applied. */

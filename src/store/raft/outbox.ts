@@ -184,10 +184,10 @@ export class Outbox {
     this.#afterDurable = [];
     return {
       sequence: this.#sequence,
-      ...(hardStateMoved ? { hardState } : {}),
-      ...(write.truncateFrom === undefined ? {} : { truncateFrom: write.truncateFrom }),
+      hardState: hardStateMoved ? hardState : undefined,
+      truncateFrom: write.truncateFrom,
       entries: write.entries,
-      ...(write.snapshot === undefined ? {} : { snapshot: write.snapshot }),
+      snapshot: write.snapshot,
       mustSync,
       afterDurable,
     };
@@ -213,12 +213,12 @@ export class Outbox {
     if (softStateChanged) this.#reportedSoftState = { role, term, leader };
     const ready: Ready = {
       send: this.#sendNow,
-      ...(persist === undefined ? {} : { persist }),
-      ...(toApply.length === 0 ? {} : { apply: { entries: toApply } }),
+      persist,
+      apply: toApply.length === 0 ? undefined : { entries: toApply },
       reads: this.#reads,
       dropped: this.#dropped,
       snapshots: this.#snapshots,
-      ...(softStateChanged ? { soft: this.#reportedSoftState } : {}),
+      soft: softStateChanged ? this.#reportedSoftState : undefined,
     };
     this.#sendNow = [];
     this.#reads = [];

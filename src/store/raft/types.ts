@@ -182,12 +182,12 @@ export type Input =
 export interface Persist {
   /** 1, 2, 3, …: report it with `persisted` when the write is on disk. */
   readonly sequence: number;
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
   /** Delete the entries from here on first (in the same atomic write). */
-  readonly truncateFrom?: LogIndex;
+  readonly truncateFrom?: LogIndex | undefined;
   readonly entries: readonly Entry[];
   /** Activate the staged snapshot for this point in the same atomic write, and delete the whole log. */
-  readonly snapshot?: SnapshotPoint;
+  readonly snapshot?: SnapshotPoint | undefined;
   /** false if only the commit index moved, which may be lost in a crash. */
   readonly mustSync: boolean;
   /** Messages to send once this write is on disk. */
@@ -228,16 +228,16 @@ export interface SoftState {
 export interface Ready {
   /** Messages to send now. */
   readonly send: readonly Message[];
-  readonly persist?: Persist;
+  readonly persist?: Persist | undefined;
   /** Entries to apply: committed, and on this member's disk. Answer with `applied`, or discard them if a snapshot is installed first. */
-  readonly apply?: { readonly entries: readonly Entry[] };
+  readonly apply?: { readonly entries: readonly Entry[] } | undefined;
   /** Each read may be answered once `index` has been applied. */
   readonly reads: readonly { readonly token: Token; readonly index: LogIndex }[];
   readonly dropped: readonly Dropped[];
   /** Stream a snapshot to each of these peers. Answer with `snapshot_sent`. */
   readonly snapshots: readonly { readonly to: MemberId; readonly term: Term }[];
   /** Present if it has changed. */
-  readonly soft?: SoftState;
+  readonly soft?: SoftState | undefined;
 }
 
 export interface RaftOptions {

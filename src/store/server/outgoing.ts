@@ -49,8 +49,11 @@ export class Outgoing {
     if (this.#messages.size === 0) return;
     const messagesByPeer = this.#messages;
     this.#messages = new Map();
+    const { transport, time, onUnreachable } = this.#options;
+    const { clusterTimeMs, wallTimeMs } = time();
     for (const [peer, raft] of messagesByPeer)
-      if (!this.#send(peer, { raft })) this.#options.onUnreachable(peer);
+      if (!transport.send(peer, { raft, forward: [], forwardTerm: 0, clusterTimeMs, wallTimeMs }))
+        onUnreachable(peer);
   }
 
   /** Sends commands to the leader. Returns false if no leader is known, or if there is no link to it. */

@@ -187,7 +187,7 @@ export class AppliedState {
     this.#audit(entry, logEntry, results);
     if (changes.length > 0) this.#publishChanges(changes, clusterMs);
     // The positions, within this entry, of the commands that gave a session a new connection.
-    const newConnections = new Set(this.#store.newConnectionPositions);
+    const newConnections = this.#store.newConnectionPositions;
     for (let position = 0; position < logEntry.commands.length; position += 1) {
       const command = logEntry.commands[position];
       const result = results[position];
@@ -198,7 +198,7 @@ export class AppliedState {
       const isOwn = this.#isThisProcess(command.origin);
       if (command.kind === 'session_open') {
         if (isOwn) this.#reattachIfCredentialMissing(command);
-        else if (newConnections.has(position)) this.#reportSessionOpenedElsewhere(command, clusterMs);
+        else if (newConnections.includes(position)) this.#reportSessionOpenedElsewhere(command, clusterMs);
       } else if (command.kind === 'server_lost') {
         if (this.#isThisProcess(command)) this.#mustReattachSessions = true;
       } else if (command.kind === 'server_started') {

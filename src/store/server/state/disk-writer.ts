@@ -61,7 +61,7 @@ interface DiskWriterOptions {
 }
 
 /** Collects the content of the next write. */
-class NextBatch {
+class NextBatch implements WriteBatch {
   hardState: HardState | undefined;
   truncateFrom: LogIndex | undefined;
   entries: Entry[] = [];
@@ -102,21 +102,6 @@ class NextBatch {
     }
     for (const entry of persist.entries) this.entries.push(entry);
     for (const message of persist.afterDurable) this.afterDurable.push(message);
-  }
-
-  toWriteBatch(): WriteBatch {
-    // The spreads come last, because Node.js 20 needs 3 µs for an object that starts with one.
-    return {
-      entries: this.entries,
-      stateWrites: this.stateWrites,
-      sync: this.sync,
-      ...(this.hardState && { hardState: this.hardState }),
-      ...(this.truncateFrom !== undefined && { truncateFrom: this.truncateFrom }),
-      ...(this.activate && { activate: this.activate }),
-      ...(this.applied && { applied: this.applied }),
-      ...(this.compactTo && { compactTo: this.compactTo }),
-      ...(this.peerWrites.length > 0 && { peerWrites: this.peerWrites }),
-    };
   }
 }
 
@@ -249,7 +234,7 @@ export class DiskWriter {
     this.#isInstallingSnapshot = installsSnapshot;
     // Remember the state's revision for `revisionAt`. A snapshot's revision is not known yet: the caller reports it after the installation.
     if (batch.applied && !installsSnapshot) this.recordStateOnDisk(batch.applied.index, batch.revision);
-    this.#options.storage.write(batch.toWriteBatch()).then(
+    this.#options.storage.write(batch).then(
       () => this.#finishWrite(batch, startedMs),
       (error: unknown) => {
         this.#failure = { error };
