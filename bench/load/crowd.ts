@@ -33,10 +33,14 @@ export class Crowd {
     return Promise.all(this.#fleets.map((fleet) => fleet.call(method, ...args)));
   }
 
-  /** Connects all agents, about `atOnce` at a time. Returns how many seconds that took. */
-  async connect(atOnce = Infinity): Promise<number> {
+  /** Connects all agents, or about `count` of them, about `atOnce` at a time. Returns how many seconds that took. */
+  async connect(atOnce = Infinity, count = Infinity): Promise<number> {
     const startMs = performance.now();
-    await this.call('connect', Math.ceil(atOnce / this.#fleets.length));
+    await this.call(
+      'connect',
+      Math.ceil(atOnce / this.#fleets.length),
+      Math.ceil(count / this.#fleets.length),
+    );
     return (performance.now() - startMs) / 1000;
   }
 

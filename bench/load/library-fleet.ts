@@ -63,11 +63,11 @@ export class LibraryFleet {
       this.#credentials.set(plan.name, await issuer.issue(plan));
   }
 
-  /** Starts new clients, which have no TLS tickets, `atOnce` at a time. Resolves when all have declared their futures. */
-  async connect(atOnce: number): Promise<void> {
+  /** Starts up to `count` new clients, which have no TLS tickets, `atOnce` at a time. Resolves when all have declared their futures. */
+  async connect(atOnce: number, count: number): Promise<void> {
     const { endpoints, ca, agents } = this.#options;
     this.#round += 1;
-    const remaining = this.#credentials.entries();
+    const remaining = [...this.#credentials].slice(0, count).values();
     const connectRemaining = async (): Promise<void> => {
       for (const [name, { certificate: cert, privateKey: key }] of remaining) {
         const client = connect({ endpoints, ca, cert, key });

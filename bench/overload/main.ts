@@ -25,14 +25,15 @@ const options = new Command('npm run overload --')
   .option('--storm <n>', 'agents in each storm', count, 2_000)
   .option('--memory <MiB>', "each server's memory limit", count, 1_024)
   .option('--slowest <ms>', "the longest that an ordinary agent's write and read may take", count, 10_000)
+  .option('--no-threads', 'run the gateways on the main threads')
   .parse()
-  .opts<Record<'seconds' | 'agents' | 'storm' | 'memory' | 'slowest', number>>();
+  .opts<Record<'seconds' | 'agents' | 'storm' | 'memory' | 'slowest', number> & { threads: boolean }>();
 
 const prefix = memoryLimitPrefix(options.memory);
 const authority = await createAuthority('agents', Date.now());
 const cluster = await ProcessCluster.create({
   env: serverMallocVariables,
-  settings: { gateway: { workers: 1 } },
+  settings: { gateway: { workers: options.threads ? 1 : 0 } },
 });
 const flooder = new Crowd(cluster, authority, 0, 1);
 const ordinary = new Crowd(cluster, authority, 1, options.agents);

@@ -1,8 +1,8 @@
 /** Agents with the client library connect a few at a time, and then all at once. Then a follower is killed, and then all servers. */
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { createAuthority } from '../../src/lib/issuing/index.ts';
-import { ProcessCluster } from '../../test/support/process-cluster.ts';
+import type { ProcessCluster } from '../../test/support/process-cluster.ts';
 import { Crowd, failAfter } from '../load/crowd.ts';
+import { processorSeconds } from '../machine.ts';
 import { highestTerm } from '../systems/futurestore.ts';
 import { giveScopes } from '../systems/scopes.ts';
 import type { Measured, SystemsWorkload } from '../workload.ts';
@@ -11,6 +11,7 @@ const figures = {
   paced: 'paced',
   storm: 'all at once',
   share: 'all at once, of the paced rate',
+  serverShare: "the same, per second of the servers' CPU time",
   killed: 'kill a follower → all served again',
   elections: 'elections until then',
   restarted: 'restart all servers → all served again',
@@ -19,16 +20,29 @@ const figures = {
 
 /** Enough to keep three servers busy, and too few for a queue. */
 const pacedAtOnce = 30;
+/** The paced rate is the yardstick, so it must not include the time to compile the code. */
+const warmUpAgents = 1_000;
+
+/** The agents' failed attempts take CPU time from the servers only because they share a machine. `cpuSeconds` leaves that out. */
+const timeConnecting = async (
+  cluster: ProcessCluster,
+  crowd: Crowd,
+  atOnce: number,
+): Promise<Record<'seconds' | 'cpuSeconds', number>> => {
+  const pids = cluster.ids.map((id) => cluster.processId(id));
+  const cpuSecondsBefore = processorSeconds(pids);
+  const seconds = await crowd.connect(atOnce);
+  return { seconds, cpuSeconds: processorSeconds(pids) - cpuSecondsBefore };
+};
 
 const measure = async (cluster: ProcessCluster, crowd: Crowd, agents: number): Promise<Measured> => {
   await crowd.call('prepare');
-  // The paced rate is the yardstick, so it must not include the time to compile the code.
-  await crowd.connect(pacedAtOnce);
+  await crowd.connect(pacedAtOnce, warmUpAgents);
   await crowd.call('disconnect');
   const termBefore = await highestTerm(cluster);
-  const pacedSeconds = await crowd.connect(pacedAtOnce);
+  const paced = await timeConnecting(cluster, crowd, pacedAtOnce);
   await crowd.call('disconnect');
-  const stormSeconds = await crowd.connect();
+  const storm = await timeConnecting(cluster, crowd, Infinity);
 
   const follower = ((await cluster.someLeader()) % cluster.ids.length) + 1;
   const killedAtMs = performance.now();
@@ -42,9 +56,10 @@ const measure = async (cluster: ProcessCluster, crowd: Crowd, agents: number): P
   for (const id of cluster.ids) cluster.startServer(id);
   const lost = await crowd.countLost();
   return {
-    [figures.paced]: agents / pacedSeconds,
-    [figures.storm]: agents / stormSeconds,
-    [figures.share]: (100 * pacedSeconds) / stormSeconds,
+    [figures.paced]: agents / paced.seconds,
+    [figures.storm]: agents / storm.seconds,
+    [figures.share]: (100 * paced.seconds) / storm.seconds,
+    [figures.serverShare]: (100 * paced.cpuSeconds) / storm.cpuSeconds,
     [figures.killed]: killedMs,
     [figures.elections]: elections,
     [figures.restarted]: performance.now() - restartedAtMs,
@@ -52,10 +67,7 @@ const measure = async (cluster: ProcessCluster, crowd: Crowd, agents: number): P
   };
 };
 
-/** Starts a cluster with gateway threads, which `init` turns off for servers that share a machine. */
-const onOwnCluster = async (node: string, agents: number): Promise<Measured> => {
-  const settings = { gateway: { workers: 1 } };
-  const cluster = await ProcessCluster.start({ node, env: serverMallocVariables, settings });
+const withCrowd = async (cluster: ProcessCluster, agents: number): Promise<Measured> => {
   const authority = await createAuthority('agents', Date.now());
   const crowd = new Crowd(cluster, authority, 0, agents);
   try {
@@ -63,23 +75,24 @@ const onOwnCluster = async (node: string, agents: number): Promise<Measured> => 
     return await Promise.race([measure(cluster, crowd, agents), failAfter(600_000 + 200 * agents)]);
   } finally {
     await crowd.close();
-    await cluster.close();
   }
 };
 
 export const connectStormWorkload: SystemsWorkload = {
   name: 'connect-storm',
   about:
-    '5,000 agents (--quick: 300; or --agents) with the client library, each with a certificate, a subscription and a tied future, connect to servers with a gateway thread',
+    '5,000 agents (--quick: 300; or --agents) with the client library, each with a certificate, a subscription and a tied future',
+  freshServers: true,
   rounds: 1,
   figures: [
     { name: figures.paced, unit: '/s', better: 'more' },
     { name: figures.storm, unit: '/s', better: 'more' },
     { name: figures.share, unit: '%', better: 'more', limit: 70 },
+    { name: figures.serverShare, unit: '%', better: 'more' },
     { name: figures.killed, unit: 'ms', better: 'less' },
     { name: figures.elections, unit: '', better: 'less', limit: 0, everyRound: true },
     { name: figures.restarted, unit: 'ms', better: 'less' },
     { name: figures.lost, unit: '', better: 'less', limit: 0, everyRound: true },
   ],
-  futurestore: ({ cluster }, { quick, agents = quick ? 300 : 5_000 }) => onOwnCluster(cluster.node, agents),
+  futurestore: ({ cluster }, { quick, agents = quick ? 300 : 5_000 }) => withCrowd(cluster, agents),
 };
