@@ -74,10 +74,7 @@ export const gatewayLimits = {
   connectionsPerPrincipalMax: 1_000,
   /** For the first byte (and the PROXY header, if one is expected), and once more for the handshake. */
   tlsHandshakeMs: 5_000,
-  /**
-   * Sockets that the kernel holds until they are accepted. Their age cannot be seen, so even a slow server must get through them in a few
-   * seconds. Further clients repeat their first packet, which costs the server nothing.
-   */
+  /** The most sockets that the kernel holds until they are accepted. See `sockets/accept-backlog.ts`. */
   acceptBacklog: 128,
   /** How long a handshake may stay queued. Clients give up after ten seconds. */
   handshakeWaitMs: 5_000,

@@ -5,6 +5,7 @@ import { runStorm } from './storm-model.ts';
 
 class Bench {
   readonly begun: number[] = [];
+  readonly backlogs: number[] = [];
   readonly refused: string[] = [];
   readonly queue: HandshakeQueue<number>;
   readonly due: (() => void)[] = [];
@@ -15,6 +16,7 @@ class Bench {
     this.queue = new HandshakeQueue({
       placesMax,
       waitMs: 5_000,
+      backlog: { lengthMax: 128, resize: (length) => this.backlogs.push(length) },
       nowMs: () => this.nowMs,
       nextIteration: (callback) => this.due.push(callback),
       begin: (socket) => this.begun.push(socket),
@@ -86,6 +88,22 @@ describe('the queue for handshakes', () => {
     expect(bench).toMatchObject({ begun: [1, 2, 3, 4, 5, 6, 7, 8, 100, 10], refused: ['9 full'] });
   });
 
+  test("shrinks the kernel's backlog to a second of accepting, until iterations are fast again", () => {
+    const bench = new Bench();
+    const iterate = (count: number, everyMs: number, acceptsEvery: number): readonly number[] => {
+      for (let done = 0; done < count; done += 1) {
+        bench.nowMs += everyMs;
+        if (done % acceptsEvery === 0) bench.queue.accepted();
+        bench.iterate();
+      }
+      return bench.backlogs.splice(0);
+    };
+    expect(iterate(401, 5, 1)).toEqual([]);
+    expect(iterate(30, 100, 1)).toEqual([10]);
+    expect(iterate(30, 100, 2)).toEqual([]);
+    expect(iterate(30, 1, 2)).toEqual([20, 40, 80, 128]);
+  });
+
   test('lets accepting go first, but a flood of sockets takes only a fifth of the time', () => {
     const bench = new Bench();
     const flood = (untilMs: number): number => {
@@ -118,6 +136,12 @@ describe.each([
     expect(result.efficiency).toBeGreaterThan(0.7);
     expect(result.handshakes).toBeLessThan(1.05 * storm.agents);
     expect(result.iterationMsMax).toBeLessThan(1_000);
+  });
+
+  // With a backlog of fixed length, 3% of the capacity remains.
+  test('does not collapse while a flood makes each iteration slow', () => {
+    const storm = { agents: 500, slowness: 1, otherWorkMs: 100, timeoutMs: 10_000 };
+    expect(runStorm({ ...storm, addressOf, startClient }).efficiency).toBeGreaterThan(0.5);
   });
 
   // These clients never see a refusal, and their ordinary backoff leaves the gateway idle towards the end.

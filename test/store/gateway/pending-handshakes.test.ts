@@ -15,6 +15,7 @@ afterEach(() => {
 test('silent sockets make room for new ones, but sockets that wait for a handshake do not', async () => {
   const connectionRefused: string[] = [];
   const handshakes = new PendingHandshakes({
+    resizeBacklog: () => undefined,
     limits: {
       ...gatewayLimits,
       unauthenticatedMax: 2,

@@ -25,6 +25,8 @@ export interface StormOptions {
   readonly agents: number;
   /** Multiplies all costs. */
   readonly slowness: number;
+  /** Other work in each iteration, such as a flood. The capacity is then one connection per iteration. */
+  readonly otherWorkMs?: number;
   readonly timeoutMs: number;
   readonly startClient: (world: ClientWorld) => void;
   readonly addressOf: (agent: number) => string;
@@ -51,6 +53,7 @@ const connectionMs = Object.values(costsMs).reduce((sum, ms) => sum + ms) - cost
 export const runStorm = ({
   agents,
   slowness,
+  otherWorkMs = 0,
   timeoutMs,
   startClient,
   addressOf,
@@ -60,6 +63,7 @@ export const runStorm = ({
   const spend = (work: keyof typeof costsMs): void => void (nowMs += costsMs[work] * slowness);
   const timers = new Deadlines<() => void>(() => true);
   const backlog: Attempt[] = [];
+  let backlogMax: number = gatewayLimits.acceptBacklog;
   const open = new Set<Attempt>();
   const socketEvents: (() => void)[] = [];
   const immediates: (() => void)[] = [];
@@ -71,7 +75,7 @@ export const runStorm = ({
   const at = (atMs: number, callback: () => void): void => timers.add(callback, atMs);
   const sendSyn = (attempt: Attempt, repeatAfterMs: number): void => {
     if (attempt.isOver) return;
-    if (backlog.length >= gatewayLimits.acceptBacklog)
+    if (backlog.length >= backlogMax)
       return at(nowMs + repeatAfterMs * (1 + random() / 10), () => sendSyn(attempt, 2 * repeatAfterMs));
     backlog.push(attempt);
     attempt.handlers.progressed();
@@ -110,6 +114,7 @@ export const runStorm = ({
   const queue = new HandshakeQueue<Attempt>({
     placesMax: gatewayLimits.handshakesWaitingMax,
     waitMs: gatewayLimits.handshakeWaitMs,
+    backlog: { lengthMax: backlogMax, resize: (length) => (backlogMax = length) },
     nowMs: () => nowMs,
     nextIteration: (callback) => immediates.push(callback),
     begin: (attempt) => {
@@ -125,18 +130,20 @@ export const runStorm = ({
 
   for (let agent = 0; agent < agents; agent += 1)
     startClient({ timeoutMs, nowMs: () => nowMs, random, at, dial: (handlers) => dial(agent, handlers) });
-  const isRunning = (): boolean => served < agents && nowMs < 2 * agents * connectionMs * slowness;
+  const perAgentMs = connectionMs * slowness + otherWorkMs;
+  const isRunning = (): boolean => served < agents && nowMs < 2 * agents * perAgentMs;
   while (isRunning()) {
     const startMs = nowMs;
     for (let due = timers.takePassed(nowMs); due !== undefined; due = timers.takePassed(nowMs)) due();
     const isIdle = backlog.length + socketEvents.length + immediates.length === 0;
     if (isIdle) nowMs += 5;
     spend('iteration');
+    nowMs += otherWorkMs;
     for (const event of socketEvents.splice(0)) event();
     const next = backlog.shift();
     if (next !== undefined) accept(next);
     for (const callback of immediates.splice(0)) callback();
     iterationMsMax = Math.max(iterationMsMax, nowMs - startMs);
   }
-  return { efficiency: (served * connectionMs * slowness) / nowMs, handshakes, attempts, iterationMsMax };
+  return { efficiency: (served * perAgentMs) / nowMs, handshakes, attempts, iterationMsMax };
 };

@@ -356,6 +356,24 @@ describe('a server with too many connections', () => {
     expect(rig.log.lines[0]?.fields['problem']).toBe('the client left before its TLS handshake');
   });
 
+  test('has the kernel hold fewer sockets once it accepts slowly', async () => {
+    const rig = await start();
+    // This blocks the gateway's thread, so only the kernel takes connections.
+    const countConnected = (withinMs: number): number => {
+      const client = `let count = 0;
+        const end = () => { fs.writeSync(1, String(count)); process.exit(); };
+        for (let i = 0; i < 40; i += 1) net.connect(${rig.tcpPort}, '127.0.0.1', () => ++count === 40 && end());
+        setTimeout(() => setImmediate(end), ${withinMs});`;
+      return Number(execFileSync(process.execPath, ['-e', client]).toString());
+    };
+    expect(countConnected(60_000)).toBe(40);
+    for (let iteration = 0; iteration < 50; iteration += 1) {
+      rig.clock.advance(200);
+      await new Promise(setImmediate);
+    }
+    expect(countConnected(300)).toBeLessThan(10);
+  });
+
   test('pitfall 54: serves many handshakes one after the other, and refuses none', async () => {
     const rig = await start({
       unauthenticatedMax: 20,

@@ -12,11 +12,13 @@
  * The class has no clock or sockets of its own, so that storms can be tested in virtual time.
  */
 import { Counts } from '../../../lib/collections/index.ts';
+import { AcceptBacklog, type BacklogOptions } from './accept-backlog.ts';
 
 export interface HandshakeQueueOptions<Socket> {
   /** The queue's capacity. */
   readonly placesMax: number;
   readonly waitMs: number;
+  readonly backlog: BacklogOptions;
   readonly nowMs: () => number;
   /** Calls back once the event loop has polled its sockets, like `setImmediate`. */
   readonly nextIteration: (callback: () => void) => void;
@@ -47,6 +49,7 @@ const acceptingShare = 0.2;
 
 export class HandshakeQueue<Socket> {
   readonly #options: HandshakeQueueOptions<Socket>;
+  readonly #backlog: AcceptBacklog;
   readonly #places = new Map<Socket, Place<Socket>>();
   readonly #countsByAddress = new Counts<string>();
   /** Both lines are in the order of arrival. The second has the sockets beyond `placesPerAddress`. */
@@ -64,6 +67,7 @@ export class HandshakeQueue<Socket> {
 
   constructor(options: HandshakeQueueOptions<Socket>) {
     this.#options = options;
+    this.#backlog = new AcceptBacklog(options.backlog);
   }
 
   get length(): number {
@@ -108,6 +112,7 @@ export class HandshakeQueue<Socket> {
   #endIteration(): void {
     const nowMs = this.#options.nowMs();
     this.#isIterationScheduled = false;
+    this.#backlog.endIteration(nowMs, this.#hasAcceptedInIteration);
     this.#accountForAccepting(nowMs);
     const [oldest] = this.#places.values();
     const waitingSinceMs = Math.min(oldest?.sinceMs ?? nowMs, this.#acceptingSinceMs ?? nowMs);

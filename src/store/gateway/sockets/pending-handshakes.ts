@@ -28,6 +28,7 @@ export interface PendingHandshakesOptions {
   /** Begins the TLS handshake on a socket whose first bytes have not been read. */
   readonly beginTls: (socket: Socket) => void;
   readonly connectionRefused: (stage: RefusalStage, problem: string, remote: string | undefined) => void;
+  readonly resizeBacklog: (length: number) => void;
   /** Called about once a second while clients are kept waiting. */
   readonly overloaded: () => void;
 }
@@ -74,6 +75,7 @@ export class PendingHandshakes {
     this.#queue = new HandshakeQueue({
       placesMax: limits.handshakesWaitingMax,
       waitMs: limits.handshakeWaitMs,
+      backlog: { lengthMax: limits.acceptBacklog, resize: options.resizeBacklog },
       nowMs,
       nextIteration,
       overloaded,

@@ -49,6 +49,7 @@ import {
   respondUpgradeRequired,
   upgradeProblem,
 } from './http-upgrade.ts';
+import { descriptorOf, resizeBacklog } from './listening-handle.ts';
 import { PendingHandshakes } from './pending-handshakes.ts';
 import type { GatewayOptions, RefusalStage } from '../settings.ts';
 import { fileReader, filePollMs } from '../watched-files.ts';
@@ -124,6 +125,9 @@ export class TlsListener implements AgentListener {
       beginTls: (socket) => {
         for (const listener of tlsStarters) listener.call(this.#server, socket);
         this.#publishSocketCounts();
+      },
+      resizeBacklog: (length) => {
+        if (this.#accepting) resizeBacklog(this.#server, length);
       },
       overloaded: () => setup.port.notify([{ kind: 'overloaded' }]),
       connectionRefused: (stage, problem, remote) => this.#logRefusal(stage, problem, remote),
@@ -451,14 +455,6 @@ export class TlsListener implements AgentListener {
     this.#setup.refusalLog.socketRefused(stage, problem, remote);
   }
 }
-
-/** The listening socket's file descriptor, which threads need to share the socket. Node.js has no documented way to get it. */
-const descriptorOf = (server: Server): number | undefined => {
-  const handle: unknown = Reflect.get(server, '_handle');
-  const descriptor: unknown =
-    typeof handle === 'object' && handle !== null ? Reflect.get(handle, 'fd') : undefined;
-  return typeof descriptor === 'number' && descriptor >= 0 ? descriptor : undefined;
-};
 
 const ignoreBrokenSocket = (): void => {
   // Its 'close' event follows.
