@@ -113,7 +113,13 @@ export { wildcardMatcher } from './language/selector-terms.ts';
 export { isRunId, runIdAt } from './runs/run-id.ts';
 export { runPreview, type RunPreview } from './runs/run-preview.ts';
 export { startRunWrite } from './runs/run-start.ts';
-export { autoRerunPlanName, isAutoRerunOrder, rerunsFeature, rerunWaitPlanName } from './runs/auto-rerun.ts';
+export {
+  autoRerunPlanName,
+  isAutoRerunOrder,
+  rerunsFeature,
+  runHeartbeatMs,
+  rerunWaitPlanName,
+} from './runs/auto-rerun.ts';
 export { boltPlanName, isAdHoc, isAdHocName, runTitle, shownCause, withSelectors } from './runs/run-title.ts';
 export type * from './published/schedule.ts';
 export { taskValues, valueOfText } from './tasks/task-values.ts';

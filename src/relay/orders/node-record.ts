@@ -39,6 +39,8 @@ interface RefreshOptions {
   /** The first delay after a failed write. */
   readonly firstRetryMs?: number;
   readonly renewAfterMs?: number;
+  /** Notifies when to write again although nothing has changed. */
+  readonly renewals?: Notifier;
   /** Each notifies when there may be something else to write. */
   readonly changeNotifiers?: readonly Notifier[];
 }
@@ -78,6 +80,7 @@ const keepWritten = async (
   {
     firstRetryMs = retryMs,
     renewAfterMs = dayMs,
+    renewals,
     changeNotifiers = [],
     timers = systemTimers,
   }: RefreshOptions,
@@ -88,10 +91,12 @@ const keepWritten = async (
   };
   let pauseMs = firstRetryMs;
   const timerFired = new Notifier();
-  const stopRenewing = timers.every(renewAfterMs, () => {
+  const renew = (): void => {
     forceRewrite();
     timerFired.notify();
-  });
+  };
+  renewals?.listen(renew);
+  const stopRenewing = timers.every(renewAfterMs, renew);
   const stopPolling = timers.every(pollMs, () => timerFired.notify());
   signal.addEventListener('abort', () => {
     stopRenewing();

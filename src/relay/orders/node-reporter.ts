@@ -12,6 +12,7 @@ import {
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { parseNodeKey, parseOrderKey } from '../../protocol/keys/index.ts';
+import { Heartbeats } from './heartbeats.ts';
 import { maintainNodeRecord, maintainCertificate, maintainConnectionStatus } from './node-record.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { OrderServices } from './order-parts.ts';
@@ -27,12 +28,14 @@ const isOutcomeKey = (key: string): boolean =>
 export class NodeReporter {
   readonly #relay: OrderServices;
   readonly #facts: NodeFacts;
+  readonly #heartbeats: Heartbeats;
   readonly #write = (operation: Operation): ReturnType<OrderResultWriter['write']> =>
     this.#relay.results.write(operation);
 
   constructor(relay: OrderServices, facts: NodeFacts) {
     this.#relay = relay;
     this.#facts = facts;
+    this.#heartbeats = new Heartbeats(relay.host, relay.stopping);
   }
 
   load(): Promise<void> {
@@ -40,7 +43,9 @@ export class NodeReporter {
   }
 
   /** Called for each committed write. Refreshes the facts after a Puppet run or an order, which may have changed them. */
-  onWriteCommitted({ kind, key }: Operation): void {
+  onWriteCommitted(operation: Operation): void {
+    const { kind, key } = operation;
+    this.#heartbeats.onWriteCommitted(operation);
     if (kind === 'resolve' && isOutcomeKey(key)) this.#facts.refresh(this.#relay.stopping);
   }
 
@@ -55,6 +60,7 @@ export class NodeReporter {
     const nodeRecord = (): Omit<NodeRecord, 'variables'> => ({ ...fixedFields, ...facts.published });
     await maintainNodeRecord(uplink, this.#write, nodeRecord, stopping, {
       changeNotifiers: [facts.changed],
+      renewals: this.#heartbeats.due,
       timers: host,
     });
   }
