@@ -172,6 +172,10 @@ describe.skipIf(missing !== undefined)('a pair of balancers with reruns', () => 
     await untilServing('web1,web2');
     for (const name of balancers)
       expect(readFileSync(site.cluster.path(`${name}.cfg`), 'utf8')).toContain('maxconn 200');
+    const { futures } = await (await site.cluster.connect()).list('nodes/lb1/runs/*', { values: true });
+    expect(futures.map(({ value = [] }) => Buffer.from(value).toString()).join()).toMatch(
+      /"restarted":\["Exec\[restart\]"/,
+    );
   });
 
   test('an emptied PuppetDB changes neither', async () => {
@@ -181,6 +185,19 @@ describe.skipIf(missing !== undefined)('a pair of balancers with reruns', () => 
     expect(await rerunCount()).toBe(before);
     await Promise.all([runWeb('web1'), runWeb('web2', 'maxconn 200')]);
     await untilServing('web1,web2');
+  });
+
+  test('the empty catalog with which a classifier moves a member changes neither', async () => {
+    const before = await rerunCount();
+    site.deploy('staging', { 'manifests/site.pp': manifest(site.cluster.path(), basePort) }, modules);
+    site.puppetServers[0].classify('web1', 'staging');
+    // In this mode the agent stops at the empty catalog, instead of asking again.
+    await site.agents.runServed('web1', { args: ['--strict_environment_mode'] }).ended;
+    await untilCodes('trial', 'trial');
+    expect((await reports())[0]?.detail).toContain('a catalog that no Puppet run has applied');
+    await runWeb('web1');
+    await untilServing('web1,web2');
+    expect(await rerunCount()).toBe(before);
   });
 
   test('a new member reaches both', async () => {

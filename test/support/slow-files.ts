@@ -24,7 +24,7 @@ export const slowFiles: readonly string[] = [
   'orchestration/plans/language/{shell-line,sub-plans}',
   'orchestration/puppetdb/{bridge,producer-runs,question-service}',
   'orchestration/requester/requester',
-  'orchestration/reruns/reruns',
+  'orchestration/reruns/{brake-mutations,brakes,reruns}',
   'orchestration/turns/exhaustive',
   'orchestration/waits/{explorer,turns}',
   'protocol/{bytes,hostile-frames,hostile-plain,plain-deliveries,round-trip,transient-map}',

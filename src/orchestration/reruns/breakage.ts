@@ -13,8 +13,8 @@ import {
   type NodeState,
   type Reading,
 } from './node-state.ts';
-import { hasNewCatalog, hasSucceeded } from './puppet-runs.ts';
-import type { Draft, Input, RunReport } from './records.ts';
+import { hasSucceeded } from './puppet-runs.ts';
+import { hasNewCatalog, type Draft, type Input, type RunReport } from './records.ts';
 import type { RerunSite, SiteNode, StoredDraft, StoredRun } from './site.ts';
 
 const errorLengthMax = 400;

@@ -19,7 +19,7 @@ import { assertHoldsEndForReasons } from './hold-checks.ts';
 import { nextChain, rerunsInARow } from './loops.ts';
 import { completedState, draftOfLastRun, isStateBehind, nextState, type MayRead } from './next-state.ts';
 import type { Rerun } from './node-state.ts';
-import { isInactive, isRerunning } from './puppet-runs.ts';
+import { busyUntilMs, isInactive, isRerunning } from './puppet-runs.ts';
 import { recordWrite, type Question } from './records.ts';
 import type { RerunSite, SiteNode, StoredDraft } from './site.ts';
 import type { NeededRerun, RerunStatus } from './rerun-status.ts';
@@ -112,6 +112,7 @@ function* draftDeletions(site: RerunSite, node: SiteNode): Writes {
     if (isInvalidOrExpired) return true;
     // A newer draft stays while it may still become the node's state.
     if (isPuppetRunning || draft === lastRunDraft) return false;
+    if (node.earlierRuns?.some(({ catalog }) => catalog.uuid === draft.catalog) === true) return false;
     return position >= draftsKeptMax;
   };
   for (const [position, draft] of node.drafts.entries())
@@ -223,7 +224,8 @@ function* allWrites(
         : stateWriteOf(site, node, mayRead, nowMs);
     if (stateWrite !== undefined) yield [stateWrite];
     if (node.drafts.length > 0) yield* draftDeletions(site, node);
-    else if (stateWrite === undefined && isAtRest(status)) site.unsettled.delete(node);
+    else if (stateWrite === undefined && isAtRest(status) && busyUntilMs(node) <= nowMs)
+      site.unsettled.delete(node);
   }
 }
 

@@ -48,6 +48,8 @@ export const findingsOf = (site: RerunSite, node: SiteNode): Findings => {
 export const unappliedFindings = (site: RerunSite, node: string, state: NodeState): Findings =>
   compareState(site, node, asApplied(state));
 
-/** What a rerun would apply. After a failed compilation, that is more than what calls for a rerun. */
+/** What a run would apply. After a failed compilation or with a `hold`, that is more than what calls for a rerun. */
 export const unappliedFindingsOf = (site: RerunSite, node: SiteNode): Findings =>
-  node.state?.catalog === undefined ? findingsOf(site, node) : unappliedFindings(site, node.name, node.state);
+  node.state === undefined || (node.state.catalog ?? node.state.hold) === undefined
+    ? findingsOf(site, node)
+    : unappliedFindings(site, node.name, node.state);

@@ -22,6 +22,8 @@ const lossMin = 2;
 const missingShareMax = 0.1;
 /** A draft is written at the end of its compilation, which may have read an input this much earlier. */
 const compilationMsMax = 60_000;
+/** Less growth is not worth a write for each node that is running Puppet. */
+const notableGrowth = 1.05;
 /** The headcount of PuppetDB as a whole. It protects inputs that have a single producer. */
 export const allNodes = '';
 
@@ -138,7 +140,7 @@ const withRunNoted = (site: RerunSite, headcount: Headcount, present: number): H
   const { name, count, isHeld, duringRun = isHeld ? 0 : count } = headcount;
   const leavesNoTrace =
     name !== allNodes && (!site.answers.has(name) || site.answers.get(name)?.anonymousRows !== undefined);
-  const isNotable = isHeld === true || leavesNoTrace || present > 2 * count;
+  const isNotable = isHeld === true || leavesNoTrace || present > notableGrowth * duringRun;
   return isNotable && present > duringRun && present >= lossMin
     ? { ...headcount, duringRun: present }
     : headcount;
@@ -168,8 +170,11 @@ const updated = (
     if (input.kind !== 'key')
       update(input.name, (old, present) => {
         const { name } = input;
-        if (input.digest === presentDigest(site, node, input))
+        if (input.digest === presentDigest(site, node, input)) {
+          // The run in progress may have read more than the catalog before it.
+          if (run === 'running' && old !== undefined && !old.isHeld && present < old.count) return old;
           return afterReading(old ?? { name, count: present }, present, state, nowMs);
+        }
         if (old !== undefined && run !== 'ended') return afterChange(old, present, nowMs);
         const change = findings.changed.find((one) => one.input === input);
         const count = Math.max(old?.count ?? 0, present + netDepartures(change, state));
@@ -181,7 +186,8 @@ const updated = (
       if (old === undefined) return fresh;
       const hasLostRows = mayHaveLostRows(site, node, findings);
       const isApplied =
-        isCompiledAfter(state, site.inactiveListedAtMs) || (old.isHeld === true && !hasLostRows);
+        (site.puppetDbProblem === undefined && isCompiledAfter(state, site.inactiveListedAtMs)) ||
+        (old.isHeld === true && !hasLostRows);
       // Between runs the count stays, or each new node would cause a write for every other.
       if (run === 'ended' && (isApplied || !isMassLoss(old, present))) return fresh;
       if (hasLostRows) return afterChange(old, present, nowMs);
@@ -220,7 +226,9 @@ export const headcountsAfterRun = (
     .filter(({ name }) => names.has(name))
     .map(({ duringRun = 0, ...old }): Headcount => {
       const { name, isHeld, heldAtMs } = old;
-      if (isCompiledAfter(state, heldAtMs)) return { name, count: duringRun };
+      // While the service is down, the producers may have returned unseen. Only the run's digest then shows that it has applied the loss.
+      const isWatched = site.puppetDbProblem === undefined || (name !== allNodes && !site.answers.has(name));
+      if (isWatched && isCompiledAfter(state, heldAtMs)) return { name, count: duringRun };
       const count = Math.max(old.count, duringRun);
       return isRerun || isHeld ? { ...old, count } : { name, count };
     });

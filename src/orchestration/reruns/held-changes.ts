@@ -25,7 +25,7 @@ function* holdsOf(
 ): Generator<readonly [RerunStatus, readonly Cause[]], void> {
   const { name, state } = node;
   const { causes, unchecked } = unappliedFindingsOf(site, node);
-  if (state === undefined || causes.length === 0) return;
+  if (state === undefined || state.hold !== undefined || causes.length === 0) return;
   const loss = massLossText(site, name, headcountsOf(site, node, state, nowMs));
   const removals = causes.filter(({ source }) => source?.digest === absentDigest);
   if (loss !== undefined) yield [status('mass_loss', loss), removals.length > 0 ? removals : causes];

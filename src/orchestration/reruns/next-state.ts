@@ -21,9 +21,9 @@ import { inputChangeOf, type Cause } from './causes.ts';
 import { presentDigest } from './compare.ts';
 import { headcountsAfterRun, headcountsOf } from './headcounts.ts';
 import { asApplied, healthLevels, rerunAt, type NodeState, type Rerun } from './node-state.ts';
-import { hasNewCatalog, hasSucceeded } from './puppet-runs.ts';
+import { hasSucceeded } from './puppet-runs.ts';
 import { awayAfterRun, hasMoved } from './real-runs.ts';
-import type { Draft, Input } from './records.ts';
+import { hasNewCatalog, type Draft, type Input } from './records.ts';
 import {
   rerunOrderResultKey,
   type RerunSite,
@@ -105,6 +105,10 @@ export const nextState = (
 ): NodeState | undefined => {
   if (node.state !== undefined && hasNewNoopRun(node)) return { ...node.state, hold: 'noop' };
   let { state } = node;
+  // Reports can arrive together after an outage, and a later run does not repeat a failed restart. So each is recorded in turn.
+  const [earlier] = node.earlierRuns ?? [];
+  if (state !== undefined && earlier !== undefined)
+    return withBlame(site, node.name, afterRun(site, { ...node, lastRun: earlier }, earlier, mayRead, nowMs));
   if (node.lastRun !== undefined && hasNewRun(node))
     state = afterRun(site, node, node.lastRun, mayRead, nowMs);
   if (state !== undefined && hasRerunEnded(site, node)) state = afterRerun(site, node.name, state, nowMs);
@@ -121,7 +125,6 @@ export const completedState = (site: RerunSite, node: SiteNode, nowMs: number): 
   if (state === undefined) return undefined;
   const blamed = withBlame(site, name, state);
   if (blamed !== state) return blamed;
-  if (state.hold !== undefined) return undefined;
   // An older list may lack the run that has brought the node back.
   const isListed = site.inactiveNodes.has(name) && site.inactiveListedAtMs > state.run.atMs;
   const isRetired = state.isRetired ?? (isListed || undefined);
@@ -273,6 +276,11 @@ const afterRun = (
     ...resultOf(site, name, before, { run, draft }),
     oneOff,
     isRetired: undefined,
+    // What a failed compilation may have read must not be credited to the next run.
+    ...(!hasNewCatalog(run) &&
+      !node.runs.some(({ isRunning }) => isRunning) && {
+        headcounts: before.headcounts?.map((headcount) => ({ ...headcount, duringRun: undefined })),
+      }),
     vanished: undefined,
   };
   if (draft?.content === undefined) {

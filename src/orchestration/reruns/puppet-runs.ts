@@ -8,10 +8,6 @@ const runStartMs = 60_000;
 export const hasSucceeded = ({ outcome }: RunReport): boolean =>
   outcome === 'changed' || outcome === 'unchanged';
 
-/** Whether the run applied a freshly compiled catalog. */
-export const hasNewCatalog = ({ catalog: { uuid, cached = 'not_used' } }: RunReport): boolean =>
-  uuid !== undefined && cached === 'not_used';
-
 /** Until when the node counts as running Puppet, or 0 if it is idle. */
 export const busyUntilMs = ({ runs, drafts, relay }: SiteNode): number => {
   if (runs.some(({ isRunning }) => isRunning)) return Infinity;
@@ -38,6 +34,8 @@ export const isInactive = (site: RerunSite, { name, state }: SiteNode): boolean 
 export const isReachable = (site: RerunSite, node: SiteNode): boolean =>
   node.relay !== undefined && node.isOffline !== true && !isInactive(site, node);
 
-/** Whether the node has not been heard from since it began to apply a change. */
+/** Whether the node has not been heard from since it began to apply a change. Without a draft, any run may have. */
 export const isVanished = ({ state, isOffline = false }: SiteNode): boolean =>
-  isOffline && (state?.vanished?.inputs?.length ?? 0) > 0;
+  isOffline &&
+  state?.vanished !== undefined &&
+  (state.vanished.compiledAtMs === undefined || (state.vanished.inputs?.length ?? 0) > 0);

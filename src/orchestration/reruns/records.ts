@@ -77,6 +77,10 @@ export interface RunReport {
   readonly one_off_environment?: true;
 }
 
+/** Whether the run applied a freshly compiled catalog. */
+export const hasNewCatalog = ({ catalog: { uuid, cached = 'not_used' } }: RunReport): boolean =>
+  uuid !== undefined && cached === 'not_used';
+
 export interface Question {
   /** Public, so it contains no query text. */
   readonly label: string;

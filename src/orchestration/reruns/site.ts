@@ -27,6 +27,7 @@ import { PlanRuns } from './plan-runs.ts';
 import { presentAnswer, PresentInputs, type PresentAnswer, type PresentInput } from './present-inputs.ts';
 import { readQueueReport, readQueueRequest, type QueueReport } from './queue-check.ts';
 import {
+  hasNewCatalog,
   readAnswer,
   readDraft,
   readPuppetDbNodes,
@@ -88,9 +89,17 @@ export interface SiteNode {
   })[];
   /** Its last full agent run. */
   lastRun?: StoredRun | undefined;
+  /** The runs with a new catalog that `lastRun` has followed before the state could record them, oldest first. */
+  earlierRuns?: readonly StoredRun[] | undefined;
   /** Whether its relay accepts orders to run the Puppet agent, and is new enough for reruns. Undefined without a relay. */
   relay?:
-    | { readonly acceptsAgent: boolean; readonly knowsReruns: boolean; readonly sessionGraceMs: number }
+    | {
+        readonly acceptsAgent: boolean;
+        readonly knowsReruns: boolean;
+        readonly sessionGraceMs: number;
+        /** When it last wrote its node record. */
+        readonly heardAtMs: number;
+      }
     | undefined;
   isOffline?: boolean;
   pausedBy?: string | undefined;
@@ -128,6 +137,7 @@ const relayOf = (nodeRecord: Future | undefined): SiteNode['relay'] => {
   return {
     acceptsAgent: record.takes.includes('agent'),
     sessionGraceMs: record.sessionGraceMs ?? 0,
+    heardAtMs: nodeRecord?.changedAtMs ?? 0,
     knowsReruns: record.knows?.includes(rerunsFeature) === true,
   };
 };
@@ -135,6 +145,17 @@ const relayOf = (nodeRecord: Future | undefined): SiteNode['relay'] => {
 /** A failed compilation may have stopped before it read all inputs of the node's catalog. */
 const followedInputs = (state: NodeState | undefined): NodeState['inputs'] =>
   state?.catalog === undefined ? (state?.inputs ?? []) : [...state.inputs, ...state.catalog.inputs];
+
+/** Those of `runs` that belong in `SiteNode.earlierRuns`. */
+const unrecordedRuns = (node: SiteNode, runs: readonly StoredRun[] = []): SiteNode['earlierRuns'] => {
+  const unrecorded = runs.filter(
+    (run) =>
+      hasNewCatalog(run) &&
+      run.revision > (node.state?.run.revision ?? 0) &&
+      node.runs.some(({ revision }) => revision === run.revision),
+  );
+  return unrecorded.length === 0 ? undefined : unrecorded;
+};
 
 const noServiceProblem = 'the PuppetDB service is not running with --reruns-secret';
 
@@ -326,6 +347,7 @@ export class RerunSite {
     const newState = recordIn(future, readNodeState);
     const inputs = this.inputs.replace(node.name, followedInputs(oldState), followedInputs(newState));
     node.state = newState && { ...newState, inputs: inputs.slice(0, newState.inputs.length) };
+    node.earlierRuns &&= unrecordedRuns(node, node.earlierRuns);
     node.lastRun &&= this.#withSharedInputs(node.lastRun);
     for (const id of oldState?.applied ?? []) {
       const nodes = this.appliedBy.get(id);
@@ -351,7 +373,7 @@ export class RerunSite {
   #applyRun(node: SiteNode, id: string, future: Future | undefined): void {
     node.runs = node.runs.filter((run) => run.id !== id);
     if (future === undefined) {
-      if (node.runs.length === 0) node.lastRun = undefined;
+      if (node.runs.length === 0) node.lastRun = node.earlierRuns = undefined;
       return;
     }
     const { state, revision, producer, author } = future;
@@ -361,12 +383,16 @@ export class RerunSite {
       isRunning: state === 'pending',
       hasResult: state === 'resolved',
     });
-    if (revision <= (node.lastRun?.revision ?? 0)) return;
+    const known = [...(node.earlierRuns ?? []), ...(node.lastRun === undefined ? [] : [node.lastRun])];
+    const isHistory = revision <= Math.min(node.lastRun?.revision ?? 0, node.state?.run.revision ?? 0);
+    if (isHistory || known.some((run) => run.revision === revision)) return;
     // `readRunReport` accepts only full agent runs.
     const report = recordIn(future, readRunReport);
     if (report === undefined) return;
-    const lastRun = { ...report, ...storedAt(future), producer };
-    node.lastRun = this.#withSharedInputs(author === undefined ? lastRun : { ...lastRun, author });
+    const run = { ...report, ...storedAt(future), producer };
+    known.push(this.#withSharedInputs(author === undefined ? run : { ...run, author }));
+    node.lastRun = known.sort((one, other) => one.revision - other.revision).pop();
+    node.earlierRuns = unrecordedRuns(node, known);
   }
 
   #withSharedInputs(run: StoredRun): StoredRun {

@@ -9,7 +9,7 @@
  *
  * Changes overlap and are reverted, so whatever their reasons, no rerun starts while half of the consumers of its input are running Puppet.
  */
-import { nodeNamesText } from '../plans/index.ts';
+import { nodeNamesText, runHeartbeatMs } from '../plans/index.ts';
 import { nodesThatApplied, type Audiences } from './audiences.ts';
 import { failureText } from './breakage.ts';
 import { kindOfInput, type Cause } from './causes.ts';
@@ -22,7 +22,8 @@ import { status, type RerunStatus } from './rerun-status.ts';
 import { unjudgedVictim, victimsByCause, victimsOf, type Victim } from './victims.ts';
 
 /** A Puppet run stops holding up the others after twice the time of the node's last run, within these limits. */
-const slowRunMs = { min: 3 * 60_000, max: 15 * 60_000 };
+const slowRunMs = { min: runHeartbeatMs.first, max: runHeartbeatMs.last };
+const heartbeatValidMs = 1.5 * runHeartbeatMs.interval;
 
 interface Group {
   /** The `change` or `part` under which `NodeState.applied` lists it. */
@@ -48,18 +49,20 @@ const awaitedUntilMs = (site: RerunSite, node: SiteNode, nowMs: number): number 
   if (isStateBehind(site, node)) return Infinity;
   if (node.isOffline === true) return 0;
   const run = runs.findLast(({ isRunning }) => isRunning);
-  // Until its session expires, a node that a change has cut off looks like a slow one.
   const hasBegun = run !== undefined || (drafts[0]?.revision ?? 0) > state.run.revision;
-  const graceMs =
-    hasBegun && unappliedFindingsOf(site, node).causes.length > 0 ? (node.relay?.sessionGraceMs ?? 0) : 0;
-  const patienceMs = Math.min(
-    slowRunMs.max,
-    graceMs + Math.max(slowRunMs.min, 2 * (state.run.atMs - state.draft.atMs)),
-  );
-  if (run !== undefined) return run.atMs + patienceMs;
+  const untilMsFrom = (startMs = 0): number => {
+    const latestMs = startMs + slowRunMs.max;
+    const slowAtMs = startMs + Math.max(slowRunMs.min, 2 * (state.run.atMs - state.draft.atMs));
+    const { sessionGraceMs = 0, heardAtMs = 0 } = node.relay ?? {};
+    const isMerelySlow = heardAtMs >= slowAtMs && nowMs < heardAtMs + heartbeatValidMs;
+    if (isMerelySlow || !hasBegun) return Math.min(latestMs, slowAtMs);
+    // A change may have cut the node off, which shows only when its session expires.
+    return Math.min(latestMs, Math.max(slowAtMs, heardAtMs + slowRunMs.min) + sessionGraceMs);
+  };
+  if (run !== undefined) return untilMsFrom(run.atMs);
   const busyMs = busyUntilMs(node);
-  if (busyMs > nowMs) return isRerunning(node) ? (drafts[0]?.atMs ?? 0) + patienceMs : busyMs;
-  return isRerunning(node) ? (state.rerun?.atMs ?? 0) + patienceMs : 0;
+  if (busyMs > nowMs) return isRerunning(node) ? untilMsFrom(drafts[0]?.atMs) : busyMs;
+  return isRerunning(node) ? untilMsFrom(state.rerun?.atMs) : 0;
 };
 
 export class Stages {
@@ -99,7 +102,11 @@ export class Stages {
   }
 
   #stagedCauses(node: SiteNode): readonly Cause[] {
-    const { causes } = findingsOf(this.#site, node);
+    // A node that cannot be rerun still applies the changes in its regular run.
+    const isHeldButRunning = node.state?.hold !== undefined && this.#running.has(node);
+    const { causes } = isHeldButRunning
+      ? unappliedFindingsOf(this.#site, node)
+      : findingsOf(this.#site, node);
     return node.isAwaited === true ? causes : causes.filter((cause) => !this.#audiences.isCrowded(cause));
   }
 

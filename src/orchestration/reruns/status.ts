@@ -1,6 +1,7 @@
 /** Each node's status, with the limits across nodes applied. The orchestrator and viewers share these rules. */
 import { Audiences } from './audiences.ts';
 import { findingsOf } from './findings.ts';
+import { joinerWaits } from './joiners.ts';
 import { nodeStatus } from './node-status.ts';
 import type { RerunSite, SiteNode } from './site.ts';
 import { Slots } from './slots.ts';
@@ -66,7 +67,13 @@ export const rerunStatuses = (
     const own = nodeStatus(site, node, audiences, nowMs);
     if (own !== undefined) statuses.set(node, own);
     if (own?.code === 'running') slots.take(findingsOf(site, node).causes);
-    if (own?.code === 'due' && own.need !== undefined) due.push({ node, need: own.need });
+  }
+  const joinerWait = joinerWaits(site, statuses, nowMs);
+  for (const [node, own] of statuses) {
+    if (own.code !== 'due' || own.need === undefined) continue;
+    const wait = joinerWait(own.need);
+    if (wait === undefined) due.push({ node, need: own.need });
+    else statuses.set(node, { ...own, ...wait });
   }
   if (due.length === 0) return statuses;
   due.sort(

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { digestOf } from '../../../src/orchestration/reruns/digests.ts';
 import { ModelSite, type Manifest } from './support/model-site.ts';
-import { codesOf, names, pool } from './support/sites.ts';
+import { codesOf, names, pool, runUnobserved } from './support/sites.ts';
 
 /** How many reruns have started in each second in which any has. */
 const batchesOf = ({ starts }: ModelSite): readonly number[] =>
@@ -88,21 +88,28 @@ describe('a change reaches its consumers in stages', () => {
       (site: ModelSite) => (manifestOf(site, 'lb1').orderResult = { outcome: 'skipped', cause: 'off' }),
     ],
     [
-      'slow, with a session grace of ten minutes,',
+      'slow and sends no heartbeats',
       784,
-      (site: ModelSite) => {
-        const manifest = site.add('lb1', { collects: ['Member'], graceSeconds: 600 });
-        site.pass(30);
-        manifest.runSeconds = 3000;
-      },
+      (site: ModelSite) => Object.assign(manifestOf(site, 'lb1'), { runSeconds: 3000, heartbeatSeconds: 0 }),
     ],
     ['offline', 4, (site: ModelSite) => site.put('nodes/lb1/relay/connection', 'rejected')],
   ])('a first consumer that is %s delays the second by at most %i s', (_, seconds, hinder) => {
-    const site = pool(1, 2);
+    const site = pool(1, 2, {}, { graceSeconds: 600 });
     hinder(site);
     site.export('web2', 'Member', '80');
     site.pass(seconds);
     expect(site.starts.at(-1)?.node).toBe('lb2');
+  });
+
+  test('a slow consumer is waited for again once its heartbeats stop', () => {
+    const site = pool(1, 3, {}, { graceSeconds: 600 });
+    Object.assign(manifestOf(site, 'lb1'), { runSeconds: 3000, heartbeatSeconds: 200 });
+    manifestOf(site, 'lb2').runSeconds = 120;
+    site.export('web2', 'Member', '80');
+    site.pass(890);
+    expect(site.starts.map(({ node }) => node)).toEqual(['lb1', 'lb2']);
+    site.pass(20);
+    expect(site.starts).toHaveLength(3);
   });
 });
 
@@ -226,6 +233,14 @@ describe('a change that breaks its consumers', () => {
 
   test.each([
     ['the broken node is resumed', (site: ModelSite) => [site.pass(60), site.resume('lb1')]],
+    [
+      'its report arrives together with those of idle runs',
+      (site: ModelSite) => runUnobserved(site, 'lb1', 3),
+    ],
+    [
+      'a new leader finds several reports',
+      (site: ModelSite) => [runUnobserved(site, 'lb1', 2), site.changeLeader()],
+    ],
     ['its draft is lost', (site: ModelSite) => (manifestOf(site, 'lb1').draft = null)],
     [
       'it breaks while the PuppetDB service is down',

@@ -1,6 +1,6 @@
 /** A site around the pure rules: a minimal store, Puppet runs that take ten seconds, and a PuppetDB service that answers each second. */
 import assert from 'node:assert/strict';
-import { autoRerunPlanName, readPlanRun } from '../../../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName, readPlanRun, runHeartbeatMs } from '../../../../src/orchestration/plans/index.ts';
 import { digestOf } from '../../../../src/orchestration/reruns/digests.ts';
 import {
   decideReruns,
@@ -39,6 +39,8 @@ export interface Manifest {
   failsToCompile?: boolean;
   /** Of its relay. The servers notice only after this time that the node is cut off. */
   graceSeconds?: number;
+  /** For how long its relay sends heartbeats during a run. One of an earlier release sends none. */
+  heartbeatSeconds?: number;
   /** Further fields. Null: no draft is written. */
   draft?: object | null;
   record?: object;
@@ -86,6 +88,7 @@ export class ModelSite {
   readonly examined = new Set<string>();
   mostAtOnce = 0;
   isServiceStalled = false;
+  isOrchestratorStalled = false;
   /** The service answers these only if the orchestrator requests it. */
   readonly lateTypes = new Set<string>();
   nowMs = 1_800_000_000_000;
@@ -267,6 +270,15 @@ export class ModelSite {
       done?.(isCutOff ? 'lost' : outcome, id);
     };
     this.#endings.push({ atMs: this.nowMs + (isCutOff ? graceSeconds : runSeconds) * 1000, end });
+    if (!isCutOff) this.#sendHeartbeats(node, runSeconds);
+  }
+
+  #sendHeartbeats(node: string, runSeconds: number): void {
+    const { first, interval, last } = runHeartbeatMs;
+    const key = `nodes/${node}/relay`;
+    const untilMs = Math.min(last, (this.manifests.get(node)?.heartbeatSeconds ?? runSeconds) * 1000);
+    const end = (): void => this.put(key, this.futures.get(key)?.value ?? {}, node);
+    for (let ms = first; ms <= untilMs; ms += interval) this.#endings.push({ atMs: this.nowMs + ms, end });
   }
 
   #cutOff(node: string, run: string, report: () => void): void {
@@ -302,7 +314,7 @@ export class ModelSite {
         answeredRevision = this.#revision;
         this.#answer();
       }
-      for (let writes = 0; this.#wakeAtMs <= this.nowMs; writes += 1) {
+      for (let writes = 0; this.#wakeAtMs <= this.nowMs && !this.isOrchestratorStalled; writes += 1) {
         assert(writes < 100, 'the orchestrator never comes to rest');
         const { operations, wakeAtMs, statuses } = decideReruns(
           this.#listed(this.#site),

@@ -35,4 +35,14 @@ export const runAll = (site: ModelSite, rounds: number): void => {
     }
 };
 
+/** The orchestrator gets the reports of these runs all at once. */
+export const runUnobserved = (site: ModelSite, node: string, count: number): void => {
+  site.isOrchestratorStalled = true;
+  for (let run = 0; run < count && !site.running.has(node); run += 1) {
+    site.run(node);
+    site.pass(11);
+  }
+  site.isOrchestratorStalled = false;
+};
+
 export const codesOf = (site: ModelSite): readonly string[] => site.reports().map(({ code }) => code);
