@@ -9,7 +9,6 @@ export const rerunMutations: readonly Mutation[] = [
     find: "if (own?.code === 'running') slots.take(findingsOf(site, node).causes);",
     replace: '',
     relays: true,
-    likelySeed: 25,
     needs: ['hasReruns'],
   },
   {
