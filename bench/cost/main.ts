@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { Command, Option } from 'commander';
 import { median } from '../statistics.ts';
 import { boundLines } from './bounds.ts';
+import { entryTable } from './entry.ts';
 import { hopLines } from './hops.ts';
 import { heapLines, profileLines } from './profile.ts';
 import { works, type Round, type RoundOptions, type Work } from './round-options.ts';
@@ -24,6 +25,7 @@ interface Options {
   readonly heap?: string;
   readonly bounds?: boolean;
   readonly hops?: boolean;
+  readonly entry?: boolean;
 }
 
 const program = new Command('npm run bench:cost --')
@@ -40,6 +42,7 @@ const program = new Command('npm run bench:cost --')
   .option('--heap <file>', 'write a profile of allocations (the measured times then mean nothing)')
   .option('--bounds', 'only measure the unavoidable costs of TLS, codecs and syncs')
   .option('--hops', 'only follow single writes through servers in separate processes')
+  .option('--entry', 'only count what a single write costs real servers')
   .parse();
 const options = program.opts<Options>();
 const [connections = 1, outstanding = 1] = options.shape.split('x').map(Number);
@@ -66,6 +69,10 @@ if (options.bounds) {
 }
 
 const builds = program.args.length === 0 ? ['.'] : program.args;
+if (options.entry) {
+  console.log(await entryTable(builds, Number(options.rounds)));
+  process.exit(0);
+}
 if (options.hops) {
   // Fewer writes, because they run one by one, and the usual number would take minutes.
   const settles = Math.min(Number(options.count), 1000);
