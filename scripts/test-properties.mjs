@@ -38,7 +38,7 @@ const vitest = await startVitest('test', [], {
   root,
   watch: false,
   include: files,
-  env: { SEED: String(seed), CASES: String(cases ?? '') },
+  env: { SEED: String(seed), ...(cases !== undefined && { CASES: String(cases) }) },
   setupFiles: ['test/support/seeded-properties.ts', 'test/support/chosen-cases.ts'],
   // Inlined, so that its calls of fast-check are replaced too.
   server: { deps: { inline: ['@fast-check/vitest'], external: [/\/build\/shipped\//] } },
