@@ -37,6 +37,8 @@ import type { TokenSource } from './tokens.ts';
 
 /** How long an abandoned dial may still be admitted by a slow server. */
 const twinLifeMs = 45_000;
+/** Beside a slower dial, the round trip that requests save by not waiting for the welcome does not matter. */
+const quickDialMs = 1_000;
 /** How long the server may take to confirm a close. */
 const closeTimeoutMs = 1_000;
 const normalClosure = 1000;
@@ -331,13 +333,14 @@ export class Connection {
   /** Sends the link's first frame, which always carries hello. Does nothing if the state machine has given up the link. */
   #sendHello(link: Link): void {
     const state = this.#state;
-    const isMainAttempt = state.kind === 'connecting' && state.link === link.id;
+    const isOnlyDial = state.kind === 'connecting' && state.extras.length === 0;
     const search = searchOf(state);
     if (search === undefined || dialOf(search, link.id) === undefined) return;
     this.#dispatch({ kind: 'reached', link: link.id, awaits: 'welcome' });
-    // Requests accompany the hello only on the main attempt, and only to a configured address. An address that was learned from the
-    // cluster must first show with its welcome that it still belongs to that cluster.
-    if (isMainAttempt && this.#servers.isTrusted(link.endpoint)) this.#handlers.dialed(link);
+    // Requests accompany the hello only on a dial that is unlikely to be abandoned: its late `open_session` would take the session from
+    // the next connection. And an address that was learned from the cluster must first show with its welcome that it still belongs to it.
+    const isQuick = this.#environment.now() - link.dialedAtMs < quickDialMs;
+    if (isOnlyDial && isQuick && this.#servers.isTrusted(link.endpoint)) this.#handlers.dialed(link);
     else link.send(/* requests */ []);
   }
 

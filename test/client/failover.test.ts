@@ -222,6 +222,23 @@ describe('no false alarms', () => {
     expect(world.dials).toHaveLength(2);
   });
 
+  test.each([
+    { dial: 'a quick dial', waitMs: 900, pauseMs: 0, requests: ['open_session'] },
+    { dial: 'a dial with an extra one beside it', waitMs: 1_100, pauseMs: 0, requests: [] },
+    { dial: 'a slow dial', waitMs: 0, pauseMs: 1_500, requests: [] },
+  ])('before the welcome, $dial carries $requests', async ({ waitMs, pauseMs, requests }) => {
+    const { world, client, servers, a } = cluster();
+    for (const server of servers) Object.assign(server, { frozen: true, welcome: undefined, handle: ignore });
+    watch(client.resolve('k', 'x'));
+    await world.advance(waitMs);
+    world.pause(pauseMs);
+    a.frozen = false;
+    a.connection.finishHandshake();
+    await world.settle();
+    expect(a.connection.hello).toBeDefined();
+    expect(a.connection.requests.map(({ body }) => body.kind)).toEqual(requests);
+  });
+
   test('no handshake with a busy server is abandoned before the connect timeout', async () => {
     const { world, servers } = cluster();
     for (const server of servers) server.frozen = true;

@@ -211,6 +211,11 @@ export class ServerConnection implements ClientSocket {
     this.#handlers = handlers;
   }
 
+  /** Opens a socket that arrived while the server was frozen. */
+  finishHandshake(): void {
+    this.#handlers.onOpen();
+  }
+
   // ---- the client's end
 
   send(bytes: Uint8Array): void {
