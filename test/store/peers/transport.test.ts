@@ -76,17 +76,18 @@ describe('messages', () => {
   test('raft messages are written to the socket at once, together with earlier batches', async () => {
     const [first, second] = await startPair();
     await first.signal.until(() => first.up.has(two));
-    const leaves = vi.spyOn(Duplex.prototype, 'uncork');
-    onTestFinished(() => leaves.mockRestore());
+    const write = vi.spyOn(Duplex.prototype, 'write');
+    onTestFinished(() => write.mockRestore());
+    const isHeldBack = (): boolean => (write.mock.contexts.at(-1) as Duplex).writableCorked > 0;
     first.transport.send(two, { raft: [], forward: [Buffer.from('command')], forwardTerm: 3 });
-    expect(leaves).not.toHaveBeenCalled();
+    expect(isHeldBack()).toBe(true);
     first.transport.send(two, batchOf(heartbeat(one, two, 1)));
-    expect(leaves).toHaveBeenCalledTimes(1);
+    expect(isHeldBack()).toBe(false);
     first.transport.send(two, batchOf(heartbeat(one, two, 2)));
-    expect(leaves).toHaveBeenCalledTimes(2);
+    expect(isHeldBack()).toBe(false);
     // A batch without raft messages is written at the end of the turn, even if other batches were written before.
     first.transport.send(two, { raft: [], forward: [Buffer.from('another')], forwardTerm: 3 });
-    expect(leaves).toHaveBeenCalledTimes(2);
+    expect(isHeldBack()).toBe(true);
     await second.signal.until(() => second.heard.length === 4);
     expect(second.heard.map(({ batch }) => batch.forward.length)).toEqual([1, 0, 0, 1]);
   });
