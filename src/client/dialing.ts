@@ -20,6 +20,8 @@ export interface Dial {
   readonly deadlineAtMs: number;
   /** Who has answered. The first sign of life may come from the host's kernel, but a second one needs a running server. */
   readonly reached: (typeof stages)[number];
+  /** The endpoint is the `hint` of a rebalance. */
+  readonly isRecommended?: true;
 }
 
 /** The inherited fields describe the oldest dial. */
@@ -155,7 +157,7 @@ export function startDialing(
 ): SearchStep {
   const endpoint =
     hint ?? endpointFor(history.attempt, endpointsFullAt(history, inputs.nowMs), inputs, leaving);
-  const dial = newDial(endpoint, inputs);
+  const dial: Dial = { ...newDial(endpoint, inputs), ...(hint !== undefined && { isRecommended: true }) };
   return {
     state: dialing([dial], history, inputs, leaving),
     effects: [{ kind: 'open', link: dial.link, endpoint }],
@@ -181,7 +183,9 @@ function dialExtra(state: Dialing, inputs: DialInputs, leaving: Leaving | undefi
   // A dial that has reached nobody has cost no server anything.
   const replaced = hasRoom ? undefined : state.extras.find(({ reached }) => reached === 'nobody');
   const isStarved = inputs.nowMs - state.extraAtMs > alarmLateMsMax;
-  const mayDial = !isStarved && (hasRoom || replaced !== undefined);
+  // The target of a rebalance is busy with all who move there. While the old connection works, an idle server must not overtake it.
+  const canWait = state.isRecommended === true && leaving !== undefined && leaving.doubt === undefined;
+  const mayDial = !isStarved && !canWait && (hasRoom || replaced !== undefined);
   const endpoint = mayDial ? extraEndpoint(state, inputs, leaving) : undefined;
   if (endpoint === undefined)
     return { state: dialing([state, ...state.extras], state.history, inputs, leaving), effects: [] };

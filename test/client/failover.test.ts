@@ -239,6 +239,26 @@ describe('no false alarms', () => {
     expect(a.connection.requests.map(({ body }) => body.kind)).toEqual(requests);
   });
 
+  test.each([
+    { old: 'works', afterMs: 9_000, at: 'wss://a' },
+    { old: 'works', afterMs: 15_000, at: 'wss://b' },
+    { old: 'freezes', afterMs: 5_000, at: 'wss://b' },
+  ])(
+    "if a rebalance's target hesitates and the old server $old, the client is at $at after $afterMs ms",
+    async ({ old, afterMs, at }) => {
+      const { world, client, a, c } = cluster();
+      await world.advance(20_000);
+      c.frozen = true;
+      a.connection.sendFrame({ goaway: { graceMs: 100, reason: 'rebalance', endpoints: ['wss://c'] } });
+      await world.advance(200);
+      a.frozen = old === 'freezes';
+      const read = watch(client.get('k'));
+      await world.advance(afterMs);
+      expect(client.state).toMatchObject({ kind: 'connected', endpoint: at });
+      expect(read.state).toBe('fulfilled');
+    },
+  );
+
   test('no handshake with a busy server is abandoned before the connect timeout', async () => {
     const { world, servers } = cluster();
     for (const server of servers) server.frozen = true;
