@@ -18,10 +18,15 @@ const withDetachedProducer = async (servers = 3, graceMs = 5_000): Promise<Serve
   return cluster;
 };
 
+const reportOverload = (cluster: ServerCluster, id: number): void =>
+  cluster
+    .server(id)
+    .attachGateway({ connections: 0, deliver: () => undefined })
+    .notify([{ kind: 'overloaded' }]);
+
 const overload = async (cluster: ServerCluster, id: number, seconds: number): Promise<void> => {
-  const port = cluster.server(id).attachGateway({ connections: 0, deliver: () => undefined });
   for (let second = 0; second < seconds; second += 1) {
-    port.notify([{ kind: 'overloaded' }]);
+    reportOverload(cluster, id);
     await cluster.time.run(1_000);
   }
 };
@@ -68,13 +73,17 @@ describe('while a server keeps new connections waiting', () => {
 
   // Promise: lost-producers
   test.each([
-    { graceMs: 5_000, heldMs: 5_000 },
-    { graceMs: 30_000, heldMs: 20_000 },
-  ])('a restart of all servers leaves a held agent $heldMs ms to return', async ({ graceMs, heldMs }) => {
+    { graceMs: 5_000, heldMs: 5_000, start: 'quiet' },
+    { graceMs: 30_000, heldMs: 20_000, start: 'quiet' },
+    { graceMs: 30_000, heldMs: 20_000, start: 'busy' },
+  ])('a $start restart of all servers leaves a held agent $heldMs ms', async ({ graceMs, heldMs, start }) => {
     const cluster = await withDetachedProducer(3, graceMs);
     await overload(cluster, 1, graceMs / 1000 + 10);
     for (const id of cluster.ids) cluster.crash(id);
-    for (const id of cluster.ids) await cluster.start(id);
+    for (const id of cluster.ids) {
+      await cluster.start(id);
+      if (start === 'busy') reportOverload(cluster, id);
+    }
     await cluster.newLeader();
     await cluster.time.run(heldMs - 1_000);
     expect(stateOf(cluster, 'tied')).toBe('pending');

@@ -52,8 +52,9 @@ export class SessionHold {
 
   /** A new leader has found sessions that are long overdue. Either it has lost the hold on them, or no server could take their agents. */
   outageEnded(graceMs: number): void {
-    if (!this.isActive)
-      this.#extend('agents may not have been able to return', Math.min(graceMs, holdAfterOutageMsMax));
+    const remainingMs = Math.max(0, this.#untilMs - this.#options.environment.monotonicMs());
+    const missingMs = Math.min(graceMs, holdAfterOutageMsMax) - remainingMs;
+    if (missingMs > 0) this.#extend('agents may not have been able to return', missingMs);
   }
 
   #extend(reason: string, byMs = holdPerReportMs): void {
