@@ -99,7 +99,7 @@ describe('the queue for handshakes', () => {
       return bench.backlogs.splice(0);
     };
     expect(iterate(401, 5, 1)).toEqual([]);
-    expect(iterate(30, 100, 1)).toEqual([10]);
+    expect(iterate(30, 100, 1)).toEqual([10, 10, 10]);
     expect(iterate(30, 100, 2)).toEqual([]);
     expect(iterate(30, 1, 2)).toEqual([20, 40, 80, 128]);
   });

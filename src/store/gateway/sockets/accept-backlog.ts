@@ -46,7 +46,8 @@ export class AcceptBacklog {
 
   #resize(wanted: number): void {
     const length = Math.min(Math.max(wanted, lengthMin), this.#options.lengthMax);
-    if (length === this.#length) return;
+    // A short length is repeated, because another thread or the end of a drain may have changed the socket's.
+    if (length === this.#length && length === this.#options.lengthMax) return;
     this.#length = length;
     this.#options.resize(length);
   }
