@@ -95,7 +95,7 @@ export interface Headcount {
   /** The question or pattern. Empty for the active nodes of PuppetDB as a whole. */
   readonly name: string;
   readonly count: number;
-  /** The count before recent reruns lowered it. */
+  /** The count before recent reruns, or losses during the last run, lowered it. */
   readonly peak?: { readonly count: number; readonly untilMs: number } | undefined;
   /** The input has lost most of its producers since. */
   readonly isHeld?: true | undefined;

@@ -87,6 +87,15 @@ test(
         [
           'one export',
           [
+            ['one leaves', 1, 70],
+            ['regular run', 0, 1],
+            ['one leaves', 2, 70],
+            ['most leave', 0, 70],
+          ],
+        ],
+        [
+          'one export',
+          [
             ['lost draft', 0, 70],
             ['regular run', 0, 70],
             ['resume', 0, 70],
