@@ -88,6 +88,8 @@ const measure = async (
     for (const { warming } of warmUpOf('loads', quick)) if (warming) await job.closedLoop(warming);
     const measured: Record<string, number> = {};
     for (const row of rows) {
+      // V8 compiles other code for each kind of load, which a server in service has long since done.
+      if (!quick) await row.load(job, 4);
       writeAllToDisk();
       const result = await withProcessors(pids, () => row.load(job, quick ? 2 : 5));
       for (const [figure, number] of Object.entries(result)) measured[figureName(row, figure)] = number;
