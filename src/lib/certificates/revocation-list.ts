@@ -1,6 +1,6 @@
 /**
  * The parser for certificate revocation lists (RFC 5280, 5.1). It reads fields in place. The X.509 libraries build an object for each
- * element, which takes seconds and hundreds of megabytes for a long list: see docs/reference/benchmarks.md.
+ * element, which takes seconds and hundreds of megabytes for a long list.
  *
  *     list         signed part, algorithm, signature
  *     signed part  version?, algorithm, issuer, thisUpdate, nextUpdate?, entries?, extensions?
