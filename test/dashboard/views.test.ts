@@ -134,6 +134,16 @@ describe('what is wrong now', () => {
     expect(told()).toEqual([]);
   });
 
+  test.each([
+    { others: 'unreachable', own: [] },
+    { others: 'follower', own: ['server-1: not ready: it is stuck.'] },
+  ] as const)('are a server that is not ready, unless it lacks a majority: $others', ({ others, own }) => {
+    const warnings = ['not ready: it is stuck'];
+    facts.troubleSince.set('the cluster', nowMs - 4000);
+    facts.status = cluster(member(1, 'follower', { warnings }), member(2, others), member(3, others));
+    expect(told()).toEqual([expect.stringContaining('The cluster has no leader'), ...own]);
+  });
+
   test('are servers that cannot be reached, and a missing leader before all else', () => {
     facts.addRun('a', 'r1', { outcome: 'failed', cause: 'x' });
     const members = [

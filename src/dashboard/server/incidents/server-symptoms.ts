@@ -26,6 +26,7 @@ export const serverSymptoms = ({
   const { members } = status;
   const hasLeader = members.some(({ role }) => role === 'leader');
   const downNames = members.filter(isDown).map(({ name }) => name);
+  const lacksMajority = !hasLeader && 2 * downNames.length >= members.length;
   const symptoms: Symptom[] = [];
   const leaderLostAtMs = troubleSince.get('the cluster') ?? nowMs;
   if (!hasLeader && nowMs - leaderLostAtMs >= withoutLeaderMs)
@@ -50,7 +51,7 @@ export const serverSymptoms = ({
         advice: 'Check that the server is running, and read its log.',
       });
     }
-    for (const warning of warnings) symptoms.push(warningSymptom(id, name, warning));
+    for (const warning of warnings) symptoms.push(warningSymptom(id, name, warning, lacksMajority));
   }
   return symptoms;
 };
@@ -69,7 +70,12 @@ const noLeaderSymptom = (sinceMs: number, downNames: string[]): Symptom => {
   };
 };
 
-const warningSymptom = (serverId: number, serverName: string, warning: string): Symptom => ({
+const warningSymptom = (
+  serverId: number,
+  serverName: string,
+  warning: string,
+  lacksMajority: boolean,
+): Symptom => ({
   ...commonFields,
   subject: `server ${serverId}: ${warning}`,
   severity: 'caution',
@@ -77,7 +83,11 @@ const warningSymptom = (serverId: number, serverName: string, warning: string): 
   what: `${serverName}: ${warning}`,
   effect: '',
   advice: 'Nothing has failed yet, but address this soon.',
-  ...(warning.startsWith(notReadyPrefix) && { severity: 'bad', advice: 'Run futurestore doctor there.' }),
+  ...(warning.startsWith(notReadyPrefix) && {
+    because: lacksMajority ? ['the cluster'] : [],
+    severity: 'bad',
+    advice: 'Run futurestore doctor there.',
+  }),
 });
 
 /** How near the cluster is to losing its majority. Empty if the majority is already lost. */
