@@ -16,7 +16,6 @@ import type { RerunSite, SiteNode } from './site.ts';
 
 /** Losses count together as long as they are at most this far apart. */
 const lossWindowMs = 10 * 60_000;
-const untilNextRunMs = Number.MAX_SAFE_INTEGER;
 /** One producer may always leave. */
 const lossMin = 2;
 /** A hold ends when all are back but this share, or but one. */
@@ -192,8 +191,8 @@ const updated = (
       // Between runs the count stays, or each new node would cause a write for every other.
       if (run === 'ended' && (isApplied || present >= old.count)) return fresh;
       // These nodes may have left after the compilation, as the first of many.
-      if (run === 'ended' && !isMassLoss(old, present))
-        return { ...fresh, peak: { count: old.count, untilMs: untilNextRunMs } };
+      if (run === 'ended' && afterChange(old, present, nowMs).isHeld === undefined)
+        return { ...fresh, peak: { count: old.count, untilMs: nowMs + lossWindowMs } };
       if (hasLostRows) return afterChange(old, present, nowMs);
       return old.isHeld ? { name: allNodes, count: old.count } : old;
     });

@@ -234,14 +234,18 @@ export const massLoss = fc.property(
     const bereft = new Set<string>();
     /** Those whose last run has accepted a loss, provided that the service stays up until its end. */
     const accepting = new Set<string>();
+    /** Nodes that leave PuppetDB during a balancer's run count towards a later loss for ten minutes. */
+    const duringRun = new Map<string, { count: number; untilMs: number }>();
     let unsureAtMs = 0;
     balancers.onResume = (node) => applied.set(node, 0);
     balancers.onRun = ({ node, isRerun, hasCatalog }) => {
-      const had = applied.get(node) ?? 0;
+      const { count: left = 0, untilMs = Infinity } = duringRun.get(node) ?? {};
+      const had = Math.min(applied.get(node) ?? 0, site.nowMs < untilMs ? Infinity : left);
       const losesRows = form !== 'one export' || !members.has('web1');
       assert(!(isRerun && losesRows && isMassLoss(had)), `${node} goes from ${had} to ${headcount()}`);
       accepting.delete(node);
       if (!hasCatalog) return;
+      duringRun.delete(node);
       const isSeen = !site.isServiceStalled && site.manifests.get(node)?.draft !== null;
       const count = isSeen ? headcount() : Math.min(had, headcount());
       applied.set(node, form === 'one export' && losesRows ? 0 : count);
@@ -257,6 +261,9 @@ export const massLoss = fc.property(
       else if (kind === 'all return') all.forEach(add);
       else balancers.disturb(kind, at);
       for (const node of accepting) if (kind === 'outage' && site.running.has(node)) bereft.add(node);
+      if (form === 'one export' && kind === 'one leaves')
+        for (const node of site.running.keys())
+          duringRun.set(node, { count: headcount(), untilMs: site.nowMs + 600_000 });
       if (members.size !== before || kind === 'outage') unsureAtMs = site.nowMs;
       if (members.size < before && isMassLoss(fullCount))
         for (const node of balancers.nodes) bereft.add(node);
