@@ -18,6 +18,7 @@ import { hasNewCatalog, type Draft, type Input, type RunReport } from './records
 import type { RerunSite, SiteNode, StoredDraft, StoredRun } from './site.ts';
 
 const errorLengthMax = 400;
+const lesserMax = 5;
 /** By then regular runs have brought the change to all other nodes. */
 const recentMs = 24 * 3600 * 1000;
 
@@ -104,7 +105,22 @@ const newBreakage = (
   compiledAtMs,
   blameAfterMs: atMs,
   atMs,
+  lesser:
+    earlier &&
+    [
+      ...(earlier.lesser ?? []),
+      { atMs: earlier.atMs, health: before.health, failures: before.failures },
+    ].slice(-lesserMax),
 });
+
+/** A node that is back to an earlier breakage no longer warns the consumers that have applied or accepted that one. */
+const withoutRepaired = (broken: Breakage, run: RunReport): Breakage => {
+  const { lesser = [] } = broken;
+  const reached = hasNewCatalog(run) ? lesser.find((level) => !isWorse(run, level)) : undefined;
+  return reached === undefined
+    ? broken
+    : { ...broken, atMs: reached.atMs, lesser: lesser.slice(0, lesser.indexOf(reached)) };
+};
 
 /** Whether a run without new failures shows that the failed restarts no longer matter. */
 const hasRestarted = (
@@ -164,7 +180,7 @@ export const brokenAfter = (
   if (!isWorse(run, broken)) return isUnproven ? broken : undefined;
   const isRestartFailing = isUnproven === true || run.failed?.some(({ refresh }) => refresh) === true;
   return {
-    ...broken,
+    ...(isRestartFailing ? broken : withoutRepaired(broken, run)),
     ...(!isRestartFailing && { isRefresh: undefined, restarts: undefined }),
     // Whatever has become of the suspects is no fix, so their digests are taken again.
     ...(inputs.length > 0 && { blameAfterMs: run.atMs }),

@@ -88,6 +88,8 @@ export interface Breakage {
   readonly isUnapplied?: true | undefined;
   /** When the node failed. */
   readonly atMs: number;
+  /** If the node was already broken: when that began or got worse, and how it ran after each time. Oldest first. */
+  readonly lesser?: readonly Pick<Breakage, 'atMs' | 'health' | 'failures'>[] | undefined;
 }
 
 /** How many producers an input had when the node last applied it. */
@@ -202,6 +204,7 @@ const breakage = object({
   restarts: optional(list(whole)),
   isUnapplied: flag,
   atMs: whole,
+  lesser: optional(list(object({ atMs: whole, health: whole, failures: optional(failures) }))),
 });
 
 export const readNodeState = recordReader<NodeState>(

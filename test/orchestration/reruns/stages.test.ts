@@ -171,6 +171,30 @@ describe('a change that breaks its consumers', () => {
   );
 
   test.each([
+    { accepted: 'lb2', arrives: true },
+    { accepted: 'lb1', arrives: false },
+  ])(
+    'leaves an earlier failure as it was once it is fixed, after resume of $accepted',
+    ({ accepted, arrives }) => {
+      const site = pool(2, 2);
+      manifestOf(site, 'lb1').failing = ['Package[mirror]'];
+      site.export('web1', 'Member', '81');
+      site.pass(60);
+      site.resume(accepted);
+      site.pass(60);
+      site.export('web2', 'Member', 'broken');
+      site.run('lb1');
+      site.pass(60);
+      site.run('lb1');
+      site.pass(60);
+      expect([...site.down]).toEqual(['lb1']);
+      site.export('web2', 'Member', '82');
+      site.pass(120);
+      expect([site.down.size, site.isUpToDate('lb2')]).toEqual([0, arrives]);
+    },
+  );
+
+  test.each([
     ['alone', () => undefined],
     ['with another change', (site: ModelSite) => site.put('members/web4', {})],
   ])('stays stopped under a new leader if it is the deletion of a key, %s', (_, change) => {

@@ -239,7 +239,9 @@ export class PlayedPuppet implements WorkObserver {
 
   #compile(node: FleetNode): PuppetRun {
     const input = this.puppetDb.collect(node.name, exportedType);
-    const hasCatalog = !this.isFlaky || this.random.chance(0.85);
+    // The first node's failing resource is an old failure only if its first run shows it.
+    const isBaseline = node === this.#nodes[0] && !this.hasReported(node.name);
+    const hasCatalog = !this.isFlaky || this.random.chance(0.85) || isBaseline;
     const exports = JSON.stringify(this.puppetDb.rows(['from', 'resources']));
     const isBroken = exports.includes(`"${badValue}"`);
     const id = `run-${this.#runs.size}`;

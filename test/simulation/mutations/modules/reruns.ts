@@ -149,7 +149,7 @@ export const rerunMutations: readonly Mutation[] = [
     find: 'slowedPauseMs = 4 * 60_000',
     replace: 'slowedPauseMs = 6 * 60_000',
     relays: true,
-    likelySeed: 43,
+    likelySeed: 25,
     needs: ['hasReruns'],
   },
   {
