@@ -18,15 +18,13 @@ const withDetachedProducer = async (servers = 3, graceMs = 5_000): Promise<Serve
   return cluster;
 };
 
-const reportOverload = (cluster: ServerCluster, id: number): void =>
-  cluster
-    .server(id)
-    .attachGateway({ connections: 0, deliver: () => undefined })
-    .notify([{ kind: 'overloaded' }]);
+const newGateway = (cluster: ServerCluster, id: number) =>
+  cluster.server(id).attachGateway({ connections: 0, deliver: () => undefined });
 
 const overload = async (cluster: ServerCluster, id: number, seconds: number): Promise<void> => {
+  const port = newGateway(cluster, id);
   for (let second = 0; second < seconds; second += 1) {
-    reportOverload(cluster, id);
+    port.notify([{ kind: 'overloaded' }]);
     await cluster.time.run(1_000);
   }
 };
@@ -82,7 +80,7 @@ describe('while a server keeps new connections waiting', () => {
     for (const id of cluster.ids) cluster.crash(id);
     for (const id of cluster.ids) {
       await cluster.start(id);
-      if (start === 'busy') reportOverload(cluster, id);
+      if (start === 'busy') newGateway(cluster, id).notify([{ kind: 'overloaded' }]);
     }
     await cluster.newLeader();
     await cluster.time.run(heldMs - 1_000);
