@@ -4,10 +4,10 @@
  * The threads exchange items: arrays of a tag and its arguments. The gateway sends requests, and notices such as cancellations. The server
  * sends events, such as answers and the changes for subscriptions.
  */
-import type { AnswerBody, Change, Future, SharedChange } from '../../protocol/index.ts';
 import type { GatewayEvent, GatewayNotice, GatewayPort, GatewayRequest } from '../server/index.ts';
 import { Channel, type ThreadPort } from './channel.ts';
 import { toGateway, toServer, type Item } from './items.ts';
+import { packEvents } from './packed-events.ts';
 
 export class RemoteGateway {
   readonly #channel: Channel;
@@ -30,7 +30,7 @@ export class RemoteGateway {
   }
 
   deliver(events: readonly GatewayEvent[]): void {
-    this.send([toGateway.events, withOwnBytes(events)]);
+    this.send([toGateway.events, packEvents(events)]);
     this.#channel.flush();
   }
 
@@ -50,43 +50,3 @@ export class RemoteGateway {
       if (notice.kind === 'cancel') this.send([toGateway.cancelled, notice.connection, notice.request]);
   }
 }
-
-const copyFuture = (future: Future): Future =>
-  future.value === undefined ? future : { ...future, value: new Uint8Array(future.value) };
-
-const copyBody = (body: AnswerBody): AnswerBody => {
-  switch (body.kind) {
-    case 'got':
-      return body.future === undefined ? body : { ...body, future: copyFuture(body.future) };
-    case 'listed':
-    case 'awaited':
-      return { ...body, futures: body.futures.map(copyFuture) };
-    case 'snapshot_part':
-      return { ...body, part: { ...body.part, records: new Uint8Array(body.part.records) } };
-    default:
-      return body;
-  }
-};
-
-const copyChange = (change: Change): Change =>
-  change.kind === 'deleted' ? change : { ...change, future: copyFuture(change.future) };
-
-/**
- * Gives the events' bytes their own buffers. Values are often views of large buffers, which Node.js would copy whole or, if they are
- * shared, keep alive in both threads. A change that several subscriptions share stays one object.
- */
-const withOwnBytes = (events: readonly GatewayEvent[]): readonly GatewayEvent[] => {
-  const copies = new Map<SharedChange, SharedChange>();
-  const copyShared = (shared: SharedChange): SharedChange => {
-    const copy = copies.get(shared) ?? {
-      change: copyChange(shared.change),
-      encoded: new Uint8Array(shared.encoded),
-    };
-    copies.set(shared, copy);
-    return copy;
-  };
-  return events.map((event) => {
-    if (event.kind === 'answer') return { ...event, body: copyBody(event.body) };
-    return event.kind === 'push' ? { ...event, changes: event.changes.map(copyShared) } : event;
-  });
-};

@@ -7,6 +7,7 @@ import type { GatewayEvent, GatewayNotice, GatewayPort, GatewayRequest } from '.
 import { CancelledRequests } from './cancelled-requests.ts';
 import { Channel, type ThreadPort } from './channel.ts';
 import { toGateway, toServer, type Item } from './items.ts';
+import { unpackEvents, type PackedEvents } from './packed-events.ts';
 
 export class RemoteServer implements Pick<GatewayPort, 'submit' | 'notify'> {
   readonly #channel: Channel;
@@ -22,7 +23,7 @@ export class RemoteServer implements Pick<GatewayPort, 'submit' | 'notify'> {
     this.#channel.listen((item) => {
       const tag = item[0];
       if (tag === toGateway.events) {
-        this.#deliver(item[1] as readonly GatewayEvent[], deliver);
+        this.#deliver(unpackEvents(item[1] as PackedEvents), deliver);
       } else if (tag === toGateway.cancelled) {
         const connection = Number(item[1]);
         const request = Number(item[2]);
