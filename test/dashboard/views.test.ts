@@ -162,6 +162,8 @@ describe('what is wrong now', () => {
     expect(told()[1]).toBe(
       'server-2 is down. The other 2 servers are still running. If one more fails, writes become unavailable.',
     );
+    facts.status = cluster(...facts.status.members, member(4, 'learner'), member(5, 'learner'));
+    expect(told()[1]).toContain('If one more fails, writes become unavailable.');
   });
 
   test('is counted until somebody snoozes it, and everybody sees who is on it', () => {

@@ -26,7 +26,9 @@ export const serverSymptoms = ({
   const { members } = status;
   const hasLeader = members.some(({ role }) => role === 'leader');
   const downNames = members.filter(isDown).map(({ name }) => name);
-  const lacksMajority = !hasLeader && 2 * downNames.length >= members.length;
+  // The status does not say whether an unreachable member is a learner, so it counts as a voter.
+  const voters = members.filter(({ role }) => role !== 'learner').length;
+  const lacksMajority = !hasLeader && 2 * downNames.length >= voters;
   const symptoms: Symptom[] = [];
   const leaderLostAtMs = troubleSince.get('the cluster') ?? nowMs;
   if (!hasLeader && nowMs - leaderLostAtMs >= withoutLeaderMs)
@@ -45,9 +47,7 @@ export const serverSymptoms = ({
         severity: 'bad',
         moment: 'since',
         what: isDown(member) ? `${name} is down` : `${name} is lagging`,
-        effect: isDown(member)
-          ? faultToleranceText(members.length, downNames.length)
-          : `${name}: ${problem}.`,
+        effect: isDown(member) ? faultToleranceText(voters, downNames.length) : `${name}: ${problem}.`,
         advice: 'Check that the server is running, and read its log.',
       });
     }
@@ -91,9 +91,9 @@ const warningSymptom = (
 });
 
 /** How near the cluster is to losing its majority. Empty if the majority is already lost. */
-const faultToleranceText = (members: number, down: number): string => {
-  const running = members - down;
-  const majority = Math.floor(members / 2) + 1;
+const faultToleranceText = (voters: number, down: number): string => {
+  const running = voters - down;
+  const majority = Math.floor(voters / 2) + 1;
   const spare = running - majority;
   if (spare < 0) return '';
   const others =
