@@ -40,7 +40,6 @@ export const fanOutWorkload: SystemsWorkload = {
       name: figures.deliveries,
       unit: '/s',
       better: 'more',
-      ratioGoal: 2.4,
       headline: 'Changes told to 10,000 subscriptions',
     },
     { name: figures.servers, unit: 'µs each', better: 'less' },

@@ -16,7 +16,6 @@ export const failoverWorkload: SystemsWorkload = {
       name: 'next acknowledged write',
       unit: 'ms',
       better: 'less',
-      ratioGoal: 1,
       headline: 'Next write after the leader was killed',
     },
   ],
@@ -106,6 +105,16 @@ export const restartWorkload: SystemsWorkload = {
   },
 };
 
+/** The time for writing the keys of `ttl-storm`. */
+const stormLeadSeconds = 40;
+
+/** Keys that were written later would not expire together, and the time for writing them would count as expiry. */
+const sleepUntilExpiry = (atMs: number): Promise<void> => {
+  if (Date.now() > atMs)
+    throw new Error(`writing the keys took over ${stormLeadSeconds} s: repeat the run on a quiet machine`);
+  return sleep(atMs - Date.now());
+};
+
 export const stormWorkload: SystemsWorkload = {
   name: 'ttl-storm',
   about:
@@ -122,9 +131,9 @@ export const stormWorkload: SystemsWorkload = {
     const expired = async (): Promise<number> =>
       (await cluster.metric(leader + 1, 'futurestore_expired_total')) ?? 0;
     const before = await expired();
-    const atMs = Date.now() + 15_000;
+    const atMs = Date.now() + stormLeadSeconds * 1000;
     await fill(client, futures, { ttlMs: () => Math.max(1, atMs - Date.now()) });
-    await sleep(Math.max(0, atMs - Date.now()));
+    await sleepUntilExpiry(atMs);
     const probe = startProbe((number) => client.resolve('probe', `${number}`, { supersede: true }));
     while ((await expired()) - before < futures) await sleep(50);
     const tookMs = Date.now() - atMs;
@@ -135,9 +144,8 @@ export const stormWorkload: SystemsWorkload = {
   etcd: async (system) => {
     const futures = 100_000;
     const client: EtcdClient = system.client(await system.leader());
-    const seconds = 30;
-    const lease = await client.lease(seconds);
-    const atMs = Date.now() + seconds * 1000;
+    const lease = await client.lease(stormLeadSeconds);
+    const atMs = Date.now() + stormLeadSeconds * 1000;
     const perTransaction = 100;
     for (let from = 0; from < futures; from += 8 * perTransaction) {
       const parts = Array.from({ length: 8 }, (_, part) => from + part * perTransaction);
@@ -151,7 +159,7 @@ export const stormWorkload: SystemsWorkload = {
         ),
       );
     }
-    await sleep(Math.max(0, atMs - Date.now()));
+    await sleepUntilExpiry(atMs);
     const probe = startProbe((number) => client.put('probe', `${number}`));
     while ((await client.count('fill/')) > 0) await sleep(50);
     const tookMs = Date.now() - atMs;

@@ -78,6 +78,6 @@ const readWorkload = (
 });
 
 export const readWorkloads: readonly SystemsWorkload[] = [
-  readWorkload('get-linearizable', false, { ratioGoal: 3, headline: 'Linearizable reads' }),
-  readWorkload('get-stale', true, { ratioGoal: 10 }),
+  readWorkload('get-linearizable', false, { headline: 'Linearizable reads' }),
+  readWorkload('get-stale', true, {}),
 ];

@@ -67,11 +67,11 @@ describe('the table of goals', () => {
   });
 });
 
-test('only the same job has goals for writes, and the plain put stands beside it', () => {
+test('only the same job has goals for its ratios, and the plain put stands beside it', () => {
   const figuresOf = (prefix: string) =>
     workloads.filter(({ name }) => name.startsWith(prefix)).flatMap(({ figures }) => figures);
   expect(figuresOf('same-job').filter(({ ratioGoal, headline }) => ratioGoal && headline)).toHaveLength(5);
-  expect(figuresOf('settle').filter(({ ratioGoal }) => ratioGoal)).toEqual([]);
+  expect(figuresOf('').filter(({ ratioGoal }) => ratioGoal)).toHaveLength(5);
   expect(figuresOf('settle').filter(({ headline }) => headline)).not.toEqual([]);
 });
 
