@@ -151,7 +151,7 @@ class NamespaceNetwork implements Network {
     }
     const rules =
       'table inet chaos { chain out { type filter hook output priority 0; ' +
-      `numgen random mod 100 < ${percent} drop; } }`;
+      `numgen random mod 100 < ${percent} drop; }; }`;
     await must('ip', ...this.#inside(server), 'nft', rules);
   }
 
