@@ -61,6 +61,19 @@ describe('the checks of a session', () => {
     }
   });
 
+  test.each([
+    { term: 2, timeMs: 6300, isHeld: true },
+    { term: 2, timeMs: 6299, isHeld: false },
+    { term: 1, timeMs: 6300, isHeld: false },
+  ])('allow a hold only to a new leader that finds one long overdue: %o', ({ term, timeMs, isHeld }) => {
+    const checks = opened();
+    checks.applied(detach(1, 5), done, 300);
+    checks.entryApplied(1, 1400);
+    checks.entryApplied(term, timeMs);
+    expect(seen(() => checks.overdue(26_299))).toBe(!isHeld);
+    expect(seen(() => checks.overdue(26_300))).toBe(true);
+  });
+
   test('find one that is detached and never ends', () => {
     const checks = opened();
     checks.applied(detach(1, 4), done, 200);

@@ -19,7 +19,7 @@ const serverOf = ({ member, incarnation }: Write['origin']): string => `${member
 const outOfOrder = (session: string, sequence: number, last: number): never =>
   violated('order of writes', `write ${sequence} of session ${session} took effect after write ${last}`);
 
-const outageMsMin = 5_000;
+const longOverdueMs = 5_000;
 const holdMsMax = 20_000;
 
 export class SessionChecks {
@@ -117,12 +117,17 @@ export class SessionChecks {
     }
   }
 
-  /** Call it for each new entry. A leader that follows an outage, or another leader's hold, may hold overdue sessions. */
+  /** Call it for each new entry. A new leader that finds a long overdue session may hold all sessions. */
   entryApplied(term: number, timeMs: number): void {
-    const last = this.#lastEntry;
-    const mayFindOverdue = timeMs - last.timeMs >= outageMsMin || last.timeMs < this.#heldUntilMs;
-    if (term > last.term && mayFindOverdue) this.#heldUntilMs = timeMs + holdMsMax;
+    if (term > this.#lastEntry.term && this.#mayBeLongOverdue(timeMs)) this.#heldUntilMs = timeMs + holdMsMax;
     this.#lastEntry = { term, timeMs };
+  }
+
+  /** After an outage or a hold, it can also be a session that is no longer checked. */
+  #mayBeLongOverdue(timeMs: number): boolean {
+    const lastMs = this.#lastEntry.timeMs;
+    if (lastMs < this.#heldUntilMs) return true;
+    return timeMs - Math.min(lastMs, ...this.#detached.values()) >= longOverdueMs;
   }
 
   overdue(timeMs: number): void {
