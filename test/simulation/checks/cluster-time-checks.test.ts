@@ -34,6 +34,13 @@ describe('cluster time', () => {
     expect(makes(1, 1, 3000, 52_200)).toBe('cluster time');
   });
 
+  test('is also known for an entry that a sole voter appends as it is elected', () => {
+    const { checks } = cluster();
+    checks.leads(1, 1, 2, 1000);
+    expect(() => checks.applied(2, 1, 50_000)).not.toThrow();
+    expect(() => checks.applied(3, 1, 50_000)).toThrow('no leader was seen appending entry 3@1');
+  });
+
   test('is taken when an entry is appended, however long that entry waits to be applied', () => {
     const { checks } = cluster();
     checks.leads(1, 1, 1, 900);

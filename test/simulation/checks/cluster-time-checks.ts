@@ -99,11 +99,11 @@ export class ClusterTimeChecks {
   leads(member: number, term: number, lastIndex: number, atMs: number): void {
     const before = this.#lengths.get(term);
     this.#lengths.set(term, lastIndex);
-    // The entries that are there when the leader is elected are older, except for the empty entry of its term.
     if (before === undefined) this.#elected(member, term);
     if (term === this.#latestTerm) this.#ledUntil.set(member, atMs);
-    if (before === undefined) return;
-    for (let index = before + 1; index <= lastIndex; index += 1) this.#made.set(`${index}@${term}`, atMs);
+    // A sole voter can append commands in the event that elects it. Older entries have another term, so they are never looked up here.
+    for (let index = (before ?? this.#applied) + 1; index <= lastIndex; index += 1)
+      this.#made.set(`${index}@${term}`, atMs);
   }
 
   /** Called after each event of a leader. */
