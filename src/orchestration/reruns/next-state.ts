@@ -49,6 +49,7 @@ const unappliedInputsMax = 100;
 /** The draft of the node's last run, unless the state already includes it. A draft can arrive later than the report of its run. */
 export const draftOfLastRun = ({ lastRun, drafts, state }: SiteNode): StoredDraft | undefined => {
   if (lastRun === undefined) return undefined;
+  if (state?.run.hasFailedDraft && state.run.revision === lastRun.revision) return undefined;
   const recordedRevision = state?.draft.revision ?? 0;
   // The drafts are sorted newest first.
   return drafts.find(({ catalog, revision, content }) => {
@@ -251,6 +252,7 @@ const resultOf = (
           ...summary,
           error: errorOf(run, draft?.content, before),
           hasOnlyOldFailures: hasOnlyOldFailures(run, before) || undefined,
+          hasFailedDraft: draft?.content?.complete === false || undefined,
         },
     health: healthOf(run),
     failures: hasNewCatalog(run) ? failuresOf(run) : failures,

@@ -116,6 +116,8 @@ export interface NodeState {
     readonly error?: string | undefined;
     /** It has applied all of a new catalog, except resources that failed before too. */
     readonly hasOnlyOldFailures?: true | undefined;
+    /** The draft of its failed compilation is recorded, so any later draft belongs to another run. */
+    readonly hasFailedDraft?: true | undefined;
   };
   /** How far its last run with a draft or a new catalog got: one of `healthLevels`. */
   readonly health: number;
@@ -216,6 +218,7 @@ export const readNodeState = recordReader<NodeState>(
       isOk: yesOrNo,
       error: optional(text),
       hasOnlyOldFailures: flag,
+      hasFailedDraft: flag,
     }),
     health: whole,
     failures: optional(failures),

@@ -255,6 +255,18 @@ describe('failures', () => {
     expect(site.report('lb')?.code).toBe('current');
   });
 
+  test('a second failed compilation in a row keeps its own error and inputs', () => {
+    const site = new ModelSite();
+    site.export('web1', 'Member', 'bad');
+    const manifest = site.add('lb', { collects: ['Member'], reads: ['shared/db'], draft: { error: 'one' } });
+    site.pass(60);
+    manifest.draft = { error: 'two' };
+    site.put('shared/db', {});
+    site.pass(600);
+    expect(site.reruns).toHaveLength(1);
+    expect(site.report('lb')?.detail).toBe('its last Puppet run failed, and no input has changed since: two');
+  });
+
   test('a bad export is also stopped if its consumers always have a failed resource', () => {
     const site = new ModelSite({ concurrency: 1 });
     for (const node of names('lb', 6))
