@@ -52,15 +52,15 @@ export const draftOfLastRun = ({ lastRun, drafts, state }: SiteNode): StoredDraf
   if (state?.run.hasFailedDraft && state.run.revision === lastRun.revision) return undefined;
   const recordedRevision = state?.draft.revision ?? 0;
   // The drafts are sorted newest first.
-  return drafts.find(({ catalog, revision, content }) => {
-    if (revision <= recordedRevision) return false;
-    if (content === undefined || content.noop === true) return false;
-    if (hasNewCatalog(lastRun)) return catalog === lastRun.catalog.uuid;
-    // The run has no new catalog whose UUID could identify the draft.
-    const hasCompilationFailed = !content.complete;
-    const precedesReport = revision < lastRun.revision;
-    return hasCompilationFailed || precedesReport;
-  });
+  const candidates = drafts.filter(
+    ({ revision, content }) => revision > recordedRevision && content !== undefined && content.noop !== true,
+  );
+  if (hasNewCatalog(lastRun)) return candidates.find(({ catalog }) => catalog === lastRun.catalog.uuid);
+  // No UUID identifies the draft. A complete one is the last resort, because after a late report it belongs to the next run.
+  return (
+    candidates.find(({ content }) => content?.complete === false) ??
+    candidates.find(({ revision }) => revision < lastRun.revision)
+  );
 };
 
 /** Whether the state lacks the last run or its draft. */

@@ -267,6 +267,17 @@ describe('failures', () => {
     expect(site.report('lb')?.detail).toBe('its last Puppet run failed, and no input has changed since: two');
   });
 
+  test('the late report of a failed compilation does not take the draft of the next run', () => {
+    const site = balanced();
+    site.export('web2', 'Member', 'bad');
+    site.run('lb');
+    site.pass(5);
+    site.export('web2', 'Member', '80');
+    site.run('lb');
+    site.pass(60);
+    expect([site.reruns, site.report('lb')?.code]).toEqual([[], 'current']);
+  });
+
   test('a bad export is also stopped if its consumers always have a failed resource', () => {
     const site = new ModelSite({ concurrency: 1 });
     for (const node of names('lb', 6))
@@ -397,6 +408,10 @@ test(
       fc.integer({ min: 1, max: 3 }),
       (manifests, events, concurrency) => {
         const site = new ModelSite({ concurrency, loop_runs_max: 30 });
+        // Puppet's lock allows one run at a time.
+        const runUnlessLocked = (node: string): void => {
+          if (!site.running.has(node)) site.run(node);
+        };
         // These stay, so no loss is a mass loss, and any hold for one is false.
         for (const node of names('steady', 2)) {
           for (const name of ['A', 'B']) site.export(node, name, '1');
@@ -407,7 +422,7 @@ test(
         for (const { kind, type: name, value, node, seconds } of events) {
           site.isServiceStalled = kind === 'stall';
           if (kind === 'export') site.export(`plain${node % 2}`, name, value);
-          else if (kind === 'run') site.run(`n${node % manifests.length}`);
+          else if (kind === 'run') runUnlessLocked(`n${node % manifests.length}`);
           else if (kind === 'election') site.changeLeader();
           else if (value === undefined) site.delete(`shared/${name}`);
           else site.put(`shared/${name}`, { value });
