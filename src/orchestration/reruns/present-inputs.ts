@@ -116,6 +116,15 @@ export class PresentInputs {
     return this.#byName[kind].get(name);
   }
 
+  /** The patterns that match the key, but have no record of it. A new leader has none of a deleted key. */
+  patternsWithout(key: string): readonly string[] {
+    const names: string[] = [];
+    this.#patterns.match(key, ({ name, positions }) => {
+      if (positions?.has(key) !== true) names.push(name);
+    });
+    return names;
+  }
+
   /** The keys and patterns that some node has. */
   get storeInputs(): readonly string[] {
     return [...this.#byName.key.keys(), ...this.#byName.pattern.keys()];

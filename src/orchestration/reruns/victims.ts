@@ -20,6 +20,8 @@ export interface Victim {
   readonly state: NodeState;
   readonly breakage: Breakage;
   readonly suspects: readonly Suspect[];
+  /** The patterns from which a suspected key has gone without a trace. Any change of theirs may include that deletion. */
+  readonly untracedPatterns: ReadonlySet<string>;
   /** Some of the suspects have changed again. */
   readonly mayBeFixed: boolean;
 }
@@ -42,6 +44,13 @@ const canTry = (site: RerunSite, node: SiteNode, { hold, rerun, run }: NodeState
   return isReachable(site, node) && node.relay?.acceptsAgent === true && !isHeld && !wasSkipped;
 };
 
+const untracedPatternsOf = (site: RerunSite, suspects: readonly Suspect[]): ReadonlySet<string> =>
+  new Set(
+    suspects
+      .filter(({ input = '', source }) => !site.questions.has(input) && !source.includes('*'))
+      .flatMap(({ source }) => site.inputs.patternsWithout(source)),
+  );
+
 export const victimsOf = (site: RerunSite, audiences: Audiences): readonly Victim[] =>
   [...site.broken].flatMap((node) => {
     const { state, isOffline = false } = node;
@@ -55,7 +64,8 @@ export const victimsOf = (site: RerunSite, audiences: Audiences): readonly Victi
       const mayBeFixed =
         unchanged.length < all.length ||
         all.some((one) => (presentSourceOf(site, one)?.atMs ?? 0) > breakage.atMs);
-      return { node, state, breakage, suspects, mayBeFixed };
+      const untracedPatterns = untracedPatternsOf(site, suspects);
+      return { node, state, breakage, suspects, untracedPatterns, mayBeFixed };
     });
   });
 
@@ -117,9 +127,10 @@ export const victimsByCause = (
   if (state === undefined) return found;
   const { changed, causes } = unappliedFindingsOf(site, node);
   for (const victim of victims.filter((one) => warns(one, node, state))) {
-    const { suspects } = victim;
+    const { suspects, untracedPatterns } = victim;
     const suspected = new Set([
       ...causes.filter((cause) => suspects.some((suspect) => matches(suspect, cause))),
+      ...causes.filter(({ input }) => untracedPatterns.has(input.name)),
       ...changed.flatMap(({ causeOf }) => suspects.flatMap(({ source }) => causeOf(source) ?? [])),
     ]);
     if (suspected.size === 0 && isBehind(site, victim, node.name, state))

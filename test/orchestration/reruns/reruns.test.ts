@@ -278,6 +278,28 @@ describe('failures', () => {
     expect([site.reruns, site.report('lb')?.code]).toEqual([[], 'current']);
   });
 
+  test('a harmful deletion stays stopped under a new leader, also for a node that reads the key by a pattern', () => {
+    const site = new ModelSite();
+    for (const key of ['shared/a', 'shared/b', 'shared/db', 'other/a']) site.put(key, {});
+    site.pass(1);
+    const victim = site.add('app', { reads: ['shared/db'] });
+    site.add('lb', { reads: ['shared/*'] });
+    site.add('mail', { reads: ['other/*'] });
+    site.pass(30);
+    victim.failing = ['Service[app]'];
+    site.delete('shared/db');
+    site.pass(60);
+    site.changeLeader();
+    site.put('other/b', {});
+    site.pass(60);
+    expect(site.starts.map(({ node }) => node)).toEqual(['app', 'mail']);
+    expect(site.report('lb')?.code).toBe('bad_change');
+    victim.failing = [];
+    site.put('shared/db', {});
+    site.pass(60);
+    expect(site.reports().filter(({ code }) => code !== 'current')).toEqual([]);
+  });
+
   test('a bad export is also stopped if its consumers always have a failed resource', () => {
     const site = new ModelSite({ concurrency: 1 });
     for (const node of names('lb', 6))
