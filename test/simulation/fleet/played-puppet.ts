@@ -164,8 +164,11 @@ export class PlayedPuppet implements WorkObserver {
   /** Waits until no node has been running or waiting for some time. Those with the code `lasting` may wait for ever. */
   async settled(lasting?: string): Promise<RerunReport['nodes']> {
     for (let calmMs = 0; ;) {
+      const { rerunCount } = this;
       await this.pause(lookEachMs);
       const nodes = await this.reports();
+      // A short rerun can fall between two looks.
+      if (this.rerunCount > rerunCount) calmMs = 0;
       const open = nodes.find(
         ({ status, code }) =>
           code !== lasting &&
