@@ -158,11 +158,12 @@ describe('what is wrong now', () => {
       'server-1: its certificate ends soon.',
     ]);
     facts.troubleSince.delete('the cluster');
-    facts.status = cluster(member(1, 'leader'), member(2, 'unreachable'), member(3, 'follower'));
+    const voters = [member(1, 'leader'), member(2, 'unreachable'), member(3, 'follower')];
+    facts.status = cluster(...voters);
     expect(told()[1]).toBe(
       'server-2 is down. The other 2 servers are still running. If one more fails, writes become unavailable.',
     );
-    facts.status = cluster(...facts.status.members, member(4, 'learner'), member(5, 'learner'));
+    facts.status = cluster(...voters, member(4, 'learner'), member(5, 'learner'));
     expect(told()[1]).toContain('If one more fails, writes become unavailable.');
   });
 
