@@ -300,6 +300,25 @@ describe('failures', () => {
     expect(site.reports().filter(({ code }) => code !== 'current')).toEqual([]);
   });
 
+  test.each([0, 3, 8])('a harmful deletion %i s before an election is stopped for each input', (seconds) => {
+    const site = new ModelSite({ failures_max: 2 });
+    for (const key of ['shared/a', 'shared/b', 'shared/db']) site.put(key, {});
+    site.pass(1);
+    const groups = Object.entries({ app: 'shared/*', lb: 'shared/db' });
+    const nodes = groups.flatMap(([role, input]) =>
+      names(role, 8).map((node) => site.add(node, { reads: [input] })),
+    );
+    site.pass(60);
+    for (const node of nodes) node.failing = ['Service[app]'];
+    site.delete('shared/db');
+    site.pass(seconds);
+    site.changeLeader();
+    site.pass(600);
+    expect(site.starts).not.toEqual([]);
+    for (const [role] of groups)
+      expect(site.starts.filter(({ node }) => node.startsWith(role)).length).toBeLessThanOrEqual(2);
+  });
+
   test('a bad export is also stopped if its consumers always have a failed resource', () => {
     const site = new ModelSite({ concurrency: 1 });
     for (const node of names('lb', 6))
