@@ -51,11 +51,14 @@ export class LivenessRun {
   finish(): boolean {
     const world = this.#world;
     const bounds = this.#bounds;
+    // The healing does not shorten a write that already hangs.
+    const disksHealedAtMs = Math.max(...world.machines.map(({ disk }) => disk.hungUntilMs));
     this.#faults.healAllBut(this.#plan.unhealed);
     for (const machine of world.machines) this.#probes.set(machine, new ReadinessProbe(world, machine));
     if (!this.#serveAll()) return false;
     this.#witnesses.promise();
-    if (!this.#serveAll() || !this.#runFor(steadyMs) || !this.#serveAll()) return false;
+    if (!this.#serveAll() || !this.#runFor(disksHealedAtMs - world.time.nowMs)) return false;
+    if (!this.#runFor(steadyMs) || !this.#serveAll()) return false;
     bounds.isRecovering = false;
     this.#enter('faults');
     for (const fault of this.#plan.faults) {
