@@ -54,7 +54,9 @@ export class Bounds {
 
   struck(server: number, kind: ServerFault['kind'] | 'unhealed'): void {
     const boundMs = silentKinds.has(kind) ? silentServerMs : stalledServerMs;
-    this.#msByServer.set(server, Math.max(boundMs, this.#msByServer.get(server) ?? 0));
+    // A frozen server is silent, whatever was wrong with it before.
+    const earlierMs = kind === 'frozen' ? 0 : (this.#msByServer.get(server) ?? 0);
+    this.#msByServer.set(server, Math.max(boundMs, earlierMs));
     this.#lastFaultAtMs = this.#time.nowMs;
   }
 

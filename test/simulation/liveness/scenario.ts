@@ -84,6 +84,16 @@ const drawOverload = (random: Random): LivenessPlan | undefined => {
   return { unhealed: 0, faults: [fault] };
 };
 
+/** In one run of 32, a server freezes after it has answered the pings of clients whose requests wait for its disk. */
+const drawStallThenFreeze = (random: Random): LivenessPlan | undefined => {
+  if (!random.chance(1 / 32)) return undefined;
+  const faults: LastingFault[] = [
+    { afterMs: random.whole(0, 2000), kind: 'disk_hangs', target: 'follower' },
+    { afterMs: random.whole(2000, 3000), kind: 'frozen', target: 'follower' },
+  ];
+  return { unhealed: 0, faults };
+};
+
 /** A fault that still lasts when the random phase ends, so that there is one to keep. */
 const drawLastFault = (random: Random, durationMs: number): Fault => {
   const forMs = random.whole(100, 3000);
@@ -104,7 +114,10 @@ export const drawLivenessPlan = (seed: number): Plan => {
     [4, 1],
     [5, 2],
   ]);
-  const liveness = drawOverload(new Random(seed, 'overload')) ?? drawLiveness(random, drawn.servers.length);
+  const liveness =
+    drawOverload(new Random(seed, 'overload')) ??
+    drawStallThenFreeze(new Random(seed, 'stall')) ??
+    drawLiveness(random, drawn.servers.length);
   const durationMs = Math.min(drawn.durationMs, randomPhaseMsMax);
   const isHoarding = liveness.faults.some(({ kind }) => kind === 'hoarding');
   const isReturning = liveness.faults.some(({ kind }) => kind === 'returns_over_narrow_link');

@@ -36,7 +36,7 @@ export const accessMutations: readonly Mutation[] = [
     replace:
       'for (const attached of this.#attached) queueMicrotask(() => { attached.events.push(event); this.#options.schedule(); });',
     needs: ['apply_policies'],
-    likelySeed: 25,
+    likelySeed: 44,
   },
   {
     name: 'revoked-not-closed',

@@ -42,7 +42,7 @@ export const clientMutations: readonly Mutation[] = [
     find: "return this.#state.kind === 'attached';",
     replace: "return this.#state.kind === 'attached' || this.#state.kind === 'opening';",
     needs: ['lost-session-opening'],
-    likelySeed: 86,
+    likelySeed: 1479,
   },
   {
     name: 'no-way-back',
@@ -67,9 +67,9 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/outbox.ts',
     find: 'return this.#inFlight.size > this.#awaitsInFlight;',
     replace: 'return false;',
-    likelySeed: 44,
+    likelySeed: 14,
     liveness: true,
-    needs: ['frozen'],
+    needs: ['disk_hangs', 'frozen'],
   },
   {
     name: 'listener-never-pings',

@@ -137,7 +137,7 @@ export const serverMutations: readonly Mutation[] = [
     replace: 'const unansweredTimeoutsMax = 1;',
     liveness: true,
     needs: ['flood'],
-    likelySeed: 95,
+    likelySeed: 132,
   },
   {
     name: 'hoarder-takes-all',

@@ -106,7 +106,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/commands/writes.ts',
     find: "if (outcome.kind === 'failed') return refused(outcome.failure, number);",
     replace: "if (outcome.kind === 'failed') break;",
-    likelySeed: 8,
+    likelySeed: 30,
   },
   {
     name: 'deletions-make-no-room',
