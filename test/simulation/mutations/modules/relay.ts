@@ -72,6 +72,7 @@ export const relayMutations: readonly Mutation[] = [
       'if (!directories.isBegun(directory) && this.#relay.runners.start(directory, () => undefined)) {',
     relays: true,
     needs: ['copy_directory'],
+    likelySeed: 32,
   },
   {
     name: 'election-restarts-back-within',
