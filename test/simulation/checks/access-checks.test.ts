@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { AccessChecks, SafetyViolation, type Sending } from './index.ts';
+import { orchestratorName } from '../../../src/protocol/events/index.ts';
 import type { ReceivedServerFrame } from '../../../src/protocol/index.ts';
 import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
 import type { Command, CommandBody, CommandResult } from '../../../src/store/state/index.ts';
@@ -133,6 +134,37 @@ describe('the checks find a write', () => {
     expect(violationOf(() => checks.judged(write('k/2'), refused))).toBeUndefined();
     expect(violationOf(() => checks.judged(write('k/1'), refused))).toBe('writes are allowed');
     expect(violationOf(() => checks.judged(write('k/1'), written))).toBeUndefined();
+  });
+
+  const opened = (owner: string, actorRealm: string): Command => {
+    const subject = { realm: actorRealm, name: 'one' };
+    return command({
+      kind: 'session_open',
+      session: write('k/1').session,
+      principal: owner,
+      graceMs: 1000,
+      resume: false,
+      connection: 1,
+      subject: { principal: subject, credential: subject },
+    });
+  };
+
+  test('of the orchestrator, against the permissions of the principal for whom it last opened the session', () => {
+    const checks = restricted();
+    const verdict = (key: string): string | undefined =>
+      violationOf(() => checks.judged({ ...write(key), principal: orchestratorName }, written));
+    expect(verdict('k/1')).toBe('writes are allowed');
+    checks.applied(opened(orchestratorName, 'agents'), { kind: 'done' });
+    expect([verdict('k/1'), verdict('k/2')]).toEqual([undefined, 'writes are allowed']);
+    checks.applied(opened(orchestratorName, 'strangers'), { kind: 'done' });
+    expect(verdict('k/1')).toBe('writes are allowed');
+  });
+
+  test("of a client that has used another principal's permissions", () => {
+    const checks = restricted();
+    checks.applied(opened('strangers:one', 'agents'), { kind: 'done' });
+    const stranger = { ...write('k/1'), principal: 'strangers:one' };
+    expect(violationOf(() => checks.judged(stranger, written))).toBe('writes are allowed');
   });
 
   test('of a revoked principal', () => {

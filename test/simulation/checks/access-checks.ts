@@ -3,6 +3,7 @@
  * at its place in the log. Data that a gateway sends are judged by the last version that the gateway was notified of, or by
  * the version at the revision of the data, if that is newer.
  */
+import { orchestratorName } from '../../../src/protocol/events/index.ts';
 import type { ReceivedServerFrame } from '../../../src/protocol/index.ts';
 import {
   compilePolicies,
@@ -18,6 +19,7 @@ import { unusablePolicy } from '../agent-policies.ts';
 import { violated } from './violation.ts';
 
 type Principal = Subject['principal'];
+type Write = Extract<Command, { readonly kind: 'write' }>;
 
 const fullName = ({ realm, name }: Principal): string => `${realm}:${name}`;
 
@@ -80,6 +82,8 @@ export interface Sending {
 
 export class AccessChecks {
   readonly #versions: AccessVersion[] = [new AccessVersion(0, undefined, new Set())];
+  /** For each session of the orchestrator: the principal for whom it was last opened. */
+  readonly #actors = new Map<string, Principal | undefined>();
 
   /** Whether access was ever changed through the cluster. */
   get active(): boolean {
@@ -97,8 +101,10 @@ export class AccessChecks {
 
   // ---- the log ----
 
-  /** A command about access took effect. */
+  /** Call it for every command of the log. */
   applied(command: Command, result: CommandResult | undefined): void {
+    if (command.kind === 'session_open' && command.principal === orchestratorName)
+      this.#actors.set(command.session, command.subject?.principal);
     if (result?.kind !== 'access' || result.unchanged) return;
     const { policies, revoked } = this.#current;
     const { revision } = result;
@@ -127,10 +133,11 @@ export class AccessChecks {
   }
 
   /** A write was executed for the first time. `applied` has been called for everything before it in the log. */
-  judged({ principal, operations }: Extract<Command, { kind: 'write' }>, result: CommandResult): void {
+  judged(write: Write, result: CommandResult): void {
     if (!this.active) return;
+    const { principal, operations } = write;
     const version = this.#current;
-    const by = principalOf(principal);
+    const by = this.#actorOf(write);
     const forbidden = operations.find(({ kind, key }) => !version.allows(by, kind, key));
     const refused = result.kind === 'failed' && result.failure.code === 'PERMISSION_DENIED';
     if (refused === (forbidden !== undefined)) return;
@@ -140,6 +147,11 @@ export class AccessChecks {
       'writes are allowed',
       `${principal} was ${outcome} ${what}, against the access rules of revision ${version.revision}`,
     );
+  }
+
+  /** Whose permissions apply. The orchestrator has none of its own, and writes with those of a user or a node. */
+  #actorOf({ session, principal }: Write): Principal {
+    return this.#actors.get(session) ?? principalOf(principal);
   }
 
   // ---- what is sent ----
@@ -210,9 +222,9 @@ export class AccessChecks {
     return this.#current.restricts(principal) || this.#current.hasQuotas(principal);
   }
 
-  /** The present limits of a principal, given as realm and name; undefined if no policies were applied. */
-  limitsOf(principal: string): ScopeLimits | undefined {
-    return this.#current.scopeOf(principalOf(principal))?.limits;
+  /** The present limits for a write; undefined if no policies were applied. */
+  limitsOf(write: Write): ScopeLimits | undefined {
+    return this.#current.scopeOf(this.#actorOf(write))?.limits;
   }
 
   isRevoked(principal: Principal): boolean {

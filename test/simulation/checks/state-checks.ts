@@ -220,7 +220,7 @@ export class StateChecks {
 
   #judgeQuotas(command: Write, result: CommandResult, changes: readonly Change[]): void {
     const quotas = this.#quotas;
-    const limits = this.access.limitsOf(command.principal);
+    const limits = this.access.limitsOf(command);
     const before = quotas.usedBy(command.principal);
     const settlesOwn = quotas.settlesOwn(command);
     quotas.applied(command, result, changes);
