@@ -2,14 +2,11 @@
  * Decides when a subscription must stop receiving changes because its reader is too slow. When its buffer is full, the subscription is
  * suspended: the client cancels it at the server, and subscribes again when the reader has taken most of the buffer.
  *
- * Strict limits could keep a slow reader from ever catching up:
- *
- * 1. The buffer fills while the subscription is catching up, so the subscription is suspended.
- * 2. By the time it resumes, the server can no longer continue where it stopped. The server resets it: it sends the whole present state.
- * 3. That state fills the buffer, which leads back to step 1.
- *
- * So after step 2, the buffer has no limits until the subscription has caught up.
+ * Each suspension interrupts the server's catch-up, and the next one has a later target. With strict limits, a reader that is slower than
+ * the writers would never catch up. So the limits are lifted until it has, once an interrupted catch-up has reached its first target, or
+ * has been reset. The buffer then holds at most the keys that have changed meanwhile, or after a reset the whole state.
  */
+import type { Push } from '../protocol/index.ts';
 import type { ChangeBuffer } from './change-buffer.ts';
 
 const bufferedChangesMax = 16_384;
@@ -17,19 +14,29 @@ const bufferedBytesMax = 16 * 1024 * 1024;
 const resumeBelowShare = 0.25;
 
 export class Backpressure {
-  #mode: 'limited' | 'limited_until_reset' | 'unlimited' = 'limited';
+  #mode: 'limited' | 'interrupted' | 'unlimited' = 'limited';
+  /** The target of the first catch-up since the subscription was last caught up. Older servers name none. */
+  #firstTarget: number | undefined;
 
   /** The subscription was suspended before it had caught up. */
   onCatchUpInterrupted(): void {
-    this.#mode = 'limited_until_reset';
+    this.#mode = 'interrupted';
   }
 
   onReset(): void {
-    if (this.#mode === 'limited_until_reset') this.#mode = 'unlimited';
+    this.#firstTarget = undefined;
+    if (this.#mode === 'interrupted') this.#mode = 'unlimited';
+  }
+
+  /** A push that does not complete the catch-up. */
+  onCatchingUp({ revision, catchingUpTo }: Push): void {
+    this.#firstTarget ??= catchingUpTo;
+    if (this.#mode === 'interrupted' && revision >= (this.#firstTarget ?? Infinity)) this.#mode = 'unlimited';
   }
 
   onCaughtUp(): void {
     this.#mode = 'limited';
+    this.#firstTarget = undefined;
   }
 
   mustSuspend({ size, bytes }: ChangeBuffer): boolean {

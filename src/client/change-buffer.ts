@@ -1,41 +1,67 @@
 /**
- * The changes that a subscription has received and its reader has not taken. Only the latest state of each key is kept, in
- * the order of revisions, so a slow reader skips the states in between.
+ * The changes that a subscription has received and its reader has not taken, in the order of revisions.
  *
- * The reader also gets two marker events. `reset` replaces all buffered changes, because the server then sends the whole state again.
- * `caught_up` follows the keys that were buffered when the server reported that the initial state was complete.
+ * They are kept in batches. New changes go into the last batch, where a key's later change replaces its earlier one, so a slow reader skips
+ * the states in between. A batch is sealed when the reader starts on it, or when `caught_up` is to follow it. Nothing in it is replaced
+ * from then on. Otherwise a key that changes all the time would move to the end again and again, and never reach a slow reader.
  *
  * A position is a point in the cluster's history: its id, its epoch (which changes with a restore) and a revision. The buffer tracks two
  * positions: how far the server has sent, and how far the reader has read.
  */
 import { strict as assert } from 'node:assert';
-import { TransientMap } from '../lib/collections/index.ts';
-import { type Change, type Future, type Position } from '../protocol/index.ts';
+import { Queue, TransientMap } from '../lib/collections/index.ts';
+import { withLatestExpiry, type Change, type Future, type Position } from '../protocol/index.ts';
 
 export type SubscriptionEvent =
   | { readonly kind: 'future'; readonly key: string; readonly revision: number; readonly future: Future }
   | { readonly kind: 'deleted'; readonly key: string; readonly revision: number }
   /** The subscription could not be continued. The reader must forget what it has: the present state follows. */
   | { readonly kind: 'reset'; readonly position: Position }
-  /** The reader has the whole state as of the subscription's start, or as of the reset. */
+  /** The reader has the whole state as of `position`, which is no earlier than the subscription's start or the reset. */
   | { readonly kind: 'caught_up'; readonly position: Position };
 
-interface Entry {
-  readonly change: Change;
-  readonly bytes: number;
-  /** The reader must get it before `caught_up`. */
-  readonly beforeCaughtUp: boolean;
+class Batch {
+  readonly changes = new TransientMap<string, Change>();
+  isSealed = false;
+  /** Set if a `caught_up` event follows the changes. */
+  caughtUpAt: Position | undefined;
+
+  get first(): Change | undefined {
+    return this.changes.values().next().value;
+  }
+
+  get isEmpty(): boolean {
+    return this.changes.size === 0 && this.caughtUpAt === undefined;
+  }
 }
 
-/** The approximate memory of an entry, excluding its strings and value. */
-const entryOverheadBytes = 256;
+/** The approximate memory of a change, excluding its strings and value. */
+const changeOverheadBytes = 256;
+
+const bytesOf = (change: Change): number =>
+  changeOverheadBytes +
+  2 * change.key.length +
+  (change.kind === 'future' ? (change.future.value?.length ?? 0) : 0);
+
+const asExpired = ({ value: _value, rejection: _rejection, ...rest }: Future): Future => ({
+  ...rest,
+  state: 'expired',
+});
 
 export class ChangeBuffer {
-  readonly #entries = new TransientMap<string, Entry>();
+  readonly #now: () => number;
+  /** The sealed batches before `#last`, none of them empty. */
+  readonly #earlier = new Queue<Batch>();
+  #last = new Batch();
+  /** The batch before `#last`, while it is in `#earlier`. */
+  #secondLast: Batch | undefined;
+  /** Changes beyond `#receivedPosition`. The rest of their revision has yet to arrive, and a reconnect would repeat them. */
+  #incomplete: Change[] = [];
+  #size = 0;
   #bytes = 0;
   #isResetPending = false;
-  #isCaughtUpPending = false;
-  #entriesBeforeCaughtUp = 0;
+  /** Cluster time minus `#now`, or less: the latest future cannot have arrived before it was written. */
+  #clusterTimeOffsetMs = -Infinity;
   /** Everything up to here has been received. */
   #receivedPosition: Position | undefined;
   /** Where the subscription starts. It supplies the cluster id and epoch until there is a `#receivedPosition`. */
@@ -43,23 +69,25 @@ export class ChangeBuffer {
   /** The reader has taken everything up to here, and nothing after it. */
   #readerPosition: Position | undefined;
 
-  constructor(start: Position | undefined) {
+  constructor(start: Position | undefined, now: () => number) {
     this.#receivedPosition = start;
     this.#readerPosition = start;
+    this.#now = now;
   }
 
+  /** How many changes the reader can take. */
   get size(): number {
-    return this.#entries.size;
+    return this.#size;
+  }
+
+  /** The estimated memory of these changes. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   /** The reader has taken everything. */
   get isEmpty(): boolean {
-    return this.#entries.size === 0 && !this.#isResetPending && !this.#isCaughtUpPending;
-  }
-
-  /** The estimated memory of all entries. */
-  get bytes(): number {
-    return this.#bytes;
+    return this.#firstBatch.isEmpty && !this.#isResetPending;
   }
 
   /** Where the server should continue. */
@@ -72,6 +100,10 @@ export class ChangeBuffer {
     return this.#readerPosition;
   }
 
+  get #firstBatch(): Batch {
+    return this.#earlier.peek() ?? this.#last;
+  }
+
   /**
    * Called each time the server accepts the subscription. `how` says what the server sends next:
    * - `present_state`: the whole state, for a new subscription.
@@ -80,15 +112,17 @@ export class ChangeBuffer {
    */
   markStarted(position: Position, how: 'present_state' | 'reset' | 'continued'): void {
     this.#startPosition = position;
+    this.#incomplete = [];
     switch (how) {
       case 'present_state':
         // There is nothing to continue from yet. If the connection is lost now, the subscription starts anew.
         return;
       case 'reset':
-        this.#entries.clear();
+        this.#earlier.clear();
+        this.#secondLast = undefined;
+        this.#last = new Batch();
+        this.#size = 0;
         this.#bytes = 0;
-        this.#isCaughtUpPending = false;
-        this.#entriesBeforeCaughtUp = 0;
         this.#isResetPending = true;
         // Nothing of the new state has been received yet.
         this.#receivedPosition = { ...position, revision: 0 };
@@ -102,34 +136,47 @@ export class ChangeBuffer {
     }
   }
 
-  add(change: Change): void {
-    const previous = this.#entries.get(change.key);
-    if (previous !== undefined) {
-      if (previous.change.revision >= change.revision) return;
-      this.#bytes -= previous.bytes;
-      // Deleted first, so that `set` below puts it at the end: entries are in the order of revisions.
-      this.#entries.delete(change.key);
+  /** Adds the changes of a push. With them, all changes up to `revision` have been received. */
+  add(changes: readonly Change[], revision: number): void {
+    const unread = this.#incomplete.length === 0 ? changes : [...this.#incomplete.splice(0), ...changes];
+    let latest: Future | undefined;
+    for (const change of unread) {
+      if (change.revision > revision) this.#incomplete.push(change);
+      else this.#append(change);
+      if (change.kind === 'future') latest = change.future;
     }
-    const valueBytes = change.kind === 'future' ? (change.future.value?.length ?? 0) : 0;
-    const bytes = entryOverheadBytes + 2 * change.key.length + valueBytes;
-    this.#entries.set(change.key, { change, bytes, beforeCaughtUp: previous?.beforeCaughtUp ?? false });
-    this.#bytes += bytes;
-  }
-
-  /** Schedules the `caught_up` event for when the reader has taken the keys that are buffered now. */
-  markCaughtUp(): void {
-    for (const [key, entry] of this.#entries) this.#entries.set(key, { ...entry, beforeCaughtUp: true });
-    this.#entriesBeforeCaughtUp = this.#entries.size;
-    this.#isCaughtUpPending = true;
-  }
-
-  /** All changes up to this revision have been received. */
-  markReceivedUpTo(revision: number): void {
-    if (this.#receivedPosition !== undefined && this.#receivedPosition.revision >= revision) return;
+    if (latest !== undefined) this.#clusterTimeOffsetMs = latest.changedAtMs - this.#now();
     const clusterAndEpoch = this.#receivedPosition ?? this.#startPosition;
-    if (clusterAndEpoch === undefined) return;
+    if (clusterAndEpoch === undefined || revision <= (this.#receivedPosition?.revision ?? -1)) return;
     this.#receivedPosition = { ...clusterAndEpoch, revision };
     this.#updateReaderPosition();
+  }
+
+  #append(change: Change): void {
+    if (this.#last.isSealed) {
+      this.#earlier.push(this.#last);
+      this.#secondLast = this.#last;
+      this.#last = new Batch();
+    }
+    const { changes } = this.#last;
+    const previous = changes.get(change.key);
+    // Removed first, so that `set` puts the key at the end: changes are in the order of revisions.
+    if (previous !== undefined) this.#remove(this.#last, previous);
+    changes.set(change.key, change);
+    this.#size += 1;
+    this.#bytes += bytesOf(change);
+  }
+
+  #remove(batch: Batch, change: Change): void {
+    batch.changes.delete(change.key);
+    this.#size -= 1;
+    this.#bytes -= bytesOf(change);
+  }
+
+  /** Schedules a `caught_up` event for when the reader has taken the changes that are buffered now. */
+  markCaughtUp(): void {
+    this.#last.isSealed = true;
+    this.#last.caughtUpAt = this.#receivedPosition;
   }
 
   /** Removes and returns the reader's next event. */
@@ -137,27 +184,41 @@ export class ChangeBuffer {
     if (this.#isResetPending) {
       this.#isResetPending = false;
       this.#updateReaderPosition();
-      return { kind: 'reset', position: this.#requireReaderPosition() };
+      assert(this.#readerPosition !== undefined, 'a subscription that was reset has a position');
+      return { kind: 'reset', position: this.#readerPosition };
     }
-    if (this.#isCaughtUpPending && this.#entriesBeforeCaughtUp === 0) {
-      this.#isCaughtUpPending = false;
-      return { kind: 'caught_up', position: this.#requireReaderPosition() };
-    }
-    const oldest: Entry | undefined = this.#entries.values().next().value;
-    if (oldest === undefined) return undefined;
-    const { change } = oldest;
-    const { key, revision } = change;
-    this.#entries.delete(key);
-    this.#bytes -= oldest.bytes;
-    if (oldest.beforeCaughtUp) this.#entriesBeforeCaughtUp -= 1;
+    const batch = this.#firstBatch;
+    const event = this.#takeFrom(batch);
+    if (event === undefined) return undefined;
+    // An empty last batch is used again, so that a reader that keeps up causes no new ones.
+    batch.isSealed = !batch.isEmpty;
+    if (batch.isEmpty && this.#earlier.shift() === this.#secondLast) this.#secondLast = undefined;
     this.#updateReaderPosition();
-    if (change.kind === 'deleted') return { kind: 'deleted', key, revision };
-    return { kind: 'future', key, revision, future: change.future };
+    return event;
   }
 
-  #requireReaderPosition(): Position {
-    assert(this.#readerPosition !== undefined, 'a subscription that has events has a position');
-    return this.#readerPosition;
+  #takeFrom(batch: Batch): SubscriptionEvent | undefined {
+    const { first: change, caughtUpAt } = batch;
+    if (change === undefined) {
+      batch.caughtUpAt = undefined;
+      return caughtUpAt && { kind: 'caught_up', position: caughtUpAt };
+    }
+    this.#remove(batch, change);
+    const { key, revision } = change;
+    if (change.kind === 'deleted') return { kind: 'deleted', key, revision };
+    return { kind: 'future', key, revision, future: this.#shown(change.future) };
+  }
+
+  /** A value whose TTL has ended while it waited for the reader is shown as expired, unless a later change has renewed it. */
+  #shown(future: Future): Future {
+    if (!this.#hasExpired(future)) return future;
+    const later = this.#last.changes.get(future.key) ?? this.#secondLast?.changes.get(future.key);
+    const renewed = withLatestExpiry(future, later?.kind === 'future' ? later.future : undefined);
+    return this.#hasExpired(renewed) ? asExpired(future) : renewed;
+  }
+
+  #hasExpired({ expiresAtMs }: Future): boolean {
+    return expiresAtMs !== undefined && expiresAtMs <= this.#now() + this.#clusterTimeOffsetMs;
   }
 
   /** Moves `#readerPosition` to just before the oldest buffered change, or to `#receivedPosition` if there is none. */
@@ -165,9 +226,9 @@ export class ChangeBuffer {
     const received = this.#receivedPosition;
     // The reader's position must not move past a reset before the reader has taken the `reset` event.
     if (received === undefined || this.#isResetPending) return;
-    const first = this.#entries.values().next().value;
+    const { first, caughtUpAt = received } = this.#firstBatch;
     // Changes of one write share a revision. The position stays before it until the reader has all of them.
-    const revision = first === undefined ? received.revision : first.change.revision - 1;
+    const revision = first === undefined ? caughtUpAt.revision : first.revision - 1;
     const current = this.#readerPosition;
     const isUnchanged =
       current?.revision === revision &&

@@ -61,6 +61,7 @@ import type { Claim, ClaimOptions } from './claims.ts';
 import type { ConnectionState } from './connection-state.ts';
 import { Engine } from './engine.ts';
 import type { ClientEnvironment, ClientLogger } from './environment.ts';
+import { Mirror } from './mirror.ts';
 import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import {
   BatchBuilder,
@@ -87,6 +88,7 @@ import type {
   GetOptions,
   ListOptions,
   ListPage,
+  MirrorOptions,
   WaitsOptions,
   SubscribeOptions,
   NewMember,
@@ -375,6 +377,20 @@ export class Client {
   subscribe(patterns: string | readonly string[], options: SubscribeOptions = {}): Subscription {
     const list = typeof patterns === 'string' ? [patterns] : [...patterns];
     return this.#engine.subscribe(list, startOf(options.from), options.signal);
+  }
+
+  /**
+   * Keeps a local copy of the values that match the patterns. Iterating yields its latest state after each change, and every state is one
+   * that the store really had. Throws at once if a pattern is invalid or the client is closed.
+   */
+  mirror(patterns: string | readonly string[], { signal }: MirrorOptions = {}): Mirror {
+    const list = typeof patterns === 'string' ? [patterns] : [...patterns];
+    return new Mirror({
+      environment: this.#environment,
+      subscribe: (watcher) => this.#engine.subscribe(list, { kind: 'present_state' }, signal, watcher),
+      // Without the default timeout: a mirror outlasts any outage.
+      clock: async (ending) => this.#engine.request({ kind: 'clock' }, toClusterTime, { signal: ending }),
+    });
   }
 
   /**

@@ -39,7 +39,7 @@ import type { LastingSession } from './session.ts';
 import { SessionRecovery } from './session-recovery.ts';
 import { Streams } from './streams/streams.ts';
 import { Subscription } from './subscription.ts';
-import type { SubscriptionOwner } from './subscription.ts';
+import type { SubscriptionOwner, SubscriptionWatcher } from './subscription.ts';
 import { CallbackTimer, Timers, isScheduled } from './timers.ts';
 import { TokenRenewal } from './token-renewal.ts';
 
@@ -88,6 +88,8 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   /** The subscriptions on the present link, by the ids of their requests. */
   readonly #subscriptionsByRequest = new Map<number, Subscription>();
   #link: Link | undefined;
+  /** The protocol level of the link's server. */
+  #serverLevel = 1;
   #isFlushScheduled = false;
   #everConnected = false;
   #lastAttemptError: FuturestoreError | undefined;
@@ -195,12 +197,13 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     patterns: readonly string[],
     start: SubscriptionStart,
     signal: AbortSignal | undefined,
+    watcher?: SubscriptionWatcher,
   ): Subscription {
     // The id is a placeholder, which the check ignores.
     const problem = requestProblem({ id: 1, body: { kind: 'subscribe', patterns, start } });
     if (problem !== undefined) throw errorOf(problem);
     this.#checkOpen(signal);
-    const subscription = new Subscription(patterns, start, this, signal);
+    const subscription = new Subscription(patterns, start, this, signal, watcher);
     this.#subscriptions.add(subscription);
     this.resubscribe(subscription);
     return subscription;
@@ -285,6 +288,10 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     return decryptEvent(event, this.#environment);
   }
 
+  now(): number {
+    return this.#environment.now();
+  }
+
   #retryOrFailSubscription(subscription: Subscription, failure: Failure): void {
     this.#subscriptionsByRequest.delete(subscription.request);
     if (!isTransient(failure)) {
@@ -308,6 +315,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
 
   #onWelcome(link: Link, server: Welcome): void {
     this.#everConnected = true;
+    this.#serverLevel = server.level ?? 1;
     // The link is already in use if its first frame carried requests.
     if (this.#link !== link) {
       this.#leaveLink();
@@ -418,7 +426,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     for (const push of frame.pushes) {
       const subscription = this.#subscriptionsByRequest.get(push.subscription);
       if (subscription === undefined) continue;
-      subscription.pushed(push);
+      subscription.pushed(push, this.#serverLevel);
       if (push.ended !== undefined) this.#retryOrFailSubscription(subscription, push.ended);
     }
     if (frame.revision !== undefined) {

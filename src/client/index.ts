@@ -12,6 +12,7 @@
  *   lost, it fails with OUTCOME_UNKNOWN.
  * - A subscription delivers each key's latest state in revision order, across reconnects and in bounded memory. It
  *   reports when it cannot resume (`reset`), and why it ended.
+ * - A mirror shows only states that the store had.
  * - A stream delivers each byte once and in order, across reconnects and in bounded memory, or it fails.
  * - Requests made in the same event loop iteration share a frame.
  */
@@ -37,6 +38,7 @@ export type {
   GetOptions,
   ListOptions,
   ListPage,
+  MirrorOptions,
   NewMember,
   RebalanceOptions,
   RevokeOptions,
@@ -64,6 +66,7 @@ export {
 export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
 export type { LearnedServers, ServerMemory } from './known-servers.ts';
+export type { Mirror, MirrorState } from './mirror.ts';
 export { openTunnel, proxyProblem, requestRoute, shownProxy } from './proxy.ts';
 export { connect, connectWithProfile } from './node-environment.ts';
 export type { ConnectOptions } from './node-environment.ts';

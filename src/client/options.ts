@@ -95,6 +95,8 @@ export interface SubscribeOptions {
   readonly signal?: AbortSignal;
 }
 
+export type MirrorOptions = Pick<SubscribeOptions, 'signal'>;
+
 export interface NewMember {
   /** The CN of its certificate. */
   readonly name: string;

@@ -8,7 +8,7 @@
  * A position is a point in the cluster's history of changes, from which a subscription can continue. If the position is too old, the
  * server resets the subscription: it sends the whole present state instead.
  */
-import { FuturestoreError } from '../protocol/index.ts';
+import { FuturestoreError, catchingUpLevel } from '../protocol/index.ts';
 import type { Failure, Position, Push, RequestBody, SubscriptionStart } from '../protocol/index.ts';
 import { Backpressure } from './backpressure.ts';
 import { ChangeBuffer } from './change-buffer.ts';
@@ -26,6 +26,14 @@ export interface SubscriptionOwner {
   unsubscribe(subscription: Subscription, isFinal: boolean): void;
   /** Returns the event with its value decrypted, if the value is sealed. */
   opened(event: SubscriptionEvent): SubscriptionEvent | Promise<SubscriptionEvent>;
+  now(): number;
+}
+
+/** A mirror. Its subscription reports `caught_up` each time that the changes so far add up to the exact state of a revision, and only then. */
+export interface SubscriptionWatcher {
+  /** `isExact` has become false. */
+  fellBehind(): void;
+  ended(): void;
 }
 
 type Phase =
@@ -52,10 +60,12 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   readonly #start: SubscriptionStart;
   readonly #owner: SubscriptionOwner;
   readonly #signal: AbortSignal | undefined;
+  readonly #watcher: SubscriptionWatcher | undefined;
   readonly #buffer: ChangeBuffer;
   readonly #backpressure = new Backpressure();
   readonly #nextCalls: NextCall[] = [];
   #phase: Phase = { kind: 'detached' };
+  #isExact = false;
   #hasReportedCaughtUp = false;
   /** The reader has ended the subscription, so it does not want what is still in the buffer. */
   #hasReaderLeft = false;
@@ -70,12 +80,14 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     start: SubscriptionStart,
     owner: SubscriptionOwner,
     signal: AbortSignal | undefined,
+    watcher?: SubscriptionWatcher,
   ) {
     this.patterns = patterns;
     this.#start = start;
     this.#owner = owner;
     this.#signal = signal;
-    this.#buffer = new ChangeBuffer(start.kind === 'after' ? start.position : undefined);
+    this.#watcher = watcher;
+    this.#buffer = new ChangeBuffer(start.kind === 'after' ? start.position : undefined, () => owner.now());
     listenForAbort(signal, this);
   }
 
@@ -89,13 +101,18 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
 
   /**
    * The reader has everything that the connected server has. False while there is no connection, while the subscription
-   * catches up after a reconnect, and while the reader is behind.
+   * catches up, and while the reader is behind.
    */
   get isCurrent(): boolean {
     return this.#phase.kind === 'live' && this.#buffer.isEmpty;
   }
 
   // ---- called by the owner
+
+  /** The server is known to have sent exactly one revision's state, and still sends changes. */
+  get isExact(): boolean {
+    return this.#isExact;
+  }
 
   /** The id of its request on the present connection. 0: it is not subscribed there. */
   get request(): number {
@@ -121,6 +138,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   /** The connection was lost, or the server refused the subscription for now. */
   detach(): void {
     if (this.request !== noRequest) this.#phase = { kind: 'detached' };
+    this.#setExact(false);
   }
 
   /** The server has accepted the request. `reset`: it cannot continue from the requested position, and sends the present state instead. */
@@ -139,35 +157,55 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#answerNextCalls();
   }
 
-  /** Buffers changes from the server, and suspends the subscription if the buffer is then full. */
-  pushed(push: Push): void {
+  /** Buffers changes from a server of this protocol level, and suspends the subscription if the buffer is then full. */
+  pushed(push: Push, serverLevel: number): void {
     const phase = this.#phase;
     if (phase.kind !== 'catching_up' && phase.kind !== 'live') return;
     this.retries = 0;
-    for (const change of push.changes) this.#buffer.add(change);
-    this.#buffer.markReceivedUpTo(push.revision);
-    if (push.caughtUp) this.#becomeLive(phase.request);
+    this.#buffer.add(push.changes, push.revision);
+    const isOnTarget = push.catchingUpTo === undefined && push.ended === undefined;
+    // An older server does not say when it is catching up, so only its heartbeats prove a state.
+    const isExact = isOnTarget && serverLevel >= catchingUpLevel;
+    if (push.caughtUp || isExact) this.#becomeLive(phase.request);
+    else if (!isOnTarget) this.#catchUp(phase.request, push);
+    this.#setExact(isExact);
     this.#answerNextCalls();
     if (this.#backpressure.mustSuspend(this.#buffer)) this.#suspend();
   }
 
   #becomeLive(request: number): void {
+    if (this.#phase.kind === 'live') return;
     this.#phase = { kind: 'live', request };
     // The reader gets a "caught up" event after the start and after a reset, but not after each reconnect.
-    if (!this.#hasReportedCaughtUp) this.#buffer.markCaughtUp();
+    if (!this.#hasReportedCaughtUp && this.#watcher === undefined) this.#buffer.markCaughtUp();
     this.#hasReportedCaughtUp = true;
     this.#backpressure.onCaughtUp();
+  }
+
+  #catchUp(request: number, push: Push): void {
+    this.#phase = { kind: 'catching_up', request };
+    this.#backpressure.onCatchingUp(push);
+  }
+
+  #setExact(isExact: boolean): void {
+    this.#isExact = isExact;
+    if (!isExact) this.#watcher?.fellBehind();
+    else if (this.#watcher !== undefined) this.#buffer.markCaughtUp();
   }
 
   #suspend(): void {
     if (this.#phase.kind !== 'live') this.#backpressure.onCatchUpInterrupted();
     this.#owner.unsubscribe(this, /* isFinal */ false);
     this.#phase = { kind: 'suspended' };
+    this.#setExact(false);
   }
 
   /** A heartbeat: if the subscription has caught up, it has everything up to this revision. */
   heard(heartbeatRevision: number): void {
-    if (this.#phase.kind === 'live') this.#buffer.markReceivedUpTo(heartbeatRevision);
+    if (this.#phase.kind !== 'live') return;
+    this.#buffer.add([], heartbeatRevision);
+    this.#setExact(true);
+    this.#answerNextCalls();
   }
 
   /** Ends the subscription. An error is thrown when the reader has taken everything that was received. */
@@ -175,6 +213,8 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     if (this.#phase.kind === 'over') return;
     this.#phase = { kind: 'over', error };
     stopListening(this.#signal, this);
+    this.#setExact(false);
+    this.#watcher?.ended();
     this.#answerNextCalls();
   }
 

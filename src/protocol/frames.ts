@@ -367,8 +367,13 @@ export interface Push {
   readonly changes: readonly Change[];
   /** Everything up to this revision has been sent. A new subscription can resume from here. */
   readonly revision: number;
-  /** Set once: the state as of the subscription's start has been sent. */
+  /** Set once: the initial state has been sent. */
   readonly caughtUp: boolean;
+  /**
+   * Level 13. The server is in the middle of sending the state of this later revision. After a push without it, the client has exactly the
+   * state of `revision`.
+   */
+  readonly catchingUpTo?: number;
   /** Why the subscription is over. */
   readonly ended?: Failure;
 }

@@ -185,3 +185,14 @@ export const withoutValue = (future: Future): Future => {
   const { value: _value, ...rest } = future;
   return rest;
 };
+
+/**
+ * An earlier version of a future, with the expiry of the latest version if that has only renewed it.
+ * @internal
+ */
+export const withLatestExpiry = (version: Future, latest: Future | undefined): Future =>
+  latest?.expiresAtMs !== undefined &&
+  latest.generation === version.generation &&
+  latest.state === version.state
+    ? { ...version, expiresAtMs: latest.expiresAtMs }
+    : version;

@@ -48,6 +48,7 @@ export {
   levelNeeded,
   levelSubprotocol,
   protocolLevel,
+  catchingUpLevel,
   foundingIdLevel,
   streamsLevel,
 } from './levels.ts';

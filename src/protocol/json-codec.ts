@@ -117,11 +117,12 @@ function serverFrameToMessage(frame: ServerFrame): ServerFrameMessage {
   return {
     answers: answers.map(answerToMessage),
     ...(frame.streams && { streams: frame.streams.map(streamPacketToMessage) }),
-    pushes: pushes.map(({ subscription, changes, revision: upTo, caughtUp, ended, also }) => ({
+    pushes: pushes.map(({ subscription, changes, revision: upTo, caughtUp, catchingUpTo, ended, also }) => ({
       subscription: requestIdToSend(subscription),
       changes: changes.map(({ change }) => changeToMessage(change)),
       revision: numberToSend(upTo),
       caughtUp,
+      ...(catchingUpTo === undefined ? undefined : { catchingUpTo: numberToSend(catchingUpTo) }),
       ...(ended === undefined ? undefined : { ended: failureToMessage(ended) }),
       // `also` lists other subscriptions that get the same push.
       ...(also === undefined ? undefined : { also: also.map(requestIdToSend) }),

@@ -19,8 +19,11 @@ import type { RequestBody } from './frames.ts';
  * Level 10: the request `rights_of`.
  * Level 11: `fileDocument` of the access state.
  * Level 12: Welcome.foundingId.
+ * Level 13: Push.catchingUpTo.
  */
-export const protocolLevel = 12;
+export const protocolLevel = 13;
+
+export const catchingUpLevel = 13;
 
 export const foundingIdLevel = 12;
 

@@ -292,6 +292,7 @@ function readPushInto(
   const changes: Change[] = [];
   let revision = 0;
   let caughtUp = false;
+  let catchingUpTo = 0;
   let previousTag = 0;
   while (reader.pos < end) {
     const tag = reader.tag();
@@ -305,15 +306,21 @@ function readPushInto(
       changes.push(changeInFrame.change);
     } else if (tag === varintTag(3)) revision = reader.uint64();
     else if (tag === varintTag(4)) caughtUp = reader.bool();
+    else if (tag === varintTag(7)) catchingUpTo = reader.uint64();
     else if (tag === delimitedTag(6)) {
       const idsEnd = readFieldEnd(reader, end);
       otherSubscriptions = idsEnd === outOfBounds ? undefined : readSubscriptions(reader, idsEnd);
       if (otherSubscriptions === undefined) return notPlain;
     } else return notPlain;
   }
-  if (reader.pos !== end || !isRequestId(subscription) || revision === Infinity) return notPlain;
-  pushes.push({ subscription, changes, revision, caughtUp });
-  for (const other of otherSubscriptions) pushes.push({ subscription: other, changes, revision, caughtUp });
+  if (reader.pos !== end || !isRequestId(subscription) || revision + catchingUpTo === Infinity)
+    return notPlain;
+  const pushTo = (id: number): Push =>
+    catchingUpTo === 0
+      ? { subscription: id, changes, revision, caughtUp }
+      : { subscription: id, changes, revision, caughtUp, catchingUpTo };
+  pushes.push(pushTo(subscription));
+  for (const other of otherSubscriptions) pushes.push(pushTo(other));
   return changesInFrame;
 }
 

@@ -81,7 +81,15 @@ const serverFrameFields = {
   authExpiring: 6,
   streams: 7,
 } as const;
-const pushFields = { subscription: 1, changes: 2, revision: 3, caughtUp: 4, ended: 5, also: 6 } as const;
+const pushFields = {
+  subscription: 1,
+  changes: 2,
+  revision: 3,
+  caughtUp: 4,
+  ended: 5,
+  also: 6,
+  catchingUpTo: 7,
+} as const;
 
 /** Starts a length-delimited field. Everything that is written until `endNested` is its content. */
 function startNested(writer: WriterType, field: number): void {
@@ -200,10 +208,13 @@ function writePush(writer: WriterType, push: SharedPush): void {
   if (push.ended !== undefined)
     writeNested(writer, pushFields.ended, agent.Error, failureToMessage(push.ended));
   // `also` lists other subscriptions that get the same push.
-  if (push.also === undefined) return;
-  startNested(writer, pushFields.also);
-  for (const subscription of push.also) writer.uint64(requestIdToSend(subscription));
-  endNested(writer);
+  if (push.also !== undefined) {
+    startNested(writer, pushFields.also);
+    for (const subscription of push.also) writer.uint64(requestIdToSend(subscription));
+    endNested(writer);
+  }
+  if (push.catchingUpTo !== undefined)
+    writer.uint32(varintTag(pushFields.catchingUpTo)).uint64(numberToSend(push.catchingUpTo));
 }
 
 /** Turns everything that a decoder throws into a PROTOCOL_ERROR. `partsMax` limits the nested messages and strings. */

@@ -409,11 +409,13 @@ export function checkedFuture(future: Future): Future {
 
 /** Returns a push for the message's `subscription`, and a copy for each further subscription that it lists in `also`. */
 function pushesFromMessage(message: PushMessage): Push[] {
+  const catchingUpTo = receivedNumber(message.catchingUpTo, 'push.catching_up_to');
   const push: Push = {
     subscription: receivedRequestId(message.subscription, 'push.subscription'),
     changes: (message.changes ?? []).map(receivedChange),
     revision: receivedNumber(message.revision, 'push.revision'),
     caughtUp: message.caughtUp ?? false,
+    ...(catchingUpTo > 0 && { catchingUpTo }),
   };
   const first = isFieldSet(message.ended) ? { ...push, ended: failureFromMessage(message.ended) } : push;
   const others = (message.also ?? []).map((id) => ({

@@ -85,7 +85,7 @@ describe('a change buffer', () => {
   property.prop([steps])(
     'loses nothing: what the reader has, plus what follows its position, is the whole state',
     (run) => {
-      const buffer = new ChangeBuffer(undefined);
+      const buffer = new ChangeBuffer(undefined, () => 0);
       buffer.markStarted({ clusterId: 'c', epoch: 1, revision: 0 }, 'present_state');
       const history: Change[] = [];
       const view = new Map<string, number>();
@@ -102,9 +102,11 @@ describe('a change buffer', () => {
               ? { kind: 'deleted', key: name, revision }
               : change(name, revision);
             history.push(made);
-            buffer.add(made);
           }
-          buffer.markReceivedUpTo(revision);
+          buffer.add(
+            history.filter((made) => made.revision === revision),
+            revision,
+          );
         } else if (step.kind === 'caught_up') {
           if (revision === 0 || beforeCaughtUp !== undefined) continue;
           beforeCaughtUp = new Map(history.map(({ key, revision: at }) => [key, at]));
@@ -128,7 +130,8 @@ describe('a change buffer', () => {
         for (const { key, revision: at } of history) if (at > from) resumed.set(key, at);
         expect(resumed).toEqual(new Map(history.map(({ key, revision: at }) => [key, at])));
       }
-      expect(buffer.size).toBeLessThanOrEqual(5);
+      // Each of five keys is at most in the batch that is being read, in that before caught_up, and in the last.
+      expect(buffer.size).toBeLessThanOrEqual(3 * 5);
       for (let event = buffer.shift(); event !== undefined; event = buffer.shift()) {
         if (event.kind === 'caught_up') caughtUps += 1;
       }

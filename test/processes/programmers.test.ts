@@ -106,7 +106,7 @@ describe('with the policy of npm start', () => {
     expect(stdout).toMatch(/^web1 runs version 2\.4\nagents:web1 may not get nodes\/web2/);
   });
 
-  test('the example sync-file follows new, deleted and expired values', async () => {
+  test('the example sync-file follows new, deleted and expired values, and skips binary ones', async () => {
     const admin = connectWithProfile(path('admin.yaml'));
     onTestFinished(() => admin.close());
     await admin.resolve('nodes/web1/config/a', '1');
@@ -114,6 +114,7 @@ describe('with the policy of npm start', () => {
     onTestFinished(() => void agent.kill());
     const file = (): unknown => JSON.parse(readFileSync(path('web1.json'), 'utf8'));
     await expect.poll(file).toEqual({ a: '1' });
+    await admin.resolve('nodes/web1/config/keytab', Uint8Array.of(0xff, 0xfe));
     await admin.batch((batch) => batch.delete('nodes/web1/config/a').resolve('nodes/web1/config/b', '2'));
     await expect.poll(file).toEqual({ b: '2' });
     await admin.touch('nodes/web1/config/b', 1);

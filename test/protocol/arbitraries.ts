@@ -489,7 +489,7 @@ const push = record(
     revision: number,
     caughtUp: fc.boolean(),
   },
-  { ended: failure },
+  { ended: failure, catchingUpTo: identifier },
 );
 
 const welcome = record(

@@ -18,11 +18,13 @@ const pushMessage = ({
   changes,
   revision,
   caughtUp,
+  catchingUpTo,
 }: Push): messages.agent.Push.$Properties => ({
   subscription,
   changes: changes.map(changeToMessage),
   revision,
   caughtUp,
+  ...(catchingUpTo !== undefined && { catchingUpTo }),
 });
 
 /** The frames that servers send most often. */

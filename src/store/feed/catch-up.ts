@@ -1,17 +1,21 @@
 /**
  * Brings lagging subscriptions up to date. Each reads the changes after its cursor from the replicated state (the `source`), and pushes
- * them to its client. A push has only whole revisions, and only as many as fit into the connection's limit on unsent bytes. A subscription
- * that reaches the state's revision becomes live, and gets changes as they happen.
+ * them to its client. A push has only whole revisions, and only as many as fit into the connection's limit on unsent bytes.
+ *
+ * A subscription reads in passes. A pass reads the state as of the revision at which the pass began, so it ends however fast keys change,
+ * and the client then has exactly that state. If the source has moved on, another pass follows. Otherwise the subscription becomes live.
  */
 import assert from 'node:assert/strict';
 import type { SharedChange } from '../../protocol/index.ts';
+import type { Pattern } from '../../protocol/scopes/index.ts';
 import { readChanges } from './changes-page.ts';
 import type { Encodings } from './encodings.ts';
 import type { LiveSubscriptions } from './live.ts';
 import type { SendScheduler } from './schedule.ts';
 import { patternsOf, parseWithin, type CatchUpProgress, type Subscription } from './subscription.ts';
 import type { ChangesPage } from '../state/index.ts';
-import type { FeedSource } from './types.ts';
+import { shownAt } from './shown.ts';
+import type { FeedEvent, FeedSource } from './types.ts';
 import type { Work } from './work.ts';
 
 /** Advances lagging subscriptions, one bounded page at a time. */
@@ -40,45 +44,55 @@ export class CatchUp {
     const flowControl = this.#schedule.flowOf(connection);
     const unsentBytesBefore = flowControl.outstanding;
     const toSend: SharedChange[] = [];
-    if (subscription.cursor < source.revision) {
-      const page = this.#readPage(subscription, progress, work, source);
+    if (progress.pin?.isLost() === true) subscription.releasePin();
+    const target = progress.pin?.revision ?? source.revision;
+    const patterns = (progress.patterns ??= patternsOf(subscription.texts));
+    if (subscription.cursor < target) {
+      const page = this.#readPage(subscription, progress, patterns, work, source);
       this.#collectWhatFits(subscription, progress, page, toSend, work, source);
     }
-    // The client is notified once that it has the initial state: everything up to `target`, the revision at which it subscribed.
-    const completesInitialState = !progress.hasReportedCaughtUp && subscription.cursor >= progress.target;
-    if (completesInitialState) progress.hasReportedCaughtUp = true;
-    const isUpToDate = subscription.cursor >= source.revision;
-    if (isUpToDate) this.#live.add(progress.patterns ?? patternsOf(subscription.texts), subscription);
+    const endsPass = subscription.cursor >= target;
+    if (endsPass) subscription.releasePin();
+    // Most passes end with their first page, and need no pin.
+    else if (progress.pin === undefined) progress.pin = source.pin(patterns, subscription.cursor);
+    else progress.pin.readUpTo = subscription.cursor;
+    if (subscription.cursor >= source.revision) this.#live.add(patterns, subscription);
 
     const bytes = flowControl.outstanding - unsentBytesBefore;
     // The budget is charged one unit for this call, and one for each change.
     work.spend(1 + toSend.length, bytes);
-    if (toSend.length === 0 && !completesInitialState) return;
-    work.events.push({
+    const caughtUp = endsPass && !progress.hasReportedCaughtUp;
+    const mustReportEnd = caughtUp || (endsPass && progress.hasReportedPass);
+    if (toSend.length === 0 && !mustReportEnd) return;
+    progress.hasReportedCaughtUp ||= caughtUp;
+    progress.hasReportedPass = !endsPass;
+    const push: FeedEvent = {
       kind: 'push',
       gateway: connection.gateway,
       connection: connection.id,
       subscription: subscription.request,
       changes: toSend,
       revision: subscription.cursor,
-      caughtUp: completesInitialState,
+      caughtUp,
       bytes,
-    });
+    };
+    work.events.push(endsPass ? push : { ...push, catchingUpTo: target });
   }
 
   /** Reads the changes after the cursor. The page is complete up to its revision `upTo`. */
   #readPage(
     subscription: Subscription,
     progress: CatchUpProgress,
+    patterns: readonly Pattern[],
     work: Work,
     source: FeedSource,
   ): ChangesPage {
-    progress.patterns ??= patternsOf(subscription.texts);
     // `within` restricts the search to keys that the client may see.
     progress.within ??= parseWithin(subscription.within);
     // `manyKeys` is a hint from the previous page's search: too many keys match to collect and sort them.
-    const { patterns, within, manyKeys } = progress;
-    const page = readChanges(source, { revision: subscription.cursor, patterns, within, manyKeys }, work);
+    const { pin, within, manyKeys } = progress;
+    const query = { revision: subscription.cursor, patterns, pin, within, manyKeys };
+    const page = readChanges(source, query, work);
     progress.manyKeys = page.manyKeys;
     return page;
   }
@@ -115,8 +129,7 @@ export class CatchUp {
       }
       // A client that started without data at revision `base` never saw the keys that were deleted before that.
       if (change.kind === 'deleted' && change.revision <= progress.base) continue;
-      // The future as a reader may see it now: without its value if the TTL has passed.
-      const freshFuture = change.kind === 'future' ? source.fresh(change.future, work.nowMs) : undefined;
+      const freshFuture = change.kind === 'future' ? shownAt(change.future, source, work.nowMs) : undefined;
       const shared = this.#encodings.of(change, freshFuture);
       toSend.push(shared);
       revisionBytes += shared.encoded.length;

@@ -18,7 +18,7 @@ const withOwnValue = (change: Change): Change => {
  *
  * The size is bounded by two generations. When the young one has half of the bytes, it becomes the old one, and the old
  * one is dropped. An encoding that is used again moves to the young one.
- * Each key has one encoding at most, that of its latest change.
+ * Each key has one encoding at most, that of the change that was sent last.
  */
 export class Encodings {
   readonly #encode: (change: Change) => Uint8Array;
@@ -63,13 +63,14 @@ export class Encodings {
   }
 
   /**
-   * Whether the cached encoding is still valid. Within a revision, the visible future changes only when its TTL ends, which also
-   * changes its state.
+   * Whether the cached encoding is still valid. Within a revision, the visible future changes only when its TTL ends. It then has another
+   * state, or the expiry of a renewal.
    */
   #isCurrent(cached: SharedChange, revision: number, visibleFuture: Future): boolean {
     return (
       cached.change.kind === 'future' &&
       cached.change.future.state === visibleFuture.state &&
+      cached.change.future.expiresAtMs === visibleFuture.expiresAtMs &&
       cached.change.revision === revision
     );
   }

@@ -10,8 +10,9 @@
  * Guarantees:
  * - The feed is pure and synchronous: no I/O, clock, timer or promise. Each `take` does bounded work.
  * - An await's result is correct at the moment it is taken.
- * - A subscription gets each key's latest state in revision order, without gaps or duplicates.
- * - A slow reader costs a cursor, not a queue.
+ * - A subscription gets changes in revision order, without gaps or duplicates. After each push without `catchingUpTo`, its client has
+ *   exactly the state of that revision.
+ * - A slow reader costs a cursor and a pin, not a queue.
  * - A subscription that cannot continue is ended with the reason.
  */
 export { Feed } from './feed.ts';

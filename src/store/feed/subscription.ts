@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict';
 import type { Position, SharedChange, SubscriptionStart } from '../../protocol/index.ts';
 import { parsePattern, type Pattern } from '../../protocol/scopes/index.ts';
+import type { Pin } from '../state/index.ts';
 import type { FeedSource } from './types.ts';
 import { TransientMap } from '../../lib/collections/index.ts';
 
@@ -83,8 +84,10 @@ export const parseWithin = (
 export interface CatchUpProgress {
   /** Deletions up to this revision need not be sent, see `Origin`. */
   readonly base: number;
-  /** The client has the whole initial state once the cursor reaches this revision. */
-  readonly target: number;
+  /** The state that the present pass reads. Undefined between passes. */
+  pin: Pin | undefined;
+  /** Whether the client was told that a pass is in progress, and must be told of its end. */
+  hasReportedPass: boolean;
   /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
   hasReportedCaughtUp: boolean;
   /** The subscription's `texts` and `within`, parsed when they are first needed. */
@@ -94,21 +97,11 @@ export interface CatchUpProgress {
   manyKeys: boolean;
 }
 
-/** The progress of a new subscription, which has yet to read its initial state. */
-const initialCatchUp = (base: number, target: number): CatchUpProgress => ({
+const startCatchUp = (base: number, hasReportedCaughtUp: boolean): CatchUpProgress => ({
   base,
-  target,
-  hasReportedCaughtUp: false,
-  patterns: undefined,
-  within: undefined,
-  manyKeys: false,
-});
-
-/** The progress of a live subscription that falls behind. Its client already has the initial state, and needs every deletion. */
-const repeatedCatchUp = (): CatchUpProgress => ({
-  base: 0,
-  target: 0,
-  hasReportedCaughtUp: true,
+  pin: undefined,
+  hasReportedPass: false,
+  hasReportedCaughtUp,
   patterns: undefined,
   within: undefined,
   manyKeys: false,
@@ -171,19 +164,13 @@ export class Subscription implements FeedRequest {
   catchUpProgress: CatchUpProgress | undefined;
   pending: PendingChanges | undefined;
 
-  constructor(
-    connection: Connection,
-    request: number,
-    subscribed: SubscribedPatterns,
-    origin: Origin,
-    target: number,
-  ) {
+  constructor(connection: Connection, request: number, subscribed: SubscribedPatterns, origin: Origin) {
     this.connection = connection;
     this.request = request;
     const { texts, within } = subscribed;
     this.#patterns = typeof texts === 'string' && within === undefined ? texts : subscribed;
     this.cursor = origin.cursor;
-    this.catchUpProgress = initialCatchUp(origin.base, target);
+    this.catchUpProgress = startCatchUp(origin.base, /* hasReportedCaughtUp */ false);
     this.pending = undefined;
   }
 
@@ -199,11 +186,21 @@ export class Subscription implements FeedRequest {
 
   end(): void {
     this.over = true;
+    this.releasePin();
+  }
+
+  /** Ends the present pass. The next one continues from the cursor, up to the revision that the source has then. */
+  releasePin(): void {
+    const progress = this.catchUpProgress;
+    if (progress?.pin === undefined) return;
+    progress.pin.release();
+    progress.pin = undefined;
   }
 
   /** The subscription is no longer live, and reads the changes after its cursor from the store. */
   fallBehind(): void {
-    this.catchUpProgress ??= repeatedCatchUp();
+    // The client has the initial state, so it needs every deletion.
+    this.catchUpProgress ??= startCatchUp(/* base */ 0, /* hasReportedCaughtUp */ true);
   }
 
   /** Whether the store has forgotten deletions that the subscription still needs. Then it cannot continue without a gap. */

@@ -15,6 +15,7 @@ import type { Encodings } from './encodings.ts';
 import { LiveSubscriptions } from './live.ts';
 import type { Notices } from './notices.ts';
 import { SendScheduler } from './schedule.ts';
+import { shownAt } from './shown.ts';
 import {
   type Origin,
   type SubscribedPatterns,
@@ -48,9 +49,9 @@ const isLive = (subscription: Subscription): boolean => subscription.catchUpProg
 const admittedUpTo = (subscription: Subscription, liveRevision: number): number =>
   isLive(subscription) ? Math.max(subscription.cursor, liveRevision) : subscription.cursor;
 
-/** Whether the subscription's cursor, or the revision that it is catching up to, is newer than the source. */
+/** Whether the subscription's cursor, or the revision at which it started, is newer than the source. */
 const isAheadOf = ({ cursor, catchUpProgress }: Subscription, source: FeedSource): boolean =>
-  Math.max(cursor, catchUpProgress?.target ?? 0) > source.revision;
+  Math.max(cursor, catchUpProgress?.base ?? 0) > source.revision;
 
 const compactedFailure = (cursor: number, source: FeedSource): Failure => ({
   code: 'UNAVAILABLE',
@@ -114,7 +115,7 @@ export class Subscriptions {
     origin: Origin,
     source: FeedSource,
   ): void {
-    const subscription = new Subscription(connection, request, patterns, origin, source.revision);
+    const subscription = new Subscription(connection, request, patterns, origin);
     connection.add(subscription);
     this.#count += 1;
     const position: Position = {
@@ -161,6 +162,7 @@ export class Subscriptions {
     for (const connection of this.#connections.all()) {
       for (const request of connection.requests()) {
         if (!(request instanceof Subscription)) continue;
+        request.releasePin();
         if (isLive(request)) {
           request.cursor = admittedUpTo(request, oldRevision);
           this.#live.fallBehind(request);
@@ -241,8 +243,7 @@ export class Subscriptions {
   #withoutExpiredValue(shared: SharedChange, source: FeedSource, nowMs: number): SharedChange {
     const { change } = shared;
     if (change.kind !== 'future') return shared;
-    // `fresh` returns the same object unless the future has expired.
-    const futureNow = source.fresh(change.future, nowMs);
+    const futureNow = shownAt(change.future, source, nowMs);
     return futureNow === change.future ? shared : this.#encodings.of(change, futureNow);
   }
 

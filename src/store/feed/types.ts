@@ -9,7 +9,7 @@ import type { Store } from '../state/index.ts';
 /** What the feed reads of the state. It sees everything that was applied. */
 export type FeedSource = Pick<
   Store,
-  'clusterId' | 'epoch' | 'revision' | 'forgottenUpTo' | 'get' | 'fresh' | 'changesAfter' | 'list'
+  'clusterId' | 'epoch' | 'revision' | 'forgottenUpTo' | 'get' | 'fresh' | 'changesAfter' | 'pin' | 'list'
 >;
 
 export interface FeedOptions {
@@ -84,8 +84,10 @@ export type FeedEventBody =
       readonly changes: readonly SharedChange[];
       /** All matching changes up to this position have been sent. The client can resume here. */
       readonly revision: number;
-      /** True once, when the state as of the start has been sent completely. */
+      /** True once, in the push that ends the first pass. */
       readonly caughtUp: boolean;
+      /** The revision at which the pass ends, if this push does not end it. */
+      readonly catchingUpTo?: number;
       /** The size of the encoded changes. The server passes it to `Feed.delivered` once they are sent, which makes room for more. */
       readonly bytes: number;
     }

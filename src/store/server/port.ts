@@ -189,6 +189,8 @@ export type ConnectionEvent =
       readonly revision: number;
       /** True once, in the push that completes the present state. */
       readonly caughtUp: boolean;
+      /** See `Push.catchingUpTo`. */
+      readonly catchingUpTo?: number;
       /** The number of bytes to return with `delivered`: the length of the encoded changes. */
       readonly bytes: number;
     }

@@ -48,6 +48,7 @@ export type {
   LogEntry,
   MemberRecord,
   Origin,
+  Pin,
   SessionId,
   StateRecord,
   StateWrite,

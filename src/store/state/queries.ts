@@ -12,10 +12,12 @@ import type { Change, Future } from '../../protocol/index.ts';
 import { isContiguous, matches, skipFrom, type Pattern } from '../../protocol/scopes/index.ts';
 import type { FutureTable } from './records/futures.ts';
 import type { KeyRecord } from './records/key-record.ts';
+import type { ReplacedVersion } from './records/pins.ts';
 import type { KeyOrder } from './indexes/key-order.ts';
 import type { OrderedRows } from './indexes/ordered-rows.ts';
+import { assert } from './assert.ts';
 import { visibleAt } from './commands/transitions.ts';
-import type { ChangesPage, ChangesQuery, ListPage, ListQuery } from './types.ts';
+import type { ChangesPage, ChangesQuery, ListPage, ListQuery, Pin } from './types.ts';
 
 /** How many keys are compared for one page of a list. If none of them match, that takes a few milliseconds. */
 const listVisitMax = 10_000;
@@ -250,17 +252,53 @@ class PageCollector {
   }
 }
 
+/** Adds the versions that were the latest at the pinned revision, and have been replaced since. That may end the page earlier. */
+const withReplacedVersions = (
+  table: FutureTable,
+  query: ChangesQuery,
+  pin: Pin,
+  page: ChangesPage,
+): ChangesPage => {
+  const replaced: ReplacedVersion[] = [];
+  let { upTo, looked } = page;
+  for (const versions of table.pins.lists) {
+    let visits = 0;
+    let previousRevision = noRevision;
+    for (const version of versions.after(query.revision)) {
+      if (visits >= query.visitMax && version.revision > previousRevision)
+        upTo = Math.min(upTo, previousRevision);
+      if (version.revision > upTo) break;
+      visits += 1;
+      previousRevision = version.revision;
+      if (version.replacedAt > pin.revision && matchesAny(query.patterns, version.change.key))
+        replaced.push(version);
+    }
+    looked += visits * query.patterns.length;
+  }
+  const changes = [...page.changes, ...replaced.map(({ change }) => change)]
+    .filter(({ revision }) => revision <= upTo)
+    .sort((one, other) => one.revision - other.revision);
+  return { ...page, changes, upTo, looked };
+};
+
 /** One page of the changes after the query's revision. */
 export const changesAfter = (table: FutureTable, query: ChangesQuery, storeRevision: number): ChangesPage => {
-  const page = new PageCollector(table, query);
-  const { looked, manyKeys } = walkChanges(table, query, storeRevision, (row, revision) =>
-    page.visit(row, revision),
+  const { pin } = query;
+  assert(pin?.isLost() !== true, 'the state is read through a lost pin');
+  const lastRevision = pin?.revision ?? storeRevision;
+  const collector = new PageCollector(table, query);
+  const { looked, manyKeys } = walkChanges(
+    table,
+    query,
+    storeRevision,
+    (row, revision) => revision <= lastRevision && collector.visit(row, revision),
   );
-  page.closeRevision();
-  return {
-    changes: page.changes,
-    upTo: page.isTruncated ? page.completeUpTo : Math.max(query.revision, storeRevision),
-    looked: looked + page.visits * query.patterns.length,
+  collector.closeRevision();
+  const page = {
+    changes: collector.changes,
+    upTo: collector.isTruncated ? collector.completeUpTo : Math.max(query.revision, lastRevision),
+    looked: looked + collector.visits * query.patterns.length,
     manyKeys,
   };
+  return pin === undefined ? page : withReplacedVersions(table, query, pin, page);
 };

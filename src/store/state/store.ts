@@ -5,6 +5,7 @@
  * has a connection to a server. Otherwise it is detached, and expires after a grace period.
  */
 import type { Change, Future, Operation } from '../../protocol/index.ts';
+import type { Pattern } from '../../protocol/scopes/index.ts';
 import { assert } from './assert.ts';
 import { lastEventOf } from './commands/events.ts';
 import { forecastWrite, type Forecast, type ForecastQuery } from './commands/forecast.ts';
@@ -37,6 +38,7 @@ import type {
   ListQuery,
   LogEntry,
   MemberRecord,
+  Pin,
   StateRecords,
   StateWrite,
   StoreOptions,
@@ -343,6 +345,11 @@ export class Store {
   /** The changes after a revision, including the deletions that are remembered. */
   changesAfter(query: ChangesQuery): ChangesPage {
     return changesAfter(this.#tables.futures, query, this.#tables.counters.revision);
+  }
+
+  /** Pins the present revision for a reader that has everything up to `readUpTo`. The caller must release the pin. */
+  pin(patterns: readonly Pattern[], readUpTo: number): Pin {
+    return this.#tables.futures.pins.open(patterns, this.revision, readUpTo);
   }
 
   // ---- sessions and their connections ----

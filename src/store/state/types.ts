@@ -282,11 +282,23 @@ export interface ListQuery {
   readonly visitMax?: number;
 }
 
+/** Keeps the keys of some patterns readable as they were at one revision. */
+export interface Pin {
+  readonly revision: number;
+  /** The reader advances it. Versions up to this revision need not be kept. */
+  readUpTo: number;
+  /** Whether so much has been replaced since that some of the versions had to be dropped. The pin is then useless. */
+  isLost(): boolean;
+  release(): void;
+}
+
 /** The changes of one revision always come in one page, so a page can exceed its limits by the changes of one command. */
 export interface ChangesQuery {
   /** Only changes after this revision. */
   readonly revision: number;
   readonly patterns: readonly Pattern[];
+  /** Reads the state as of this pin of the same patterns, instead of the present one. */
+  readonly pin?: Pin | undefined;
   /** One element for each pattern, with the meaning of `ListQuery.within`. */
   readonly within?: readonly (Pattern | undefined)[] | undefined;
   /** `manyKeys` of the previous page. Absent for the first page. */

@@ -7,7 +7,7 @@
 import type { AnswerBody, Change, Future, SharedChange } from '../../protocol/index.ts';
 import type { GatewayEvent } from '../server/index.ts';
 
-/** A push is a run of `connection, subscription, revision, caughtUp, bytes, count`, and then `count` changes. Any other event is one object. */
+/** A push is a run of `connection, subscription, revision, caughtUp, catchingUpTo, bytes, count`, and then `count` changes. Any other event is one object. */
 export type PackedEvents = readonly (GatewayEvent | SharedChange | number | boolean)[];
 
 const copyFuture = (future: Future): Future =>
@@ -41,8 +41,8 @@ export const packEvents = (events: readonly GatewayEvent[]): PackedEvents => {
   const packed: PackedEvents[number][] = [];
   for (const event of events) {
     if (event.kind === 'push') {
-      const { connection, subscription, revision, caughtUp, bytes, changes } = event;
-      packed.push(connection, subscription, revision, caughtUp, bytes, changes.length);
+      const { connection, subscription, revision, caughtUp, catchingUpTo = 0, bytes, changes } = event;
+      packed.push(connection, subscription, revision, caughtUp, catchingUpTo, bytes, changes.length);
       for (const shared of changes) packed.push(copies.get(shared) ?? copyShared(shared));
     } else {
       packed.push(event.kind === 'answer' ? { ...event, body: copyBody(event.body) } : event);
@@ -63,11 +63,21 @@ export const unpackEvents = (packed: PackedEvents): readonly GatewayEvent[] => {
     const subscription = packed[at++] as number;
     const revision = packed[at++] as number;
     const caughtUp = packed[at++] as boolean;
+    const catchingUpTo = packed[at++] as number;
     const bytes = packed[at++] as number;
     const count = packed[at++] as number;
     const changes = packed.slice(at, at + count) as SharedChange[];
     at += count;
-    events.push({ kind: 'push', connection: first, subscription, changes, revision, caughtUp, bytes });
+    const push = {
+      kind: 'push',
+      connection: first,
+      subscription,
+      changes,
+      revision,
+      caughtUp,
+      bytes,
+    } as const;
+    events.push(catchingUpTo === 0 ? push : { ...push, catchingUpTo });
   }
   return events;
 };

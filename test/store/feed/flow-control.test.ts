@@ -186,13 +186,19 @@ describe('flow control', () => {
   test('a subscription is caught up when the whole state from its start is sent, even if later changes must wait', () => {
     const { feed, resolve, subscribe } = setUp();
     resolve('a', 600);
-    subscribe(1);
     resolve('b', 600);
-    const [first] = pushes(feed);
-    expect(first).toMatchObject({ revision: 1, caughtUp: true });
-    feed.delivered(1, 1, first?.bytes ?? 0);
-    const [second] = pushes(feed);
-    expect(second).toMatchObject({ revision: 2, caughtUp: false });
+    subscribe(1);
+    let sent = pushes(feed);
+    expect(sent).toMatchObject([{ revision: 1, caughtUp: false, catchingUpTo: 2 }]);
+    resolve('c', 600);
+    for (const expected of [
+      { revision: 2, caughtUp: true },
+      { revision: 3, caughtUp: false },
+    ]) {
+      feed.delivered(1, 1, bytesOf(sent));
+      sent = pushes(feed);
+      expect(sent).toMatchObject([expected]);
+    }
   });
 
   test("a connection's subscriptions share its window, and none of them starves", () => {

@@ -13,7 +13,7 @@ const connections = 3;
 type Step =
   | { readonly kind: 'write'; readonly together: boolean; readonly edits: readonly (readonly [string, number, number])[] }
   | { readonly kind: 'wait'; readonly ms: number }
-  | { readonly kind: 'sweep' }
+  | { readonly kind: 'sweep' | 'lose_pins' }
   | { readonly kind: 'forget'; readonly keep: number }
   | { readonly kind: 'subscribe'; readonly server: number; readonly connection: number; readonly scope: number; readonly start: number }
   | { readonly kind: 'await'; readonly server: number; readonly connection: number; readonly alternatives: string[][]; readonly least: number; readonly atLeast: number | undefined }
@@ -40,7 +40,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     weight: 2,
     arbitrary: fc.record({ kind: fc.constant('wait' as const), ms: fc.integer({ min: 1, max: 20 }) }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('sweep' as const) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom('sweep' as const, 'lose_pins' as const) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('forget' as const), keep: fc.nat(8) }) },
   {
     weight: 4,
@@ -295,6 +295,9 @@ class World {
         this.#applied.push(...this.source.sweep(this.nowMs));
         this.route();
         return;
+      case 'lose_pins':
+        this.source.pins.clear();
+        return;
       case 'forget':
         this.source.forget(this.source.revision - step.keep);
         return;
@@ -416,6 +419,7 @@ class World {
         reader.holdsUpTo(this.source.revision);
       }
     }
+    expect(this.source.pins.size, 'every pin is released').toBe(0);
   }
 }
 

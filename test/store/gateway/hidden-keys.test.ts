@@ -96,6 +96,7 @@ const awaited = (cluster: ClusterOfOne, scope: Scope, pattern: string): readonly
     get: (key) => store.get(key),
     fresh: (future, atMs) => store.fresh(future, atMs),
     changesAfter: (query) => store.changesAfter(query),
+    pin: (patterns, readUpTo) => store.pin(patterns, readUpTo),
     list: (query) => {
       const page = store.list(query);
       pages.push({ keys: page.futures.map(({ key }) => key), looked: page.looked });

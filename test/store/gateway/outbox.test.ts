@@ -6,7 +6,7 @@ import { answerBytes } from '../../../src/store/gateway/connection/answer-sizes.
 import { Outbox } from '../../../src/store/gateway/connection/outbox.ts';
 import { HeldMemory } from '../../../src/store/gateway/quotas/held-memory.ts';
 import { gatewayLimits } from '../../../src/store/gateway/index.ts';
-import { encodeChange, protobufCodec } from '../../../src/protocol/index.ts';
+import { encodeChange, protobufCodec, protocolLevel } from '../../../src/protocol/index.ts';
 import type { AnswerBody, Future, ReceivedServerFrame } from '../../../src/protocol/index.ts';
 
 /** A socket that takes as much as the test says. */
@@ -36,7 +36,7 @@ const futureOf = (bytes: number, revision = 1): Future => ({
   changedAtMs: 1,
 });
 
-const make = (limits = {}) => {
+const make = (limits = {}, level = protocolLevel) => {
   const socket = new FakeSocket();
   const sent: number[] = [];
   const revisions: number[] = [];
@@ -62,7 +62,7 @@ const make = (limits = {}) => {
       memory: new HeldMemory(all.bytesPerPrincipalMax),
       owner,
       nowMs: 0,
-      canMergePushes: true,
+      level,
     }),
   };
 };
@@ -109,6 +109,19 @@ describe('the outbox', () => {
     }
     expect(sent).toEqual(Array.from({ length: 100 }, (_, index) => index + 1));
     expect(socket.frames.flatMap((frame) => frame.answers.map((answer) => answer.id))).toEqual(sent);
+  });
+
+  test.each([
+    { level: protocolLevel, targets: [2, undefined, 9] },
+    { level: 12, targets: [undefined, undefined, undefined] },
+  ])('tells a client of level $level of an unfinished push or pass: $targets', ({ level, targets }) => {
+    const { socket, outbox } = make({}, level);
+    const [first, second] = [push(2, 200_000), push(2, 200_000)];
+    outbox.add({ ...first, changes: [...first.changes, ...second.changes], bytes: 2 * first.bytes });
+    outbox.add({ ...push(3, 1), catchingUpTo: 9 });
+    outbox.flush();
+    const pushes = socket.frames.flatMap((frame) => frame.pushes);
+    expect(pushes.map(({ catchingUpTo }) => catchingUpTo)).toEqual(targets);
   });
 
   test('keeps the order over any sequence of answers, pushes and room', () => {

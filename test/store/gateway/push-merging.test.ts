@@ -40,11 +40,12 @@ const told = (pushes: readonly Push[]): Map<number, unknown[]> => {
   return each;
 };
 
-const unshared = ({ subscription, changes, revision, caughtUp }: SharedPush): Push => ({
+const unshared = ({ subscription, changes, revision, caughtUp, catchingUpTo }: SharedPush): Push => ({
   subscription,
   changes: changes.map(({ encoded }) => decodeChange(encoded)),
   revision,
   caughtUp,
+  ...(catchingUpTo !== undefined && { catchingUpTo }),
 });
 
 test('each subscription gets its own changes in order', () => {
@@ -52,7 +53,7 @@ test('each subscription gets its own changes in order', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const source = new FakeSource();
-      const feed = new Feed({ source });
+      const feed = new Feed({ source, windowBytes: 300 });
       const given: Push[] = [];
       const received: Push[] = [];
       let pushes = new PushesOfFrame(true);

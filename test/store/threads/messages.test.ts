@@ -174,6 +174,14 @@ describe('messages between threads', () => {
     expect(changes[0]?.encoded.buffer.byteLength).toBe(shared.changes[0]?.encoded.length);
   });
 
+  test('say whether a push is in the middle of a catch-up', async () => {
+    const push = { subscription: 1, changes: [], revision: 7, caughtUp: false };
+    const events = [{ ...pushEvent(1, push), catchingUpTo: 9 }, pushEvent(2, push)];
+    const { gateway, carried } = linked();
+    gateway.deliver(events);
+    expect(await carried()).toStrictEqual(events);
+  });
+
   test('do not bring the memory around a value', async () => {
     const { gateway, carried } = linked();
     const bodies = [

@@ -3,7 +3,7 @@
  *
  * A level is the version of the protocol that a client understands (see protocol/levels.ts). A goaway asks a client to reconnect.
  */
-import type { AnswerBody, Future } from '../../../protocol/index.ts';
+import { catchingUpLevel, type AnswerBody, type Future, type SharedPush } from '../../../protocol/index.ts';
 
 /** The first level whose clients know `draining` of members, and `endpoints` in goaway. */
 export const firstLevelWithDraining = 2;
@@ -25,6 +25,13 @@ const firstLevelWithBackups = 8;
 
 /** The first level that receives a server's policy file. */
 const firstLevelWithPolicyFile = 11;
+
+/** The push without fields that a client of this level does not know. */
+export const pushForLevel = (push: SharedPush, level: number): SharedPush => {
+  if (push.catchingUpTo === undefined || level >= catchingUpLevel) return push;
+  const { catchingUpTo: _target, ...rest } = push;
+  return rest;
+};
 
 /** The answer without fields that a client of this level does not know. */
 export const answerForLevel = (body: AnswerBody, level: number): AnswerBody => {

@@ -33,12 +33,7 @@ import { ConnectionStreams } from './streams.ts';
 import { HeldMemory } from '../quotas/held-memory.ts';
 import type { PrincipalMemory } from '../quotas/principal-memory.ts';
 import { IdentityRefusal } from '../sockets/identity-refusal.ts';
-import {
-  firstLevelWithDraining,
-  answerForLevel,
-  firstLevelWithReconnectHere,
-  firstLevelWithSharedPushes,
-} from './client-levels.ts';
+import { firstLevelWithDraining, answerForLevel, firstLevelWithReconnectHere } from './client-levels.ts';
 import type { ConnectionLimits } from './welcome.ts';
 import type { GatewaySetup } from '../setup.ts';
 
@@ -133,8 +128,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       memory: this.#memory,
       owner: this,
       nowMs,
-      // Newer clients accept one push for several subscriptions.
-      canMergePushes: level >= firstLevelWithSharedPushes,
+      level,
     });
     this.#requests = new Requests({
       connection: id,

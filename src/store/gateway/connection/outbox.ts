@@ -19,6 +19,7 @@ import type {
 import type { GatewayEvent } from '../../server/index.ts';
 import type { AgentWebSocket } from '../sockets/listener.ts';
 import { answerBytes } from './answer-sizes.ts';
+import { firstLevelWithSharedPushes, pushForLevel } from './client-levels.ts';
 import { PushesOfFrame } from './push-merging.ts';
 import type { HeldMemory } from '../quotas/held-memory.ts';
 import type { GatewayLimits } from '../settings.ts';
@@ -57,8 +58,8 @@ export interface OutboxParts {
   readonly memory: HeldMemory;
   readonly owner: OutboxOwner;
   readonly nowMs: number;
-  /** Whether the client understands one push for several subscriptions. */
-  readonly canMergePushes: boolean;
+  /** The client's protocol level. */
+  readonly level: number;
 }
 
 /** Larger frames would save nothing, and hold up the messages behind them. */
@@ -76,6 +77,7 @@ const pushOverheadBytes = 64;
  * revision that it completes. If the client resumes in the middle of a revision, it gets that whole revision again.
  */
 const splitPush = (push: PushEvent): PushEvent[] => {
+  const { catchingUpTo = push.revision } = push;
   const parts: PushEvent[] = [];
   let changes: SharedChange[] = [];
   let bytes = 0;
@@ -84,7 +86,7 @@ const splitPush = (push: PushEvent): PushEvent[] => {
       changes.length > 0 && bytes + next.encoded.length + changeOverheadBytes > frameBytesTarget;
     if (isPartFull) {
       const lastCompleteRevision = next.change.revision - 1;
-      parts.push({ ...push, changes, bytes, revision: lastCompleteRevision, caughtUp: false });
+      parts.push({ ...push, changes, bytes, revision: lastCompleteRevision, caughtUp: false, catchingUpTo });
       changes = [];
       bytes = 0;
     }
@@ -107,7 +109,7 @@ export class Outbox {
   readonly #limits: GatewayLimits;
   readonly #memory: HeldMemory;
   readonly #owner: OutboxOwner;
-  readonly #canMergePushes: boolean;
+  readonly #level: number;
   readonly #queue: Outgoing[] = [];
   /** The part of `#queue` before this index has been sent. */
   #head = 0;
@@ -120,13 +122,13 @@ export class Outbox {
   /** The part of the principal's memory that is counted for the socket's buffer. */
   #chargedBufferBytes = 0;
 
-  constructor({ ws, codec, limits, memory, owner, nowMs, canMergePushes }: OutboxParts) {
+  constructor({ ws, codec, limits, memory, owner, nowMs, level }: OutboxParts) {
     this.#ws = ws;
     this.#codec = codec;
     this.#limits = limits;
     this.#memory = memory;
     this.#owner = owner;
-    this.#canMergePushes = canMergePushes;
+    this.#level = level;
     this.#socketProgressAtMs = nowMs;
   }
 
@@ -284,7 +286,7 @@ export class Outbox {
   /** Sends as many queued messages as fit into one frame, and at least one. */
   #sendNextFrame(): void {
     const answers: Answer[] = [];
-    const pushes = new PushesOfFrame(this.#canMergePushes);
+    const pushes = new PushesOfFrame(this.#level >= firstLevelWithSharedPushes);
     const bytesMax = Math.min(frameBytesTarget, this.#limits.frameBytesMax);
     let bytes = 0;
     for (;;) {
@@ -316,7 +318,7 @@ export class Outbox {
         answers.push({ id: next.request, body: next.body });
         return;
       case 'push':
-        pushes.add(next);
+        pushes.add(pushForLevel(next, this.#level));
         this.#unreportedPushBytes += next.bytes;
         this.#owner.pushSent(next.subscription, next.revision);
         return;

@@ -8,6 +8,7 @@ import type { SharedPush } from '../../../protocol/index.ts';
 
 const areEqual = (one: SharedPush, other: SharedPush): boolean => {
   if (one.revision !== other.revision || one.caughtUp !== other.caughtUp) return false;
+  if (one.catchingUpTo !== other.catchingUpTo) return false;
   if (one.ended !== undefined || other.ended !== undefined) return false;
   const { length } = one.changes;
   if (other.changes.length !== length) return false;
@@ -44,7 +45,7 @@ export class PushesOfFrame {
     }
     if (this.#alsoOfLastPush === undefined) {
       // Pushes are read-only, so the first merge replaces the last push with a copy that has `also`.
-      const { subscription, changes, revision, caughtUp } = last;
+      const { subscription, changes, revision, caughtUp, catchingUpTo } = last;
       this.#alsoOfLastPush = [];
       this.#pushes[this.#pushes.length - 1] = {
         subscription,
@@ -52,6 +53,7 @@ export class PushesOfFrame {
         revision,
         caughtUp,
         also: this.#alsoOfLastPush,
+        ...(catchingUpTo !== undefined && { catchingUpTo }),
       };
     }
     this.#alsoOfLastPush.push(push.subscription);

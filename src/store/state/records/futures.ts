@@ -29,12 +29,16 @@ import {
 import { decodeKeyRecord, encodeKeyRecord, keyRecordPrefix, scanPlainRecord } from './key-record-codec.ts';
 import { dueAtMsOf, type KeyRecord, type KeyState, type ExpiryGroup } from './key-record.ts';
 import { KeyRows } from './key-rows.ts';
+import { Pins } from './pins.ts';
 import { checkRecord, type StateTable, type WriteRecord } from './state-table.ts';
 import type { SessionTable } from './sessions.ts';
 import { Usage } from './usage.ts';
 
 /** The row of a key that is not in the table, as `KeyRows.rowOf` returns it. */
 const noRow = -1;
+
+/** The most memory for replaced versions that slow readers have yet to read. */
+const pinnedBytesMax = 64 * 1024 * 1024;
 
 /** The tombstones that `forgetOldest` has dropped. The caller records how far deletions are forgotten, and which generations are used. */
 interface Forgotten {
@@ -76,6 +80,7 @@ export class FutureTable implements StateTable {
   readonly #expiries: ExpiryGroups;
   /** Each principal's use of its quotas. */
   readonly usage = new Usage();
+  readonly pins = new Pins(pinnedBytesMax);
   /** The keys that have changed since the last `encodeChanged`. Each has `isQueuedForEncoding` set. */
   readonly #keysToEncode: KeyRecord[] = [];
   /** The keys whose disk records the next `writeChanged` must write or delete. */
@@ -183,7 +188,10 @@ export class FutureTable implements StateTable {
     const { row } = record;
     this.#lastRevision = revision;
     // A new key has no revision yet.
-    if (record.revision > 0) this.revisions.remove(row);
+    if (record.revision > 0) {
+      this.pins.keepIfNeeded(record, revision);
+      this.revisions.remove(row);
+    }
     this.#setState(record, newState, revision, nowMs);
     this.revisions.append(row, revision);
     if (record.tombstone !== undefined) this.#tombstones.append(row, revision);

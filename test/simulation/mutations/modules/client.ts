@@ -23,7 +23,7 @@ export const clientMutations: readonly Mutation[] = [
     name: 'position-behind-what-was-taken',
     rule: 'A resume token never skips an event that the reader has not received.',
     file: 'client/change-buffer.ts',
-    find: 'const revision = first === undefined ? received.revision : first.change.revision - 1;',
+    find: 'const revision = first === undefined ? caughtUpAt.revision : first.revision - 1;',
     replace: 'const { revision } = received;',
     likelySeed: 9,
   },

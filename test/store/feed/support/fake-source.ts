@@ -1,7 +1,7 @@
 import type { Change, Future } from '../../../../src/protocol/index.ts';
-import { matches } from '../../../../src/protocol/scopes/index.ts';
+import { matches, type Pattern } from '../../../../src/protocol/scopes/index.ts';
 import type { FeedSource } from '../../../../src/store/feed/index.ts';
-import type { ChangesQuery, ListPage, ListQuery } from '../../../../src/store/state/index.ts';
+import type { ChangesQuery, ListPage, ListQuery, Pin } from '../../../../src/store/state/index.ts';
 
 export type Edit =
   | { readonly key: string; readonly kind: 'pending' }
@@ -49,7 +49,11 @@ export class FakeSource implements FeedSource {
   freshened = 0;
   visits = 0;
   longestPage = 0;
+  /** The open pins, each with its copy of the state. Deleting one makes it lost. */
+  readonly pins = new Map<Pin, readonly Change[]>();
   #latest = new Map<string, Change>();
+  /** All changes that there ever were. */
+  #log: Change[] = [];
   #ordered: Change[] | undefined;
 
   constructor({ clusterId = 'cluster', epoch = 1 }: { clusterId?: string; epoch?: number } = {}) {
@@ -64,6 +68,7 @@ export class FakeSource implements FeedSource {
     copy.cutsRevisions = this.cutsRevisions;
     copy.keysPerPage = this.keysPerPage;
     copy.#latest = new Map(this.#latest);
+    copy.#log = [...this.#log];
     return copy;
   }
 
@@ -91,6 +96,7 @@ export class FakeSource implements FeedSource {
           : { kind: 'future', revision, key: edit.key, future: future(edit, revision, generation) };
       this.#latest.delete(edit.key);
       this.#latest.set(edit.key, change);
+      this.#log.push(change);
       return change;
     });
   }
@@ -111,6 +117,7 @@ export class FakeSource implements FeedSource {
       };
       this.#latest.delete(present.key);
       this.#latest.set(present.key, change);
+      this.#log.push(change);
       return change;
     });
   }
@@ -130,6 +137,23 @@ export class FakeSource implements FeedSource {
   latest(): readonly Change[] {
     this.#ordered ??= [...this.#latest.values()];
     return this.#ordered;
+  }
+
+  /** Each key's last change up to the revision. */
+  asOf(revision: number): Change[] {
+    const earlier = this.#log.filter((change) => change.revision <= revision);
+    return [...new Map(earlier.map((change) => [change.key, change])).values()];
+  }
+
+  pin(_patterns: readonly Pattern[], readUpTo: number): Pin {
+    const pin: Pin = {
+      revision: this.revision,
+      readUpTo,
+      isLost: () => !this.pins.has(pin),
+      release: () => void this.pins.delete(pin),
+    };
+    this.pins.set(pin, this.latest());
+    return pin;
   }
 
   peek(key: string): Future | undefined {
@@ -169,7 +193,8 @@ export class FakeSource implements FeedSource {
   }
 
   changesAfter(query: ChangesQuery): { changes: Change[]; upTo: number; looked: number; manyKeys: boolean } {
-    const ordered = this.latest();
+    const ordered = query.pin === undefined ? this.latest() : this.pins.get(query.pin);
+    if (ordered === undefined) throw new Error('a lost pin is read');
     const changes: Change[] = [];
     let upTo = query.revision;
     let bytes = 0;
@@ -187,7 +212,7 @@ export class FakeSource implements FeedSource {
       bytes += change.kind === 'future' ? (change.future.value?.length ?? 0) : 0;
     }
     const next = ordered[at];
-    if (next === undefined) upTo = this.revision;
+    if (next === undefined) upTo = query.pin?.revision ?? this.revision;
     else if (visits > 0) upTo = Math.max(query.revision, next.revision - 1);
     this.visits += visits;
     this.longestPage = Math.max(this.longestPage, changes.length);

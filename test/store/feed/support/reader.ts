@@ -42,6 +42,7 @@ export class Reader {
   readonly #parsed: readonly Pattern[];
   readonly #source: () => FakeSource;
   readonly #onlyNew: boolean;
+  #isInPass = false;
 
   constructor(
     patterns: readonly string[],
@@ -95,9 +96,9 @@ export class Reader {
     const { position } = this;
     expect(position, 'the answer comes before any push').toBeDefined();
     if (position === undefined) return;
-    expect(event.changes.length > 0 || event.caughtUp, 'only the push that says caught up may be empty').toBe(
-      true,
-    );
+    const endsPass = event.caughtUp || (this.#isInPass && event.catchingUpTo === undefined);
+    expect(event.changes.length > 0 || endsPass, 'only a push that ends a pass may be empty').toBe(true);
+    this.#isInPass = event.catchingUpTo !== undefined;
     let bytes = 0;
     let revision = position.revision;
     const keys = new Set<string>();
@@ -123,6 +124,19 @@ export class Reader {
     this.pushes += 1;
     this.position = { ...position, revision: event.revision };
     this.holdsUpTo(event.revision);
+    if (!this.#isInPass) this.#hasStateOf(event.revision);
+  }
+
+  /** Checks that the view is exactly what the store had at the revision. */
+  #hasStateOf(revision: number): void {
+    const stored = this.#source()
+      .asOf(revision)
+      .filter(
+        (change) => change.kind === 'future' && change.revision > this.knowsAfter && this.covers(change.key),
+      );
+    const revisionsOf = (items: Iterable<{ key: string; revision: number }>): unknown =>
+      sorted(new Map([...items].map((item) => [item.key, item.revision])));
+    expect(revisionsOf(this.view.values())).toEqual(revisionsOf(stored));
   }
 
   /** Checks that all matching changes up to the revision have arrived. Keys that changed later are left out. */

@@ -1,0 +1,191 @@
+/**
+ * A local copy of the values that match some patterns. It shows only states that the store really had.
+ *
+ * The mirror reads a subscription as fast as changes arrive, and stages them. They are committed together when the subscription reports that
+ * they add up to the exact state of one revision. Until then, as during a reset or an outage, the mirror keeps its last state.
+ */
+import { timerMsMax, type Future, type Position } from '../protocol/index.ts';
+import type { SubscriptionEvent } from './change-buffer.ts';
+import type { ClientEnvironment } from './environment.ts';
+import { MirrorClock } from './mirror-clock.ts';
+import type { Subscription, SubscriptionWatcher } from './subscription.ts';
+
+/** A mirror's content at one moment. It never changes. */
+export interface MirrorState {
+  /** The futures that were resolved at `position`, by key, except those whose TTL has ended since. */
+  readonly values: ReadonlyMap<string, Future>;
+  readonly position: Position;
+  /** False while the client has no connection, or is catching up. */
+  readonly isCurrent: boolean;
+}
+
+export interface MirrorPort {
+  readonly environment: ClientEnvironment;
+  subscribe(watcher: SubscriptionWatcher): Subscription;
+  clock(signal: AbortSignal): Promise<number>;
+}
+
+const isSameState = (one: MirrorState, other: MirrorState): boolean => {
+  if (one.isCurrent !== other.isCurrent || one.values.size !== other.values.size) return false;
+  if (one.position.clusterId !== other.position.clusterId) return false;
+  for (const [key, future] of one.values) if (other.values.get(key) !== future) return false;
+  return true;
+};
+
+export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
+  readonly #environment: ClientEnvironment;
+  readonly #subscription: Subscription;
+  readonly #clock: MirrorClock;
+  /** Aborted when the subscription ends. */
+  readonly #ending = new AbortController();
+  readonly #states = this.#generateStates();
+
+  /** The changes since the last commit. Undefined stands for a key without a value. */
+  readonly #staged = new Map<string, Future | undefined>();
+  /** Whether the staged changes are a whole state, which replaces the committed one. */
+  #isStagingWholeState = true;
+  /** The values at `#position`, including those that have expired since. */
+  readonly #committed = new Map<string, Future>();
+  #position: Position | undefined;
+  #isCurrent = false;
+
+  /** Built on demand, so that changes cost a slow consumer nothing. */
+  #state: MirrorState | undefined;
+  #isStateOutdated = false;
+  /** The cluster time at which the first value of `#state` expires. */
+  #firstExpiryMs = Infinity;
+  /** Wakes the consumer, if it waits for a new state. */
+  #wake: (() => void) | undefined;
+  #end: { readonly error: unknown } | undefined;
+
+  constructor(port: MirrorPort) {
+    this.#environment = port.environment;
+    this.#clock = new MirrorClock(port.environment, () => port.clock(this.#ending.signal));
+    this.#subscription = port.subscribe({
+      fellBehind: () => this.#setCurrent(false),
+      ended: () => this.#ending.abort(),
+    });
+    void this.#follow();
+  }
+
+  /** The latest state, or undefined until the first has arrived. */
+  get state(): MirrorState | undefined {
+    const position = this.#position;
+    if (position === undefined) return undefined;
+    const nowMs = this.#clock.nowMs;
+    if (!this.#isStateOutdated && nowMs < this.#firstExpiryMs) return this.#state;
+    const values = new Map<string, Future>();
+    this.#firstExpiryMs = Infinity;
+    for (const [key, future] of this.#committed) {
+      const { expiresAtMs = Infinity } = future;
+      if (expiresAtMs <= nowMs) continue;
+      values.set(key, future);
+      this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
+    }
+    const state = { values, position, isCurrent: this.#isCurrent };
+    if (this.#state === undefined || !isSameState(this.#state, state)) this.#state = state;
+    this.#isStateOutdated = false;
+    return this.#state;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  /** The latest state, as soon as it differs from the one that was returned last. Throws if the subscription has failed. */
+  next(): Promise<IteratorResult<MirrorState, undefined>> {
+    return this.#states.next();
+  }
+
+  /** Ends the mirror. Called by JavaScript when a `for await` loop is left. */
+  async return(): Promise<IteratorResult<MirrorState, undefined>> {
+    await this.#subscription.return();
+    return this.#states.return(undefined);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
+  }
+
+  async *#generateStates(): AsyncGenerator<MirrorState, undefined, undefined> {
+    let returned: MirrorState | undefined;
+    while (this.#end === undefined) {
+      const state = this.#ending.signal.aborted ? undefined : this.state;
+      if (state === undefined || state === returned) await this.#changeOrExpiry();
+      else yield (returned = state);
+    }
+    if (this.#end.error !== undefined) throw this.#end.error;
+    return undefined;
+  }
+
+  async #changeOrExpiry(): Promise<void> {
+    const environment = this.#environment;
+    const delayMs = Math.min(Math.ceil(this.#firstExpiryMs - this.#clock.nowMs), timerMsMax);
+    const timer = environment.setTimer(Math.max(1, delayMs), () => this.#wake?.());
+    await new Promise<void>((resolve) => (this.#wake = resolve));
+    this.#wake = undefined;
+    environment.clearTimer(timer);
+    // Changes that have arrived together become one state.
+    await new Promise<void>((resolve) => environment.defer(resolve));
+  }
+
+  async #follow(): Promise<void> {
+    try {
+      for await (const event of this.#subscription) {
+        if (event.kind !== 'caught_up') this.#stage(event);
+        else if (!this.#isStagingWholeState || (await this.#readClock())) this.#commit(event.position);
+      }
+      this.#end = { error: undefined };
+    } catch (error) {
+      this.#end = { error };
+    }
+    this.#wake?.();
+  }
+
+  /** A new state may be of another cluster, so it waits for that cluster's time. False if the mirror has ended meanwhile. */
+  async #readClock(): Promise<boolean> {
+    try {
+      await this.#clock.read();
+      return true;
+    } catch (error) {
+      if (this.#ending.signal.aborted) return false;
+      throw error;
+    }
+  }
+
+  #stage(event: Exclude<SubscriptionEvent, { readonly kind: 'caught_up' }>): void {
+    if (event.kind === 'reset') {
+      this.#staged.clear();
+      this.#isStagingWholeState = true;
+    } else {
+      const hasValue = event.kind === 'future' && event.future.state === 'resolved';
+      this.#staged.set(event.key, hasValue ? event.future : undefined);
+    }
+  }
+
+  #commit(position: Position): void {
+    if (this.#isStagingWholeState) this.#committed.clear();
+    for (const [key, future] of this.#staged) {
+      if (future === undefined) this.#committed.delete(key);
+      else this.#committed.set(key, future);
+    }
+    if (this.#isStagingWholeState || this.#staged.size > 0) this.#markOutdated();
+    this.#staged.clear();
+    this.#isStagingWholeState = false;
+    this.#position = position;
+    this.#setCurrent(this.#subscription.isExact);
+    // Heartbeats lead here too, so this happens regularly while there is a connection.
+    this.#clock.refreshIfDue(() => this.#markOutdated());
+  }
+
+  #setCurrent(isCurrent: boolean): void {
+    if (this.#isCurrent === isCurrent) return;
+    this.#isCurrent = isCurrent;
+    this.#markOutdated();
+  }
+
+  #markOutdated(): void {
+    this.#isStateOutdated = true;
+    this.#wake?.();
+  }
+}

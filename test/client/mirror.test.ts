@@ -1,0 +1,211 @@
+import { describe, expect, test } from 'vitest';
+import { textOf, type Client, type Mirror, type MirrorState } from '../../src/client/index.ts';
+import { protocolLevel, type Change, type Push } from '../../src/protocol/index.ts';
+import { World, change, futureOf, watch, welcome, type Server } from './support/world.ts';
+
+/** Cluster time has nothing to do with the client's clock. */
+const clusterAheadMs = 7_000_000;
+
+class Rig {
+  readonly world = new World();
+  readonly server: Server = this.world.server('wss://a');
+  readonly client: Client;
+  readonly mirror: Mirror;
+  readonly states: string[] = [];
+  end: unknown;
+  #id = 0;
+
+  constructor({ level = protocolLevel, signal }: { level?: number; signal?: AbortSignal } = {}) {
+    this.server.welcome = { ...welcome, level };
+    this.server.handle = ({ body }) =>
+      body.kind === 'clock' ? { kind: 'clock', clusterTimeMs: this.clusterMs } : undefined;
+    this.client = this.world.client();
+    this.mirror = this.client.mirror('k/**', signal && { signal });
+  }
+
+  get clusterMs(): number {
+    return this.world.now() + clusterAheadMs;
+  }
+
+  async consume(): Promise<void> {
+    try {
+      for await (const state of this.mirror) this.states.push(shown(state));
+      this.end = 'done';
+    } catch (error) {
+      this.end = error;
+    }
+  }
+
+  async accept({ revision = 0, reset = false, clusterId = 'c1' } = {}): Promise<void> {
+    await this.world.settle();
+    this.#id = this.server.connection.of('subscribe').at(-1)?.id ?? 0;
+    const position = { clusterId, epoch: 1, revision };
+    this.server.connection.answer(this.#id, { kind: 'subscribed', position, reset });
+    await this.world.settle();
+  }
+
+  async push(revision: number, changes: Change[], more: Partial<Push> = {}): Promise<void> {
+    this.server.connection.push({ subscription: this.#id, revision, changes, ...more });
+    await this.world.settle();
+  }
+
+  expiring(key: string, revision: number, ttlMs: number): Change {
+    const times = { changedAtMs: this.clusterMs, expiresAtMs: this.clusterMs + ttlMs };
+    return { kind: 'future', key, revision, future: { ...futureOf(key, revision), ...times } };
+  }
+}
+
+const shown = (state: MirrorState | undefined): string => {
+  if (state === undefined) return 'none';
+  const values = [...state.values].map(([key, future]) => `${key}=${textOf(future)}`).toSorted();
+  return `@${state.position.revision} ${values.join(' ')}${state.isCurrent ? '' : ' (outdated)'}`;
+};
+
+const pair = (revision: number): Change[] => [change('k/cert', revision), change('k/key', revision)];
+
+const following = async (options?: ConstructorParameters<typeof Rig>[0]): Promise<Rig> => {
+  const rig = new Rig(options);
+  void rig.consume();
+  await rig.accept();
+  await rig.push(1, pair(1), { caughtUp: true });
+  return rig;
+};
+
+describe('a mirror', () => {
+  // Promise: mirrors
+  test('shows nothing of a catch-up or of a split batch until it is complete', async () => {
+    const rig = new Rig();
+    void rig.consume();
+    await rig.accept();
+    await rig.push(1, [change('k/cert', 1)], { catchingUpTo: 2 });
+    expect(rig.mirror.state).toBeUndefined();
+    await rig.push(2, [change('k/key', 2)], { caughtUp: true });
+    await rig.push(2, [change('k/cert', 3)], { catchingUpTo: 3 });
+    await rig.push(3, [change('k/key', 3)]);
+    await rig.push(5, [{ kind: 'deleted', key: 'k/cert', revision: 5 }], { catchingUpTo: 9 });
+    await rig.push(9, []);
+    expect(rig.states).toEqual([
+      '@2 k/cert=v1 k/key=v2',
+      '@2 k/cert=v1 k/key=v2 (outdated)',
+      '@3 k/cert=v3 k/key=v3',
+      '@3 k/cert=v3 k/key=v3 (outdated)',
+      '@9 k/key=v3',
+    ]);
+  });
+
+  // Promise: mirrors
+  test('keeps its last state through an outage and a reset, and then replaces it whole', async () => {
+    const rig = await following();
+    rig.server.connection.break();
+    await rig.world.advance(1000);
+    await rig.accept({ reset: true, clusterId: 'c2' });
+    await rig.push(1, [change('k/cert', 1, 'restored')], { catchingUpTo: 4 });
+    expect(shown(rig.mirror.state)).toBe('@1 k/cert=v1 k/key=v1 (outdated)');
+    await rig.push(4, [], { caughtUp: true });
+    expect(rig.states).toEqual([
+      '@1 k/cert=v1 k/key=v1',
+      '@1 k/cert=v1 k/key=v1 (outdated)',
+      '@4 k/cert=restored',
+    ]);
+    expect(rig.mirror.state?.position.clusterId).toBe('c2');
+  });
+
+  // Promise: no-expired-values
+  test('drops a value when its TTL ends, also without a connection', async () => {
+    const rig = await following();
+    await rig.push(2, [rig.expiring('k/lease', 2, 5000)]);
+    rig.server.silent = true;
+    rig.server.connection.break();
+    await rig.world.advance(4999);
+    expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 k/lease=v2 (outdated)');
+    await rig.world.advance(1);
+    expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 (outdated)');
+  });
+
+  test('follows cluster time when it drifts from the local clock', async () => {
+    const rig = await following();
+    const behindMs = 2000;
+    rig.server.handle = () => ({ kind: 'clock', clusterTimeMs: rig.clusterMs - behindMs });
+    await rig.world.advance(60_000);
+    await rig.push(2, [rig.expiring('k/lease', 2, 5000)]);
+    await rig.world.advance(5000 + behindMs - 1);
+    expect(rig.mirror.state?.values.has('k/lease')).toBe(true);
+    await rig.world.advance(1);
+    expect(rig.mirror.state?.values.has('k/lease')).toBe(false);
+  });
+
+  test('has only resolved futures, and yields nothing while they stay the same', async () => {
+    const rig = await following();
+    const { value: _value, ...rest } = futureOf('k/later', 2);
+    await rig.push(2, [
+      { kind: 'future', key: 'k/later', revision: 2, future: { ...rest, state: 'pending' } },
+    ]);
+    rig.server.connection.sendFrame({ revision: 30 });
+    await rig.world.settle();
+    expect(rig.states).toEqual(['@1 k/cert=v1 k/key=v1']);
+  });
+
+  test('merges changes for a slow consumer, and leaves its earlier state as it was', async () => {
+    const rig = new Rig();
+    await rig.accept();
+    await rig.push(1, pair(1), { caughtUp: true });
+    const first = await rig.mirror.next();
+    for (let revision = 2; revision <= 50; revision += 1) await rig.push(revision, pair(revision));
+    expect(shown((await rig.mirror.next()).value)).toBe('@50 k/cert=v50 k/key=v50');
+    expect(shown(first.value)).toBe('@1 k/cert=v1 k/key=v1');
+  });
+
+  // Promise: mirrors
+  test('of an older server, which does not say when it catches up, waits for heartbeats', async () => {
+    const rig = await following({ level: 12 });
+    expect(rig.states).toEqual([]);
+    rig.server.connection.sendFrame({ revision: 1 });
+    await rig.world.settle();
+    await rig.push(2, [change('k/cert', 2)]);
+    await rig.push(3, [change('k/key', 3)]);
+    rig.server.connection.sendFrame({ revision: 3 });
+    await rig.world.settle();
+    expect(rig.states).toEqual([
+      '@1 k/cert=v1 k/key=v1',
+      '@1 k/cert=v1 k/key=v1 (outdated)',
+      '@3 k/cert=v2 k/key=v3',
+    ]);
+  });
+});
+
+describe('a mirror ends', () => {
+  test('with the error of a refusal, and takes nothing from the unfinished catch-up before it', async () => {
+    const rig = await following();
+    await rig.push(2, [change('k/cert', 2)], { catchingUpTo: 3 });
+    await rig.push(2, [], { ended: { code: 'PERMISSION_DENIED', message: 'revoked' } });
+    expect(rig.end).toMatchObject({ code: 'PERMISSION_DENIED' });
+    expect(shown(rig.mirror.state)).toBe('@1 k/cert=v1 k/key=v1 (outdated)');
+  });
+
+  test('by its signal', async () => {
+    const controller = new AbortController();
+    const rig = await following({ signal: controller.signal });
+    controller.abort();
+    await rig.world.settle();
+    expect(rig.end).toMatchObject({ code: 'CANCELLED' });
+  });
+
+  test('by return, which cancels its subscription', async () => {
+    const rig = await following();
+    const returned = watch(rig.mirror.return());
+    await rig.world.settle();
+    expect([returned.state, rig.end]).toEqual(['fulfilled', 'done']);
+    expect(rig.server.connection.of('cancel')).toHaveLength(1);
+  });
+
+  test('with its client, at once and without a timer left, even while it waits for cluster time', async () => {
+    const rig = new Rig();
+    rig.server.handle = () => undefined;
+    void rig.consume();
+    await rig.accept();
+    await rig.push(1, pair(1), { caughtUp: true });
+    const closed = watch(rig.client.close());
+    await rig.world.settle();
+    expect([closed.state, rig.end, rig.states, rig.world.timerCount]).toEqual(['fulfilled', 'done', [], 0]);
+  });
+});
