@@ -56,7 +56,9 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   #firstExpiryMs = Infinity;
   /** Wakes the consumer, if it waits for a new state. */
   #wake: (() => void) | undefined;
-  #end: { readonly error: unknown } | undefined;
+  /** Settles as the subscription has ended, once `#hasEnded` is set. */
+  readonly #following: Promise<void>;
+  #hasEnded = false;
 
   constructor(port: MirrorPort) {
     this.#environment = port.environment;
@@ -65,7 +67,9 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
       fellBehind: () => this.#setCurrent(false),
       ended: () => this.#ending.abort(),
     });
-    void this.#follow();
+    this.#following = this.#follow();
+    // A program that only reads `state` sees the failure as a state that is not current.
+    this.#following.catch(() => undefined);
   }
 
   /** The latest state, or undefined until the first has arrived. */
@@ -109,12 +113,12 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
 
   async *#generateStates(): AsyncGenerator<MirrorState, undefined, undefined> {
     let returned: MirrorState | undefined;
-    while (this.#end === undefined) {
+    while (!this.#hasEnded) {
       const state = this.#ending.signal.aborted ? undefined : this.state;
       if (state === undefined || state === returned) await this.#changeOrExpiry();
       else yield (returned = state);
     }
-    if (this.#end.error !== undefined) throw this.#end.error;
+    await this.#following;
     return undefined;
   }
 
@@ -135,11 +139,10 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
         if (event.kind !== 'caught_up') this.#stage(event);
         else if (!this.#isStagingWholeState || (await this.#readClock())) this.#commit(event.position);
       }
-      this.#end = { error: undefined };
-    } catch (error) {
-      this.#end = { error };
+    } finally {
+      this.#hasEnded = true;
+      this.#wake?.();
     }
-    this.#wake?.();
   }
 
   /** A new state may be of another cluster, so it waits for that cluster's time. False if the mirror has ended meanwhile. */
