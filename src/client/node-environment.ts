@@ -11,6 +11,7 @@ import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { trusting } from '../lib/certificates/index.ts';
+import { answerPings, sharedLookup } from '../lib/network/index.ts';
 import { readTokenText } from '../lib/text/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError, levelSubprotocol, limits, protobufCodec } from '../protocol/index.ts';
@@ -255,11 +256,13 @@ class NodeEnvironment implements ClientEnvironment {
       createConnection: createConnection as unknown as () => TLSSocket,
       perMessageDeflate: false,
       followRedirects: false,
+      autoPong: false,
       handshakeTimeout: this.#handshakeTimeoutMs,
       maxPayload: limits.serverFrameBytesMax,
       // Masking protects proxies, which cannot look into TLS anyway. A mask of zeros nearly halves its cost.
       generateMask: zeroMask,
     });
+    answerPings(socket);
     if (proxy !== undefined) socket.once('close', () => closed.abort());
     return new NodeSocket(socket, handlers, progress);
   }
@@ -280,6 +283,7 @@ class NodeEnvironment implements ClientEnvironment {
     const socket = connectTls({
       host,
       port: url.port === '' ? 443 : Number(url.port),
+      lookup: sharedLookup,
       // TLS does not allow an IP address as the server name.
       servername: isIP(host) === 0 ? host : '',
       secureContext,

@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
 import { trusting } from '../lib/certificates/index.ts';
+import { sharedLookup } from '../lib/network/index.ts';
 
 const example = 'use http://host:port or http://user:password@host:port';
 
@@ -48,6 +49,7 @@ export function openTunnel(proxy: string, endpoint: URL, signal: AbortSignal): P
     const connecting = request({
       host: hostOf(url),
       port: url.port || 80,
+      lookup: sharedLookup,
       method: 'CONNECT',
       path: target,
       headers: {

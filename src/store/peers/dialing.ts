@@ -1,6 +1,7 @@
 /** How this server opens a link to a peer, for messages, a snapshot or streams. */
 import { connect } from 'node:tls';
 import type { TLSSocket } from 'node:tls';
+import { sharedLookup } from '../../lib/network/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { commonNameOf, parseAddress, tlsOptions } from './options.ts';
 import type { LinkOptions } from './options.ts';
@@ -20,6 +21,7 @@ export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpo
     ...tlsOptions(options),
     host,
     port,
+    lookup: sharedLookup,
     // The certificate has the member's name, not its host's.
     checkServerIdentity: (_host, certificate) => {
       const name = commonNameOf(certificate);

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import type { Duplex } from 'node:stream';
 import type { Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { GatewayLimits } from '../../../src/store/gateway/index.ts';
@@ -322,6 +323,20 @@ describe('heartbeats', () => {
       await othersAreServed(agent, 1, 1);
     }
     expect((await dead.closed).code).toBe(4008);
+    expect(rig.gateway.connections).toBe(1);
+  });
+
+  test('from an agent keep its connection, however many wait for their pongs', async () => {
+    await start();
+    const agent = await rig.greeted();
+    const pongs: string[] = [];
+    agent.ws.on('pong', (data) => pongs.push(data.toString()));
+    // In one write, so that the server reads them all before it has sent any pong.
+    const socket = Reflect.get(agent.ws, '_socket') as Duplex;
+    socket.cork();
+    for (let number = 1; number <= 200; number += 1) agent.ws.ping(String(number));
+    socket.uncork();
+    await expect.poll(() => pongs.at(-1)).toBe('200');
     expect(rig.gateway.connections).toBe(1);
   });
 

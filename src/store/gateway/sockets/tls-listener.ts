@@ -20,6 +20,7 @@ import { TLSSocket } from 'node:tls';
 import type { SecureContextOptions } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
+import { answerPings } from '../../../lib/network/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import {
   codecFor,
@@ -166,6 +167,7 @@ export class TlsListener implements AgentListener {
       WebSocket: AgentWebSocket,
       perMessageDeflate: false,
       clientTracking: false,
+      autoPong: false,
       maxPayload: limits.frameBytesMax,
       maxFragments: fragmentsMax,
       maxBufferedChunks: bufferedChunksMax,
@@ -382,6 +384,7 @@ export class TlsListener implements AgentListener {
         ws.close(code, closeReason(problem));
         return;
       }
+      answerPings(ws);
       const identity = verdict?.identity;
       if (identity !== undefined) this.#markIdentified(socket);
       const identify = this.#tokenVerifierFor(socket, certificate);

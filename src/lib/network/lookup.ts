@@ -1,0 +1,66 @@
+/**
+ * Name lookups for connections that are attempted again and again. While the first name server is down, glibc takes 5 s for each lookup,
+ * which cannot be cancelled, and Node.js runs only two at a time.
+ *
+ * So all attempts share the one lookup of a name that is in progress, and use the name's previous addresses if it is slow. These may be
+ * outdated, which TLS then notices. The lookup's result serves the next attempt.
+ */
+import type { LookupAddress, LookupOptions } from 'node:dns';
+import { lookup } from 'node:dns/promises';
+import type { LookupFunction } from 'node:net';
+import { codeOf } from '../values/index.ts';
+
+/** A working name server answers well within this time. */
+const slowAfterMs = 300;
+
+type Resolve = (host: string, options: LookupOptions) => Promise<LookupAddress[]>;
+
+class Name {
+  readonly #resolve: () => Promise<LookupAddress[]>;
+  #previous: LookupAddress[] | undefined;
+  #inProgress: Promise<LookupAddress[]> | undefined;
+
+  constructor(resolve: () => Promise<LookupAddress[]>) {
+    this.#resolve = resolve;
+  }
+
+  addresses(): Promise<LookupAddress[]> {
+    const latest = (this.#inProgress ??= this.#lookUp().finally(() => (this.#inProgress = undefined)));
+    const previous = this.#previous;
+    if (previous === undefined) return latest;
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => resolve(previous), slowAfterMs);
+      latest.finally(() => clearTimeout(timer)).then(resolve, reject);
+    });
+  }
+
+  async #lookUp(): Promise<LookupAddress[]> {
+    try {
+      this.#previous = await this.#resolve();
+    } catch (error) {
+      // EAI_AGAIN means that no name server has answered. After any other error, the name has no addresses.
+      if (codeOf(error) !== 'EAI_AGAIN') this.#previous = undefined;
+      if (this.#previous === undefined) throw error;
+    }
+    return this.#previous;
+  }
+}
+
+/** A function for the option `lookup` of sockets and requests. */
+export const createLookup = (resolve: Resolve): LookupFunction => {
+  const names = new Map<string, Name>();
+  return (host, options, callback) => {
+    const id = `${host} ${options.family ?? 0} ${options.hints ?? 0}`;
+    const name = names.get(id) ?? new Name(() => resolve(host, options));
+    names.set(id, name);
+    name.addresses().then(
+      (all) =>
+        options.all === true ? callback(null, all) : callback(null, all[0]?.address ?? '', all[0]?.family),
+      (error: NodeJS.ErrnoException) => callback(error, ''),
+    );
+  };
+};
+
+export const sharedLookup: LookupFunction = createLookup((host, options) =>
+  lookup(host, { ...options, all: true }),
+);
