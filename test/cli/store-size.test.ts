@@ -1,4 +1,5 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
+import { cgroupMemoryLimitBytes } from '../../src/cli/configuration/memory-limit.ts';
 import { defaultStoreBytes } from '../../src/cli/configuration/store-size.ts';
 
 const mebibyte = 2 ** 20;
@@ -6,15 +7,46 @@ const mebibyte = 2 ** 20;
 test.each([
   { memory: 256, store: 32 },
   { memory: 1024, store: 213 },
-  { memory: 65_536, store: 4096 },
+  { memory: 65_536, store: 1365 },
 ])('with $memory MiB of memory and a heap of 4 GiB, the store may have $store MiB', ({ memory, store }) => {
   expect(Math.floor(defaultStoreBytes(memory * mebibyte, 4096 * mebibyte) / mebibyte)).toBe(store);
 });
 
-test("a container's limit applies instead of the machine's memory", () => {
-  const constrained = vi.spyOn(process, 'constrainedMemory').mockReturnValue(684 * mebibyte);
-  expect(defaultStoreBytes()).toBe(100 * mebibyte);
-  constrained.mockReturnValue(0);
-  expect(defaultStoreBytes()).toBeGreaterThan(100 * mebibyte);
-  constrained.mockRestore();
+const unit = 'system.slice/futurestore-server.service';
+const noLimitOfV1 = '9223372036854771712';
+
+test.each<{ what: string; groups: string; files: Record<string, string>; limit: number }>([
+  { what: 'no control groups', groups: '', files: {}, limit: Infinity },
+  { what: 'no limit', groups: `0::/${unit}`, files: { [`${unit}/memory.max`]: 'max' }, limit: Infinity },
+  { what: 'a container', groups: '0::/', files: { 'memory.max': '1000', 'memory.high': 'max' }, limit: 1000 },
+  { what: 'MemoryHigh', groups: `0::/${unit}`, files: { [`${unit}/memory.high`]: '900' }, limit: 900 },
+  {
+    what: 'a lower limit of the slice',
+    groups: `0::/${unit}`,
+    files: { [`${unit}/memory.max`]: '2000', 'system.slice/memory.max': '1000' },
+    limit: 1000,
+  },
+  {
+    what: "version 1, the slice's limit and a soft one",
+    groups: `5:cpu,cpuacct:/other\n4:memory:/${unit}\n0::/${unit}`,
+    files: {
+      [`memory/${unit}/memory.limit_in_bytes`]: noLimitOfV1,
+      [`memory/${unit}/memory.soft_limit_in_bytes`]: '10',
+      'memory/other/memory.limit_in_bytes': '20',
+      'memory/system.slice/memory.limit_in_bytes': '1000',
+    },
+    limit: 1000,
+  },
+  {
+    what: "version 1 in a container, whose path is the host's",
+    groups: '4:memory:/docker/3f2a',
+    files: { 'memory/memory.limit_in_bytes': '1000' },
+    limit: 1000,
+  },
+])('the enforced memory limit with $what is $limit', ({ groups, files, limit }) => {
+  const read = (file: string): string =>
+    file === '/proc/self/cgroup'
+      ? `${groups}\n`
+      : (files[file.replace('/sys/fs/cgroup/', '')]?.concat('\n') ?? '');
+  expect(cgroupMemoryLimitBytes(read)).toBe(limit);
 });
