@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Registry } from 'prom-client';
+import { skipProxyHeaders } from './proxy-headers.ts';
 
 interface AdminServerOptions {
   /** Port 0 means any free port. The host should be a loopback address, because nobody has to log in. */
@@ -52,6 +53,7 @@ const plain = (status: number, text: string): Reply => ({ status, type: plainTex
 class HttpAdminServer implements AdminServer {
   readonly #options: AdminServerOptions;
   readonly #server: Server;
+  readonly #closeSilentConnections: () => void;
 
   constructor(options: AdminServerOptions) {
     this.#options = options;
@@ -66,6 +68,7 @@ class HttpAdminServer implements AdminServer {
       (request, response) => void this.#serve(request, response),
     );
     this.#server.maxConnections = connectionsMax;
+    this.#closeSilentConnections = skipProxyHeaders(this.#server, requestMs);
   }
 
   async listen(): Promise<{ readonly port: number }> {
@@ -88,6 +91,7 @@ class HttpAdminServer implements AdminServer {
     await new Promise<void>((resolve) => {
       this.#server.close(() => resolve());
       this.#server.closeAllConnections();
+      this.#closeSilentConnections();
     });
   }
 

@@ -6,7 +6,7 @@ import { connect as connectTls } from 'node:tls';
 import { fc, test } from '@fast-check/vitest';
 import { afterEach, describe, expect } from 'vitest';
 import { WebSocket } from 'ws';
-import { proxyHeaderBytesMax, readProxyHeader } from '../../../src/store/gateway/sockets/proxy-protocol.ts';
+import { proxyHeaderBytesMax, readProxyHeader } from '../../../src/lib/admission/index.ts';
 import { isNetwork, Networks } from '../../../src/lib/admission/index.ts';
 import { protobufCodec } from '../../../src/protocol/index.ts';
 import { hello, startGateway } from './harness.ts';

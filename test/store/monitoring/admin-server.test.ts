@@ -3,12 +3,14 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { Registry } from 'prom-client';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createAdminServer, createMetrics } from '../../../src/store/monitoring/index.ts';
 import type { AdminServer, Metrics } from '../../../src/store/monitoring/index.ts';
 import type { GatewayMetrics } from '../../../src/store/gateway/index.ts';
 import type { ServerMetrics } from '../../../src/store/server/index.ts';
+import { ipv4Addresses, proxyHeader } from '../gateway/proxy-headers.ts';
 
 describe('the admin port', () => {
   let admin: AdminServer;
@@ -40,6 +42,23 @@ describe('the admin port', () => {
   afterEach(async () => {
     await admin.close();
   });
+
+  test.each([1, 20, 1000])(
+    'answers a health check behind a PROXY header, sent %i bytes at a time',
+    async (size) => {
+      const header = proxyHeader({ addresses: ipv4Addresses([192, 0, 2, 10], 4000) });
+      const request = Buffer.concat([
+        header,
+        Buffer.from('GET /readyz HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n'),
+      ]);
+      const socket = connect({ port: tcpPort, host: '127.0.0.1', noDelay: true });
+      for (let at = 0; at < request.length; at += size) {
+        await new Promise((resolve) => socket.write(request.subarray(at, at + size), resolve));
+        await setImmediate();
+      }
+      expect((await socket.toArray()).join('')).toMatch(/^HTTP\/1.1 200 OK/);
+    },
+  );
 
   const get = async (
     path: string,

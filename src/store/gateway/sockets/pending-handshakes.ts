@@ -5,9 +5,8 @@
  * because only that shows when its client leaves.
  */
 import type { Socket } from 'node:net';
-import { Networks, UnidentifiedSockets } from '../../../lib/admission/index.ts';
+import { Networks, readProxyHeader, UnidentifiedSockets } from '../../../lib/admission/index.ts';
 import { HandshakeQueue } from './handshake-queue.ts';
-import { readProxyHeader } from './proxy-protocol.ts';
 import type { GatewayLimits, RefusalStage } from '../settings.ts';
 
 /** A socket, or the TLS socket around it. Both have the same address. */
