@@ -90,7 +90,7 @@ export interface WaitsOptions extends RequestOptions {
 
 export interface SubscribeOptions {
   /** First the present state (default), only new changes, or the changes after a position. */
-  readonly from?: 'present' | 'new' | Position;
+  readonly from?: 'present' | 'new' | Position | undefined;
   /** Ends the subscription; the iterator throws CANCELLED. */
   readonly signal?: AbortSignal;
 }

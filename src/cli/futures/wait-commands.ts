@@ -42,7 +42,7 @@ export const addWaitCommands = (program: Command, environment: CommandEnvironmen
   clientCommand(program, 'waits')
     .description('show which clients wait for which keys, and why the keys have no value')
     .argument('[pattern]', 'only waits for keys that match (default: all keys)')
-    .option('--stuck', 'only waits that cannot finish without intervention')
+    .option('--stuck', 'only waits that are in a deadlock, or behind one')
     .option('--nodes <node>', `only the waits of these nodes: ${nodesHelp}; can be repeated`, collectRepeated)
     .addHelpText(
       'after',
