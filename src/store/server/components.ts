@@ -491,6 +491,7 @@ export class Components {
       feed: this.feed,
       store,
       clusterMs: () => this.clusterMs(),
+      knowsClusterTime: () => this.clock.isKnown,
       identity: () => this.description.identity(),
       clusterStatus: () => this.description.clusterStatus(),
       members: new MemberRequests({

@@ -122,3 +122,40 @@ describe('after an outage of all servers, with the clock of one of the first two
     expect(behindMs(cluster)).toBeGreaterThan(outageMs - 1000);
   });
 });
+
+// Promise: no-expired-values
+describe('a restarted server that reaches no peer', () => {
+  test.each([0, dayMs, -dayMs])(
+    'reports a value with a TTL neither as valid nor as expired (its clock is wrong by %d ms)',
+    async (wrongByMs) => {
+      const cluster = await ServerCluster.start({ servers: 3 });
+      const [restarted] = cluster.followers as [number];
+      const writer = cluster.agent(cluster.leader as number);
+      writer.open();
+      const operations = [
+        resolveOperation('k/short', 'v', { ttlMs }),
+        resolveOperation('k/long', 'v', { ttlMs: dayMs / 2 }),
+        resolveOperation('plain', 'v'),
+      ];
+      await cluster.answer(writer, writer.write(operations));
+      await cluster.converged();
+      await cluster.stop(restarted);
+      cluster.network.isolate(restarted, cluster.ids);
+      await cluster.time.run(2 * ttlMs);
+      setClock(cluster, restarted, wrongByMs);
+      await cluster.start(restarted);
+      const reader = cluster.agent(restarted);
+      const get = (key: string) => cluster.answer(reader, reader.send({ kind: 'get', key, stale: true }));
+      const list = { kind: 'list', pattern: 'k/*', after: '', limit: 10, values: true, stale: true } as const;
+      const refused = { kind: 'failed', failure: { code: 'UNAVAILABLE' } };
+      expect(await get('plain')).toMatchObject({ future: { state: 'resolved' } });
+      expect(await get('k/short')).toMatchObject(refused);
+      expect(await get('k/long')).toMatchObject(refused);
+      expect(await cluster.answer(reader, reader.send(list))).toMatchObject(refused);
+      cluster.network.heal();
+      await cluster.converged();
+      expect(await get('k/short')).toMatchObject({ future: { state: 'expired' } });
+      expect(await get('k/long')).toMatchObject({ future: { state: 'resolved' } });
+    },
+  );
+});

@@ -50,6 +50,7 @@ import type { OwnAwaits } from './own-awaits.ts';
 import type { WaitsRequests } from './waits-requests.ts';
 import { GatewayStatus } from './gateway-status.ts';
 import { RequestTimeouts } from './request-timeouts.ts';
+import { withoutDoubtfulValues } from './unknown-time.ts';
 
 type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
 type WriteCommand = Extract<CommandBody, { readonly kind: 'write' }>;
@@ -66,6 +67,7 @@ export interface GatewaysOptions {
   readonly feed: Feed;
   readonly store: () => Store;
   readonly clusterMs: () => number;
+  readonly knowsClusterTime: () => boolean;
   readonly identity: () => ServerIdentity;
   readonly clusterStatus: () => ClusterStatus;
   readonly members: MemberRequests;
@@ -297,7 +299,7 @@ export class Gateways {
         const future = store.get(request.key);
         // Hide a value whose TTL has passed, even if its expiry is not in the log yet.
         const fresh = future && store.fresh(future, clusterMs);
-        this.#answer(inFlight, {
+        this.#answerRead(inFlight, {
           kind: 'got',
           revision: store.revision,
           future: fresh && store.withProducerLossTimes(fresh),
@@ -375,7 +377,11 @@ export class Gateways {
     inFlight.resumeAfter = resumeAfter;
     if (resumeAfter !== undefined) return this.#readLater(inFlight);
     const withLossTimes = futures.map((future) => store.withProducerLossTimes(future));
-    this.#answer(inFlight, { kind: 'listed', revision: store.revision, futures: withLossTimes, next });
+    this.#answerRead(inFlight, { kind: 'listed', revision: store.revision, futures: withLossTimes, next });
+  }
+
+  #answerRead(inFlight: InFlight, body: Extract<AnswerBody, { readonly kind: 'got' | 'listed' }>): void {
+    this.#answer(inFlight, this.#options.knowsClusterTime() ? body : withoutDoubtfulValues(body));
   }
 
   // ---- notices from the gateways

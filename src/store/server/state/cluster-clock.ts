@@ -60,7 +60,12 @@ export class ClusterClock {
     this.#environment = environment;
   }
 
-  /** The estimate of cluster time, in whole milliseconds. */
+  /** False from the start of this server until a peer reports cluster time, or this server leads. */
+  get isKnown(): boolean {
+    return this.#timeMs !== undefined;
+  }
+
+  /** The estimate of cluster time, in whole milliseconds. Unless `isKnown`, it is only the lower bound. */
   nowMs(floorMs: number): number {
     this.#advance();
     // If the log is far ahead of the estimate, a leader has corrected a guess. Jump to the log's time.
