@@ -1,9 +1,14 @@
 /**
  * Elects one winner among several clients. A claim is an ordinary write of the claimant's name: the first value stays, and
  * repeating it only renews the TTL. So it is safe to claim again after a lost answer.
+ *
+ * An answer can arrive after the claim has expired and another client has taken over. So the TTL is counted from before the request, and
+ * if nothing is left of it when the answer arrives, the claim is made again.
  */
 import { FuturestoreError } from '../protocol/index.ts';
-import type { Future, Operation } from '../protocol/index.ts';
+import type { Future, Operation, OperationResult } from '../protocol/index.ts';
+import type { ClientEnvironment } from './environment.ts';
+import { TimedOutError } from './errors.ts';
 import { resolveOperation } from './operations.ts';
 import type { RequestOptions } from './requests.ts';
 import { textOf } from './values.ts';
@@ -14,7 +19,7 @@ export interface ClaimOptions extends RequestOptions {
    * its realm. Programs that share a principal need different names.
    */
   readonly as?: string;
-  /** After this many milliseconds the claim ends, unless it is repeated. Absent: never. */
+  /** After this many milliseconds the claim ends, unless it is repeated. Absent: never, or when the claim that is repeated ends. */
   readonly ttlMs?: number;
 }
 
@@ -22,14 +27,47 @@ export interface Claim {
   readonly won: boolean;
   /** The name under which the key is claimed. */
   readonly winner: string;
+  /** Only for the winner: the fencing number. It grows with each new holder, and stays the same in a renewal. */
+  readonly generation?: number;
+  /** Only for the winner of a claim with a TTL: the claim does not expire within this time after the call returns. */
+  readonly validForMs?: number;
+  /** The end of `validForMs` by this machine's wall clock, in milliseconds since 1970. */
+  readonly validUntilMs?: number;
+}
+
+/** A reading of this machine's clocks. */
+interface LocalTime {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
 }
 
 /** Access to the store, through a client or a relay. */
 export interface ClaimPort {
+  /** Must return the latest state, never a cached one. */
   get(): Promise<Future | undefined>;
+  /** Resolves to the `OperationResult`, or to 'unconfirmed' if the write has expired or its outcome is unknown. */
   write(operation: Operation): Promise<unknown>;
   /** 'realm:name', after a `get` was answered. Undefined if the connection was lost since. */
   principal(): string | undefined;
+  /** Default: the clocks of this process. */
+  now?(): LocalTime;
+  /** Reads cluster time. Default: the wall clock. */
+  clusterMs?(): Promise<number>;
+}
+
+/** How much faster than a local clock cluster time may run. It is adjusted by at most a thousandth, and quartz adds far less. */
+const driftMax = 1 / 500;
+/** Allows for the resolution of the clocks, which is 10 ms for a relay. */
+const resolutionMs = 20;
+/** One late answer can be due to an election or a reconnect. If this many are late, the TTL is too short. */
+const lateAnswersMax = 3;
+
+/** A claim that this client has held, and may still hold. */
+interface Held {
+  readonly generation: number | undefined;
+  /** In cluster time, the claim lasts at least this long after `since`. Undefined: it has no TTL. */
+  readonly lastsMs: number | undefined;
+  readonly since: LocalTime;
 }
 
 export async function claimKey(
@@ -39,7 +77,7 @@ export async function claimKey(
 ): Promise<Claim> {
   if (as === '') throw new FuturestoreError('INVALID_ARGUMENT', 'the name for a claim must not be empty');
   // If another client claims the key between the read and the write, the write fails, and the next round reads the winner.
-  for (;;) {
+  for (let lateAnswers = 0; ;) {
     // A read is cheaper than a write, and nearly all claimants lose.
     const future = await port.get();
     const name = as ?? nameOf(key, port.principal());
@@ -48,20 +86,84 @@ export async function claimKey(
       const winner = textOf(existingClaim);
       if (winner !== name) return { won: false, winner };
     }
-    // A renewal keeps the content type and sensitivity, because otherwise the store would treat it as a different value.
-    const attributes = existingClaim && {
-      contentType: existingClaim.contentType,
-      sensitive: existingClaim.sensitive,
-    };
+    if (lateAnswers === lateAnswersMax) throw notConfirmedError(key, ttlMs);
     try {
-      await port.write(resolveOperation(key, name, { ...attributes, ...(ttlMs !== undefined && { ttlMs }) }));
-      return { won: true, winner: name };
+      const held = await writeClaim(claimOperation(key, name, ttlMs, existingClaim), existingClaim, port);
+      const claim = held && claimIfValid(name, held, nowOf(port));
+      if (claim !== undefined) return claim;
+      lateAnswers += 1;
     } catch (error) {
       if (!(error instanceof FuturestoreError) || error.code !== 'ALREADY_SETTLED') throw error;
       // The key holds our name, but encrypted. The store never finds the plain name equal to that, so every retry would fail.
       if (existingClaim?.sealed !== undefined) throw error;
     }
   }
+}
+
+function claimOperation(
+  key: string,
+  name: string,
+  ttlMs: number | undefined,
+  existingClaim: Future | undefined,
+): Operation {
+  // A renewal keeps the content type and sensitivity, because otherwise the store would treat it as a different value.
+  const attributes = existingClaim && {
+    contentType: existingClaim.contentType,
+    sensitive: existingClaim.sensitive,
+  };
+  return resolveOperation(key, name, { ...attributes, ...(ttlMs !== undefined && { ttlMs }) });
+}
+
+/** Undefined if the answer does not show how long the claim lasts. */
+async function writeClaim(
+  operation: Operation,
+  existingClaim: Future | undefined,
+  port: ClaimPort,
+): Promise<Held | undefined> {
+  const ttlMs = 'ttlMs' in operation ? operation.ttlMs : undefined;
+  const beforeWrite = nowOf(port);
+  const answer = await port.write(operation);
+  if (answer === 'unconfirmed') return undefined;
+  const { generation, revision, unchanged } = (answer ?? {}) as Partial<OperationResult>;
+  if (unchanged !== true) return { generation, lastsMs: ttlMs, since: beforeWrite };
+
+  // The write has set no TTL, so the claim keeps its old one. That is known only if the key is still as it was read.
+  if (existingClaim === undefined || existingClaim.revision !== revision) return undefined;
+  const { expiresAtMs } = existingClaim;
+  const since = nowOf(port);
+  if (expiresAtMs === undefined)
+    return ttlMs === undefined ? { generation, lastsMs: undefined, since } : undefined;
+  const clusterMs = (await port.clusterMs?.()) ?? since.wallMs;
+  return { generation, lastsMs: expiresAtMs - clusterMs, since };
+}
+
+/** Undefined if the claim may have expired by `now`. */
+function claimIfValid(
+  winner: string,
+  { generation, lastsMs, since }: Held,
+  now: LocalTime,
+): Claim | undefined {
+  const claim = { won: true, winner, ...(generation !== undefined && { generation }) };
+  if (lastsMs === undefined) return claim;
+  // The monotonic clock can stand still while the machine is suspended.
+  const elapsedMs = Math.max(now.monotonicMs - since.monotonicMs, now.wallMs - since.wallMs);
+  const validForMs = Math.floor(lastsMs / (1 + driftMax) - elapsedMs - resolutionMs);
+  if (validForMs <= 0) return undefined;
+  return { ...claim, validForMs, validUntilMs: Math.floor(now.wallMs) + validForMs };
+}
+
+export const localTimeOf = (environment: ClientEnvironment): LocalTime => ({
+  monotonicMs: environment.now(),
+  wallMs: environment.wallMs?.() ?? environment.now(),
+});
+
+const nowOf = (port: ClaimPort): LocalTime =>
+  port.now?.() ?? { monotonicMs: performance.now(), wallMs: Date.now() };
+
+function notConfirmedError(key: string, ttlMs: number | undefined): FuturestoreError {
+  const ttl = ttlMs === undefined ? 'its remaining TTL' : `its TTL of ${String(ttlMs)} ms`;
+  const message = `the claim of ${key} could not be confirmed within ${ttl}, in ${String(lateAnswersMax)} attempts: claim it with a longer TTL`;
+  return new TimedOutError(message, /* mayHaveHappened */ true);
 }
 
 function nameOf(key: string, principal: string | undefined): string {

@@ -56,7 +56,7 @@ import type {
   AwaitedAlternative,
   FutureOfEach,
 } from './awaits.ts';
-import { claimKey } from './claims.ts';
+import { claimKey, localTimeOf } from './claims.ts';
 import type { Claim, ClaimOptions } from './claims.ts';
 import type { ConnectionState } from './connection-state.ts';
 import { Engine } from './engine.ts';
@@ -242,6 +242,7 @@ export class Client {
   /**
    * Elects one client: the first one that claims the key wins, and the others learn who it is. The key then holds
    * the winner's name, until `ttlMs` has passed or somebody deletes it. The winner may claim again, which renews the TTL.
+   * A claim that may have expired is never reported as won.
    */
   async claim(key: string, options: ClaimOptions = {}): Promise<Claim> {
     const withTimeLeft = this.#sender.sharedDeadline(options);
@@ -249,6 +250,8 @@ export class Client {
       get: () => this.get(key, withTimeLeft()),
       write: (operation) => this.#sender.writeOne(operation, withTimeLeft()),
       principal: () => principalOf(this.state),
+      now: () => localTimeOf(this.#environment),
+      clusterMs: () => this.clock(withTimeLeft()),
     });
   }
 

@@ -61,6 +61,8 @@ export interface ClientEnvironment {
   openSocket(endpoint: string, handlers: SocketHandlers): ClientSocket;
   /** Milliseconds since 1970. It never goes backwards. */
   now(): number;
+  /** The machine's wall clock, which can jump. Default: `now`. */
+  wallMs?(): number;
   setTimer(delayMs: number, callback: () => void): TimerHandle;
   clearTimer(handle: TimerHandle): void;
   /** Calls back after the current event loop iteration, so that its requests share a frame. */

@@ -308,6 +308,10 @@ class NodeEnvironment implements ClientEnvironment {
     return performance.timeOrigin + performance.now();
   }
 
+  wallMs(): number {
+    return Date.now();
+  }
+
   setTimer(delayMs: number, callback: () => void): NodeJS.Timeout {
     return setTimeout(callback, delayMs);
   }

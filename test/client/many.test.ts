@@ -131,7 +131,9 @@ describe('claim', () => {
     await world.settle();
     const winner = state.value;
     expect(names).toContain(winner);
-    expect(claims.map(({ value }) => value)).toEqual(names.map((name) => ({ won: name === winner, winner })));
+    expect(claims.map(({ value }) => value)).toEqual(
+      names.map((name) => (name === winner ? { won: true, winner, generation: 1 } : { won: false, winner })),
+    );
   });
 
   test('uses the name of the principal, and can be repeated by the winner, which renews the TTL', async () => {
@@ -140,7 +142,7 @@ describe('claim', () => {
     for (const ttlMs of [1_000, 2_000]) {
       const claim = watch(client.claim('primary', { ttlMs }));
       await world.settle();
-      expect(claim.value).toEqual({ won: true, winner: 'web1' });
+      expect(claim.value).toMatchObject({ won: true, winner: 'web1', generation: 1 });
     }
     expect(state.ttls).toEqual([1_000, 2_000]);
   });
@@ -168,7 +170,7 @@ describe('claim', () => {
       const world = withName(form);
       const claim = watch(world.client().claim('primary'));
       await world.settle();
-      expect(claim.value).toEqual({ won: true, winner: 'web1' });
+      expect(claim.value).toEqual({ won: true, winner: 'web1', generation: 1 });
     },
   );
 
