@@ -60,8 +60,8 @@ paths:
     get:
       summary: The key's future, in any state
       description: >
-        Returns the latest state. With `stale`, returns what the connected server has, which can be slightly older. If no
-        server can be reached, the relay answers from its cache, but only with a value that is certainly fresh. The answer then
+        Returns the latest state. With `stale`, returns what the connected server has, which can be slightly older. Once no
+        server has been reachable for 5 s, the relay answers from its cache, but only with a value that is certainly fresh. The answer then
         has `from`.
       x-reads: true
       parameters:
@@ -244,7 +244,8 @@ paths:
         An alternative is available if all its keys are resolved and fresh. It is also available if one of its keys is rejected,
         or if the relay's principal may not await it, or if the servers refuse the relay. The answer comes as soon as an alternative is available. After
         `timeout_ms` the answer is an empty list. From this request on, the relay follows all these keys. With `timeout_ms` 0 it
-        only waits for the first state of keys that it did not follow before, for up to 1 s.
+        only waits for the first state of keys that it did not follow before, for up to 1 s. Whatever the timeout, it waits
+        for a lost connection, until no server has been reachable for 5 s.
       x-reads: true
       requestBody:
         required: true
@@ -532,7 +533,8 @@ paths:
       description: >
         The key then holds the winner's name, until `ttl_ms` has passed or a client deletes it. The winner may claim it again,
         which renews the TTL. If the servers don't answer in time, the answer is UNAVAILABLE (503), and the claim may still be
-        made. Ask again to learn who has won.
+        made. Ask again to learn who has won. A claim that may have expired is never reported as won. If `ttl_ms` is too short for
+        the servers to confirm the claim in time, the answer is TIMED_OUT (408).
       requestBody:
         required: true
         content:
@@ -561,6 +563,16 @@ paths:
                 properties:
                   won: { type: boolean }
                   winner: { type: string, description: The name of the one that has the key }
+                  generation:
+                    type: integer
+                    description: Only for the winner. A fencing number, which grows with each new holder
+                  valid_for_ms:
+                    type: integer
+                    description: Only for the winner of a claim with a TTL. It does not expire within this time after the response
+                  valid_until:
+                    type: string
+                    format: date-time
+                    description: The end of `valid_for_ms` by this machine's clock
         default: { $ref: '#/components/responses/Error' }
   /v1/turn:
     post:

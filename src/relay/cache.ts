@@ -34,6 +34,8 @@ export class Cache {
   readonly #entries = new Map<string, Future>();
   #bytes = 0;
   #revision = 0;
+  /** The relay's latest write. A read that was answered just before it can be processed after it, and must not restore the old value. */
+  #lastWrite: { readonly key: string; readonly revision: number } | undefined;
   /** Called for each evicted key. */
   onEvicted: (key: string) => void = () => undefined;
   readonly changed = new Notifier();
@@ -80,11 +82,21 @@ export class Cache {
     return future;
   }
 
+  /** The entry, fresh or not. It does not count as used. */
+  peek(key: string): Future | undefined {
+    return this.#entries.get(key);
+  }
+
+  keys(): Iterable<string> {
+    return this.#entries.keys();
+  }
+
   /** Stores a future that a server sent, unless the cache has a later revision. */
   update(future: Future): void {
     this.#revision = Math.max(this.#revision, future.revision);
     const before = this.#entries.get(future.key);
     if (before !== undefined && before.revision > future.revision) return;
+    if (this.#lastWrite?.key === future.key && this.#lastWrite.revision > future.revision) return;
     if (future.state === 'pending' || future.state === 'expired') {
       this.forget(future.key);
       return;
@@ -100,6 +112,7 @@ export class Cache {
 
   /** Invalidates the key after this relay's own write. If the write only prolonged the value, it stays cached with its old expiry. */
   invalidateAfterWrite(operation: Operation, result: OperationResult): void {
+    this.#lastWrite = { key: operation.key, revision: result.revision };
     const before = this.#entries.get(operation.key);
     if (before === undefined || before.revision >= result.revision) return;
     const isReplaced = operation.kind === 'delete' || result.generation !== before.generation;
@@ -117,6 +130,7 @@ export class Cache {
   /** Called when the relay's cluster or principal changes, which invalidates everything. */
   clear(): void {
     this.#revision = 0;
+    this.#lastWrite = undefined;
     // Iterate over a copy: `forget` notifies listeners, whose reads reorder the map.
     const keys = Array.from(this.#entries.keys());
     for (const key of keys) this.forget(key);

@@ -8,10 +8,11 @@
  *
  * Guarantees:
  * - An accepted write is on disk before it is acknowledged. Writes are sent in the order of acceptance, and each is applied
- *   once, even if this process is killed. A full queue refuses new writes, and never drops old ones.
+ *   once, even if this process is killed. A full queue refuses new writes, and never drops old ones. A write whose TTL or
+ *   deadline has ended is not sent.
  * - A value is returned only if it is certainly fresh, even after a restart or a reboot, or if the wall clock is wrong.
  * - While a server is connected, only awaits of followed keys are served from the cache, which has their latest state. Other
- *   cached responses are marked, and are returned only while no server is reachable. A relay that the servers have refused
+ *   cached responses are marked, and are returned only once no server has been reachable for 5 s. A relay that the servers have refused
  *   returns none.
  * - On disk, sensitive values appear only in queued writes and in the files of orders. They never appear in a listing, a watch or a log.
  * - Every request, body, watch, queue and cache has a limit.

@@ -8,6 +8,11 @@ export const relayLimits = {
   queueBytesMax: 64 * 1024 * 1024,
   /** Outcomes of queued writes that programs can still ask for. They are on disk too, about 200 bytes each. */
   outcomesMax: 1_000,
+  /**
+   * For this long without a server, reads wait instead of using the cache. It covers a restart or a failover. Together with the 3 s
+   * in which a silent server is detected, it must stay below the 10 s that the Puppet module allows a read.
+   */
+  reconnectMsMax: 5_000,
   cacheEntriesMax: 10_000,
   cacheBytesMax: 64 * 1024 * 1024,
   /** Cached keys that subscriptions keep up to date. Beyond this, the least recently requested keys are no longer followed. */

@@ -1,12 +1,12 @@
 /**
  * Serves the reads of local programs. An await of a followed key is served from the cache, which has its latest state. All
- * other reads go to the servers. While no server is reachable, fresh values come from the cache.
+ * other reads go to the servers. They wait through a reconnect, and only during an outage (`outage.ts`) do fresh values come from the cache.
  *
  * A key is followed if the relay tracks its changes (`follower.ts`). An alternative is a set of keys; it is complete when all of them
  * have values.
  *
- * `uplink` is the connection to the servers. It is `unreachable` during an outage, but not if the servers have refused this relay: a
- * revoked relay must not fall back to its cache.
+ * `uplink` is the connection to the servers. If they have refused this relay, that is no outage: a revoked relay must not fall back to
+ * its cache.
  */
 import { anySignal, withAnySignal } from '../lib/signals/index.ts';
 import { FutureRejectedError, TimedOutError } from '../client/index.ts';
@@ -15,10 +15,12 @@ import { FuturestoreError } from '../protocol/index.ts';
 import type { Future } from '../protocol/index.ts';
 import { Notifier, until } from './notifier.ts';
 import type { Cache } from './cache.ts';
+import type { CacheCorrections } from './cache-corrections.ts';
 import { refreshMs } from './follower.ts';
 import type { Follower } from './follower.ts';
+import type { Outage } from './outage.ts';
 import type { ReadingClient, Uplink } from './uplink.ts';
-import type { Timers } from './timers.ts';
+import type { Cancel, Timers } from './timers.ts';
 
 export interface GetResult {
   readonly future: Future | undefined;
@@ -74,13 +76,25 @@ type KeyStatus =
   /** The servers have been asked, and have not answered yet. */
   | { readonly kind: 'loading' };
 
+interface ReadsParts {
+  readonly uplink: Uplink;
+  readonly outage: Outage;
+  readonly cache: Cache;
+  readonly corrections: CacheCorrections;
+  readonly follower: Follower;
+}
+
 export class Reads {
+  readonly #outage: Outage;
+  readonly #corrections: CacheCorrections;
   readonly #uplink: Uplink;
   readonly #cache: Cache;
   readonly #follower: Follower;
   readonly #timers: Timers;
 
-  constructor(uplink: Uplink, cache: Cache, follower: Follower, timers: Timers) {
+  constructor({ uplink, outage, cache, corrections, follower }: ReadsParts, timers: Timers) {
+    this.#outage = outage;
+    this.#corrections = corrections;
     this.#timers = timers;
     this.#uplink = uplink;
     this.#cache = cache;
@@ -93,6 +107,8 @@ export class Reads {
       () => this.#cachedOffline(key),
       async (client, options) => {
         const future = await this.#evictOnFailure([key], client.get(key, { ...options, stale }));
+        if (stale && future !== undefined) this.#corrections.seen(future);
+        if (stale && future === undefined) this.#corrections.drop(key);
         // Don't cache a stale read, or a key whose subscription already keeps the cache current.
         if (stale || this.#follower.isCurrent(key)) return { future, fromCache: false };
         if (future === undefined) this.#cache.forget(key);
@@ -131,6 +147,14 @@ export class Reads {
       const complete = await this.#evictOnFailure(alternatives.flat(), request);
       const awaited = toAwaitedMany(complete, { fromCache: false });
       this.#updateCache(awaited.futures);
+      // The answer has all complete alternatives, so a single key that it lacks has no value.
+      if (options.leastGeneration === undefined) {
+        const completeIndices = new Set(awaited.alternatives);
+        const missing = alternatives.filter(
+          (keys, index) => keys.length === 1 && !completeIndices.has(index),
+        );
+        for (const key of missing.flat()) this.#corrections.drop(key);
+      }
       return awaited;
     });
   }
@@ -141,6 +165,7 @@ export class Reads {
     return this.#fromCacheOrServer<AwaitedMany>(waitOptions, neverCached, async (client, requestOptions) => {
       const futures = await client.awaitMany(pattern, { ...options, ...requestOptions });
       this.#updateCache(futures);
+      if (options.leastGeneration === undefined) this.#corrections.listed(pattern, { futures });
       return { alternatives: undefined, futures, fromCache: false };
     });
   }
@@ -152,7 +177,8 @@ export class Reads {
 
   /**
    * Follows all keys of the alternatives, and waits until one alternative is available. The result is empty after `timeoutMs`. While keys
-   * are still loading, a shorter timeout is extended to `initialLoadMs`.
+   * are still loading, a shorter timeout is extended to `initialLoadMs`. It also waits through a reconnect, whatever the timeout, because
+   * an empty result would claim that the keys have no values.
    */
   async available(
     alternatives: readonly (readonly string[])[],
@@ -168,9 +194,8 @@ export class Reads {
       timeout.notify();
     });
     const extendedTimeout = new AbortController();
-    const cancelExtendedTimeout = this.#timers.after(Math.max(timeoutMs, initialLoadMs), () =>
-      extendedTimeout.abort(),
-    );
+    const startedAtMs = this.#timers.monotonicMs();
+    let cancelExtendedTimeout: Cancel | undefined;
     // The follower stops tracking some keys unless they are requested again.
     const stopRefreshing = this.#timers.every(refreshMs, () => this.#follower.follow(alternatives.flat()));
 
@@ -181,8 +206,13 @@ export class Reads {
       if (hasTimedOut && !isLoading) return nothingAvailable;
       return undefined;
     };
-    const notifiers = [this.#cache.changed, this.#follower.changed, this.#uplink.changed, timeout];
+    const notifiers = [this.#cache.changed, this.#follower.changed, this.#outage.changed, timeout];
     try {
+      await until([this.#outage.changed], () => (this.#outage.isReconnecting ? undefined : true), signal);
+      const leftMs = timeoutMs - (this.#timers.monotonicMs() - startedAtMs);
+      cancelExtendedTimeout = this.#timers.after(Math.max(leftMs, initialLoadMs), () =>
+        extendedTimeout.abort(),
+      );
       // `until` calls the function again after each notification, until it returns a result.
       return await withAnySignal([signal, extendedTimeout.signal], (either) =>
         until(notifiers, resultIfReady, either),
@@ -194,7 +224,7 @@ export class Reads {
     } finally {
       stopRefreshing();
       cancelTimeout();
-      cancelExtendedTimeout();
+      cancelExtendedTimeout?.();
     }
   }
 
@@ -217,6 +247,7 @@ export class Reads {
 
   #status(key: string): KeyStatus {
     if (this.#uplink.refusal !== undefined) return { kind: 'refused' };
+    if (this.#outage.isReconnecting) return { kind: 'loading' };
     if (this.#uplink.connected === undefined) {
       return this.#cachedOffline(key) === undefined ? { kind: 'unsettled' } : { kind: 'resolved' };
     }
@@ -239,15 +270,16 @@ export class Reads {
     return { kind: 'rejected', rejection: { key, generation, ...rejection, producer } };
   }
 
-  /** A fresh value, if no server can be reached. Never a rejection, because the producer may have tried again since. */
+  /** A fresh value, during an outage. Never a rejection, because the producer may have tried again since. */
   #cachedOffline(key: string): GetResult | undefined {
-    if (!this.#uplink.unreachable) return undefined;
+    if (!this.#outage.isOngoing) return undefined;
     const future = this.#cache.fresh(key);
     return future?.state === 'resolved' ? { future, fromCache: true } : undefined;
   }
 
   #mayAwaitFromCache(key: string): boolean {
-    return this.#uplink.unreachable || this.#follower.isCurrent(key);
+    // A subscription still counts as current while its server is silent.
+    return this.#outage.isOngoing || (this.#uplink.connected !== undefined && this.#follower.isCurrent(key));
   }
 
   /** The first alternative that is complete in the cache. */
@@ -312,7 +344,7 @@ export class Reads {
     const finished = new AbortController();
     const either = anySignal([signal, finished.signal]);
     const options = timeoutMs === undefined ? { signal: either } : { signal: either, timeoutMs };
-    const notifiers = [this.#uplink.changed, this.#cache.changed];
+    const notifiers = [this.#outage.changed, this.#cache.changed];
     // The slower of the two is aborted. Its rejection is expected.
     const fromCache = until(notifiers, cached, either);
     fromCache.catch(() => undefined);

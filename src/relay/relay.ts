@@ -8,6 +8,7 @@ import { setMaxListeners } from 'node:events';
 import type { Client } from '../client/index.ts';
 import type { Operation } from '../protocol/index.ts';
 import { Cache } from './cache.ts';
+import { CacheCorrections } from './cache-corrections.ts';
 import { ClusterClock, linuxClock } from './clock.ts';
 import type { Anchor, MachineClock } from './clock.ts';
 import { Follower } from './follower.ts';
@@ -24,6 +25,7 @@ import type { RelayCertificate } from './metrics.ts';
 import { Orders } from './orders/orders.ts';
 import type { NodeOptions } from './orders/order-parts.ts';
 import { LeaseRecords } from './lease-records.ts';
+import { Outage } from './outage.ts';
 import { Reads } from './reads.ts';
 import { Sender } from './sender.ts';
 import { StateDirectory } from './state-directory.ts';
@@ -137,6 +139,10 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   const follower = new Follower(uplink, cache, logger, limits, host);
   running.follower = follower;
   cache.onEvicted = (key) => follower.unfollow(key);
+  const corrections = new CacheCorrections(cache, follower);
+  queue.onOtherOutcome = (operation, error) =>
+    error === undefined ? corrections.drop(operation.key) : corrections.writeFailed(operation, error.code);
+  const outage = new Outage(uplink, host, limits.reconnectMsMax);
   await uplink.start();
   const sender = new Sender({ queue, state, uplink, logger, timers: host });
   await sender.start();
@@ -173,7 +179,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   await turns.start();
 
   const services = httpServicesOf(
-    { host, limits, clock, cache, queue, uplink, follower, leases, turns },
+    { host, limits, clock, cache, corrections, outage, queue, uplink, follower, leases, turns },
     options,
   );
   await listen(running, services, options, limits);
@@ -223,6 +229,8 @@ interface ApiParts {
   readonly limits: RelayLimits;
   readonly clock: ClusterClock;
   readonly cache: Cache;
+  readonly corrections: CacheCorrections;
+  readonly outage: Outage;
   readonly queue: WriteQueue;
   readonly uplink: Uplink;
   readonly follower: Follower;
@@ -255,7 +263,9 @@ const httpServicesOf = (parts: ApiParts, options: RelayOptions): RelayServices =
   return {
     host,
     uplink,
-    reads: new Reads(uplink, cache, follower, host),
+    clock: parts.clock,
+    reads: new Reads(parts, host),
+    corrections: parts.corrections,
     follower,
     queue,
     bodies: new BodyReader(limits),

@@ -10,14 +10,18 @@
  * - The session expired, because the relay was offline for longer than its grace period. At most one write may have been sent.
  * - Another process used the same identifiers: this state directory is an older copy, from a machine snapshot or a second
  *   relay. The other process may have sent any write in the queue.
+ *
+ * A write is neither sent nor resent after its TTL or deadline has ended (`write-lifetime.ts`).
  */
 import { strict as assert } from 'node:assert';
+import { CancelledError, OperationFailedError, TimedOutError } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
-import type { Future, Operation } from '../protocol/index.ts';
+import type { Future, WriteResult } from '../protocol/index.ts';
 import { until } from './notifier.ts';
 import type { StateDirectory } from './state-directory.ts';
 import type { ReadingClient, RelayLogger, Uplink } from './uplink.ts';
 import { evidenceOf } from './write-evidence.ts';
+import { describeLifetime, expiredUnsentError, sendableForMs, withAgeDeducted } from './write-lifetime.ts';
 import type { QueuedWrite, WriteQueue } from './write-queue.ts';
 import type { Timers } from './timers.ts';
 
@@ -27,8 +31,6 @@ const possiblySentBelowRecord = 'doubtful';
 
 /** The delay before a retry after a transient failure. */
 const retryMs = 1_000;
-/** Queueing delays below this are not deducted from TTLs. */
-const deductedAgeMsMin = 1_000;
 
 const sessionEndedReason = 'its session expired before the servers responded';
 const directoryCopiedReason = "another process has used this relay's state directory, or a copy of it";
@@ -127,8 +129,8 @@ export class Sender {
       this.#setMark({ id: entry.id, session });
       await this.#stateDirectory.synced();
     }
-    // A write is sent only in the session that its mark names.
-    if (this.#mark?.session === session) await this.#send(entry, session);
+    // A write is sent only in the session that its mark names, and that session may have been lost during the sync.
+    if (this.#mark?.session === session && this.#uplink.session === session) await this.#send(entry, session);
   }
 
   async #send(entry: QueuedWrite, session: string): Promise<void> {
@@ -139,16 +141,15 @@ export class Sender {
       `write ${entry.id} would be sent under the mark of ${this.#mark?.id}`,
     );
     const isFirstAttempt = this.#isCertainlyUnsent;
+    const ageMs = this.#queue.ageMs(entry);
+    if (sendableForMs(entry.operation, ageMs) === 0) {
+      this.#finishAsExpired(entry, ageMs);
+      return;
+    }
     this.#isCertainlyUnsent = false;
     entry.attempts += 1;
     try {
-      const operation = withAgeDeducted(entry.operation, this.#queue.ageMs(entry));
-      // Only a volatile write (one that is not kept across restarts) can have more than one operation.
-      const otherOperations = entry.volatile?.rest ?? [];
-      const { results } = await this.#uplink.send([operation, ...otherOperations], {
-        session,
-        sequence: entry.id,
-      });
+      const { results } = await this.#attempt(entry, session, ageMs);
       const [result] = results;
       if (result === undefined)
         throw new FuturestoreError('PROTOCOL_ERROR', "the server's response to a write has no result");
@@ -156,6 +157,8 @@ export class Sender {
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       entry.lastError = error;
+      const isInterrupted = error instanceof CancelledError || error instanceof TimedOutError;
+      if (isInterrupted && !error.mayHaveHappened) this.#isCertainlyUnsent = isFirstAttempt;
       if (client.state.kind === 'closed') {
         // The write stays queued. Wait until the uplink has replaced the client.
         const newClient = (): ReadingClient | undefined =>
@@ -164,6 +167,29 @@ export class Sender {
         return;
       }
       await this.#handleError(entry, error, isFirstAttempt);
+    }
+  }
+
+  /**
+   * The client would resend a write on its next connection, however late and with the same TTL. So an attempt at a write that can expire
+   * ends with its connection, and the next one has a shorter TTL. Its timeout keeps a server without a leader from holding it too long.
+   */
+  async #attempt(entry: QueuedWrite, session: string, ageMs: number): Promise<WriteResult> {
+    // Only a volatile write (one that is not kept across restarts) can have more than one operation.
+    const operations = [withAgeDeducted(entry.operation, ageMs), ...(entry.volatile?.rest ?? [])];
+    const name = { session, sequence: entry.id };
+    const timeoutMs = sendableForMs(entry.operation, ageMs);
+    if (timeoutMs === undefined) return this.#uplink.send(operations, { name });
+    const { client, connected: server } = this.#uplink;
+    const connectionLost = new AbortController();
+    const stopListening = this.#uplink.changed.listen(() => {
+      const { state } = client;
+      if (state.kind !== 'connected' || state.server !== server) connectionLost.abort();
+    });
+    try {
+      return await this.#uplink.send(operations, { name, timeoutMs, signal: connectionLost.signal });
+    } finally {
+      stopListening();
     }
   }
 
@@ -181,17 +207,22 @@ export class Sender {
       case 'OUTCOME_UNKNOWN':
         await this.#recoverOutcome(entry, sessionEndedReason);
         return;
+      case 'CANCELLED':
+        // `#attempt` has ended with its connection. The next one waits for the session.
+        return;
       case 'TIMED_OUT':
       case 'UNAVAILABLE':
       case 'TOO_MANY_REQUESTS':
-      case 'CANCELLED':
       case 'CONNECTION_CLOSED':
         await this.#pause();
         return;
       case 'PERMISSION_DENIED':
       case 'VALUE_TOO_LARGE':
-        // The servers check policies before they detect duplicates, so an earlier attempt may have succeeded.
-        if (isFirstAttempt) this.#finish(entry, { state: 'failed', error });
+      case 'QUOTA_EXCEEDED':
+        // The servers check policies before they detect duplicates, so an earlier attempt may have succeeded. Only the log's own
+        // refusal for a quota, which names the operation, rules that out.
+        if (isFirstAttempt || (error.code === 'QUOTA_EXCEEDED' && error instanceof OperationFailedError))
+          this.#finish(entry, { state: 'failed', error });
         else
           await this.#recoverOutcome(
             entry,
@@ -221,8 +252,8 @@ export class Sender {
   async #recoverOutcome(entry: QueuedWrite, why: string): Promise<void> {
     const reading = await this.#readKey(entry);
     if (reading === 'retry_later') return;
-    // An unchanged key proves nothing while the write can still arrive, so the time of acceptance is not used.
-    const evidence = this.#evidenceFor(entry, { future: reading.future, acceptedAtMs: undefined });
+    // An unchanged key proves nothing while the write can still arrive, so `did_not_happen` counts as unknown.
+    const evidence = this.#evidenceFor(entry, reading);
     if (evidence === 'happened' && reading.future !== undefined)
       this.#finishAsCommitted(entry, reading.future);
     else this.#finishAsUnknown(entry, why);
@@ -268,6 +299,14 @@ export class Sender {
     this.#finish(entry, { state: 'committed', result: { state, generation, revision, unchanged: true } });
   }
 
+  /** If an attempt may have arrived, the key proves nothing: the write's value would have expired, and an equal one is another write's. */
+  #finishAsExpired(entry: QueuedWrite, ageMs: number): void {
+    const { operation } = entry;
+    if (this.#isCertainlyUnsent)
+      this.#finish(entry, { state: 'failed', error: expiredUnsentError(operation, ageMs) });
+    else this.#finishAsUnknown(entry, `${describeLifetime(operation)} ended before the servers responded`);
+  }
+
   #finishAsUnknown(entry: QueuedWrite, why: string): void {
     const { operation } = entry;
     const text = `the outcome of ${operation.kind} ${operation.key} is unknown: ${why}; read the key, then write again`;
@@ -306,25 +345,3 @@ export class Sender {
     await this.#timers.sleep(retryMs, signal).catch(() => undefined);
   }
 }
-
-/** Deducts the time spent in the queue from the operation's TTL or deadline. */
-const withAgeDeducted = (operation: Operation, exactAgeMs: number): Operation => {
-  const ageMs = Math.floor(exactAgeMs);
-  if (ageMs < deductedAgeMsMin) return operation;
-  const left = (ms: number): number => Math.max(1, ms - ageMs);
-  switch (operation.kind) {
-    case 'resolve':
-    case 'reject':
-      return operation.ttlMs === undefined ? operation : { ...operation, ttlMs: left(operation.ttlMs) };
-    case 'touch':
-      return { ...operation, ttlMs: left(operation.ttlMs) };
-    case 'declare':
-      return operation.deadlineMs === undefined
-        ? operation
-        : { ...operation, deadlineMs: left(operation.deadlineMs) };
-    case 'delete':
-      return operation;
-    default:
-      return operation satisfies never;
-  }
-};

@@ -8,7 +8,7 @@
  * `send`. The session is also on disk, so that a restarted relay can resend a write without applying it twice.
  */
 import { IdentityRefusedError } from '../client/index.ts';
-import type { Client, ClientOptions, ClientState, WriteName } from '../client/index.ts';
+import type { Client, ClientOptions, ClientState, WriteOptions } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Operation } from '../protocol/index.ts';
 import { Notifier } from './notifier.ts';
@@ -179,8 +179,11 @@ export class Uplink {
   }
 
   /** For the sender only. `name` identifies the write: its session, and its number in the write queue. */
-  send(operations: readonly Operation[], name: WriteName): ReturnType<Client['batch']> {
-    return this.#clientOrThrow().batch(operations, { name });
+  send(
+    operations: readonly Operation[],
+    options: WriteOptions & Required<Pick<WriteOptions, 'name'>>,
+  ): ReturnType<Client['batch']> {
+    return this.#clientOrThrow().batch(operations, options);
   }
 
   #clientOrThrow(): Client {

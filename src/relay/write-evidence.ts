@@ -1,8 +1,13 @@
 /** Infers from a key's current state whether a write was applied, when its response was lost. */
 import type { Future, Operation } from '../protocol/index.ts';
+import { lifetimeMsOf } from './write-lifetime.ts';
 
 /** Whether the key looks exactly as it does after this operation by this principal. */
-const reflectsOperation = (operation: Operation, future: Future, principal: string | undefined): boolean => {
+export const reflectsOperation = (
+  operation: Operation,
+  future: Future,
+  principal: string | undefined,
+): boolean => {
   switch (operation.kind) {
     case 'resolve':
       return (
@@ -28,6 +33,14 @@ const reflectsOperation = (operation: Operation, future: Future, principal: stri
   }
 };
 
+/** Whether the key is older than a write that would have set its TTL or deadline. An equal value is then an earlier write's. */
+const lacksRenewal = (
+  operation: Operation,
+  future: Future | undefined,
+  acceptedAtMs: number | undefined,
+): boolean =>
+  lifetimeMsOf(operation) !== undefined && future !== undefined && future.changedAtMs < (acceptedAtMs ?? 0);
+
 /**
  * - `happened`: the key shows what was asked for. If somebody else wrote the same, the result is the same too.
  * - `did_not_happen`: the key does not exist, or has not changed since the write was accepted. The write can be sent.
@@ -43,7 +56,8 @@ export const evidenceOf = (
   principal: string | undefined,
   acceptedAtMs: number | undefined,
 ): 'happened' | 'did_not_happen' | 'unknown' => {
-  if (future !== undefined && reflectsOperation(operation, future, principal)) return 'happened';
+  const isReflected = future !== undefined && reflectsOperation(operation, future, principal);
+  if (isReflected && !lacksRenewal(operation, future, acceptedAtMs)) return 'happened';
   if (acceptedAtMs === undefined) return 'unknown';
   return future === undefined || future.changedAtMs < acceptedAtMs ? 'did_not_happen' : 'unknown';
 };

@@ -124,6 +124,8 @@ export class WriteQueue {
   onAcceptedIntoEmptyQueue: (id: number) => void = () => undefined;
   /** Called before any program learns of the result. */
   onCommitted: (operation: Operation, result: Committed) => void = () => undefined;
+  /** Called for each operation of a write that has failed, or of a committed volatile write, before its caller learns of it. */
+  onOtherOutcome: (operation: Operation, error: FuturestoreError | undefined) => void = () => undefined;
   /** Notifies when a write is accepted or finishes. */
   readonly changed = new Notifier();
 
@@ -212,8 +214,8 @@ export class WriteQueue {
   /** Milliseconds since the write was accepted, by the clocks of this machine. */
   ageMs({ acceptedAt }: QueuedWrite): number {
     const now = this.#clock.moment();
-    // `elapsedMs` is undefined across a reboot, which leaves only the wall clock.
-    return Math.max(0, elapsedMs(acceptedAt, now) ?? now.wallMs - acceptedAt.wallMs);
+    // `elapsedMs` is undefined across a reboot, which leaves the wall clock. Even if that is behind, the uptime has passed.
+    return elapsedMs(acceptedAt, now) ?? Math.max(now.sinceBootMs, now.wallMs - acceptedAt.wallMs);
   }
 
   /**
@@ -316,6 +318,9 @@ export class WriteQueue {
   /** Removes the first write from the queue, and records its outcome. */
   end(entry: QueuedWrite, completion: Completion): void {
     assert(entry === this.first, `write ${entry.id} has ended before write ${this.first?.id}`);
+    const error = completion.state === 'failed' ? completion.error : undefined;
+    if (error !== undefined || entry.volatile !== undefined)
+      for (const one of [entry.operation, ...(entry.volatile?.rest ?? [])]) this.onOtherOutcome(one, error);
     if (entry.volatile === undefined) {
       this.#replaceWithOutcome(entry, completion);
       this.#evictOldestOutcomes();

@@ -205,10 +205,7 @@ describe('a write that was accepted while no server could be reached', () => {
     const leftMs = Date.parse(expiresAt) - Date.parse(changedAt);
     expect(leftMs).toBeGreaterThan(hourMs - 30_000);
     expect(leftMs).toBeLessThan(hourMs);
-    await eventually('the short one has expired', async () => {
-      const { body: short } = await relay.ask('/v1/futures/nodes/short');
-      return (short as { future: { state: string } }).future.state === 'expired';
-    });
+    expect(await relay.ask('/v1/futures/nodes/short')).toMatchObject({ status: 404 });
   });
 
   test('does not block the others when the servers refuse it, and its outcome says why', async () => {

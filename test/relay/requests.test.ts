@@ -148,7 +148,7 @@ describe('a local program', () => {
     );
     expect((await Promise.all(claims)).map(({ body }) => body)).toEqual([
       { won: false, winner: 'web1' },
-      { won: true, winner: 'web1' },
+      expect.objectContaining({ won: true, winner: 'web1', generation: 1 }),
     ]);
   });
 
@@ -394,7 +394,7 @@ describe('a wrong request is refused with a reason', () => {
     ],
     ['a prefetch of patterns', '/v1/prefetch', { keys: ['nodes/*'] }, 400, 'INVALID_KEY'],
     ['another key', '/v1/resolve', { key: 'other/a', value: '' }, 403, 'PERMISSION_DENIED'],
-    ['a touch of nothing', '/v1/touch', { key: 'nodes/a', ttl_ms: 5 }, 404, 'NOT_FOUND'],
+    ['a touch of nothing', '/v1/touch', { key: 'nodes/a', ttl_ms: 60_000 }, 404, 'NOT_FOUND'],
     [
       'a condition that does not hold',
       '/v1/resolve',

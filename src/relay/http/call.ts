@@ -1,6 +1,8 @@
 /** What every route handler gets: the relay's services, and one call from a program (a local client of the API). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { limits } from '../../protocol/index.ts';
+import type { CacheCorrections } from '../cache-corrections.ts';
+import type { ClusterClock } from '../clock.ts';
 import type { Follower } from '../follower.ts';
 import type { Host } from '../host.ts';
 import type { Leases } from '../leases.ts';
@@ -29,7 +31,10 @@ export interface RelayServices {
   readonly host: Host;
   /** The connection to the servers. */
   readonly uplink: Uplink;
+  readonly clock: ClusterClock;
   readonly reads: Reads;
+  /** Must be shown every response that bypasses `reads`. */
+  readonly corrections: CacheCorrections;
   /** Keeps chosen keys current in the cache. */
   readonly follower: Follower;
   readonly queue: WriteQueue;

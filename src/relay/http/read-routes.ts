@@ -27,12 +27,14 @@ export const list = async (relay: RelayServices, call: Call): Promise<void> => {
   const { query } = call;
   const after = query.get('after');
   const limit = numberParameter(query, 'limit', limits.listPageFuturesMax);
-  const page = await relay.uplink.client.list(query.get('pattern') ?? '**', {
+  const pattern = query.get('pattern') ?? '**';
+  const page = await relay.uplink.client.list(pattern, {
     ...callOptions(call, timeoutOf(query)),
     values: booleanParameter(query, 'values'),
     ...(after !== null && { after }),
     ...(limit !== undefined && { limit }),
   });
+  relay.corrections.listed(pattern, page, after ?? '');
   answerJson(call.response, 200, {
     futures: page.futures.map((future) => relay.formatFuture(future, /* revealSensitive */ false)),
     ...(page.next !== undefined && { next: page.next }),
@@ -46,6 +48,11 @@ export const lookup = async (relay: RelayServices, call: Call): Promise<void> =>
     relay.uplink.client,
     lookupBody,
     callOptions(call, lookupBody.timeout_ms ?? defaultTimeoutMs),
+  );
+  relay.corrections.listed(
+    lookupBody.key ?? lookupBody.pattern ?? '',
+    found,
+    lookupBody.key === undefined ? lookupBody.after : '',
   );
   answerJson(call.response, 200, {
     ...found,
@@ -136,7 +143,8 @@ export const watch = async (relay: RelayServices, call: Call): Promise<void> => 
   const subscription = relay.uplink.client.subscribe(patterns, { from, signal: call.signal });
   watches.inUse += 1;
   try {
-    await writeWatch(call.response, subscription, relay.formatFuture, call.signal);
+    const onEvent = relay.corrections.watcher(patterns, from === 'present');
+    await writeWatch(call.response, subscription, relay.formatFuture, call.signal, onEvent);
   } finally {
     watches.inUse -= 1;
   }

@@ -36,6 +36,7 @@ export const writeWatch = async (
   subscription: Subscription,
   formatFuture: FormatFuture,
   signal: AbortSignal,
+  onEvent: (event: SubscriptionEvent) => void,
 ): Promise<void> => {
   const write = async (data: unknown): Promise<void> => {
     if (!response.write(`${printableJson(data)}\n`)) await once(response, 'drain', { signal });
@@ -53,7 +54,10 @@ export const writeWatch = async (
     response.write(`${printableJson({ kind: 'progress', position: text })}\n`);
   }, progressMs);
   try {
-    for await (const event of subscription) await write(eventAsJson(event, formatFuture));
+    for await (const event of subscription) {
+      onEvent(event);
+      await write(eventAsJson(event, formatFuture));
+    }
   } catch (error) {
     if (signal.aborted) return;
     if (!(error instanceof FuturestoreError)) throw error;

@@ -7,7 +7,8 @@ import type { IncomingMessage } from 'node:http';
 import { withAnySignal } from '../../lib/signals/index.ts';
 import { claimKey } from '../../client/index.ts';
 import type { Operation, OperationResult } from '../../protocol/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
+import { FuturestoreError, hasErrorCode } from '../../protocol/index.ts';
+import { lifetimeMsOf } from '../write-lifetime.ts';
 import type { QueuedWriteOutcome } from '../write-queue.ts';
 import { answerJson, errorAsJson, statusOf } from './answers.ts';
 import { claimRequest, writeRequest } from './bodies.ts';
@@ -111,7 +112,8 @@ export const writeHandler =
     } else if (wait === 'queued') {
       answerJson(call.response, 202, { queued: { id } });
     } else {
-      const message = `${kind} ${operation.key} got no response within ${timeoutMs} ms${connectionProblem(relay)}; it is queued as ${id} and will still be sent`;
+      const unlessExpired = lifetimeMsOf(operation) === undefined ? '' : ', unless it expires first';
+      const message = `${kind} ${operation.key} got no response within ${timeoutMs} ms${connectionProblem(relay)}; it is queued as ${id} and will still be sent${unlessExpired}`;
       answerCommitTimeout(call, id, message);
     }
   };
@@ -182,16 +184,41 @@ export const compare = async (relay: RelayServices, call: Call): Promise<void> =
   answerJson(call.response, 200, { same });
 };
 
+/** A claim whose write has expired in the queue, or has an unknown outcome, can be made again. */
+const asUnconfirmed = (error: unknown): 'unconfirmed' => {
+  if (hasErrorCode(error, 'TIMED_OUT') || hasErrorCode(error, 'OUTCOME_UNKNOWN')) return 'unconfirmed';
+  throw error;
+};
+
 /** Of all clients that claim a key, the first one wins. The response names the winner. */
 export const claim = async (relay: RelayServices, call: Call): Promise<void> => {
   const { key, options, timeoutMs = defaultTimeoutMs } = claimRequest(await relay.bodies.json(call.request));
   const leftMs = countdown(relay, timeoutMs);
-  const claimed = await claimKey(key, options, {
-    get: () => relay.uplink.client.get(key, callOptions(call, leftMs())),
-    write: committingWriter(relay, call, leftMs, 'claim again to find out the winner'),
+  const write = committingWriter(relay, call, leftMs, 'claim again to find out the winner');
+  const { validForMs, validUntilMs, ...claimed } = await claimKey(key, options, {
+    // Not `relay.reads`, which could answer from the cache.
+    get: async () => {
+      const future = await relay.uplink.client.get(key, callOptions(call, leftMs()));
+      if (future === undefined) relay.corrections.drop(key);
+      else relay.corrections.seen(future);
+      return future;
+    },
+    write: (operation) => write(operation).catch(asUnconfirmed),
     principal: () => relay.uplink.connected?.principal,
+    // The clocks by which the queue shortens the TTL.
+    now: () => {
+      const { sinceBootMs, wallMs } = relay.clock.moment();
+      return { monotonicMs: sinceBootMs, wallMs };
+    },
+    clusterMs: () => relay.uplink.client.clock(callOptions(call, leftMs())),
   });
-  answerJson(call.response, 200, claimed);
+  answerJson(call.response, 200, {
+    ...claimed,
+    ...(validUntilMs !== undefined && {
+      valid_for_ms: validForMs,
+      valid_until: new Date(validUntilMs).toISOString(),
+    }),
+  });
 };
 
 export const listQueuedWrites = (relay: RelayServices, call: Call): Promise<void> => {

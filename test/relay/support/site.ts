@@ -339,6 +339,8 @@ export class Site {
       },
       clock: this.machine,
       ...options,
+      // An outage starts at once, unless the test is about the time before it.
+      limits: { reconnectMsMax: 0, ...options.limits },
     });
     const running = new RunningRelay(relay, socket, readOnlySocket, clients);
     this.#relays.push(running);

@@ -34,7 +34,7 @@ module PuppetX
           only(options, 'futurestore::claim', %w[ttl])
           relay = Run.relay
           if noop?
-            future = relay.future(key) if relay.present?
+            future = relay.future(key, cached: false) if relay.present?
             return future && future['state'] == 'resolved' ? Values.to_puppet(future) : "(not known in noop: #{key})"
           end
           relay.patiently { relay.claim(key, options['ttl'] && Durations.ms(options['ttl'], 'ttl')) }

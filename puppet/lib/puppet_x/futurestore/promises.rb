@@ -203,7 +203,8 @@ module PuppetX
           answer = relay.queued(id)
           next if answer['state'] != 'failed' || answer.dig('error', 'code') == 'ALREADY_SETTLED'
 
-          resource.err("the servers refused the queued value: #{answer.dig('error', 'message')}")
+          expired = answer.dig('error', 'code') == 'TIMED_OUT'
+          resource.err("#{expired ? 'the relay dropped' : 'the servers refused'} the queued value: #{answer.dig('error', 'message')}")
         end
       rescue Failure => e
         Puppet.debug { "Futurestore: queue: #{e.message}" }

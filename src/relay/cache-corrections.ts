@@ -1,0 +1,103 @@
+/**
+ * Removes cached values that some other response has shown to be outdated: a listing, a watch, a stale read or the outcome of a write.
+ * Otherwise an outage would bring back a value that a local program has already seen disappear. Nothing is added to the cache here.
+ */
+import type { SubscriptionEvent } from '../client/index.ts';
+import type { ErrorCode, Future, Operation } from '../protocol/index.ts';
+import { matches, parsePattern } from '../protocol/scopes/index.ts';
+import type { Cache } from './cache.ts';
+import type { Follower } from './follower.ts';
+import { reflectsOperation } from './write-evidence.ts';
+
+/** Whether the later state is more than a renewal of the cached one. */
+const replaces = (later: Future, cached: Future): boolean =>
+  later.generation !== cached.generation ||
+  later.state !== cached.state ||
+  (later.expiresAtMs ?? Infinity) < (cached.expiresAtMs ?? Infinity);
+
+/** Whether the write could have failed like this if the cached future were still the key's state. */
+const explainsFailure = (cached: Future, operation: Operation, code: ErrorCode): boolean => {
+  const {
+    ifAbsent,
+    ifRevision = cached.revision,
+    ifGeneration = cached.generation,
+  } = operation.preconditions;
+  if (code === 'PRECONDITION_FAILED')
+    return ifAbsent === true || ifRevision !== cached.revision || ifGeneration !== cached.generation;
+  if (code === 'ALREADY_SETTLED')
+    return cached.state === 'resolved' && !reflectsOperation(operation, cached, undefined);
+  return code !== 'NOT_FOUND' && code !== 'NO_VALUE' && code !== 'OUTCOME_UNKNOWN';
+};
+
+export class CacheCorrections {
+  readonly #cache: Cache;
+  readonly #follower: Pick<Follower, 'isSubscribed'>;
+
+  constructor(cache: Cache, follower: Pick<Follower, 'isSubscribed'>) {
+    this.#cache = cache;
+    this.#follower = follower;
+  }
+
+  /** A server has reported this state, which may be older than the cached one. */
+  seen(future: Future): void {
+    const cached = this.#cache.peek(future.key);
+    if (cached !== undefined && future.revision > cached.revision && replaces(future, cached))
+      this.drop(future.key);
+  }
+
+  /** A subscribed key is left to its subscription, which reports every change, but never resends a value that was dropped by mistake. */
+  drop(key: string): void {
+    if (!this.#follower.isSubscribed(key)) this.#cache.forget(key);
+  }
+
+  /** `futures` has every value that matches the pattern, from the key after `after` up to `next`. */
+  listed(
+    pattern: string,
+    { futures, next }: { readonly futures: readonly Future[]; readonly next?: string | undefined },
+    after = '',
+  ): void {
+    for (const future of futures) this.seen(future);
+    const listedKeys = new Set(futures.map(({ key }) => key));
+    for (const key of this.#cachedKeys([pattern])) {
+      const isInPage = key > after && (next === undefined || key <= next);
+      if (isInPage && !listedKeys.has(key)) this.drop(key);
+    }
+  }
+
+  /** Returns the function to call with each event of a watch. `isFromPresent`: the watch starts with the current state. */
+  watcher(patterns: readonly string[], isFromPresent: boolean): (event: SubscriptionEvent) => void {
+    let undelivered = new Set(isFromPresent ? this.#cachedKeys(patterns) : []);
+    return (event) => {
+      switch (event.kind) {
+        case 'future':
+          undelivered.delete(event.key);
+          this.seen(event.future);
+          break;
+        case 'deleted':
+          if (event.revision > (this.#cache.peek(event.key)?.revision ?? Infinity)) this.drop(event.key);
+          break;
+        case 'reset':
+          undelivered = new Set(this.#cachedKeys(patterns));
+          break;
+        case 'caught_up':
+          for (const key of undelivered) this.drop(key);
+          undelivered.clear();
+          break;
+        default:
+          event satisfies never;
+      }
+    };
+  }
+
+  writeFailed(operation: Operation, code: ErrorCode): void {
+    const cached = this.#cache.peek(operation.key);
+    if (cached !== undefined && !explainsFailure(cached, operation, code)) this.drop(operation.key);
+  }
+
+  #cachedKeys(patternTexts: readonly string[]): readonly string[] {
+    const patterns = patternTexts
+      .map((text) => parsePattern(text))
+      .flatMap((one) => (one.ok ? [one.pattern] : []));
+    return [...this.#cache.keys()].filter((key) => patterns.some((pattern) => matches(pattern, key)));
+  }
+}
