@@ -54,7 +54,12 @@ const printed = async (
 ): Promise<Buffer | undefined> => {
   const written: Uint8Array[] = [];
   const stdout = { write: (data: string | Uint8Array) => written.push(Buffer.from(data)) };
-  const isDone = await quickRead(commandLine, { stdout, variables, workingDirectory: cluster.path() });
+  const isDone = await quickRead(commandLine, {
+    stdout,
+    stderr: { write: () => true },
+    variables,
+    workingDirectory: cluster.path(),
+  });
   if (!isDone) expect(written).toEqual([]);
   return isDone ? Buffer.concat(written) : undefined;
 };

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { RelayClient } from '../../src/cli/command/relay-client.ts';
+import { quickRead } from '../../src/cli/futures/quick-read.ts';
 import { run } from '../../src/cli/index.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
 import { relayOfProfile } from '../../src/client/index.ts';
@@ -73,7 +74,10 @@ const command = async (
 /** Removes times, which differ between two runs. */
 const comparable = ({ code, stdout, stderr }: Ran): Ran => ({
   code,
-  stdout: stdout.replace(/"(changed|expires|deadline)At":"[^"]*"/g, '"$1At":…').replace(/ +\d+s /g, ' 0s '),
+  stdout: stdout
+    .replace(/"(changed|expires|deadline)At":"[^"]*"/g, '"$1At":…')
+    .replace(/"validForMs":\d+,"validUntil":"[^"]*"/g, '"valid":…')
+    .replace(/ +\d+s /g, ' 0s '),
   stderr,
 });
 
@@ -157,7 +161,7 @@ describe('a command prints the same through the relay as without it, with the sa
       ['resolve', key, 'one'],
       ['resolve', key, 'two'],
       ['resolve', key, 'two', '--if-revision', '77'],
-      ['touch', 'nodes/none', '--ttl', '1s'],
+      ['touch', 'nodes/none', '--ttl', '1h'],
       ['delete', 'nodes/none'],
       ['list', '**'],
       ['watch', '**'],
@@ -291,6 +295,49 @@ test('turn waits for a relay that is not running yet, and then for its first con
   await site.back();
   expect(await ran).toMatchObject({ code: 0 });
 });
+
+// Promise: relay-cache
+test('get and await report that a value came from the cache, and print the same value', async () => {
+  await command('relay', ['resolve', 'nodes/a', 'one']);
+  expect(await command('relay', ['get', 'nodes/a'])).toEqual({ code: 0, stdout: 'one', stderr: '' });
+  await site.away();
+  await relay.connected(false);
+  const stderr = "futurestore: nodes/a came from the relay's cache, and may have changed since\n";
+  const json = { key: 'nodes/a', value: 'one', from: 'cache' };
+  for (const verb of ['get', 'await']) {
+    expect(await command('relay', [verb, 'nodes/a'])).toEqual({ code: 0, stdout: 'one', stderr });
+    expect(JSON.parse((await command('relay', [verb, 'nodes/a', '--json'])).stdout)).toMatchObject(json);
+    const written = { stdout: '', stderr: '' };
+    await quickRead([verb, 'nodes/a'], {
+      variables: { FUTURESTORE_SOCKET: relay.socket },
+      workingDirectory: site.directory,
+      stdout: { write: (data) => (written.stdout += String(data)) },
+      stderr: { write: (data) => (written.stderr += String(data)) },
+    });
+    expect(written).toEqual({ stdout: 'one', stderr });
+  }
+  for (const option of [['--any'], ['--at-least', '1']]) {
+    const ran = await command('relay', ['await', ...option, 'nodes/a', 'nodes/b', '--json']);
+    expect(ran.stderr).toBe(stderr);
+    expect(JSON.parse(ran.stdout)).toMatchObject([json]);
+  }
+});
+
+// Promise: claims
+test.each(['relay', 'direct'] as const)(
+  'claim --json has the fencing number and the validity (%s)',
+  async (way) => {
+    const { stdout } = await command(way, ['claim', 'nodes/primary', '--ttl', '1h', '--json']);
+    const { validForMs, validUntil, ...rest } = JSON.parse(stdout) as {
+      validForMs: number;
+      validUntil: string;
+    };
+    expect(rest).toEqual({ key: 'nodes/primary', won: true, winner: 'web1', generation: 1 });
+    expect(validForMs).toBeGreaterThan(3_500_000);
+    expect(Date.parse(validUntil)).toBeLessThan(Date.now() + 3_600_000);
+    expect(await command(way, ['claim', 'nodes/primary'])).toEqual({ code: 0, stdout: 'web1\n', stderr: '' });
+  },
+);
 
 test('a watch that its user ends is cancelled, with and without the relay', async () => {
   for (const client of [new RelayClient(join(site.directory, 'relay.sock')), site.connect()]) {

@@ -31,7 +31,7 @@ export const slowFiles: readonly string[] = [
   'protocol/scopes/{matcher-speed,patterns,scope-model}',
   'relay/{attached-programs,cache,command,copied-directory,files,followed-output,leases,node-facts}',
   'relay/{offline-node,order-start,orders,processes,programs,puppet-tasks,queue,reboot,requests}',
-  'relay/{runner-processes,signed-plans,silent-servers,streams,turns}',
+  'relay/{expired-writes,outage,runner-processes,signed-plans,silent-servers,streams,turns}',
   'simulation/**/*',
   'store/disk/{contract,crashes,damage,encrypted-file,level-engine,level-faults,level-rows,power-failures}',
   'store/disk/{snapshot-file,torn-tails}',

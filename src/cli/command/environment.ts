@@ -1,4 +1,5 @@
 /** Everything that a command uses besides files and the network. Provided by the process, or by a test. */
+import type { Claim } from '../../client/index.ts';
 import type {
   AccessState,
   Change,
@@ -79,7 +80,7 @@ export interface FuturesClient {
   claim(
     key: string,
     options: RequestOptions & { readonly as?: string; readonly ttlMs?: number },
-  ): Promise<{ readonly won: boolean; readonly winner: string }>;
+  ): Promise<Claim>;
   batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
   /** `sealedFor`: the readers who can decrypt the value, as node names or selectors such as role=web. */
   resolveSealed(
@@ -93,6 +94,8 @@ export interface FuturesClient {
   clock?(options: RequestOptions): Promise<number>;
   /** This client's own permissions. Not available through a relay. */
   rights?(options: RequestOptions): Promise<AccessState>;
+  /** Relay only: whether a future that this client has returned came from the relay's cache. */
+  isFromCache?(future: Future): boolean;
   /** Relay only: its principal, as 'realm:name'. Undefined before its first connection; throws if that was refused. */
   identify?(): Promise<string | undefined>;
   /** Relay only: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { createInterface } from 'node:readline';
-import type { Stream, StreamRequest } from '../../client/index.ts';
+import type { Claim, Stream, StreamRequest } from '../../client/index.ts';
 import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type {
   ClusterStatus,
@@ -17,6 +17,8 @@ import type {
   WriteResult,
 } from '../../protocol/index.ts';
 import type { SubscriptionEvent, FuturesClient } from './environment.ts';
+import { claimThroughRelay } from './relay-claim.ts';
+import type { JsonClaim } from './relay-claim.ts';
 import { errorFromJson, eventFromJson, futureFromJson, operationAsJson } from './relay-json.ts';
 import type { JsonError, JsonEvent, JsonFuture } from './relay-json.ts';
 import { RelayStream } from './relay-stream.ts';
@@ -60,6 +62,13 @@ interface WriteAnswer<Result> {
   readonly message?: string;
 }
 
+/** The response to a read. */
+interface ReadAnswer {
+  readonly future?: JsonFuture;
+  readonly futures?: readonly JsonFuture[];
+  readonly from?: 'cache';
+}
+
 const committedResult = <Result>({ result, message }: WriteAnswer<Result>): Result => {
   if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
   return result;
@@ -95,6 +104,7 @@ export class RelayClient implements FuturesClient {
   #state: FuturesClient['state'] = { kind: 'connected' };
   /** The id of this process's lease (`lifeline` in the API): an open request, by which the relay notices when the process exits. */
   #lease: Promise<string> | undefined;
+  readonly #cachedFutures = new WeakSet<Future>();
 
   constructor(socket: string) {
     this.#socket = socket;
@@ -110,10 +120,7 @@ export class RelayClient implements FuturesClient {
   ): Promise<Future | undefined> {
     const path = `/v1/futures/${encodeURIComponent(key)}${queryOf({ timeout_ms: timeoutMs, stale })}`;
     try {
-      const { future } = (await this.#requestJson({ method: 'GET', path, timeoutMs })) as {
-        future: JsonFuture;
-      };
-      return futureFromJson(future);
+      return (await this.#read({ method: 'GET', path, timeoutMs }))[0];
     } catch (error) {
       if (error instanceof FuturestoreError && error.code === 'NOT_FOUND') return undefined;
       throw error;
@@ -152,9 +159,7 @@ export class RelayClient implements FuturesClient {
   ): Promise<{ readonly futures: readonly Future[] }> {
     const { timeoutMs, signal, leastGeneration } = options;
     const body = { any_of: anyOf, timeout_ms: timeoutMs, least_generation: leastGeneration };
-    const answer = await this.#requestJson({ method: 'POST', path: '/v1/await', body, timeoutMs, signal });
-    const { futures } = answer as { futures: readonly JsonFuture[] };
-    return { futures: futures.map(futureFromJson) };
+    return { futures: await this.#read({ method: 'POST', path: '/v1/await', body, timeoutMs, signal }) };
   }
 
   awaitMany(pattern: string, options: AwaitManyOptions): Promise<readonly Future[]>;
@@ -168,27 +173,42 @@ export class RelayClient implements FuturesClient {
   ): Promise<readonly Future[] | readonly { readonly futures: readonly Future[] }[]> {
     const selection = typeof what === 'string' ? { pattern: what } : { keys: what.anyOf };
     const body = { ...selection, at_least: atLeast, timeout_ms: timeoutMs };
-    const answer = await this.#requestJson({ method: 'POST', path: '/v1/await', body, timeoutMs, signal });
-    const futures = (answer as { futures: readonly JsonFuture[] }).futures.map(futureFromJson);
+    const futures = await this.#read({ method: 'POST', path: '/v1/await', body, timeoutMs, signal });
     if (typeof what === 'string') return futures;
     // Each key of `anyOf` is an alternative of its own, and gets its own result.
     return futures.map((future) => ({ futures: [future] }));
   }
 
+  isFromCache(future: Future): boolean {
+    return this.#cachedFutures.has(future);
+  }
+
+  async #read(call: RelayRequest): Promise<readonly Future[]> {
+    const answer = (await this.#requestJson(call)) as ReadAnswer;
+    const futures = (answer.future === undefined ? (answer.futures ?? []) : [answer.future]).map(
+      futureFromJson,
+    );
+    if (answer.from === 'cache') for (const future of futures) this.#cachedFutures.add(future);
+    return futures;
+  }
+
   async claim(
     key: string,
     options: { readonly as?: string; readonly ttlMs?: number; readonly timeoutMs?: number },
-  ): Promise<{ readonly won: boolean; readonly winner: string }> {
-    const { as, ttlMs, timeoutMs } = options;
-    const body = { key, as, ttl_ms: ttlMs, timeout_ms: timeoutMs };
-    const answer = await this.#requestJson({
-      method: 'POST',
-      path: '/v1/claim',
-      body,
-      timeoutMs,
-      writes: true,
+  ): Promise<Claim> {
+    const { as, ttlMs } = options;
+    return claimThroughRelay(key, ttlMs, async (spentMs) => {
+      const timeoutMs = options.timeoutMs && Math.max(1, options.timeoutMs - spentMs);
+      const body = { key, as, ttl_ms: ttlMs, timeout_ms: timeoutMs };
+      const answer = await this.#requestJson({
+        method: 'POST',
+        path: '/v1/claim',
+        body,
+        timeoutMs,
+        writes: true,
+      });
+      return answer as JsonClaim;
     });
-    return answer as { readonly won: boolean; readonly winner: string };
   }
 
   /** One operation: the relay has no batches. */

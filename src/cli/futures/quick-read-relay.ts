@@ -63,6 +63,12 @@ interface RelayFuture {
 interface RelayAnswer {
   readonly future?: RelayFuture;
   readonly futures?: readonly RelayFuture[];
+  readonly from?: 'cache';
+}
+
+export interface QuickAnswer {
+  readonly value: Buffer;
+  readonly isFromCache?: boolean;
 }
 
 const requestOf = ({ verb, key }: ReadRequest): string => {
@@ -73,7 +79,7 @@ const requestOf = ({ verb, key }: ReadRequest): string => {
   return `POST /v1/await HTTP/1.1\r\n${headers}${contentHeaders}\r\n${body}`;
 };
 
-export const readFromRelay = (path: string, request: ReadRequest): Promise<Buffer | undefined> =>
+export const readFromRelay = (path: string, request: ReadRequest): Promise<QuickAnswer | undefined> =>
   sendAndReadAnswer(createConnection(path), requestOf(request), (received) => {
     const body = httpBodyOf(received, 200);
     // The response is complete at its only newline.
@@ -81,5 +87,6 @@ export const readFromRelay = (path: string, request: ReadRequest): Promise<Buffe
     const answer = JSON.parse(body.toString()) as RelayAnswer;
     const { state, value, valueBase64 = '', sealedProblem } = answer.future ?? answer.futures?.[0] ?? {};
     if (state !== 'resolved' || sealedProblem !== undefined) throw new Error('no value');
-    return value === undefined ? Buffer.from(valueBase64, 'base64') : Buffer.from(value);
+    const bytes = value === undefined ? Buffer.from(valueBase64, 'base64') : Buffer.from(value);
+    return { value: bytes, isFromCache: answer.from === 'cache' };
   });

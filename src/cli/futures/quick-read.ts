@@ -12,7 +12,8 @@ import {
   socketVariable,
   firstDefaultProfile,
 } from '../command/profile-places.ts';
-import { readFromRelay, type ReadRequest } from './quick-read-relay.ts';
+import { cacheNotice } from './cache-notice.ts';
+import { readFromRelay, type QuickAnswer, type ReadRequest } from './quick-read-relay.ts';
 
 type ProfileEnvironment = Pick<CommandEnvironment, 'variables' | 'workingDirectory'>;
 
@@ -72,7 +73,7 @@ const readSimpleProfile = (file: string): SimpleProfile | undefined => {
   return { endpoints, paths, hasUnknownLines };
 };
 
-type Reader = (readRequest: ReadRequest) => Promise<Buffer | undefined>;
+type Reader = (readRequest: ReadRequest) => Promise<QuickAnswer | undefined>;
 
 const tlsSettings = ['ca', 'cert', 'key'];
 
@@ -91,14 +92,15 @@ const readerForProfile = (file: string): Reader | undefined => {
   const [ca, cert, key] = tlsSettings.map((setting) => readFileSync(paths.get(setting) ?? ''));
   return async (readRequest) => {
     const { readFromServer } = await import('./quick-read-server.ts');
-    return readFromServer(endpoint, { ca, cert, key }, readRequest);
+    const value = await readFromServer(endpoint, { ca, cert, key }, readRequest);
+    return value && { value };
   };
 };
 
 const fetchValue = async (
   { profile, ...readRequest }: QuickRequest,
   environment: ProfileEnvironment,
-): Promise<Buffer | undefined> => {
+): Promise<QuickAnswer | undefined> => {
   const socket = environment.variables[socketVariable];
   if (profile === undefined && socket)
     return readFromRelay(resolve(environment.workingDirectory, socket), readRequest);
@@ -111,15 +113,16 @@ const fetchValue = async (
 /** Prints the value. Returns false, having printed nothing, if the full program must handle the command. */
 export const quickRead = async (
   commandLine: readonly string[],
-  environment: ProfileEnvironment & Pick<CommandEnvironment, 'stdout'>,
+  environment: ProfileEnvironment & Pick<CommandEnvironment, 'stdout' | 'stderr'>,
 ): Promise<boolean> => {
   const request = parseCommandLine(commandLine);
   if (request === undefined) return false;
   // Errors are left to the full program, which repeats the request.
-  const value = await fetchValue(request, environment).catch(() => undefined);
-  if (value === undefined) return false;
-  const { stdout } = environment;
-  stdout.write(value);
+  const answer = await fetchValue(request, environment).catch(() => undefined);
+  if (answer === undefined) return false;
+  const { stdout, stderr } = environment;
+  if (answer.isFromCache === true) stderr.write(`futurestore: ${cacheNotice([request.key])}\n`);
+  stdout.write(answer.value);
   if (stdout.isTTY === true) stdout.write('\n');
   return true;
 };

@@ -8,6 +8,7 @@ import { printableJson } from '../../lib/text/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { ClusterStatus, Future } from '../../protocol/index.ts';
 import { blockingOf, type Blocking, type BlockingOptions } from './await-blocking.ts';
+import { cacheNotice } from './cache-notice.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import {
   clientCommand,
@@ -16,6 +17,7 @@ import {
   unavailableErrorFor,
   optionalDuration,
   timeoutOf,
+  warningPrinter,
   wholeNumber,
   withFuturesClient,
   writeJson,
@@ -40,8 +42,19 @@ const writeBareValue = (environment: CommandEnvironment, future: Future): void =
 };
 
 /** `get` and `await` reveal sensitive values, which `list` and `watch` hide. */
-const revealedJson = (future: Future): ReturnType<typeof futureAsJson> =>
-  futureAsJson(future, /* reveal */ true);
+const revealedJson = (client: FuturesClient, future: Future): ReturnType<typeof futureAsJson> => ({
+  ...futureAsJson(future, /* reveal */ true),
+  ...(client.isFromCache?.(future) === true && { from: 'cache' }),
+});
+
+const warnIfCached = (
+  environment: CommandEnvironment,
+  client: FuturesClient,
+  futures: readonly Future[],
+): void => {
+  const keys = futures.filter((future) => client.isFromCache?.(future) === true).map(({ key }) => key);
+  if (keys.length > 0) warningPrinter(environment)(cacheNotice(keys));
+};
 
 const writeLines = (environment: CommandEnvironment, futures: readonly Future[]): void => {
   for (const future of futures) environment.stdout.write(`${future.key}\t${valueAsLine(future)}\n`);
@@ -125,10 +138,15 @@ const get = async (
     const requests = [...new Set(keys)].map(async (key) => ({ key, future: await client.get(key, request) }));
     const answers = await Promise.all(requests);
     const futures = answers.flatMap(({ future }) => future ?? []);
+    warnIfCached(environment, client, futures);
     // JSON and lines show whatever was found, even if the command then fails. A bare value is printed only on success.
     if (format === 'json_object')
-      for (const future of futures) await writeJson(environment, revealedJson(future));
-    if (format === 'json_array') await writeJson(environment, futures.map(revealedJson));
+      for (const future of futures) await writeJson(environment, revealedJson(client, future));
+    if (format === 'json_array')
+      await writeJson(
+        environment,
+        futures.map((future) => revealedJson(client, future)),
+      );
     if (format === 'lines') writeLines(environment, futures.filter(hasReadableValue));
     for (const { key, future } of answers) await refuseWithoutValue(client, key, future, environment.now());
     await refuseSealed(futures);
@@ -261,13 +279,18 @@ const awaitKeys = async (
       if (options.json === true) await writeRejection(environment, error);
       throw await explainTimeout(client, error, distinctKeys, environment.now());
     });
+    warnIfCached(environment, client, futures);
     const [first] = futures;
     if (isSingleKey && first !== undefined) {
-      if (options.json === true) await writeJson(environment, revealedJson(first));
+      if (options.json === true) await writeJson(environment, revealedJson(client, first));
       await refuseSealed(futures);
       if (options.json !== true) writeBareValue(environment, first);
     } else {
-      if (options.json === true) await writeJson(environment, futures.map(revealedJson));
+      if (options.json === true)
+        await writeJson(
+          environment,
+          futures.map((future) => revealedJson(client, future)),
+        );
       else writeLines(environment, futures.filter(isReadable));
       await refuseSealed(futures);
     }

@@ -1,5 +1,6 @@
 /** The commands declare, resolve, reject, claim, delete and touch. */
 import type { Command } from 'commander';
+import type { Claim } from '../../client/index.ts';
 import { defaultContentType, limits, rejectionCodes, resolveTo } from '../../protocol/index.ts';
 import type { Operation, OperationResult, Preconditions } from '../../protocol/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
@@ -173,6 +174,12 @@ interface ClaimOptions extends ClientOptions {
   readonly ttl?: string;
 }
 
+const claimAsJson = (key: string, { validUntilMs, ...claimed }: Claim): Record<string, unknown> => ({
+  key,
+  ...claimed,
+  ...(validUntilMs !== undefined && { validUntil: new Date(validUntilMs).toISOString() }),
+});
+
 /** Prints who has the key. The exit code tells whether that is the caller. */
 const claim = async (environment: CommandEnvironment, key: string, options: ClaimOptions): Promise<void> => {
   const { as } = options;
@@ -180,7 +187,7 @@ const claim = async (environment: CommandEnvironment, key: string, options: Clai
   const claimOptions = { timeoutMs, ...(await optionalDuration('ttlMs', '--ttl', options.ttl)) };
   await withFuturesClient(environment, options, async (client) => {
     const claimed = await client.claim(key, as === undefined ? claimOptions : { ...claimOptions, as });
-    if (options.json === true) await writeJson(environment, { key, ...claimed });
+    if (options.json === true) await writeJson(environment, claimAsJson(key, claimed));
     else environment.stdout.write(`${escapeForTerminal(claimed.winner)}\n`);
     if (!claimed.won) throw new EndedWith(exitCodes.conflict);
   });
@@ -234,7 +241,7 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .option('--ttl <duration>', 'how long the claim lasts unless it is renewed (default: no limit)')
     .addHelpText(
       'after',
-      "\nPrints the winner's name. The exit code is 0 for the winner, even if it claims again, and 7 for the others.",
+      "\nPrints the winner's name. The exit code is 0 for the winner, even if it claims again, and 7 for the others.\nWith --json, the winner also gets a fencing number (generation), and until when the claim is valid.",
     )
     .action((key: string, options: ClaimOptions) => claim(environment, key, options));
   writeCommand(program, 'delete')

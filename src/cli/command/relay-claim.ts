@@ -1,0 +1,50 @@
+/** Judges a relay's answer to a claim when it reaches the command, because the claim may have expired on the way. */
+import type { Claim } from '../../client/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+
+/** The response to POST /v1/claim. Relays of earlier releases send only `won` and `winner`. */
+export interface JsonClaim {
+  readonly won: boolean;
+  readonly winner: string;
+  readonly generation?: number;
+  readonly valid_for_ms?: number;
+  readonly valid_until?: string;
+}
+
+/** An older relay does not allow for clock drift, so this share of the TTL is given up. */
+const driftShare = 1 / 500;
+
+/** What is left of the claim. The relay shares this machine's wall clock. An older relay reports no time, so the whole request counts. */
+const leftMsOf = (
+  json: JsonClaim,
+  ttlMs: number | undefined,
+  tookMs: number,
+  nowMs: number,
+): number | undefined => {
+  if (json.valid_for_ms !== undefined && json.valid_until !== undefined)
+    return Math.min(json.valid_for_ms, Date.parse(json.valid_until) - nowMs);
+  return ttlMs === undefined ? undefined : Math.floor(ttlMs * (1 - driftShare) - tookMs);
+};
+
+/** Calls `ask` a second time if the first answer is too late, as after a wait for the servers. */
+export const claimThroughRelay = async (
+  key: string,
+  ttlMs: number | undefined,
+  ask: (spentMs: number) => Promise<JsonClaim>,
+): Promise<Claim> => {
+  let spentMs = 0;
+  for (let attempt = 0; attempt < 2; attempt += 1) {
+    const askedAtMs = performance.now();
+    const json = await ask(spentMs);
+    const tookMs = performance.now() - askedAtMs;
+    spentMs += Math.ceil(tookMs);
+    const { won, winner, generation } = json;
+    const claim = { won, winner, ...(generation !== undefined && { generation }) };
+    const nowMs = Date.now();
+    const validForMs = won ? leftMsOf(json, ttlMs, tookMs, nowMs) : undefined;
+    if (validForMs === undefined) return claim;
+    if (validForMs > 0) return { ...claim, validForMs, validUntilMs: nowMs + validForMs };
+  }
+  const text = `the claim of ${key} had expired twice when the relay's answer arrived, after ${spentMs} ms in all: claim it with a longer TTL`;
+  throw new FuturestoreError('TIMED_OUT', text);
+};
