@@ -270,6 +270,25 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
     expect(await admin.get('nodes/a/out/pub/queued')).toMatchObject({ revision: future?.revision });
   });
 
+  // Promise: relay-cache
+  test('in an outage, a run gets cached values, but does not take the holder of a claim from the cache', async () => {
+    const key = 'nodes/b/out/pub/cached';
+    await admin.resolve(key, 'db1');
+    const reading = (verb: string): string =>
+      `notify { '${verb}': message => Deferred('sprintf', ['${verb} has %s', Deferred('futurestore::${verb}', ['${key}'])]) }`;
+    expect((await agents.apply('a', reading('get')).ended).output).toContain('get has db1');
+    await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
+    await agents.connected('a', false);
+    const read = await agents.apply('a', `${reading('await')} ${reading('get')}`).ended;
+    const noop = await agents.apply('a', reading('claim'), { args: ['--noop'] }).ended;
+    for (const id of cluster.ids) cluster.startServer(id);
+    await cluster.ready();
+    await Promise.all(['a', 'b', 'c'].map((name) => agents.connected(name)));
+    expect(read.output).toContain('await has db1');
+    expect(read.output).toContain('get has db1');
+    expect(noop.output).toContain('claim has (not known in noop');
+  });
+
   // Promise: puppet-waits-last
   test('nodes that wait for each other never deadlock, in whatever order they wait and publish', async () => {
     const node = (name: string, other: string): string =>

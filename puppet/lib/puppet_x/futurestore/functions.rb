@@ -33,10 +33,8 @@ module PuppetX
           deferred_only(scope, 'futurestore::claim')
           only(options, 'futurestore::claim', %w[ttl])
           relay = Run.relay
-          if noop?
-            future = relay.future(key, cached: false) if relay.present?
-            return future && future['state'] == 'resolved' ? Values.to_puppet(future) : "(not known in noop: #{key})"
-          end
+          return holder_in_noop(relay, key) if noop?
+
           relay.patiently { relay.claim(key, options['ttl'] && Durations.ms(options['ttl'], 'ttl')) }
         rescue ArgumentError => e
           raise Failure.new("futurestore::claim: #{e.message}", code: 'INVALID_ARGUMENT')
@@ -93,6 +91,17 @@ module PuppetX
         def noop?
           run = Run.current
           run&.resolving ? run.resolving.noop? : Puppet[:noop]
+        end
+
+        # The relay's cache may name an earlier holder, so it is not used.
+        def holder_in_noop(relay, key)
+          unknown = "(not known in noop: #{key})"
+          future = relay.future(key, cached: false) if relay.present?
+          future && future['state'] == 'resolved' ? Values.to_puppet(future) : unknown
+        rescue Failure => e
+          raise unless e.code == 'UNAVAILABLE' && !e.is_a?(RelayUnreachable)
+
+          unknown
         end
 
         # Noop shows a value that is there, and does not wait for one that is not.
