@@ -82,7 +82,7 @@ describe('a queued write', () => {
   });
 
   test('is sent with the shortest TTL if it waits for less than a second', () => {
-    const operation = resolveTo(key, Buffer.from('v'), { ttlMs: 1 });
+    const operation = resolveTo(key, Buffer.from('v'), { ttlMs: 1, contentType: 'text/plain' });
     expect([999, 1_000].map((ageMs) => sendableForMs(operation, ageMs))).toEqual([1, 0]);
   });
 

@@ -1,6 +1,7 @@
 /** Shared by all client commands: the common options, their parsing, and the connection. */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
+import { cacheNotice } from './cache-notice.ts';
 import type { CommandClient, CommandEnvironment, FuturesClient } from './environment.ts';
 import { printableJson } from '../../lib/text/index.ts';
 import { FuturestoreError, parseDuration } from '../../protocol/index.ts';
@@ -148,7 +149,11 @@ export const withFuturesClient = async (
       warningPrinter(environment)(
         '--token-file has no effect through a relay: specify a profile with --profile',
       );
-    return use(await environment.connectToRelay(socket));
+    const relay = await environment.connectToRelay(socket);
+    return use(relay).finally(() => {
+      const cachedKeys = [...(relay.cachedKeys ?? [])];
+      if (cachedKeys.length > 0) warningPrinter(environment)(cacheNotice(cachedKeys));
+    });
   }
   await withClient(environment, options, async (client) => {
     try {

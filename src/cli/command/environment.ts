@@ -94,6 +94,8 @@ export interface FuturesClient {
   clock?(options: RequestOptions): Promise<number>;
   /** This client's own permissions. Not available through a relay. */
   rights?(options: RequestOptions): Promise<AccessState>;
+  /** Relay only: the keys of all futures that came from the relay's cache. */
+  readonly cachedKeys?: ReadonlySet<string>;
   /** Relay only: whether a future that this client has returned came from the relay's cache. */
   isFromCache?(future: Future): boolean;
   /** Relay only: its principal, as 'realm:name'. Undefined before its first connection; throws if that was refused. */

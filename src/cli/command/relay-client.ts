@@ -100,6 +100,7 @@ const socketErrorOf = (socket: string, error: NodeJS.ErrnoException, writes: boo
 };
 
 export class RelayClient implements FuturesClient {
+  readonly cachedKeys = new Set<string>();
   readonly #socket: string;
   #state: FuturesClient['state'] = { kind: 'connected' };
   /** The id of this process's lease (`lifeline` in the API): an open request, by which the relay notices when the process exits. */
@@ -188,7 +189,11 @@ export class RelayClient implements FuturesClient {
     const futures = (answer.future === undefined ? (answer.futures ?? []) : [answer.future]).map(
       futureFromJson,
     );
-    if (answer.from === 'cache') for (const future of futures) this.#cachedFutures.add(future);
+    if (answer.from !== 'cache') return futures;
+    for (const future of futures) {
+      this.#cachedFutures.add(future);
+      this.cachedKeys.add(future.key);
+    }
     return futures;
   }
 

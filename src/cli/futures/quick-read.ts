@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { cacheNotice } from '../command/cache-notice.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import {
   administratorsProfile,
@@ -12,7 +13,6 @@ import {
   socketVariable,
   firstDefaultProfile,
 } from '../command/profile-places.ts';
-import { cacheNotice } from './cache-notice.ts';
 import { readFromRelay, type QuickAnswer, type ReadRequest } from './quick-read-relay.ts';
 
 type ProfileEnvironment = Pick<CommandEnvironment, 'variables' | 'workingDirectory'>;

@@ -8,7 +8,6 @@ import { printableJson } from '../../lib/text/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { ClusterStatus, Future } from '../../protocol/index.ts';
 import { blockingOf, type Blocking, type BlockingOptions } from './await-blocking.ts';
-import { cacheNotice } from './cache-notice.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import {
   clientCommand,
@@ -17,7 +16,6 @@ import {
   unavailableErrorFor,
   optionalDuration,
   timeoutOf,
-  warningPrinter,
   wholeNumber,
   withFuturesClient,
   writeJson,
@@ -46,15 +44,6 @@ const revealedJson = (client: FuturesClient, future: Future): ReturnType<typeof 
   ...futureAsJson(future, /* reveal */ true),
   ...(client.isFromCache?.(future) === true && { from: 'cache' }),
 });
-
-const warnIfCached = (
-  environment: CommandEnvironment,
-  client: FuturesClient,
-  futures: readonly Future[],
-): void => {
-  const keys = futures.filter((future) => client.isFromCache?.(future) === true).map(({ key }) => key);
-  if (keys.length > 0) warningPrinter(environment)(cacheNotice(keys));
-};
 
 const writeLines = (environment: CommandEnvironment, futures: readonly Future[]): void => {
   for (const future of futures) environment.stdout.write(`${future.key}\t${valueAsLine(future)}\n`);
@@ -138,7 +127,6 @@ const get = async (
     const requests = [...new Set(keys)].map(async (key) => ({ key, future: await client.get(key, request) }));
     const answers = await Promise.all(requests);
     const futures = answers.flatMap(({ future }) => future ?? []);
-    warnIfCached(environment, client, futures);
     // JSON and lines show whatever was found, even if the command then fails. A bare value is printed only on success.
     if (format === 'json_object')
       for (const future of futures) await writeJson(environment, revealedJson(client, future));
@@ -279,7 +267,6 @@ const awaitKeys = async (
       if (options.json === true) await writeRejection(environment, error);
       throw await explainTimeout(client, error, distinctKeys, environment.now());
     });
-    warnIfCached(environment, client, futures);
     const [first] = futures;
     if (isSingleKey && first !== undefined) {
       if (options.json === true) await writeJson(environment, revealedJson(client, first));

@@ -37,7 +37,10 @@ export const relayBehindLink = async (site: Site): Promise<Link> => {
     });
   };
   const server = createServer((near) => {
-    if (fault === 'cut') return void near.destroy();
+    if (fault === 'cut') {
+      near.destroy();
+      return;
+    }
     const far = connect(port, '127.0.0.1');
     forward(near, far, 'requests');
     forward(far, near, 'answers');
