@@ -8,6 +8,7 @@
 import type { LookupAddress, LookupOptions } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
+import { callbackify } from 'node:util';
 import { codeOf } from '../values/index.ts';
 
 /** A working name server answers well within this time. */
@@ -53,11 +54,11 @@ export const createLookup = (resolve: Resolve): LookupFunction => {
     const id = `${host} ${options.family ?? 0} ${options.hints ?? 0}`;
     const name = names.get(id) ?? new Name(() => resolve(host, options));
     names.set(id, name);
-    name.addresses().then(
-      (all) =>
-        options.all === true ? callback(null, all) : callback(null, all[0]?.address ?? '', all[0]?.family),
-      (error: NodeJS.ErrnoException) => callback(error, ''),
-    );
+    callbackify(() => name.addresses())((error, all) => {
+      if (error) callback(error, '');
+      else if (options.all === true) callback(null, all);
+      else callback(null, all[0]?.address ?? '', all[0]?.family);
+    });
   };
 };
 
