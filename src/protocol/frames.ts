@@ -336,7 +336,8 @@ export type AnswerBody =
   | { readonly kind: 'awaited'; readonly alternative: number; readonly futures: readonly Future[] }
   | { readonly kind: 'waits'; readonly page: WaitsPage }
   /** The cluster time at some moment between the request and its answer. */
-  | { readonly kind: 'clock'; readonly clusterTimeMs: number }
+  /** `revision`: the cluster's, as confirmed by a majority. Since level 13. */
+  | { readonly kind: 'clock'; readonly clusterTimeMs: number; readonly revision?: number }
   /** `reset`: the server cannot continue from the requested position, and sends the present state first. */
   | { readonly kind: 'subscribed'; readonly position: Position; readonly reset: boolean }
   | { readonly kind: 'status'; readonly status: ClusterStatus }

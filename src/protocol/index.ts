@@ -49,6 +49,7 @@ export {
   levelSubprotocol,
   protocolLevel,
   catchingUpLevel,
+  clockRevisionLevel,
   foundingIdLevel,
   streamsLevel,
 } from './levels.ts';

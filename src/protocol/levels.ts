@@ -19,11 +19,13 @@ import type { RequestBody } from './frames.ts';
  * Level 10: the request `rights_of`.
  * Level 11: `fileDocument` of the access state.
  * Level 12: Welcome.foundingId.
- * Level 13: Push.catchingUpTo.
+ * Level 13: Push.catchingUpTo and ClockResult.revision.
  */
 export const protocolLevel = 13;
 
 export const catchingUpLevel = 13;
+
+export const clockRevisionLevel = 13;
 
 export const foundingIdLevel = 12;
 

@@ -163,7 +163,10 @@ export function answerToMessage({ id, body }: Answer): AnswerMessage {
       message.waits = waitsPageToMessage(body.page);
       break;
     case 'clock':
-      message.clock = { clusterTimeMs: numberToSend(body.clusterTimeMs) };
+      message.clock = {
+        clusterTimeMs: numberToSend(body.clusterTimeMs),
+        ...(body.revision !== undefined && { revision: numberToSend(body.revision) }),
+      };
       break;
     case 'subscribed':
       message.subscribed = { position: positionToMessage(body.position), reset: body.reset };
@@ -331,9 +334,10 @@ const bodyReaders: BodyReaders = {
       reset: reset ?? false,
     };
   },
-  clock: ({ clusterTimeMs }) => ({
+  clock: ({ clusterTimeMs, revision }) => ({
     kind: 'clock',
     clusterTimeMs: receivedNumber(clusterTimeMs, 'answer.clock.cluster_time_ms'),
+    ...(isFieldSet(revision) && { revision: receivedNumber(revision, 'answer.clock.revision') }),
   }),
   waits: (message) => ({ kind: 'waits', page: waitsPageFromMessage(message) }),
   status: (message) => ({ kind: 'status', status: statusFromMessage(message) }),

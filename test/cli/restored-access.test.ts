@@ -89,6 +89,8 @@ const accessOf = async (cluster: string): Promise<Access> => {
   for await (const records of storage.readState()) store.load(records);
   store.finishLoad();
   await storage.close();
+  const origin = { member: 1, incarnation: 1, request: 0 };
+  store.apply({ timeMs: nowMs, commands: [{ origin, kind: 'renumber' }] }, 2);
   if (store.access === undefined) throw new Error('the cluster decides nothing');
   return store.access;
 };
@@ -131,8 +133,8 @@ describe('a restore of a snapshot with policies', () => {
     await run('cert', 'web2', '--dir', 'new');
     expect(whoIs(access, file('new', 'agents', 'web2.pem'))).toBe('agents:web2');
     // The policies were changed, so they have a new revision.
-    expect(access.revision).toBe(before.revision + 1);
-    expect(said).toContain(`remain in effect (as revision ${access.revision})`);
+    expect(access.revision).toBeGreaterThan(before.revision + 1e12);
+    expect(said).toContain('policies remain in effect');
     expect(said).toContain('changed: the realm agents now also accepts certificates from the new CA');
     expect(said).toContain(`${at('new', 'ca', 'servers.pem')} as their ca`);
     expect({ ...access.policies?.document, realms: {} }).toEqual({ ...policies, realms: {} });

@@ -57,7 +57,14 @@ export class FutureMap {
   write(operations: readonly Operation[], { principal, session }: Writer): FutureMap | Failure {
     const slots = new Map(this.slots);
     const revision = this.revision + 1;
-    const at = { nowMs: 0, revision, principal, session: sessionNamed(session), strictQuotas: false };
+    const at = {
+      nowMs: 0,
+      revision,
+      principal,
+      session: sessionNamed(session),
+      strictQuotas: false,
+      restoreFloor: 0,
+    };
     for (const operation of operations) {
       const outcome = applyOperation(slots.get(operation.key) ?? absent, operation, at);
       if (outcome.kind === 'failed') return outcome.failure;

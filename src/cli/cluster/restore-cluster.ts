@@ -34,16 +34,23 @@ export interface RestoreSettings {
   readonly keepAccess: boolean;
   /** Whether plan runs, schedules and reruns continue. */
   readonly keepRunning: boolean;
+  /** Whether revisions and generations continue from the snapshot's, as in older releases. */
+  readonly keepNumbers: boolean;
   /** The keys for an encrypted snapshot. */
   readonly secretKeys?: readonly string[] | undefined;
   /** Reports the progress over all servers, from 0 to 1. */
   readonly onProgress?: (share: number) => void;
 }
 
+type WorkSettings = Pick<RestoreSettings, 'keepRunning' | 'keepNumbers'>;
+
 /** Keeps the new cluster from repeating work that was done after the snapshot. */
-export const preventRepeatedWork = (futures: RestoredFutures, keepRunning: boolean): HaltedWork => {
+export const preventRepeatedWork = (
+  futures: RestoredFutures,
+  { keepRunning, keepNumbers }: WorkSettings,
+): HaltedWork => {
   // Always treat programs that held turns as lost, and delete the unanswered requests for published plans.
-  detachTurns(futures);
+  detachTurns(futures, { keepNumbers });
   dropRequests(futures);
   return keepRunning ? nothingHalted : haltWork(futures);
 };
@@ -84,13 +91,13 @@ const refuseUnlessEmpty = async (directory: string): Promise<void> => {
 /** The changes to the snapshot's data. `restoreSnapshotFile` calls the two hooks for each server, and the fields record what they did. */
 class SnapshotChanges {
   readonly #cluster: Omit<NewCluster, 'oldClusterId'>;
-  readonly #keepRunning: boolean;
+  readonly #settings: WorkSettings;
   admitted: AdmittedAdministrator | undefined;
   halted: HaltedWork = nothingHalted;
 
-  constructor(cluster: Omit<NewCluster, 'oldClusterId'>, keepRunning: boolean) {
+  constructor(cluster: Omit<NewCluster, 'oldClusterId'>, settings: WorkSettings) {
     this.#cluster = cluster;
-    this.#keepRunning = keepRunning;
+    this.#settings = settings;
   }
 
   /** Gives the new administrator access. Returns the new policies, or undefined if the cluster uses a policy file. */
@@ -104,7 +111,7 @@ class SnapshotChanges {
   };
 
   readonly changeFutures = (futures: RestoredFutures): void => {
-    this.halted = preventRepeatedWork(futures, this.#keepRunning);
+    this.halted = preventRepeatedWork(futures, this.#settings);
   };
 }
 
@@ -118,7 +125,7 @@ class SnapshotChanges {
 export const restoreCluster = async (
   file: string,
   layout: InitOptions,
-  { keepAccess, keepRunning, secretKeys, onProgress }: RestoreSettings,
+  { keepAccess, keepRunning, keepNumbers, secretKeys, onProgress }: RestoreSettings,
 ): Promise<RestoredCluster> => {
   const { directory, servers } = layout;
   // Set only if the new cluster reuses the old cluster's CAs.
@@ -139,13 +146,14 @@ export const restoreCluster = async (
       authority: await readFile(join(temporary, 'ca', 'agents.pem'), 'utf8'),
       administrator: await readFile(join(temporary, 'admin.pem'), 'utf8'),
     };
-    const changes = new SnapshotChanges({ clusterId, ...credentials }, keepRunning);
+    const changes = new SnapshotChanges({ clusterId, ...credentials }, { keepRunning, keepNumbers });
     let restored: Restored | undefined;
     for (const member of ids) {
       restored = await restoreSnapshotFile({
         file,
         ...(secretKeys && { secretKeys }),
         keepAccess,
+        keepNumbers,
         changePolicies: changes.changePolicies,
         changeFutures: changes.changeFutures,
         onRead: (share) => onProgress?.((member - 1 + share) / servers),

@@ -27,6 +27,7 @@ interface RestoreOptions extends LayoutOptions {
   readonly authorities?: string;
   readonly filePolicies?: true;
   readonly keepRunning?: true;
+  readonly keepNumbers?: true;
 }
 
 /** The `policiesRevision` of a cluster that uses its policy file, because no policies have been applied. */
@@ -48,7 +49,7 @@ const newCaLines = ({ policiesRevision, adminAccess }: RestoredCluster, director
   const { changes, realm, realmHasAgentPolicies } = adminAccess;
   const profiles = `agent profiles need the new cluster's endpoints, and ${join(directory, 'ca', 'servers.pem')} as their ca`;
   return (
-    `the snapshot's policies remain in effect (as revision ${policiesRevision}), and policy.yaml is ignored: ` +
+    `the snapshot's policies remain in effect, and policy.yaml is ignored: ` +
     'restore with --file-policies to use it\n' +
     changes.map((change) => `  changed: ${change}\n`).join('') +
     `agents can keep the certificates that these policies accept; ${profiles}\n` +
@@ -67,7 +68,7 @@ const reusedCaLines = ({
   const policiesLine =
     policiesRevision === noAppliedPolicies || adminAccess === undefined
       ? 'policy.yaml is copied from the old cluster\n'
-      : `the snapshot's policies remain in effect (as revision ${policiesRevision}), and policy.yaml is ignored\n`;
+      : `the snapshot's policies remain in effect, and policy.yaml is ignored\n`;
   return (
     policiesLine +
     (adminAccess?.changes ?? []).map((change) => `  changed: ${change}\n`).join('') +
@@ -115,6 +116,7 @@ const withRestoreSettings = async <T>(
       work({
         keepAccess: options.filePolicies !== true,
         keepRunning: options.keepRunning === true,
+        keepNumbers: options.keepNumbers === true,
         secretKeys,
         onProgress: (share) => {
           signal.throwIfAborted();
@@ -210,8 +212,12 @@ const restore = async (
   if (options.sha256 !== undefined || options.dataIn !== undefined)
     throw new UsageError('--sha256 and --data-in require --config');
   if (directory !== undefined) return restoreToDirectory(environment, file, directory, options);
-  const { json, servers, host, san, authorities, filePolicies, keepRunning } = options;
-  if ([json, servers, host, san, authorities, filePolicies, keepRunning].some((one) => one !== undefined))
+  const { json, servers, host, san, authorities, filePolicies, keepRunning, keepNumbers } = options;
+  if (
+    [json, servers, host, san, authorities, filePolicies, keepRunning, keepNumbers].some(
+      (one) => one !== undefined,
+    )
+  )
     throw new UsageError("nothing is restored: missing required argument 'dir', which these options are for");
   const secretKeys = await secretKeysOf(environment, options);
   const { encryptedFor } = await verifySnapshotFile(file, /* onRead */ undefined, secretKeys);
@@ -241,6 +247,10 @@ export const addRestoreCommand = (snapshot: Command, environment: CommandEnviron
     .option(
       '--keep-running',
       'keep plan runs, schedules and reruns active; safe only if nothing has happened since the snapshot',
+    )
+    .option(
+      '--keep-numbers',
+      "continue from the snapshot's revisions and generations, although clients may have seen later ones; only for a rollback to an older release",
     )
     .addOption(
       new Option(

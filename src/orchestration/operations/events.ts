@@ -4,7 +4,7 @@
  * The servers number the events, and keep the latest `eventsKept` in a ring buffer of keys. Event N is in the slot
  * `N % eventsKept`, whose key is `eventKey(N)`. The keys sort in the order of their slots.
  *
- * An event's id is `EPOCH-REVISION-NUMBER`. After a restore, the epoch is higher, and numbers may be used again.
+ * An event's id is `EPOCH-REVISION-NUMBER`. After a restore, the revision is higher, so ids stay unique although numbers may be used again.
  */
 import {
   eventKey,
@@ -67,9 +67,13 @@ const parseCursor = (after: string | undefined): EventPosition | undefined => {
 const isAfter = (event: RunEvent, cursor: EventPosition): boolean => {
   const position = parseEventId(event.id);
   if (position === undefined) return false;
-  if (position.epoch !== cursor.epoch) return position.epoch > cursor.epoch;
-  if (position.revision !== cursor.revision) return position.revision > cursor.revision;
-  return position.number > cursor.number;
+  // Restoring an older snapshot lowers the epoch, and a restore that keeps the snapshot's numbers lowers the revision.
+  if (position.epoch > cursor.epoch || position.revision > cursor.revision) return true;
+  return (
+    position.epoch === cursor.epoch &&
+    position.revision === cursor.revision &&
+    position.number > cursor.number
+  );
 };
 
 /** Parses a value that the servers have written. No client can write as `eventsProducer`, so the value needs no validation. */

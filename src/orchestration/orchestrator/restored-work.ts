@@ -34,7 +34,7 @@ import {
   parseTurnKey,
   turnPlanKey,
 } from '../../protocol/keys/index.ts';
-import { detachRestored } from '../../protocol/waiting/index.ts';
+import { detachRenumbered, detachRestored } from '../../protocol/waiting/index.ts';
 
 /** The state of a snapshot while it is restored. The store provides it, and `cli` connects the two. */
 interface RestoredFutures {
@@ -99,14 +99,22 @@ const pauseReruns = ({ get, write }: RestoredFutures): boolean => {
  * Marks the programs that hold or await a turn as lost, since they may have exited after the snapshot. A turn is a permit that only a
  * limited number of nodes can hold. Programs that are still running claim it again.
  */
-export const detachTurns = ({ list, get, write }: RestoredFutures): void => {
-  for (const { key } of list(turnKey('*', '*'))) {
+export const detachTurns = ({ list, get, write }: RestoredFutures, { keepNumbers = false } = {}): void => {
+  const detach = keepNumbers ? detachRestored : detachRenumbered;
+  const requests = list(turnKey('*', '*'));
+  // An `at_work` future can outlive its request, and needs a new generation all the same.
+  const orphans = (keepNumbers ? [] : list(turnAtWorkKey('*', '*'))).filter(({ key }) => {
+    const { node = '', turn = '' } = parseTurnKey(key) ?? {};
+    return get(turnKey(node, turn)) === undefined;
+  });
+  for (const { key } of [...requests, ...orphans]) {
     const { node = '', turn = '' } = parseTurnKey(key) ?? {};
     // The node's futures for this turn: its grant, the marker of a running program, and a plan step's request.
+    const request = get(turnKey(node, turn));
     const granted = get(turnGrantedKey(node, turn));
     const atWork = get(turnAtWorkKey(node, turn));
     const plan = get(turnPlanKey(node, turn));
-    for (const operation of detachRestored({ node, turn, granted, atWork, plan })) write(operation);
+    for (const operation of detach({ node, turn, request, granted, atWork, plan })) write(operation);
   }
 };
 

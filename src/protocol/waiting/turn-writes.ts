@@ -186,3 +186,20 @@ export const detachRestored = ({ granted, atWork, plan }: NodeTurn): readonly Op
     operations.push(rejectIfUnchanged(granted.key, granted, rejection));
   return operations;
 };
+
+/**
+ * Like `detachRestored`, for a cluster whose new generations start far above the snapshot's. Programs of all releases expect the next
+ * generation of `atWork` to be one higher, so the restore makes that jump for them. It cannot know the new generation, so the holder is
+ * recorded without one, after `atWork` has changed, and `holderOf` compares revisions instead.
+ */
+export const detachRenumbered = (view: NodeTurn): readonly Operation[] => {
+  const { request, atWork } = view;
+  const operations = [...detachRestored(view)];
+  if (atWork?.rejection !== undefined)
+    operations.push(rejectIfUnchanged(atWork.key, atWork, atWork.rejection));
+  const holder = holderOf(view);
+  if (request === undefined || holder === undefined) return operations;
+  const value = writeTurnRequest(readTurnRequest(request.value), { ...holder, generation: undefined });
+  // The request is deleted first, so that it gets a new revision even if its value is the same.
+  return [...operations, deleteIfUnchanged(request), replaceWithJson(request.key, value)];
+};

@@ -222,6 +222,7 @@ export class Components {
       member: self.id,
       incarnation: this.#parts.incarnation,
       entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
+      isRenumberingDue: () => store().isRenumberingDue,
       nowMs: () => environment.monotonicMs(),
       // Other servers do not see the writes in this one's window, so these must be small beside the limit.
       windowBytesMax: () => sizeLimit.limitBytes / 64,

@@ -27,6 +27,7 @@ export { addAmounts, noAmounts, operationBytesMax } from './records/usage.ts';
 export type { Amounts, Holder } from './records/usage.ts';
 export { Store } from './store.ts';
 export { policiesOf } from './records/policies.ts';
+export { restoreWriteRecords } from './records/renumbering.ts';
 export { ticketKeyBytes } from './records/ticket-keys.ts';
 export type { TicketKeys } from './records/ticket-keys.ts';
 export type {

@@ -9,6 +9,7 @@ import type { Pattern } from '../../protocol/scopes/index.ts';
 import { assert } from './assert.ts';
 import { lastEventOf } from './commands/events.ts';
 import { forecastWrite, type Forecast, type ForecastQuery } from './commands/forecast.ts';
+import { renumberIfDue, writeRestored } from './commands/renumber.ts';
 import { runCommand } from './commands/run-command.ts';
 import {
   isAttached,
@@ -24,7 +25,6 @@ import { Tables } from './records/tables.ts';
 import type { TicketKeys } from './records/ticket-keys.ts';
 import type { Usage } from './records/usage.ts';
 import { visibleAt } from './commands/transitions.ts';
-import { write } from './commands/writes.ts';
 import type {
   Access,
   Applied,
@@ -155,19 +155,20 @@ export class Store {
     assert(index > this.#appliedIndex, `entry ${index} is applied after entry ${this.#appliedIndex}`);
     this.#appliedIndex = index;
     const counters = this.#tables.counters;
+    const changes: Change[] = [];
+    renumberIfDue(this.#tables, entry, changes);
     if (entry.timeMs > counters.timeMs) counters.timeMs = entry.timeMs;
     this.#tables.counterTable.hasChanged = true;
     this.#tables.access.expire(counters.timeMs);
-    const applied = this.#runCommands(entry, index);
+    const applied = this.#runCommands(entry, index, changes);
     this.#forgetOldTombstones();
     this.#tables.tidyTimers();
     this.#tables.futures.encodeChanged();
     return applied;
   }
 
-  #runCommands(entry: LogEntry, index: number): Applied {
+  #runCommands(entry: LogEntry, index: number, changes: Change[]): Applied {
     const results: CommandResult[] = [];
-    const changes: Change[] = [];
     // A command that opens a session uses these fields to record where in the log its connection began.
     this.#tables.entryIndex = index;
     this.#tables.commandPosition = 0;
@@ -223,13 +224,17 @@ export class Store {
    * Without `keepAccess`, the policies and revocations are cleared, so the new servers use their policy files. With it, they are kept,
    * except that `policies` (canonical JSON), if given, replaces the policies.
    *
+   * With `keepNumbers`, revisions and generations continue from the snapshot's. Otherwise the first log entry raises them.
+   *
    * Call it right after `finishLoad`. Then `takeStateWrites` returns the differences from the loaded state.
    */
   prepareRestored({
     keepAccess,
     policies,
+    keepNumbers = false,
   }: {
     readonly keepAccess: boolean;
+    readonly keepNumbers?: boolean;
     readonly policies?: Uint8Array;
   }): void {
     assert(!this.#isLoading && this.#appliedIndex === 0, 'a state that is in use is restored');
@@ -242,28 +247,31 @@ export class Store {
       // Also clear each session's subject, the identity that was checked against these policies.
       for (const session of this.#tables.sessions.all()) recordSubject(this.#tables, session, undefined);
     } else if (policies !== undefined) {
-      this.#tables.counters.revision += 1;
-      this.#tables.access.replacePolicies(policies);
+      // The policies apply at once, because they admit the new administrator. If the cluster is renumbered, their revision follows then.
+      const { counters, access } = this.#tables;
+      if (keepNumbers) counters.revision += 1;
+      access.replacePolicies(policies, keepNumbers ? counters.revision : access.revision);
     }
+    this.#tables.restoreWrites.clear();
+    if (keepNumbers) this.#tables.renumbering.clear();
+    else this.#tables.renumbering.set({ kind: 'due', hasNewPolicies: keepAccess && policies !== undefined });
     // The ticket keys belong to the old cluster, and everybody who has the snapshot knows them.
     this.#tables.ticketKeys.clear();
     this.#tables.counters.epoch += 1;
     this.#tables.counterTable.hasChanged = true;
   }
 
-  /**
-   * Changes a future during a restore, after `prepareRestored`, without checking policies or quotas. A failed operation is ignored.
-   */
-  writeRestored(principal: string, operation: Operation): void {
+  /** Changes a future during a restore, after `prepareRestored`. Returns false if the operation has failed or changed nothing. */
+  writeRestored(operation: Operation): boolean {
     assert(!this.#isLoading && this.#appliedIndex === 0, 'a state that is in use is restored');
-    const { counters, futures, access } = this.#tables;
-    const { revision, timeMs: nowMs, generationFloor } = counters;
-    const { strictQuotas } = access;
-    const context = { nowMs, revision: revision + 1, principal, session: undefined, strictQuotas };
     const changes: Change[] = [];
-    const noQuota = undefined;
-    write(futures, generationFloor, [operation], context, revision, changes, noQuota);
-    if (changes.length > 0) counters.revision += 1;
+    writeRestored(this.#tables, operation, changes);
+    return changes.length > 0;
+  }
+
+  /** Whether the state is restored, and its next entry must begin with the command `renumber`. */
+  get isRenumberingDue(): boolean {
+    return this.#tables.renumbering.current?.kind === 'due';
   }
 
   // ---- saving and loading ----

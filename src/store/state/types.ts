@@ -110,6 +110,8 @@ export type CommandBody =
   | AccessCommand
   /** New keys for agents' TLS session tickets. Sets of keys are numbered, and the command is ignored unless `number` is the next one. */
   | { readonly kind: 'ticket_keys'; readonly number: number; readonly keys: Uint8Array }
+  /** Begins the first entries of a restored cluster, and moves its revisions and generations above those of the old one. */
+  | { readonly kind: 'renumber' }
   /** Each item is ignored if it comes too early, or if the future or session has changed since. */
   | {
       readonly kind: 'expire';

@@ -18,6 +18,7 @@ const setup = () => {
   const commands = new Commands({
     member: 1,
     incarnation: 1,
+    isRenumberingDue: () => false,
     entryTimeMs: () => 1,
     lastSyncMs: () => 0,
     nowMs: () => 0,

@@ -14,7 +14,7 @@ import { canonicalJson, compilePolicies, type PolicyDocument } from '../../../sr
 import { refusalOf } from '../../../src/store/gateway/access/authorise.ts';
 import { Store } from '../../../src/store/state/index.ts';
 import { openPolicies } from '../../orchestration/orchestrator/support/plan-cluster.ts';
-import { alice, bob, ClusterOfOne, op, pattern } from '../state/support/cluster-of-one.ts';
+import { alice, bob, ClusterOfOne, recordsOf, op, pattern } from '../state/support/cluster-of-one.ts';
 import { ServerCluster } from './support/server-cluster.ts';
 
 const run = 'plans/release/runs/r1';
@@ -203,12 +203,37 @@ describe('a reader', () => {
     cluster.store = new Store({ clusterId: 'test' });
     cluster.store.load(records);
     cluster.store.finishLoad();
-    cluster.store.prepareRestored({ keepAccess: true });
+    cluster.store.prepareRestored({ keepAccess: true, keepNumbers: true });
     startMany(2);
     const page = await read({ after });
     expect([page.events.map(({ id }) => id), page.missed, page.isRewound]).toEqual([
       ['2-2-2', '2-3-3'],
       0,
+      true,
+    ]);
+  });
+
+  // Promise: numbers-are-never-reused
+  test('gets the new events after the same snapshot was restored twice, whatever the epochs are', async () => {
+    startMany(1);
+    const records = recordsOf(cluster);
+    const restore = (snapshot: typeof records): void => {
+      cluster.store = new Store({ clusterId: 'test' });
+      cluster.store.load(snapshot);
+      cluster.store.finishLoad();
+      cluster.store.prepareRestored({ keepAccess: true });
+      cluster.later(1000);
+      cluster.one({ kind: 'renumber' });
+      startMany(1);
+    };
+    restore(records);
+    restore(recordsOf(cluster));
+    const after = (await read()).events.at(-1)?.id;
+    restore(records);
+    const page = await read({ after });
+    expect([after?.[0], page.events.map(({ id }) => id), page.isRewound]).toEqual([
+      '3',
+      [`2-${cluster.store.revision}-2`],
       true,
     ]);
   });

@@ -124,6 +124,13 @@ const load = async (storage: Storage): Promise<Store> => {
   return store;
 };
 
+/** Applies the entry that a restored cluster begins with. */
+const renumber = (store: Store, index: number): void => {
+  const origin = { member: 1, incarnation: 1, request: 0 };
+  store.apply({ timeMs: startMs + 1000, commands: [{ origin, kind: 'renumber' }] }, index);
+};
+const floor = (startMs + 1000) * 100;
+
 const plain = (store: Store, key: string): unknown => {
   const { value, ...rest } = store.get(key) ?? { value: undefined };
   return { ...rest, value: value && Buffer.from(value).toString() };
@@ -185,24 +192,35 @@ describe('a restored data directory', () => {
     expect([seen.size, disks.size]).toEqual([1, 3]);
   });
 
-  test('has what the restore has written, each with a revision, and nothing that the rules refuse', async () => {
-    source.apply(source.write(1, resolveOperation('a/old', 'v')));
-    await source.save(file);
-    const { revision, timeMs } = source.store;
-    await restoreSnapshotFile({
-      ...options(),
-      changeFutures: ({ list, write }) => {
-        write(resolveOperation('a/old', 'refused'));
-        for (const { key } of list('a/*')) write(resolveOperation(`${key}/seen`, 'yes'));
-      },
-    });
-    await opened(1, (_, store) => {
-      expect(plain(store, 'a/old')).toMatchObject({ value: 'v' });
-      const written = { value: 'yes', producer: 'system:restore', changedAtMs: timeMs };
-      expect(plain(store, 'a/old/seen')).toMatchObject({ ...written, revision: revision + 1 });
-      expect(store.revision).toBe(revision + 1);
-    });
-  });
+  // Promise: numbers-are-never-reused
+  test.each([false, true])(
+    'gets what the restore writes, and nothing that the rules refuse (keepNumbers: %s)',
+    async (keepNumbers) => {
+      source.apply(source.write(1, resolveOperation('a/old', 'v')));
+      await source.save(file);
+      const { revision, timeMs } = source.store;
+      await restoreSnapshotFile({
+        ...options(),
+        keepNumbers,
+        changeFutures: ({ list, write }) => {
+          write(resolveOperation('a/old', 'refused'));
+          for (const { key } of list('a/*')) write(resolveOperation(`${key}/seen`, 'yes'));
+        },
+      });
+      await opened(1, (_, store) => {
+        if (!keepNumbers) {
+          // A stale read must not show the change with a revision that the old cluster has used.
+          expect([store.get('a/old/seen'), store.revision]).toEqual([undefined, revision]);
+          renumber(store, 3);
+        }
+        const next = (keepNumbers ? revision : floor) + 1;
+        expect(plain(store, 'a/old')).toMatchObject({ value: 'v' });
+        const written = { value: 'yes', producer: 'system:restore', changedAtMs: timeMs };
+        expect(plain(store, 'a/old/seen')).toMatchObject({ ...written, revision: next });
+        expect(store.revision).toBe(next);
+      });
+    },
+  );
 
   test('has all sessions and expired futures, even if there are many', async () => {
     const operations = Array.from({ length: 200 }, (_, at) =>
@@ -243,11 +261,12 @@ describe('a restored data directory', () => {
         { origin, ...open, connection: 1 },
         { origin, ...write },
       ];
-      expect(store.apply({ timeMs: startMs + 59_999, commands }, 3).results).toEqual([
+      renumber(store, 3);
+      expect(store.apply({ timeMs: startMs + 59_999, commands }, 4).results).toEqual([
         { kind: 'done' },
         first,
       ]);
-      expect(store.revision).toBe(1);
+      expect(store.revision).toBe(floor);
     });
   });
 
@@ -366,13 +385,25 @@ test('a restored cluster has the saved data, accepts writes, and remembers answe
     const disk = new MemoryDisk();
     const storage = await openMemoryStorage({ disk, identity });
     const reader = await SnapshotFileReader.open(file);
-    await restoreInto(storage, reader, { file, identity, members });
+    const changeFutures: RestoreOptions['changeFutures'] = (futures) =>
+      futures.write(resolveOperation('halted', 'yes'));
+    await restoreInto(storage, reader, { file, identity, members, changeFutures });
     await reader.close();
     await storage.close();
     cluster.disks.set(id, disk);
     await cluster.start(id);
+    // The leader's empty entry is then committed well before its first commands.
+    cluster.slowDisk(id, () => 30);
   }
+  // These reads are waiting when the first leader is elected, and must not overtake the restore's own changes.
+  const readers = cluster.ids.map((id) => cluster.agent(id, `${id + 1}`.padStart(32, '0')));
+  const reads = readers.map((agent) => ({
+    agent,
+    request: agent.send({ kind: 'get', key: 'halted', stale: false }),
+  }));
   await cluster.newLeader();
+  for (const { agent, request } of reads)
+    expect(await cluster.answer(agent, request)).toMatchObject({ future: { state: 'resolved' } });
   const [id = 1] = cluster.followers;
   const agent = cluster.agent(id, session);
   expect(await cluster.answer(agent, agent.open(true))).toEqual({ kind: 'session_opened' });
@@ -384,7 +415,10 @@ test('a restored cluster has the saved data, accepts writes, and remembers answe
     failure: { code: 'STALE_REQUEST' },
   });
   const next = agent.write([resolveOperation('m', 'new')], 3);
-  expect(await cluster.answer(agent, next)).toMatchObject({ kind: 'written', result: { revision: 3 } });
+  expect(await cluster.answer(agent, next)).toMatchObject({
+    kind: 'written',
+    result: { revision: expect.toSatisfy((revision: number) => revision > startMs * 100) },
+  });
   const got = await cluster.answer(agent, agent.send({ kind: 'get', key: 'k', stale: false }));
   expect(got).toMatchObject({ kind: 'got', future: { value: new Uint8Array(Buffer.from('v')) } });
   await cluster.converged();

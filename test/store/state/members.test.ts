@@ -387,8 +387,8 @@ describe('a state that is restored', () => {
     cluster.store.applyConfiguration([1, 2, 4]);
     const store = restored();
     expect([store.members, store.lastMember, store.announcedIncarnationOf(1)]).toEqual([[], 0, undefined]);
-    const commands = [command({ kind: 'member_promote', member: 3 })];
-    expect(store.apply({ timeMs: cluster.nowMs, commands }, 1).results).toEqual([member(3)]);
+    const commands = [command({ kind: 'renumber' }), command({ kind: 'member_promote', member: 3 })];
+    expect(store.apply({ timeMs: cluster.nowMs, commands }, 1).results[1]).toEqual(member(3));
   });
 
   test('remembers answers, and starts the grace period of every attached session', () => {
@@ -404,15 +404,17 @@ describe('a state that is restored', () => {
       { session: sessionId(1), atMs: cluster.nowMs + 10_000 },
     ]);
     const resume = { session: sessionId(1), principal: alice, graceMs: 10_000, connection: 8 };
+    store.apply({ timeMs: cluster.nowMs, commands: [command({ kind: 'renumber' })] }, 1);
+    const { revision } = store;
     const { results } = store.apply(
       {
         timeMs: cluster.nowMs + 100,
         commands: [command({ kind: 'session_open', resume: true, ...resume }, 2), command(write, 2)],
       },
-      1,
+      2,
     );
     expect(results).toEqual([{ kind: 'done' }, first]);
-    expect(store.revision).toBe(cluster.store.revision);
+    expect(store.revision).toBe(revision);
   });
 
   test('writes all its differences from the loaded records', () => {
@@ -423,7 +425,13 @@ describe('a state that is restored', () => {
     const records = new Map(recordsOf(cluster).map(({ key, value }) => [key, value]));
     const store = restored();
     const writes = store.takeStateWrites();
-    expect(writes.map(({ key }) => key).sort()).toEqual(['m/1', `s/${sessionId(1)}`, 'state', 'w/4']);
+    expect(writes.map(({ key }) => key).sort()).toEqual([
+      'm/1',
+      'restored-by-a-newer-release',
+      `s/${sessionId(1)}`,
+      'state',
+      'w/4',
+    ]);
     for (const { key, value } of writes) {
       if (value === undefined) records.delete(key);
       else records.set(key, value);

@@ -3,7 +3,13 @@
  *
  * A level is the version of the protocol that a client understands (see protocol/levels.ts). A goaway asks a client to reconnect.
  */
-import { catchingUpLevel, type AnswerBody, type Future, type SharedPush } from '../../../protocol/index.ts';
+import {
+  catchingUpLevel,
+  clockRevisionLevel,
+  type AnswerBody,
+  type Future,
+  type SharedPush,
+} from '../../../protocol/index.ts';
 
 /** The first level whose clients know `draining` of members, and `endpoints` in goaway. */
 export const firstLevelWithDraining = 2;
@@ -36,6 +42,8 @@ export const pushForLevel = (push: SharedPush, level: number): SharedPush => {
 /** The answer without fields that a client of this level does not know. */
 export const answerForLevel = (body: AnswerBody, level: number): AnswerBody => {
   let answer = body;
+  if (level < clockRevisionLevel && answer.kind === 'clock')
+    answer = { kind: 'clock', clusterTimeMs: answer.clusterTimeMs };
   if (level < firstLevelWithPolicyFile) answer = withoutPolicyFile(answer);
   if (level < firstLevelWithBackups) answer = withoutBackups(answer);
   if (level < firstLevelWithServerLevel) answer = withoutWarnings(withoutProducerTimes(answer));

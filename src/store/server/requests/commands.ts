@@ -83,6 +83,8 @@ export interface CommandsOptions extends LogWindowOptions {
   readonly member: number;
   readonly incarnation: number;
   readonly entryTimeMs: () => number;
+  /** Whether the applied state is restored, and still waits for its first entry. */
+  readonly isRenumberingDue: () => boolean;
   readonly admission: Pick<WriteAdmission, 'admit' | 'release'>;
   readonly refuse: (waiter: InFlight, failure: Failure) => void;
   readonly logger: Logger;
@@ -303,8 +305,9 @@ export class Commands {
   /** Encodes the entry, and remembers it under a new token, by which raft reports a dropped proposal. */
   #registerProposal(draft: Draft, timeMs: number): Proposal {
     const { items } = draft;
-    const commands = items.map(({ command }) => command);
-    const encoded = items.map((item) => item.encoded);
+    const content = this.#options.isRenumberingDue() ? [this.#renumberCommand(), ...items] : items;
+    const commands = content.map(({ command }) => command);
+    const encoded = content.map((item) => item.encoded);
     this.#lastToken += 1;
     const payload = encodeLogEntryFromCommands(timeMs, encoded);
     if (commands.every(({ kind }) => kind === 'write'))
@@ -312,6 +315,13 @@ export class Commands {
     this.#openProposals.set(this.#lastToken, { payload, items });
     this.#window.sent(payload, draft);
     return { token: this.#lastToken, payload };
+  }
+
+  /** It bypasses the queue, because it must precede all other commands. No request waits for it, so it has no number. */
+  #renumberCommand(): EncodedCommand {
+    const { member, incarnation } = this.#options;
+    const command: Command = { origin: { member, incarnation, request: 0 }, kind: 'renumber' };
+    return { command, encoded: encodeCommand(command) };
   }
 
   /** Raft has dropped a proposal of this iteration. */

@@ -333,7 +333,7 @@ export class Gateways {
         else this.#answer(inFlight, { kind: 'failed', failure: inFlight.refusal });
         return;
       case 'clock':
-        this.#answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs });
+        this.#answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs, revision: store.revision });
         return;
       case 'status':
         this.#answer(inFlight, { kind: 'status', status: this.#options.clusterStatus() });
@@ -559,7 +559,9 @@ export class Gateways {
   endIteration(appliedIndex: LogIndex, clusterMs: number): void {
     for (const { inFlight, body } of this.#deferredAnswers) this.#answer(inFlight, body);
     this.#deferredAnswers = [];
-    for (const inFlight of this.#options.reads.release(appliedIndex)) this.#readLater(inFlight);
+    // A restored state lacks the restore's own changes, such as cancelled runs, until its first entry is applied.
+    if (!this.#options.store().isRenumberingDue)
+      for (const inFlight of this.#options.reads.release(appliedIndex)) this.#readLater(inFlight);
     this.#dueReads.run((inFlight) => this.#read(inFlight, clusterMs));
     this.#options.ownAwaits.advanceSearch();
     // The feed's events keep their extra `gateway` field: copying them without it would make a delivery 3 % more expensive.

@@ -9,7 +9,7 @@ import { parsePattern } from '../../../protocol/scopes/index.ts';
 import { initialConfiguration, type SnapshotPoint } from '../../raft/index.ts';
 import { makeDataDirectory, SnapshotFileReader } from '../../disk/index.ts';
 import type { SnapshotFileInfo, SnapshotFileSummary, Storage, StorageIdentity } from '../../disk/index.ts';
-import { Store } from '../../state/index.ts';
+import { restoreWriteRecords, Store } from '../../state/index.ts';
 import type { Access, StateWrite } from '../../state/index.ts';
 
 /** The futures of a snapshot, before the first server has them. */
@@ -26,6 +26,8 @@ export interface RestoredFutures {
 export interface RestoreOptions {
   /** Whether the snapshot's policies and revocations are kept. Otherwise the policy file applies. Default: true. */
   readonly keepAccess?: boolean;
+  /** Whether revisions and generations continue from the snapshot's, so that older releases can run the cluster. Default: false. */
+  readonly keepNumbers?: boolean;
   /**
    * Called if the snapshot has policies that stay in force. May return other policies to replace them, as canonical JSON. An
    * exception ends the restore.
@@ -54,7 +56,7 @@ export interface Restored {
   readonly epoch: number;
   readonly keys: number;
   readonly sessions: number;
-  /** The revision of the effective policies. 0 if the policy file applies. */
+  /** The revision of the effective policies, or 0 if the policy file applies. Replaced policies get a new one when the cluster starts. */
   readonly policiesRevision: number;
 }
 
@@ -113,10 +115,8 @@ const stageRecords = async (
   return store;
 };
 
-/** The producer of what a restore writes. */
-const restoreName = 'system:restore';
-
-const restoredFuturesOf = (store: Store): RestoredFutures => ({
+/** Appends the operations that change something to `written`. */
+const restoredFuturesOf = (store: Store, written: Operation[]): RestoredFutures => ({
   timeMs: store.timeMs,
   get: (key) => store.get(key),
   list: (text) => {
@@ -128,8 +128,27 @@ const restoredFuturesOf = (store: Store): RestoredFutures => ({
     // `list` never returns sensitive values, so each future is read again with `get`.
     return futures.map((listed) => store.fresh(store.get(listed.key) ?? listed, nowMs));
   },
-  write: (operation) => store.writeRestored(restoreName, operation),
+  write: (operation) => {
+    // The preconditions have held, and would not hold again with other revisions.
+    if (store.writeRestored(operation)) written.push({ ...operation, preconditions: {} });
+  },
 });
+
+/** Lets the caller change futures, and returns the records that differ from the snapshot's. */
+const changedRecords = (
+  store: Store,
+  { changeFutures, keepNumbers }: Pick<RestoreOptions, 'changeFutures' | 'keepNumbers'>,
+): readonly StateWrite[] => {
+  const written: Operation[] = [];
+  if (keepNumbers === true) {
+    changeFutures?.(restoredFuturesOf(store, written));
+    return store.takeStateWrites();
+  }
+  // The new revisions are not known yet. So the changes to this store are only a rehearsal, which the first log entry repeats.
+  const prepared = store.takeStateWrites();
+  changeFutures?.(restoredFuturesOf(store, written));
+  return [...prepared, ...restoreWriteRecords(written)];
+};
 
 const splitIntoBatches = (stateWrites: readonly StateWrite[]): StateWrite[][] => {
   const chunks: StateWrite[][] = [[]];
@@ -169,9 +188,12 @@ export const restoreInto = async (
   const keepAccess = options.keepAccess ?? true;
   const { access } = store;
   const policies = keepAccess && access !== undefined ? options.changePolicies?.(access, info) : undefined;
-  store.prepareRestored({ keepAccess, ...(policies && { policies }) });
-  options.changeFutures?.(restoredFuturesOf(store));
-  const [first = [], ...others] = splitIntoBatches(store.takeStateWrites());
+  store.prepareRestored({
+    keepAccess,
+    keepNumbers: options.keepNumbers ?? false,
+    ...(policies && { policies }),
+  });
+  const [first = [], ...others] = splitIntoBatches(changedRecords(store, options));
   await storage.write({
     hardState: { term, vote: undefined, commit: index },
     activate: point,
@@ -196,7 +218,7 @@ export const restoreInto = async (
  *
  * Futures keep their generations, and what is left of their deadlines and TTLs. Sessions keep their answers, so a write that
  * is sent again gets its first answer as long as the session lasts. Clients that resume a subscription of the old cluster get
- * a reset.
+ * a reset. New revisions and generations are above all that the old cluster has used.
  *
  * Throws DATA_DAMAGED or DATA_FOREIGN if the file cannot be used, and CONFIGURATION_INVALID for everything else, such as a
  * directory that is not empty. Then nothing is left behind.

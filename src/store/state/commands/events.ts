@@ -51,6 +51,7 @@ export const recordEvents = (
     principal: eventsProducer,
     session: undefined,
     strictQuotas: false,
+    restoreFloor: tables.renumbering.floor,
   };
   const noQuota = undefined;
   write(tables.futures, generationFloor, operations, context, revision, changes, noQuota);

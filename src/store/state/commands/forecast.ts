@@ -33,10 +33,18 @@ const unconditional = (operation: Operation): Operation => ({
   ...('supersede' in operation && { supersede: true }),
 });
 
-export const forecastWrite = ({ futures, counters, access }: Tables, query: ForecastQuery): Forecast => {
+export const forecastWrite = (tables: Tables, query: ForecastQuery): Forecast => {
+  const { futures, counters, access, renumbering } = tables;
   const { principal, operations, quotas, nowMs } = query;
   const { strictQuotas } = access;
-  const context = { nowMs, revision: counters.revision + 1, principal, session: undefined, strictQuotas };
+  const context = {
+    nowMs,
+    revision: counters.revision + 1,
+    principal,
+    session: undefined,
+    strictQuotas,
+    restoreFloor: renumbering.floor,
+  };
   const used = addAmounts(futures.usage.of(principal), query.expectedAmounts, 1);
   const quota = quotas && new QuotaCheck(principal, quotas, used, /* strict */ true);
   const keys = new Map<string, KeyState>();

@@ -12,7 +12,7 @@ import { recordEvents } from './events.ts';
 import { requestHash } from './request-hash.ts';
 import { done, failed } from './results.ts';
 import { changeAccess, changeMembers, loseServer, startServer } from './server-commands.ts';
-import { closeSession, detachSession, endSession, openSession } from './session-commands.ts';
+import { closeSession, detachSession, endSession, openSession, rejectPending } from './session-commands.ts';
 import type { Tables } from '../records/tables.ts';
 import { expired } from './transitions.ts';
 import type { Command, CommandOf, CommandResult } from '../types.ts';
@@ -57,6 +57,9 @@ export const runCommand = (tables: Tables, command: Command, changes: Change[]):
       return changeAccess(tables, command, command.origin);
     case 'ticket_keys':
       tables.ticketKeys.replace(command.number, command.keys, tables.counters.timeMs);
+      return done;
+    case 'renumber':
+      // It takes effect before the entry's commands, in `renumberIfDue`.
       return done;
     case 'expire':
       return expire(tables, command, changes);
@@ -134,6 +137,7 @@ const applyNewWrite = (
     principal: session.principal,
     session,
     strictQuotas,
+    restoreFloor: tables.renumbering.floor,
     authorship: command.authorship,
   };
   const answer = write(tables.futures, generationFloor, operations, context, lastRevision, changes, quota);
@@ -168,6 +172,11 @@ const expire = (
     if (record === undefined || present === undefined) continue;
     if (present.generation !== generation || dueAtMsOf(present) !== atMs || atMs > timeMs) continue;
     const future = expired(present, revision + 1, timeMs);
+    // An expiry group cannot record that a future gets a new generation.
+    if (present.state === 'pending' && generation <= tables.renumbering.floor) {
+      rejectPending(tables, record, future, changes);
+      continue;
+    }
     const { lastGeneration, createdRevision } = record;
     group ??= tables.expiries.begin(revision + 1, timeMs);
     tables.futures.expire(

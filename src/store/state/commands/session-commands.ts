@@ -9,7 +9,7 @@ import { assert } from '../assert.ts';
 import type { KeyRecord, Session } from '../records/key-record.ts';
 import { done, failed } from './results.ts';
 import type { Tables } from '../records/tables.ts';
-import { expired, producerLost, stateAt } from './transitions.ts';
+import { expired, generationToSettle, producerLost, stateAt } from './transitions.ts';
 import type { CommandOf, CommandResult, Origin, Subject } from '../types.ts';
 
 /** An upper bound on the commands in a log entry. A power of two, so that the sum in `logPositionOf` is exact. */
@@ -141,16 +141,25 @@ export const endSession = (tables: Tables, session: Session, changes: Change[]):
     // If the future's deadline has passed too, it passed before the session ended, so the deadline is the reason.
     const isPastDeadline = stateAt(future, timeMs) !== 'pending';
     const transition = isPastDeadline ? expired : producerLost;
-    replaceFuture(tables, record, transition(future, revision + 1, timeMs), changes);
+    rejectPending(tables, record, transition(future, revision + 1, timeMs), changes);
   }
   tables.sessions.remove(session);
 };
 
-/** Replaces a key's future within its generation, without a client's operation. */
-const replaceFuture = (tables: Tables, record: KeyRecord, future: Future, changes: Change[]): void => {
-  const { key, lastGeneration, createdRevision } = record;
-  const { revision } = future;
-  const slot = { future, lastGeneration, createdRevision, tied: undefined, payer: undefined };
+/** Replaces a pending future by the cluster's own rejection of it. */
+export const rejectPending = (
+  tables: Tables,
+  record: KeyRecord,
+  rejected: Future,
+  changes: Change[],
+): void => {
+  const { key } = record;
+  const { revision } = rejected;
+  const generation = generationToSettle(rejected, tables.renumbering.floor);
+  const isSameGeneration = generation === rejected.generation;
+  const future = isSameGeneration ? rejected : { ...rejected, generation };
+  const createdRevision = isSameGeneration ? record.createdRevision : revision;
+  const slot = { future, lastGeneration: generation, createdRevision, tied: undefined, payer: undefined };
   tables.futures.put(key, record, slot, revision, tables.counters.timeMs);
   changes.push({ kind: 'future', revision, key, future });
 };

@@ -30,6 +30,8 @@ export interface WriteContext {
   readonly session: Session | undefined;
   /** Whether a value counts for the quota of the principal that settled the key, not of the one that declared it. */
   readonly strictQuotas: boolean;
+  /** In a restored cluster, the number above which new generations start. Otherwise 0. */
+  readonly restoreFloor: number;
   /** The author to store with the values of the listed keys. */
   readonly authorship?: Authorship | undefined;
 }
@@ -51,6 +53,16 @@ const failed = (code: ErrorCode, message: string): Outcome => ({
   kind: 'failed',
   failure: { code, message },
 });
+
+const nextGeneration = ({ lastGeneration }: KeyState, { restoreFloor }: WriteContext): number =>
+  Math.max(lastGeneration, restoreFloor) + 1;
+
+/**
+ * The generation in which a pending future is settled. That is its own, unless it comes from a snapshot: the old cluster may then have
+ * settled that generation differently.
+ */
+export const generationToSettle = ({ generation }: Future, restoreFloor: number): number =>
+  Math.max(generation, restoreFloor + 1);
 
 /** The state of the future at this time, whether its expiry has been applied or not. */
 export const stateAt = (future: Future, nowMs: number): FutureState => {
@@ -142,7 +154,7 @@ const declare = (
     if (state === 'pending') return redeclare(slot, present, operation, context);
     if (!operation.renew) return unchanged;
   }
-  const future = pendingFuture(operation.key, slot.lastGeneration + 1, context);
+  const future = pendingFuture(operation.key, nextGeneration(slot, context), context);
   if (operation.deadlineMs !== undefined) future.deadlineAtMs = context.nowMs + operation.deadlineMs;
   return inNewGeneration(future, operation.tied ? context.session : noTiedSession);
 };
@@ -170,10 +182,12 @@ const settle = (slot: KeyState, operation: Settlement, context: WriteContext): O
   const state = stateAt(present, context.nowMs);
   switch (state) {
     case 'pending': {
-      const { generation, producer } = present;
+      const { producer } = present;
+      const generation = generationToSettle(present, context.restoreFloor);
       // The declaring principal remains the producer. With strict quotas, another principal that settles the future pays for its content.
       const payer = context.strictQuotas && producer !== context.principal ? context.principal : undefined;
       const future = settledFuture(operation, generation, producer, context);
+      if (generation !== present.generation) return inNewGeneration(future, noTiedSession, payer);
       return inSameGeneration(slot, future, noTiedSession, payer);
     }
     case 'resolved':
@@ -199,7 +213,7 @@ const settle = (slot: KeyState, operation: Settlement, context: WriteContext): O
 };
 
 const settleInNewGeneration = (slot: KeyState, operation: Settlement, context: WriteContext): Outcome => {
-  const future = settledFuture(operation, slot.lastGeneration + 1, context.principal, context);
+  const future = settledFuture(operation, nextGeneration(slot, context), context.principal, context);
   return inNewGeneration(future, noTiedSession);
 };
 
@@ -284,14 +298,14 @@ const settledFuture = (
 };
 
 /** The future begins a new generation. */
-const inNewGeneration = (future: Future, tied: Session | undefined): Outcome => ({
+const inNewGeneration = (future: Future, tied: Session | undefined, payer?: string): Outcome => ({
   kind: 'changed',
   slot: {
     future,
     lastGeneration: future.generation,
     createdRevision: future.revision,
     tied,
-    payer: undefined,
+    payer,
   },
 });
 

@@ -47,6 +47,7 @@ type CommandBodyMessage = Pick<
   | 'aclRevoke'
   | 'aclRestore'
   | 'ticketKeys'
+  | 'renumber'
 >;
 
 /** The fields of the message LogEntry. */
@@ -202,6 +203,8 @@ const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
       return accessCommandToMessage(command);
     case 'ticket_keys':
       return { ticketKeys: { number: numberToSend(command.number), keys: command.keys } };
+    case 'renumber':
+      return { renumber: {} };
     case 'expire':
       return {
         expire: {
@@ -308,6 +311,7 @@ const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
       sessions: (expire.sessions ?? []).map(dueSessionFromMessage),
     };
   }
+  if (isGiven(message.renumber)) return { kind: 'renumber' };
   return accessCommandFromMessage(message) ?? memberOrTicketCommandFromMessage(message);
 };
 

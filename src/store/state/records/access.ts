@@ -242,11 +242,10 @@ export class AccessControl {
     this.#revocations.clear();
   }
 
-  /** Replaces the policies that were applied. They get the present revision. */
-  replacePolicies(document: Uint8Array): void {
+  /** Replaces the policies that were applied. */
+  replacePolicies(document: Uint8Array, revision: number): void {
     const applied = this.#appliedPolicies;
     assert(applied !== undefined, 'there are no policies to replace');
-    const { revision } = this.#counters;
     this.#policies.set({ ...applied, revision, document, policies: policiesOf(document) });
   }
 }

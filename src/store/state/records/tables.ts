@@ -10,6 +10,7 @@ import { FutureTable } from './futures.ts';
 import { keyRecordPrefix } from './key-record-codec.ts';
 import { MemberTable } from './members.ts';
 import { PolicyTable } from './policies.ts';
+import { RenumberingTable, RestoreWriteTable } from './renumbering.ts';
 import { RevocationTable } from './revocations.ts';
 import { ServerTable } from './servers.ts';
 import { SessionTable } from './sessions.ts';
@@ -37,6 +38,8 @@ export class Tables {
   readonly policies = this.#add(new PolicyTable());
   readonly revocations = this.#add(new RevocationTable());
   readonly ticketKeys = this.#add(new TicketKeyTable());
+  readonly renumbering = this.#add(new RenumberingTable());
+  readonly restoreWrites = this.#add(new RestoreWriteTable());
 
   readonly access = new AccessControl(this.counters, this.policies, this.revocations);
 

@@ -14,8 +14,8 @@ export const stateMutations: readonly Mutation[] = [
     name: 'settle-in-place',
     rule: 'Superseding a future opens its next generation.',
     file: 'store/state/commands/transitions.ts',
-    find: "    case 'pending': {\n      const { generation, producer } = present;",
-    replace: "    case 'resolved':\n    case 'pending': {\n      const { generation, producer } = present;",
+    find: "    case 'pending': {\n      const { producer } = present;",
+    replace: "    case 'resolved':\n    case 'pending': {\n      const { producer } = present;",
     quick: true,
   },
   {

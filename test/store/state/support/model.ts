@@ -208,6 +208,8 @@ export class Model {
       case 'member_promote':
       case 'member_remove':
         return this.#changeMembersOnce(command);
+      case 'renumber':
+        return 'done';
       case 'ticket_keys':
         if (command.number === s.ticketKeys + 1) s.ticketKeys += 1;
         return 'done';
