@@ -163,6 +163,7 @@ export class Client {
       token: options.token,
       logger,
       session: options.session,
+      seen: options.seen,
       changed: (state) => {
         this.#onStateChange(state, onStateChange, logger);
       },
@@ -171,7 +172,12 @@ export class Client {
   }
 
   get state(): ClientState {
-    return stateOf(this.#engine.state);
+    return stateOf(this.#engine.state, this.#engine.rewinds.count);
+  }
+
+  /** The cluster and the highest revision that this client has seen, for the option `seen` of a later client. */
+  get seen(): ClientOptions['seen'] {
+    return this.#engine.rewinds.seen;
   }
 
   // ---- reading and waiting ----
@@ -587,7 +593,7 @@ export class Client {
   ): void {
     // The engine's `closing` and `closed` both become `closed`, which is reported only once.
     if (this.#hasReportedClosed) return;
-    const state = stateOf(connectionState);
+    const state = stateOf(connectionState, this.#engine.rewinds.count);
     if (state.kind === 'closed') this.#hasReportedClosed = true;
     if (state.kind === 'connected') this.#blockingAwaits.connected();
     try {
@@ -609,13 +615,18 @@ function nameOf(state: ClientState): string | undefined {
   return principal?.slice(principal.indexOf(':') + 1);
 }
 
-function stateOf(state: ConnectionState): ClientState {
+function stateOf(state: ConnectionState, rewinds: number): ClientState {
   switch (state.kind) {
     case 'connecting':
       return { kind: 'connecting', endpoint: state.endpoint };
     case 'connected':
     case 'moving':
-      return { kind: 'connected', endpoint: state.endpoint, server: state.server };
+      return {
+        kind: 'connected',
+        endpoint: state.endpoint,
+        server: state.server,
+        ...(rewinds > 0 && { rewinds }),
+      };
     case 'waiting':
       return { kind: 'waiting', retryAtMs: state.retryAtMs, lastError: state.lastError };
     case 'closing':

@@ -34,6 +34,8 @@ import type { ControlRequest } from './outbox.ts';
 import { abortError, clientFailureError, isTransient, refusalError } from './request-errors.ts';
 import { Pending, PendingRequest, checkRequest, contentBytes, tooLarge } from './requests.ts';
 import type { RequestContent, PendingOwner, WriteOptions } from './requests.ts';
+import { RewindRecovery } from './rewind-recovery.ts';
+import type { SeenStore } from './rewinds.ts';
 import { Session } from './session.ts';
 import type { LastingSession } from './session.ts';
 import { SessionRecovery } from './session-recovery.ts';
@@ -59,6 +61,7 @@ export interface EngineOptions extends ConnectionOptions {
    * each write a `name`, which consists of the session's id and a sequence number.
    */
   readonly session: LastingSession | undefined;
+  readonly seen?: SeenStore | undefined;
 }
 
 /** Request ids start at 1. */
@@ -74,6 +77,7 @@ interface Closing {
 
 export class Engine implements PendingOwner, SubscriptionOwner {
   readonly streams: Streams;
+  readonly rewinds: RewindRecovery;
   readonly #environment: ClientEnvironment;
   readonly #options: EngineOptions;
   readonly #timers: Timers;
@@ -148,19 +152,33 @@ export class Engine implements PendingOwner, SubscriptionOwner {
         this.#onStateChange(state);
       },
     });
-    this.#recovery = new SessionRecovery({
+    const fail = (pending: Pending, error: FuturestoreError): void => {
+      this.#cancelAtServer(pending);
+      this.#settleFailed(pending, error);
+    };
+    const shared = {
       environment,
       timers: this.#timers,
+      logger: options.logger,
+      pending: this.#pending,
+      fail,
+    };
+    this.rewinds = new RewindRecovery(
+      {
+        ...shared,
+        subscriptions: this.#subscriptions,
+        ask: (body) => this.#queueControl(body),
+        restart: (subscription) => this.#restartSubscription(subscription),
+        rewound: () => options.changed(this.state),
+      },
+      options.seen,
+    );
+    this.#recovery = new SessionRecovery({
+      ...shared,
       session: this.#session,
       lastingSession: options.session,
       outbox: this.#outbox,
       connection: this.#connection,
-      logger: options.logger,
-      pending: this.#pending,
-      fail: (pending, error) => {
-        this.#cancelAtServer(pending);
-        this.#settleFailed(pending, error);
-      },
       scheduleFlush: () => this.#scheduleFlush(),
     });
     environment.defer(() => {
@@ -271,7 +289,10 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   resubscribe(subscription: Subscription): void {
     const isBackingOff = isScheduled(subscription);
     if (this.#link === undefined || !subscription.wanting || isBackingOff) return;
-    this.#subscriptionsByRequest.set(this.#outbox.subscribe(subscription), subscription);
+    const id = this.#outbox.subscribe(subscription, (body) =>
+      this.rewinds.subscribeRequest(subscription, body),
+    );
+    this.#subscriptionsByRequest.set(id, subscription);
     this.#scheduleFlush();
   }
 
@@ -290,6 +311,12 @@ export class Engine implements PendingOwner, SubscriptionOwner {
 
   now(): number {
     return this.#environment.now();
+  }
+
+  #restartSubscription(subscription: Subscription): void {
+    this.unsubscribe(subscription, /* isFinal */ false);
+    subscription.detach();
+    this.resubscribe(subscription);
   }
 
   #retryOrFailSubscription(subscription: Subscription, failure: Failure): void {
@@ -322,6 +349,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       this.#useLink(link);
     }
     this.#outbox.welcomed(server);
+    this.rewinds.welcomed(server);
     this.#recovery.watchOpening();
     this.streams.linked(link, server);
     this.#scheduleFlush();
@@ -340,6 +368,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     for (const subscription of this.#subscriptionsByRequest.values()) subscription.detach();
     this.#subscriptionsByRequest.clear();
     this.#recovery.linkLost();
+    this.rewinds.linkLost();
     if (this.#closing !== undefined) this.#closing.closeSessionRequest = noRequest;
   }
 
@@ -432,6 +461,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     if (frame.revision !== undefined) {
       for (const subscription of this.#subscriptionsByRequest.values()) subscription.heard(frame.revision);
     }
+    this.rewinds.received(frame);
     if (frame.streams !== undefined) for (const packet of frame.streams) this.streams.received(packet);
     if (frame.authExpiring !== undefined) this.#tokenRenewal.begin(frame.authExpiring.remainingMs);
     if (this.#closing !== undefined) this.#closeWhenIdle();
@@ -441,7 +471,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #onAnswer(answer: Answer): void {
     const request = this.#outbox.takeAnswered(answer.id);
     if (request === undefined) return;
-    if (!(request instanceof Pending)) {
+    const isOwn = !(request instanceof Pending);
+    this.rewinds.answered(isOwn ? request.request.body : request.content, answer.body, isOwn);
+    if (isOwn) {
       this.#onControlAnswer(request, answer.body);
       return;
     }
@@ -508,6 +540,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const { subscription, request } = control;
     if (subscription !== undefined) {
       if (this.#subscriptionsByRequest.get(request.id) !== subscription) return;
+      if (body.kind === 'subscribed' && body.reset) this.rewinds.wasReset(subscription);
       if (body.kind === 'subscribed') subscription.subscribed(body.position, body.reset);
       else if (body.kind === 'failed') this.#retryOrFailSubscription(subscription, body.failure);
       return;

@@ -89,6 +89,7 @@ export type {
 export { loadProfile, relayOfProfile, sectionOfProfile } from './profile.ts';
 export type { Profile, ProfileSection } from './profile.ts';
 export type { RequestOptions, WriteName, WriteOptions } from './requests.ts';
+export type { SeenStore } from './rewinds.ts';
 export type { LastingSession } from './session.ts';
 export type { SealedResult } from './sealed/index.ts';
 export type {

@@ -3,7 +3,7 @@
  *
  * A sealed value is encrypted for specific readers. If this client cannot decrypt one, the future's `sealed.problem` says why.
  */
-import { sealedContentType } from '../protocol/index.ts';
+import { hasErrorCode, sealedContentType } from '../protocol/index.ts';
 import type { AnswerBody, Future, RequestOf } from '../protocol/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import type { ClientEnvironment } from './environment.ts';
@@ -109,7 +109,15 @@ export const awaitReadableAnswer = async (
   };
   const remainingAlternatives = original.alternatives.filter((keys) => !keys.includes(key));
   const racers: Promise<AnswerBody | 'resealed'>[] = [
-    readableAnswerTo(nextGeneration).then(() => 'resealed' as const),
+    readableAnswerTo(nextGeneration).then(
+      () => 'resealed' as const,
+      (error: unknown) => {
+        // The store has gone back, so the key may have another value. Only the caller's own `leastGeneration` is a reason to fail.
+        if (hasErrorCode(error, 'PRECONDITION_FAILED') && original.leastGeneration === undefined)
+          return 'resealed' as const;
+        throw error;
+      },
+    ),
   ];
   if (remainingAlternatives.length > 0)
     racers.push(readableAnswerTo({ ...original, alternatives: remainingAlternatives }));

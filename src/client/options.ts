@@ -8,6 +8,7 @@ import type { ServerMemory } from './known-servers.ts';
 import type { ClientIdentity } from './link.ts';
 import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import type { RequestOptions } from './requests.ts';
+import type { SeenStore } from './rewinds.ts';
 import type { LastingSession } from './session.ts';
 import { tokenProblem } from './tokens.ts';
 import type { TokenSource } from './tokens.ts';
@@ -46,6 +47,8 @@ export interface ClientOptions {
   readonly logger?: ClientLogger;
   /** A session that outlives this process. Absent: the client makes one of its own, and closes it at the end. */
   readonly session?: LastingSession;
+  /** `seen` of an earlier client whose data the program still has. `rewinds` then also counts a rewind between the two clients. */
+  readonly seen?: SeenStore | undefined;
   /** Called at every change of `state`. */
   readonly onStateChange?: (state: ClientState) => void;
 }
@@ -53,7 +56,13 @@ export interface ClientOptions {
 /** The state of the client's connection. Only `closed` is final. */
 export type ClientState =
   | { readonly kind: 'connecting'; readonly endpoint: string }
-  | { readonly kind: 'connected'; readonly endpoint: string; readonly server: Welcome }
+  | {
+      readonly kind: 'connected';
+      readonly endpoint: string;
+      readonly server: Welcome;
+      /** How often the store has gone back, as in a restore. When it grows, drop what you remember of the store. Absent: never. */
+      readonly rewinds?: number;
+    }
   /** No server could be reached. The next try is at `retryAtMs`, in milliseconds since 1970. */
   | { readonly kind: 'waiting'; readonly retryAtMs: number; readonly lastError: FuturestoreError }
   | { readonly kind: 'closed'; readonly error: FuturestoreError };

@@ -100,9 +100,10 @@ export class Outbox {
     return id;
   }
 
-  subscribe(subscription: Subscription): number {
+  /** `adapt` may change the subscription's request. */
+  subscribe(subscription: Subscription, adapt = (body: RequestBody): RequestBody => body): number {
     const id = this.takeId();
-    const body = subscription.body(id);
+    const body = adapt(subscription.body(id));
     this.#controls.push({
       request: { id, body },
       bytes: requestBytesWith(subscription.patterns),
@@ -266,7 +267,10 @@ export class Outbox {
 }
 
 /** The strings that add to a control request's size. */
-const textsOf = (body: RequestBody): readonly string[] => (body.kind === 'authenticate' ? [body.token] : []);
+const textsOf = (body: RequestBody): readonly string[] => {
+  if (body.kind === 'get') return [body.key];
+  return body.kind === 'authenticate' ? [body.token] : [];
+};
 
 /** The first request in the queue that is still waiting. Drops those before it, which have settled meanwhile. */
 function firstQueued(queue: Queue<Pending>): Pending | undefined {

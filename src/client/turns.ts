@@ -7,6 +7,7 @@
  * All of this state is in futures. The program has an intent (start, release, keep or leave), and the pure `turnStep` derives the next
  * write from that intent and the futures. The `port` gives access to the store and to timers.
  */
+import { hasErrorCode } from '../protocol/index.ts';
 import { turnGrantedKey } from '../protocol/keys/index.ts';
 import { mayTakeOver, turnFailure, turnStep } from '../protocol/waiting/index.ts';
 import type {
@@ -142,7 +143,8 @@ interface GrantWait {
 const startGrantWait = (port: TurnPort, key: string, generation: number): GrantWait => {
   const cancellation = new AbortController();
   const settled = port.settled(key, generation, cancellation.signal).catch((error: unknown) => {
-    if (!(error instanceof FutureRejectedError)) throw error;
+    // The await also fails if the store has gone back. The next read then shows where the node is in the queue.
+    if (!(error instanceof FutureRejectedError) && !hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
   });
   const cancel = (): void => cancellation.abort();
   // The abort is deferred, so that `settled` wins a race against a pause that `ended` interrupts.

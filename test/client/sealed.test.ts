@@ -7,7 +7,7 @@ import type { Client } from '../../src/client/index.ts';
 import { awaitReadableAnswer } from '../../src/client/opened-values.ts';
 import { sealsWith } from '../../src/client/seal-files.ts';
 import type { GeneralJwe } from '../../src/client/sealed/envelopes.ts';
-import { sealedContentType } from '../../src/protocol/index.ts';
+import { FuturestoreError, sealedContentType } from '../../src/protocol/index.ts';
 import type { AnswerBody, Future } from '../../src/protocol/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { makeRevocationList } from '../store/gateway/certificates.ts';
@@ -257,6 +257,16 @@ describe('an await of several values that are sealed for others', () => {
       return new Promise(() => undefined);
     });
     expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
+  });
+
+  test('starts again if the store goes back while it waits for the next generation', async () => {
+    const content = { kind: 'await', alternatives: [['a']] } as const;
+    const answer = await awaitReadableAnswer(awaited(closed('a')), content, ({ leastGeneration }) =>
+      leastGeneration === undefined
+        ? Promise.resolve(awaited(open('a')))
+        : Promise.reject(new FuturestoreError('PRECONDITION_FAILED', 'the store has gone back')),
+    );
+    expect(answer).toEqual(awaited(open('a')));
   });
 
   test('names the one that is still for others when its time is over', async () => {

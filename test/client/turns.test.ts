@@ -29,6 +29,16 @@ describe.each([
     expect(store.keys).toEqual([]);
   });
 
+  test('is acquired although the store goes back while the program waits', async () => {
+    const store = new TurnStore();
+    store.trouble = (what) => {
+      if (!what.startsWith('await')) return;
+      store.trouble = () => undefined;
+      throw new FuturestoreError('PRECONDITION_FAILED', 'the store has gone back');
+    };
+    expect((await take(store)).isLeftOver).toBe(false);
+  });
+
   test('is kept with its reason after a failure, and the next program continues with it', async () => {
     const store = new TurnStore();
     await (await take(store)).keep('mysql does not start');
