@@ -37,15 +37,30 @@ const logStatus = ({ logger }: ConsoleHost, problem: string): void => {
     );
 };
 
+/** Waits for the next round, which is due early if the store has gone back: the backup may lack the console's address. */
+const waitForNextRound = async (
+  { own, signal }: ConsoleHost,
+  delayMs: number,
+  rewindsBefore: number | undefined,
+): Promise<void> => {
+  for (let waitedMs = 0; waitedMs < delayMs && !signal.aborted; waitedMs += retryMs) {
+    await sleep(retryMs, undefined, { signal }).catch(() => undefined);
+    const { state } = own.client;
+    if (state.kind === 'connected' && state.rewinds !== rewindsBefore) return;
+  }
+};
+
 /** Resolves when the console stops. */
 export const runUpkeep = async (host: ConsoleHost): Promise<void> => {
   const { signal } = host;
   let lastLogged: string | undefined;
   while (!signal.aborted) {
+    const { state } = host.own.client;
+    const rewinds = state.kind === 'connected' ? state.rewinds : undefined;
     const problem = await publishAndCleanUp(host).then(() => noProblem, messageWithCauses);
     if (signal.aborted) return;
     if (problem !== lastLogged) logStatus(host, problem);
     lastLogged = problem;
-    await sleep(problem === noProblem ? intervalMs : retryMs, undefined, { signal }).catch(() => undefined);
+    await waitForNextRound(host, problem === noProblem ? intervalMs : retryMs, rewinds);
   }
 };

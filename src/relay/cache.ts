@@ -69,6 +69,7 @@ export class Cache {
       const future = futureFromRecord(record);
       if (future?.key !== key) throw this.#stateDirectory.damaged('a cached value cannot be read');
       this.#insert(future);
+      this.#revision = Math.max(this.#revision, future.revision);
     }
   }
 
@@ -127,7 +128,7 @@ export class Cache {
     this.changed.notify();
   }
 
-  /** Called when the relay's cluster or principal changes, which invalidates everything. */
+  /** Called when the store has gone back or the relay's principal changes, which invalidates everything. */
   clear(): void {
     this.#revision = 0;
     this.#lastWrite = undefined;

@@ -159,6 +159,16 @@ export class Follower {
     return this.#byKey.get(key)?.refusal?.error;
   }
 
+  /** Call it after the cache was emptied. It follows the same keys anew, because a subscription never resends a value. */
+  startOver(): void {
+    for (const group of Array.from(this.#groups)) {
+      const keys = [...group.keys].filter((key) => this.#byKey.get(key) === group);
+      this.#close(group);
+      this.#add(keys);
+    }
+    this.changed.notify();
+  }
+
   stop(): void {
     for (const group of this.#groups) this.#close(group);
   }

@@ -191,6 +191,12 @@ export class Leases {
     this.#storedLeases.removeFromInherited(key);
   }
 
+  /** The store has gone back. A dead program's futures must still be rejected, although their declarations may be lost. */
+  forgetGenerations(): void {
+    for (const { keys } of this.#open.values())
+      for (const declared of keys.values()) declared.generation = undefined;
+  }
+
   isOpen(id: string): boolean {
     return this.#open.has(id);
   }

@@ -133,7 +133,14 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     sessionGraceMs: options.sessionGraceMs,
     logger,
     timers: host,
-    onIdentityChange: () => cache.clear(),
+    // The node's own futures and the turns' holders follow `uplink.rewinds`, and subscriptions get a reset.
+    onRewind: () => {
+      cache.clear();
+      queue.forgetRevision();
+      running.follower?.startOver();
+      running.leases?.forgetGenerations();
+    },
+    knownRevision: () => cache.revision,
   });
   running.uplink = uplink;
   const follower = new Follower(uplink, cache, logger, limits, host);

@@ -7,8 +7,9 @@
  * All of the relay's writes go through its write queue on disk, which numbers them. One component, the sender, passes them from there to
  * `send`. The session is also on disk, so that a restarted relay can resend a write without applying it twice.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { IdentityRefusedError } from '../client/index.ts';
-import type { Client, ClientOptions, ClientState, WriteOptions } from '../client/index.ts';
+import type { Client, ClientOptions, ClientState, SeenStore, WriteOptions } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Operation } from '../protocol/index.ts';
 import { Notifier } from './notifier.ts';
@@ -20,7 +21,8 @@ import type { Cancel, Timers } from './timers.ts';
 
 export type UplinkOptions = Required<
   Pick<ClientOptions, 'onStateChange' | 'session' | 'sessionGraceMs' | 'closeWhenRefused'>
->;
+> &
+  Pick<ClientOptions, 'seen'>;
 
 /**
  * The client without its write methods, for everything but the sender. A write that bypassed the queue would use up one of the session's
@@ -70,6 +72,8 @@ export interface RelayLogger {
 interface Identity {
   readonly clusterId: string;
   readonly epoch: number;
+  /** Absent if the servers, or the relay that saved this, do not know it. */
+  readonly foundingId?: string | undefined;
   readonly principal: string;
 }
 
@@ -107,8 +111,10 @@ export class Uplink {
   readonly #clock: ClusterClock;
   readonly #sessionGraceMs: number;
   readonly #logger: RelayLogger;
-  /** Called when the cluster or the principal changes, before any data is read under the new identity. */
-  readonly #onIdentityChange: () => void;
+  /** Called when all that the relay remembers of the store is void: the store has gone back, or the relay has another principal. */
+  readonly #onRewind: () => void;
+  /** The highest revision in the relay's data. */
+  readonly #knownRevision: () => number;
   readonly #timers: Timers;
   readonly #stopClockSync: Cancel;
   /** Detects a server that is connected but does not respond (`silent`). */
@@ -124,6 +130,9 @@ export class Uplink {
   #sessionId: string | undefined;
   #sessionOpen = false;
   #identity: Identity | undefined;
+  #rewinds = 0;
+  /** The rewinds that the present client has reported. */
+  #clientRewinds = 0;
   #servers: readonly string[] = [];
   /** The server that the client is connected to, even if it has stopped responding. */
   #server: Connected | undefined;
@@ -141,7 +150,8 @@ export class Uplink {
     readonly clock: ClusterClock;
     readonly sessionGraceMs: number;
     readonly logger: RelayLogger;
-    readonly onIdentityChange: () => void;
+    readonly onRewind: () => void;
+    readonly knownRevision: () => number;
     readonly timers?: Timers;
   }) {
     this.#makeClient = options.makeClient;
@@ -149,7 +159,8 @@ export class Uplink {
     this.#clock = options.clock;
     this.#sessionGraceMs = options.sessionGraceMs;
     this.#logger = options.logger;
-    this.#onIdentityChange = options.onIdentityChange;
+    this.#onRewind = options.onRewind;
+    this.#knownRevision = options.knownRevision;
     this.#sinceWallMs = options.clock.moment().wallMs;
     this.#timers = options.timers ?? systemTimers;
     this.#probe = new LivenessProbe(
@@ -217,6 +228,11 @@ export class Uplink {
     return this.#identity;
   }
 
+  /** Grows when the store has gone back. What the relay has written before may then be missing. */
+  get rewinds(): number {
+    return this.#rewinds;
+  }
+
   /** Since when the relay has been connected, or not connected. */
   get sinceWallMs(): number {
     return this.#sinceWallMs;
@@ -248,11 +264,13 @@ export class Uplink {
   #createClient(): void {
     const savedSessionId = this.#sessionId;
     this.#firstConnectedAtMs = undefined;
+    this.#clientRewinds = 0;
     try {
       this.#client = this.#makeClient({
         sessionGraceMs: this.#sessionGraceMs,
         // Local programs then get the refusal instead of waiting, and the next client reads the whole profile again.
         closeWhenRefused: true,
+        seen: this.#client?.seen ?? this.#seenByEarlierProcess(),
         onStateChange: (state) => this.#onStateChange(state),
         session: {
           ...(savedSessionId === undefined ? {} : { id: savedSessionId }),
@@ -271,8 +289,14 @@ export class Uplink {
     this.changed.notify();
   }
 
+  #seenByEarlierProcess(): SeenStore | undefined {
+    if (this.#identity === undefined) return undefined;
+    const { clusterId, epoch, foundingId } = this.#identity;
+    return { clusterId, epoch, foundingId, revision: this.#knownRevision() };
+  }
+
   #onStateChange(state: ClientState): void {
-    if (state.kind === 'connected') this.#onConnected(state.server);
+    if (state.kind === 'connected') this.#onConnected(state.server, state.rewinds ?? 0);
     else this.#onDisconnected(state);
     this.changed.notify();
   }
@@ -286,7 +310,7 @@ export class Uplink {
     if (state.kind === 'closed' && !this.#stopped) this.#onClientClosed(state.error);
   }
 
-  #onConnected(server: Connected): void {
+  #onConnected(server: Connected, clientRewinds: number): void {
     const isNewServer = this.#server?.serverId !== server.serverId;
     if (this.#server === undefined) this.#sinceWallMs = this.#clock.moment().wallMs;
     this.#server = server;
@@ -294,8 +318,11 @@ export class Uplink {
     this.#clientReplacements = 0;
     this.#firstConnectedAtMs ??= this.#timers.monotonicMs();
     this.#setRefused(false);
+    const isRewound = clientRewinds > this.#clientRewinds || server.principal !== this.#identity?.principal;
+    this.#clientRewinds = clientRewinds;
+    if (isRewound) this.#forgetStore();
     this.#updateIdentity(server);
-    if (isNewServer) void this.#syncClock();
+    if (isNewServer || isRewound) void this.#syncClock();
   }
 
   /** The connected server has stopped responding, or responds again. */
@@ -314,14 +341,27 @@ export class Uplink {
     else this.#stateDirectory.remove(refusedName);
   }
 
-  #updateIdentity({ clusterId, epoch, principal }: Connected): void {
-    const before = this.#identity;
-    if (before?.clusterId === clusterId && before.epoch === epoch && before.principal === principal) return;
-    this.#identity = { clusterId, epoch, principal };
+  #forgetStore(): void {
+    // On its first connection, the relay has written nothing yet.
+    if (this.#identity !== undefined) this.#rewinds += 1;
     this.#clock.forget();
     this.#stateDirectory.remove(anchorName);
-    this.#onIdentityChange();
-    this.#stateDirectory.put(identityName, this.#identity);
+    this.#onRewind();
+  }
+
+  /** Call it after `#forgetStore`, so that the disk never has the old data under the new identity. */
+  #updateIdentity(server: Connected): void {
+    // A server without data has the first epoch, and the client knows better.
+    const { clusterId, epoch, foundingId } = this.#client?.seen ?? server;
+    const identity = {
+      clusterId,
+      epoch,
+      ...(foundingId !== undefined && { foundingId }),
+      principal: server.principal,
+    };
+    if (isDeepStrictEqual(identity, this.#identity)) return;
+    this.#identity = identity;
+    this.#stateDirectory.put(identityName, identity);
   }
 
   #updateServers({ endpoints }: Connected): void {
@@ -388,12 +428,12 @@ export class Uplink {
 
   async #syncClock(): Promise<void> {
     if (this.#server === undefined || this.#stopped) return;
-    const identity = this.#identity;
+    const rewinds = this.#rewinds;
     const requestedAt = this.#clock.moment();
     try {
       const timeMs = await this.client.clock({ timeoutMs: clockSyncMs });
-      // If the identity has changed meanwhile, the time may be another cluster's.
-      if (this.#identity !== identity) return;
+      // If the store has gone back meanwhile, the time may be another cluster's.
+      if (this.#rewinds !== rewinds) return;
       this.#stateDirectory.put(anchorName, this.#clock.synchronize(timeMs, requestedAt));
       // Only now is the server known to be a member. One that waits to be added advertises whatever its settings list.
       if (this.#server !== undefined) this.#updateServers(this.#server);

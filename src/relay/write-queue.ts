@@ -160,6 +160,11 @@ export class WriteQueue {
     return this.#revision;
   }
 
+  /** The store has gone back, so it may not have reached `revision`. */
+  forgetRevision(): void {
+    this.#revision = 0;
+  }
+
   /** The number that the next write will get. */
   get next(): number {
     return this.#nextId;

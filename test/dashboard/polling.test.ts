@@ -1,8 +1,10 @@
 /** How often a dashboard reads what is expensive to read, on a clock that the test moves. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import type { ClientState } from '../../src/client/index.ts';
 import { ClusterSource } from '../../src/dashboard/server/cluster-source.ts';
 import { FollowedArchive, type ArchivedRun } from '../../src/dashboard/server/facts/followed-archive.ts';
 import { rerunSettingsKey } from '../../src/protocol/keys/index.ts';
+import { welcome } from '../client/support/world.ts';
 import { HugeStore } from './support/huge-store.ts';
 
 const window = { from: 0, count: 20 };
@@ -72,4 +74,22 @@ test('the history’s entry of a run is seldom read once the run has finished', 
   run.mockClear();
   await vi.advanceTimersByTimeAsync(60_000);
   expect(run).toHaveBeenCalledTimes(2);
+});
+
+// Promise: rewinds-are-noticed
+test('everything is loaded again when the store has gone back', async () => {
+  useFakeClock();
+  const store = new HugeStore(20, 0);
+  let report: ((state: ClientState) => void) | undefined;
+  const source = new ClusterSource({
+    commandOptions: [],
+    connect: (changed) => store.connect((report = changed)),
+  });
+  onTestFinished(() => source.close());
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(source.notificationInputs()?.clusterId).toBe('huge');
+  const server = { ...welcome, clusterId: 'restored', principal: source.principal };
+  report?.({ kind: 'connected', endpoint: '', server, rewinds: 1 });
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(source.notificationInputs()?.clusterId).toBe('restored');
 });

@@ -38,7 +38,8 @@ const start = async (): Promise<{
     clock: { moment: () => ({ wallMs: 0 }), forget: () => undefined } as unknown as ClusterClock,
     sessionGraceMs: 1000,
     logger: { debug: say, info: say, warn: say, error: say },
-    onIdentityChange: () => undefined,
+    knownRevision: () => 0,
+    onRewind: () => undefined,
   });
   await uplink.start();
   return { uplink, made, lines, clients };

@@ -20,6 +20,7 @@ import type { TlsFiles } from '../../orchestration/puppetdb/index.ts';
 import { clientLogger, createLogger } from './logger.ts';
 import { rememberedServers } from '../command/servers-directory.ts';
 import { packageVersion } from '../package-version.ts';
+import { RestartOnRewind } from './restart-on-rewind.ts';
 import { notifySystemd } from './systemd-notify.ts';
 import { decodeTextFile } from '../../lib/text/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
@@ -71,18 +72,22 @@ export const servePuppetDb = async (
   readTlsFiles(tls);
   const secret = secretFile === undefined ? undefined : readSecret(secretFile);
   const puppetDb = new PuppetDb({ url, otherUrls, answerBytesMax, tls: () => readTlsFiles(tls) });
+  const restarts = new RestartOnRewind();
   const client = connectWithProfile(profile, {
     name: 'futurestore-puppetdb',
     ...rememberedServers(),
     logger: clientLogger(logger),
+    onStateChange: restarts.onStateChange,
   });
-  // Stops the other services if one of them fails.
-  const stopServices = new AbortController();
-  try {
-    const version = packageVersion();
+  const version = packageVersion();
+  const pause = (delayMs: number, signal: AbortSignal): Promise<void> =>
+    sleep(delayMs, undefined, { signal });
+  let isReady = false;
+  const serve = (stopping: AbortSignal): Promise<unknown> => {
     const bridge = new Bridge({ client, puppetDb, nodes, intervalMs, version, logger });
     logger.info({ version, puppetdb: puppetDb.host, nodes }, 'begins');
-    notifySystemd('--ready', notifySocket, logger);
+    if (!isReady) notifySystemd('--ready', notifySocket, logger);
+    isReady = true;
     const questions =
       secret &&
       new QuestionService({
@@ -93,19 +98,16 @@ export const servePuppetDb = async (
         logger,
         send: (request, signal) => puppetDb.send(request, signal),
         monotonicMs: () => performance.now(),
-        sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
+        sleep: pause,
       });
-    const stopping = AbortSignal.any([interruption, stopServices.signal]);
-    const queueChecks =
-      secret &&
-      serveQueueChecks(
-        { client, puppetDb, sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }) },
-        stopping,
-      );
-    await Promise.all([bridge.run(stopping), questions?.run(stopping), queueChecks]);
+    const queueChecks = secret && serveQueueChecks({ client, puppetDb, sleep: pause }, stopping);
+    return Promise.all([bridge.run(stopping), questions?.run(stopping), queueChecks]);
+  };
+  try {
+    // The services remember what they have written, which a restore may have lost.
+    await restarts.run(serve, interruption);
     logger.info('stopped');
   } finally {
-    stopServices.abort();
     puppetDb.close();
     await client.close();
   }

@@ -42,6 +42,8 @@ interface Delivery {
 interface LoadedOutbox {
   readonly generation: number;
   readonly client: NotifyClient;
+  /** A backup can have the same claim with another outbox. */
+  readonly rewinds: number | undefined;
   readonly outbox: Outbox;
 }
 
@@ -135,8 +137,9 @@ export class Courier {
 
     let outbox = this.#cachedOutbox(generation, client);
     if (outbox === undefined) {
+      const rewinds = client.state?.rewinds;
       outbox = await Outbox.read(client, name);
-      this.#loadedOutbox = { generation, client, outbox };
+      this.#loadedOutbox = { generation, client, rewinds, outbox };
       for (const key of outbox.unreadable) this.#log('warn', { key }, 'ignored an unreadable record');
     }
     await queueNewNotifications(outbox, {
@@ -172,7 +175,8 @@ export class Courier {
 
   #cachedOutbox(generation: number, client: NotifyClient): Outbox | undefined {
     const loaded = this.#loadedOutbox;
-    return loaded?.generation === generation && loaded.client === client ? loaded.outbox : undefined;
+    const isSameStore = loaded?.client === client && loaded.rewinds === client.state?.rewinds;
+    return isSameStore && loaded.generation === generation ? loaded.outbox : undefined;
   }
 
   #startDelivery(queued: QueuedNotification, outbox: Outbox): Delivery {

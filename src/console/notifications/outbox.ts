@@ -14,6 +14,7 @@ import { consolePrefix } from '../../protocol/scopes/index.ts';
 import { notificationSchema, type Notification } from './notification.ts';
 
 export interface NotifyClient extends Pick<StoreClient, 'get' | 'list' | 'batch'> {
+  readonly state?: { readonly kind: string; readonly rewinds?: number };
   clock(options: { readonly timeoutMs: number }): Promise<number>;
 }
 

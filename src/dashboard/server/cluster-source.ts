@@ -90,6 +90,8 @@ export class ClusterSource implements Source {
   readonly #dependents = new Set<ClusterSource>();
   /** The client whose first connection has been handled. */
   #initializedClient: ClusterClient | undefined;
+  /** That client's count of how often the store has gone back. */
+  #rewinds: number | undefined;
   /** True if the servers did not answer the last request for the viewer's rights. */
   #hasRightsRequestFailed = false;
   #data: ClusterData | undefined;
@@ -145,11 +147,13 @@ export class ClusterSource implements Source {
     if (this.#isClosed) return;
     if (state.kind === 'connected') {
       this.#connectionStatus = { kind: 'live' };
-      if (this.#initializedClient === this.#client) {
+      if (this.#initializedClient === this.#client && this.#rewinds === state.rewinds) {
         // Retry the requests that failed while disconnected.
         this.#data?.facts.pollSoon();
       } else {
+        // After a restore, everything is loaded again, as for a new client.
         this.#initializedClient = this.#client;
+        this.#rewinds = state.rewinds;
         void this.#onFirstConnection(state.server.principal, state.server.clusterId);
       }
     } else if (state.kind === 'waiting') this.#markDisconnected(state.lastError.message);

@@ -29,6 +29,8 @@ interface IdentitySource {
   readonly connected: Identity | undefined;
   /** Why the servers refuse this relay, after a revocation for example. */
   readonly refusal?: Error | undefined;
+  /** Grows when the store has gone back, and may have lost what was written. */
+  readonly rewinds?: number;
   readonly changed: Notifier;
 }
 
@@ -45,7 +47,7 @@ interface RefreshOptions {
   readonly changeNotifiers?: readonly Notifier[];
 }
 
-/** Writes the node record after the start, whenever it has changed, and once a day. Runs until `signal` aborts. */
+/** Writes the node record after the start, whenever it has changed or the store has gone back, and once a day. Runs until `signal` aborts. */
 export const maintainNodeRecord = (
   uplink: IdentitySource,
   write: Write,
@@ -86,6 +88,7 @@ const keepWritten = async (
   }: RefreshOptions,
 ): Promise<never> => {
   let lastWrittenJson: string | undefined;
+  let rewindsAtLastWrite = uplink.rewinds;
   const forceRewrite = (): void => {
     lastWrittenJson = undefined;
   };
@@ -105,7 +108,7 @@ const keepWritten = async (
   const dueOperation = (): Operation | undefined => {
     const { connected } = uplink;
     // `acl revoke` deletes the certificate from the store. So a refused relay writes again once it is accepted.
-    if (uplink.refusal !== undefined) forceRewrite();
+    if (uplink.refusal !== undefined || uplink.rewinds !== rewindsAtLastWrite) forceRewrite();
     if (connected === undefined) return undefined;
     const operation = build(connected);
     if (operation === undefined) return undefined;
@@ -115,6 +118,7 @@ const keepWritten = async (
   for (;;) {
     // `until` calls `dueOperation` again after each notification, until it returns a value.
     const operation = await until([uplink.changed, timerFired, ...changeNotifiers], dueOperation, signal);
+    rewindsAtLastWrite = uplink.rewinds;
     const { state } = await write(operation);
     if (state === 'failed') {
       await timers.sleep(pauseMs, signal);
@@ -132,20 +136,24 @@ const keepWritten = async (
  * the session expires. Each new session declares it again. Runs until `signal` aborts.
  */
 export const maintainConnectionStatus = async (
-  uplink: Pick<Uplink, 'connected' | 'session' | 'changed'>,
+  uplink: Pick<Uplink, 'connected' | 'session' | 'changed'> & Pick<IdentitySource, 'rewinds'>,
   write: Write,
   signal: AbortSignal,
   { firstRetryMs = retryMs, timers = systemTimers }: Pick<RefreshOptions, 'firstRetryMs' | 'timers'> = {},
 ): Promise<never> => {
   let pauseMs = firstRetryMs;
   let declaredInSession: string | undefined;
+  let rewindsAtLastWrite = uplink.rewinds;
   const newSession = (): { readonly session: string; readonly principal: string } | undefined => {
-    const { session, connected } = uplink;
+    const { session, connected, rewinds } = uplink;
+    // A backup can have the session without the future.
+    if (rewinds !== rewindsAtLastWrite) declaredInSession = undefined;
     if (session === undefined || session === declaredInSession || connected === undefined) return undefined;
     return { session, principal: connected.principal };
   };
   for (;;) {
     const { session, principal } = await until([uplink.changed], newSession, signal);
+    rewindsAtLastWrite = uplink.rewinds;
     const { state } = await write(declareOperation(connectionKey(nodeOf(principal)), { renew: true }));
     if (state === 'failed') {
       await timers.sleep(pauseMs, signal);

@@ -67,7 +67,7 @@ export interface HolderRecord {
 export interface HolderDependencies {
   readonly store: TurnStore;
   /** The relay's connection to the servers. */
-  readonly uplink: Pick<Uplink, 'changed' | 'session' | 'client'>;
+  readonly uplink: Pick<Uplink, 'changed' | 'session' | 'rewinds' | 'client'>;
   /** Resolves to this node's name, once the relay is connected. */
   readonly node: () => Promise<string>;
   /** Converts between this machine's process ids and their stored form, `TurnProcesses`. */
@@ -93,6 +93,8 @@ export type Attempt = { readonly number: number } & (
 interface AttemptInputs {
   readonly session: Uplink['session'];
   readonly intentKind: TurnIntent['kind'];
+  /** A backup can have the session without the holder's futures. */
+  readonly rewinds: number;
   readonly processIds: readonly string[];
 }
 
@@ -162,6 +164,7 @@ export class Holder {
       const inputs: AttemptInputs = {
         session: uplink.session,
         intentKind: this.#currentIntent().kind,
+        rewinds: this.#dependencies.uplink.rewinds,
         processIds: this.#processesWithOrphans().ids,
       };
       const attempt = await this.#attempt(this.#attemptsStarted);
@@ -209,10 +212,11 @@ export class Holder {
     cancelPolling();
   }
 
-  #haveInputsChanged({ intentKind, session, processIds }: AttemptInputs): boolean {
+  #haveInputsChanged({ intentKind, session, rewinds, processIds }: AttemptInputs): boolean {
     return (
       this.#currentIntent().kind !== intentKind ||
       this.#dependencies.uplink.session !== session ||
+      this.#dependencies.uplink.rewinds !== rewinds ||
       !isDeepStrictEqual(this.#processesWithOrphans().ids, processIds)
     );
   }

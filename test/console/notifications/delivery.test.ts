@@ -1,5 +1,5 @@
 /** Couriers on real servers under virtual time. Only the destinations are played. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { declareOperation, deleteOperation, resolveOperation } from '../../../src/client/index.ts';
 import type { Condition, ObservedConditions } from '../../../src/console/notifications/conditions.ts';
 import { Courier, type DeliveryResult } from '../../../src/console/notifications/courier.ts';
@@ -115,6 +115,21 @@ class World {
 }
 
 describe('what is sent', () => {
+  // Promise: rewinds-are-noticed
+  test('the outbox is read again when the store has gone back, although the claim is the same', async () => {
+    const world = await World.start();
+    const { client } = world.console();
+    await world.pass(3);
+    const list = vi.spyOn(client, 'list');
+    const outboxReads = (): number =>
+      list.mock.calls.filter(([pattern]) => pattern.includes('outbox')).length;
+    await world.pass(3);
+    expect(outboxReads()).toBe(0);
+    Object.assign(client.state, { rewinds: 1 });
+    await world.pass(3);
+    expect(outboxReads()).toBe(1);
+  });
+
   test('a first start sends nothing of the past, and a later start sends what was missed', async () => {
     const world = await World.start();
     await world.fail('before');

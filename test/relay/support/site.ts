@@ -15,9 +15,15 @@ import type { LocalGateway } from '../../../src/store/gateway/index.ts';
 import { startRelay } from '../../../src/relay/index.ts';
 import type { MachineClock, Relay, RelayOptions } from '../../../src/relay/index.ts';
 import { compilePolicies } from '../../../src/protocol/scopes/index.ts';
-import { nodeEnvironment, noMetrics, silentLogger, startServer } from '../../../src/store/server/index.ts';
+import {
+  nodeEnvironment,
+  noMetrics,
+  restoreInto,
+  silentLogger,
+  startServer,
+} from '../../../src/store/server/index.ts';
 import type { Gateway, Server } from '../../../src/store/server/index.ts';
-import { MemoryDisk, openMemoryStorage } from '../../../src/store/disk/index.ts';
+import { MemoryDisk, openMemoryStorage, type SnapshotFileReader } from '../../../src/store/disk/index.ts';
 import { issue, makeCa } from '../../support/certificates.ts';
 import type { IssuedCertificate, IssueOptions, TestCa } from '../../support/certificates.ts';
 
@@ -177,6 +183,49 @@ export class RunningRelay {
   }
 }
 
+interface ServerData {
+  readonly clusterId: string;
+  readonly disk: MemoryDisk;
+}
+
+const serverOn = async (
+  { clusterId, disk }: ServerData,
+  clock: { readonly aheadMs: number },
+): Promise<Server> => {
+  const storage = await openMemoryStorage({ identity: { clusterId, member: 1 }, disk });
+  const description = { id: 1, name: 'server-1', peersAddress: 's1:7431', agentsUrl: 'wss://s1' };
+  return startServer({
+    clusterId,
+    self: description,
+    members: [description],
+    version: 'test',
+    electionTimeoutMs: 100,
+    heartbeatIntervalMs: 25,
+    logRetainBytes: 64 * 1024 * 1024,
+    environment: {
+      ...nodeEnvironment,
+      monotonicMs: () => performance.now() + clock.aheadMs,
+      wallMs: () => Date.now() + clock.aheadMs,
+    },
+    logger: silentLogger,
+    metrics: noMetrics,
+    onFatal: (error) => {
+      throw error;
+    },
+    storage,
+    // There are no others.
+    transport: () => ({
+      start: () => Promise.resolve(),
+      setMembers: () => undefined,
+      send: () => false,
+      sendSnapshot: () => Promise.reject(new Error('nobody needs a snapshot')),
+      sendStream: () => false,
+      closeStreams: () => undefined,
+      close: () => Promise.resolve(),
+    }),
+  });
+};
+
 /** Replaces the site's usual rules. */
 export type Access = Partial<Pick<ReturnType<typeof policies>, 'policies' | 'bindings'>>;
 
@@ -184,7 +233,8 @@ export class Site {
   readonly machine = new Machine();
   readonly directory = mkdtempSync(join(tmpdir(), 'futurestore-relay-'));
   readonly #certificates: Certificates;
-  readonly server: Server;
+  server: Server;
+  #data: ServerData;
   readonly #clock: { aheadMs: number };
   #gateway: LocalGateway | undefined;
   #access: Access = {};
@@ -192,7 +242,13 @@ export class Site {
   #relays: RunningRelay[] = [];
   #clients: Client[] = [];
 
-  private constructor(certificatesOf: Certificates, server: Server, clock: { aheadMs: number }) {
+  private constructor(
+    certificatesOf: Certificates,
+    server: Server,
+    data: ServerData,
+    clock: { aheadMs: number },
+  ) {
+    this.#data = data;
     this.#certificates = certificatesOf;
     this.server = server;
     this.#clock = clock;
@@ -203,39 +259,9 @@ export class Site {
     access = {},
   }: { readonly clusterId?: string; readonly access?: Access } = {}): Promise<Site> {
     const clock = { aheadMs: 0 };
-    const storage = await openMemoryStorage({ identity: { clusterId, member: 1 }, disk: new MemoryDisk() });
-    const description = { id: 1, name: 'server-1', peersAddress: 's1:7431', agentsUrl: 'wss://s1' };
-    const server = await startServer({
-      clusterId,
-      self: description,
-      members: [description],
-      version: 'test',
-      electionTimeoutMs: 100,
-      heartbeatIntervalMs: 25,
-      logRetainBytes: 64 * 1024 * 1024,
-      environment: {
-        ...nodeEnvironment,
-        monotonicMs: () => performance.now() + clock.aheadMs,
-        wallMs: () => Date.now() + clock.aheadMs,
-      },
-      logger: silentLogger,
-      metrics: noMetrics,
-      onFatal: (error) => {
-        throw error;
-      },
-      storage,
-      // There are no others.
-      transport: () => ({
-        start: () => Promise.resolve(),
-        setMembers: () => undefined,
-        send: () => false,
-        sendSnapshot: () => Promise.reject(new Error('nobody needs a snapshot')),
-        sendStream: () => false,
-        closeStreams: () => undefined,
-        close: () => Promise.resolve(),
-      }),
-    });
-    const site = new Site(await certificates(), server, clock);
+    const disk = new MemoryDisk();
+    const server = await serverOn({ clusterId, disk }, clock);
+    const site = new Site(await certificates(), server, { clusterId, disk }, clock);
     site.#access = access;
     await site.back();
     await eventually('the server leads', () => server.readiness().ready);
@@ -263,6 +289,36 @@ export class Site {
     });
     this.#gateway = gateway;
     this.#port = (await gateway.listen()).port;
+  }
+
+  /** Returns a function that replaces the server by one that is restored from the backup, at the same address. */
+  async backUp(kind: 'snapshot' | 'cold backup'): Promise<() => Promise<void>> {
+    const data =
+      kind === 'snapshot' ? await this.#restoredSnapshot() : { ...this.#data, disk: this.#data.disk.copy() };
+    return async () => {
+      await this.away();
+      await this.server.stop();
+      this.#data = data;
+      this.server = await serverOn(data, this.#clock);
+      await eventually('the server leads', () => this.server.readiness().ready);
+      await this.back();
+    };
+  }
+
+  async #restoredSnapshot(): Promise<ServerData> {
+    const parts = [];
+    for await (const part of this.connect().readSnapshot()) parts.push({ ...part, number: part.part });
+    const left = [...parts];
+    const reader = {
+      info: parts[0],
+      next: () => Promise.resolve(left.shift()),
+    } as unknown as SnapshotFileReader;
+    const identity = { clusterId: 'd'.repeat(32), member: 1 };
+    const disk = new MemoryDisk();
+    const storage = await openMemoryStorage({ identity, disk });
+    await restoreInto(storage, reader, { file: 'snapshot', identity, members: [1] });
+    await storage.close();
+    return { clusterId: identity.clusterId, disk };
   }
 
   /** Moves the clocks of cluster and machine forward. */
