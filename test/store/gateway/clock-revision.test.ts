@@ -1,0 +1,9 @@
+import { expect, test } from 'vitest';
+import { answerForLevel } from '../../../src/store/gateway/connection/client-levels.ts';
+
+// Promise: mixed-versions
+test('only clients of level 13 get the revision with the clock', () => {
+  const answer = { kind: 'clock', clusterTimeMs: 5, revision: 7 } as const;
+  expect(answerForLevel(answer, 13)).toEqual(answer);
+  expect(answerForLevel(answer, 12)).toEqual({ kind: 'clock', clusterTimeMs: 5 });
+});
