@@ -12,11 +12,9 @@ import type {
   MemberList,
   Operation,
   OperationResult,
-  Position,
   Rebalanced,
   Revocation,
   SnapshotReadPart,
-  SubscriptionStart,
   WaitsPage,
   WriteResult,
 } from '../protocol/index.ts';
@@ -58,6 +56,7 @@ import type {
 } from './awaits.ts';
 import { claimKey, localTimeOf } from './claims.ts';
 import type { Claim, ClaimOptions } from './claims.ts';
+import { nameOf, principalOf, stateOf } from './client-state.ts';
 import type { ConnectionState } from './connection-state.ts';
 import { Engine } from './engine.ts';
 import type { ClientEnvironment, ClientLogger } from './environment.ts';
@@ -81,7 +80,7 @@ import type {
 } from './operations.ts';
 import { loadSeals, RequestSender } from './request-sender.ts';
 import type { RequestContent, RequestOptions, WriteOptions } from './requests.ts';
-import { checkOptions } from './options.ts';
+import { checkOptions, startOf } from './options.ts';
 import type {
   ClientOptions,
   ClientState,
@@ -603,43 +602,4 @@ export class Client {
       logger?.warn({ err: error }, 'the onStateChange callback threw an error');
     }
   }
-}
-
-/** 'realm:name'; undefined if the client is not connected. */
-const principalOf = (state: ClientState): string | undefined =>
-  state.kind === 'connected' ? state.server.principal : undefined;
-
-/** The name of the client's principal, without its realm. */
-function nameOf(state: ClientState): string | undefined {
-  const principal = principalOf(state);
-  return principal?.slice(principal.indexOf(':') + 1);
-}
-
-function stateOf(state: ConnectionState, rewinds: number): ClientState {
-  switch (state.kind) {
-    case 'connecting':
-      return { kind: 'connecting', endpoint: state.endpoint };
-    case 'connected':
-    case 'moving':
-      return {
-        kind: 'connected',
-        endpoint: state.endpoint,
-        server: state.server,
-        ...(rewinds > 0 && { rewinds }),
-      };
-    case 'waiting':
-      return { kind: 'waiting', retryAtMs: state.retryAtMs, lastError: state.lastError };
-    case 'closing':
-    case 'closed':
-      return { kind: 'closed', error: state.error };
-    default:
-      return state satisfies never;
-  }
-}
-
-function startOf(from: 'present' | 'new' | Position | undefined): SubscriptionStart {
-  if (from === undefined || from === 'present') return { kind: 'present_state' };
-  if (from === 'new') return { kind: 'only_new' };
-  const { clusterId, epoch, revision } = from;
-  return { kind: 'after', position: { clusterId, epoch, revision } };
 }

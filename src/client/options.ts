@@ -1,6 +1,6 @@
 /** What callers pass to the client, and the plain results that they get. */
 import { FuturestoreError, helloProblem, limits } from '../protocol/index.ts';
-import type { Future, Position, Welcome } from '../protocol/index.ts';
+import type { Future, Position, SubscriptionStart, Welcome } from '../protocol/index.ts';
 import { reconnectBackoff } from './backoff.ts';
 import type { ClientLogger } from './environment.ts';
 import { errorOf } from './errors.ts';
@@ -184,4 +184,11 @@ function checkMilliseconds(name: string, value: number | undefined, min: number,
   if (value === undefined || (Number.isSafeInteger(value) && value >= min && value <= max)) return;
   const text = `${name} is ${String(value)}: it must be a whole number of milliseconds, ${String(min)}..${String(max)}`;
   throw new FuturestoreError('INVALID_ARGUMENT', text);
+}
+
+export function startOf(from: SubscribeOptions['from']): SubscriptionStart {
+  if (from === undefined || from === 'present') return { kind: 'present_state' };
+  if (from === 'new') return { kind: 'only_new' };
+  const { clusterId, epoch, revision } = from;
+  return { kind: 'after', position: { clusterId, epoch, revision } };
 }
