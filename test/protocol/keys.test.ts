@@ -185,6 +185,7 @@ describe('outside of protocol/keys', () => {
     'orchestration/reruns/input-cover.ts': 1,
     'orchestration/waits/nearest-key.ts': 2,
     // Paths of files, and names in the relay's state directory.
+    'cli/configuration/memory-limit.ts': 1,
     'orchestration/plans/check/catalog-order.ts': 2,
     'orchestration/plans/orders/file-work.ts': 2,
     'orchestration/plans/proof/runners.ts': 1,
