@@ -259,9 +259,12 @@ export class Feed {
     this.#subscriptions.sourceReplaced(source, sameHistory);
   }
 
-  /** Whether the feed has changes for a subscription of the connection that were not taken yet. */
+  /** Whether the feed has changes for a subscription of the connection, or its end, that were not taken yet. */
   behind(gateway: number, connectionId: number): boolean {
-    const flow = this.#connections.find(gateway, connectionId)?.flow;
+    const connection = this.#connections.find(gateway, connectionId);
+    // A client that does not know that its subscription has ended would apply a heartbeat to it, and resume after changes that it never got.
+    if (connection !== undefined && this.#notices.hasFinal(connection)) return true;
+    const flow = connection?.flow;
     // `flushing` has the subscriptions with queued changes, and `lagging` those that are still catching up.
     return flow !== undefined && flow.flushing.length + flow.lagging.length > 0;
   }

@@ -43,6 +43,13 @@ export class Notices {
     return this.#queue.length > 0;
   }
 
+  /** Whether a request of the connection has finished, but its client has not been notified yet. */
+  hasFinal(connection: Connection): boolean {
+    if (!this.pending) return false;
+    for (const request of connection.requests()) if (request instanceof PlaceholderRequest) return true;
+    return false;
+  }
+
   /** Queues an event of an open request. The event is dropped if the request ends first. */
   add(request: FeedRequest, event: FeedEvent): void {
     this.#queue.push({ request, event });

@@ -288,6 +288,21 @@ describe('a subscription', () => {
   });
 
   // Promise: subscriptions-without-gaps
+  test('that was ended gets no heartbeat before the notice of its end', () => {
+    const { source, feed, resolve, subscribe } = setUp();
+    resolve('a', 'b');
+    subscribe(1, ['*']);
+    drain(feed);
+    const jumped = source.copy();
+    jumped.commit({ key: 'a', kind: 'delete' });
+    jumped.forget(3);
+    feed.replaceSource(jumped);
+    expect(feed.progress(1, 1)).toBeUndefined();
+    expect(told(drain(feed))).toEqual(['ended UNAVAILABLE']);
+    expect(feed.progress(1, 1)).toBe(3);
+  });
+
+  // Promise: subscriptions-without-gaps
   test('pitfall 45: ends with a reason if the cluster was restored from a backup', () => {
     const { feed, resolve, subscribe } = setUp();
     resolve('a', 'b');
