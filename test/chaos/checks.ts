@@ -1,8 +1,6 @@
-/** The checks at the end of a run: of the servers' states, and of the clients' histories. */
+/** Compares the servers' states at the end of a run. What clients saw is judged by `test/history`. */
 import { createHash } from 'node:crypto';
 import type { Client } from '../../src/client/index.ts';
-import { checkLinearizable, undecidedShareMax } from '../simulation/checks/index.ts';
-import type { HistoryOperation } from '../simulation/checks/index.ts';
 import { eventually } from '../support/process-cluster.ts';
 import type { LoadReport } from './load.ts';
 import type { ChaosServers } from './servers.ts';
@@ -84,36 +82,5 @@ export const checkEnd = async (servers: ChaosServers, load: LoadReport): Promise
   } catch (error) {
     violations.push(`not every server serves in the end: ${String(error)}`);
   }
-  if (load.awaitsMade !== load.awaitsEnded) {
-    violations.push(`${load.awaitsMade - load.awaitsEnded} of ${load.awaitsMade} awaits did not end`);
-  }
   return violations;
-};
-
-export interface Judgement {
-  readonly violations: readonly string[];
-  readonly notes: readonly string[];
-}
-
-/** Servers and clients use the same clock. On a busy machine some time may pass between two readings of it. */
-const clocks = { earlySlackMs: 50, lateSlackMs: 1000 };
-
-/** Checks that the history is linearizable. `stepsMax` limits the search for one key. */
-export const checkHistory = (history: readonly HistoryOperation[], stepsMax?: number): Judgement => {
-  const verdict = checkLinearizable(history, { ...clocks, ...(stepsMax !== undefined && { stepsMax }) });
-  switch (verdict.kind) {
-    case 'ok':
-      return { violations: [], notes: [`of ${verdict.keys} keys 0 are undecided`] };
-    case 'violated':
-      return { violations: [verdict.explanation], notes: [] };
-    case 'undecided': {
-      const { keys, undecided, explanation } = verdict;
-      const told = `of ${keys} keys ${undecided} are undecided: ${explanation}`;
-      // Too many undecided keys could hide a violation.
-      const isMuch = undecided > undecidedShareMax * keys;
-      return isMuch ? { violations: [told], notes: [] } : { violations: [], notes: [told] };
-    }
-    default:
-      return verdict satisfies never;
-  }
 };

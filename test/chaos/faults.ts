@@ -28,6 +28,8 @@ export interface FaultPlan {
   readonly servers: readonly number[];
   readonly node?: string;
   readonly network?: true;
+  /** A majority serves throughout, and every client can reach it. */
+  readonly isGraceful?: true;
   readonly target: string;
   /** Resolves when the fault has ended, with its outcome in words. Rejects if there was a violation. */
   run(): Promise<string>;
@@ -114,6 +116,48 @@ const pausing = (
     };
   },
 });
+
+const everyServer = ({ servers, free }: FaultContext): readonly number[] | undefined =>
+  free.length === servers.processes.ids.length ? free : undefined;
+
+const rollingRestart: FaultKind = {
+  name: 'rolling-restart',
+  plan: async (context) => {
+    const { servers } = context;
+    const ids = everyServer(context);
+    const run = async (): Promise<string> => {
+      for (const id of ids ?? []) {
+        servers.expectEnd(id);
+        await servers.processes.signal(id, 'SIGTERM');
+        await servers.start(id);
+        await servers.processes.ready([id]);
+      }
+      return 'one after the other';
+    };
+    return ids && { servers: ids, isGraceful: true, target: names(ids), run };
+  },
+};
+
+/** Long enough for TTLs to end in mirrors, in a relay's queue and on a server that returns first. Only in long runs. */
+const outage: FaultKind = {
+  name: 'outage',
+  plan: async (context) => {
+    const { servers, seconds, random } = context;
+    const ids = seconds >= 60 ? everyServer(context) : undefined;
+    const [first, ...others] = shuffled(random, ids ?? []);
+    if (ids === undefined || first === undefined) return undefined;
+    const [downMs, aloneMs] = [9_000, 3_000];
+    const run = async (): Promise<string> => {
+      await Promise.all(ids.map((id) => servers.kill(id)));
+      await sleep(downMs);
+      await servers.start(first);
+      await sleep(aloneMs);
+      await Promise.all(others.map((id) => servers.start(id)));
+      return `down for ${downMs} ms, then server ${first} alone for ${aloneMs} ms`;
+    };
+    return { servers: ids, target: names(ids), run };
+  },
+};
 
 const noticeMs = 20_000;
 
@@ -365,6 +409,8 @@ export const faultKinds: readonly FaultKind[] = [
   killing('kill-all', async ({ servers, free }) =>
     free.length < servers.present.length ? undefined : servers.present,
   ),
+  rollingRestart,
+  outage,
   pausing('pause', some),
   pausing('pause-leader', freeLeader),
   diskFull,

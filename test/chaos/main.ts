@@ -7,11 +7,11 @@
  */
 import process from 'node:process';
 import { parseArgs } from 'node:util';
-import { faultKinds } from './faults.ts';
-import { faultHead, runChaos } from './run.ts';
+import { countsText, isOperation } from '../history/index.ts';
+import { faultHead, faultNames, runChaos } from './run.ts';
 import type { ChaosOptions, ChaosReport } from './run.ts';
 
-const usage = `usage: npm run chaos -- [--servers 3|5] [--nodes N] [--seconds N] [--seed S] [--faults ${faultKinds.map(({ name }) => name).join(',')}] [--history FILE]`;
+const usage = `usage: npm run chaos -- [--servers 3|5] [--nodes N] [--seconds N] [--seed S] [--faults ${faultNames.join(',')}] [--history FILE]`;
 
 const wholeNumber = (name: string, text: string): number => {
   const value = Number(text);
@@ -50,17 +50,16 @@ const print = (report: ChaosReport): void => {
   const { load, nodes, faults, durationsMs } = report;
   const counts = new Map<string, number>();
   for (const { name } of faults) counts.set(name, (counts.get(name) ?? 0) + 1);
-  const unknown = load.history.filter((operation) => operation.output === 'unknown').length;
+  const operations = load.history.filter(isOperation);
+  const unknown = operations.filter((operation) => operation.output === 'unknown').length;
   const rows: readonly (readonly [string, string])[] = [
     ['faults', [...counts].map(([name, count]) => `${name} ${count}`).join(', ')],
     [
       'skipped',
       report.skipped.length === 0 ? 'none' : report.skipped.map((line) => line.split(':')[0]).join(', '),
     ],
-    ['operations', `${load.history.length} on contended keys, ${unknown} of them of unknown outcome`],
+    ['operations', `${operations.length}, ${unknown} of them of unknown outcome`],
     ['once', `${load.acknowledged.length} futures acknowledged`],
-    ['awaits', `${load.awaitsEnded} of ${load.awaitsMade} ended`],
-    ['pushes', `${load.pushes}, ${load.resets} resets`],
     ['reconnects', `${load.reconnects}`],
     ...(nodes === undefined
       ? []
@@ -76,7 +75,8 @@ const print = (report: ChaosReport): void => {
         .map(([name, ms]) => `${name} ${seconds(ms)}`)
         .join(', '),
     ],
-    ...report.notes.map((note) => ['note', note] as const),
+    ...countsText(report.rules).map((line) => ['history', line] as const),
+    ...countsText(report.restoreRules ?? {}).map((line) => ['restore', line] as const),
     ...report.violations.map((violation) => ['VIOLATION', violation] as const),
   ];
   for (const [name, text] of rows) console.log(`${name.padEnd(12)} ${text}`);

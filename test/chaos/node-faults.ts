@@ -2,7 +2,7 @@
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FaultKind } from './faults.ts';
-import type { ChaosNodes } from './nodes.ts';
+import { readerNode, type ChaosNodes } from './nodes.ts';
 
 /** `heldMs`: mostly short. In a long run, it is sometimes longer than the relay's session lasts. */
 type Harm = (nodes: ChaosNodes, node: string, heldMs: number) => Promise<string>;
@@ -27,7 +27,24 @@ const stopping =
     return `down for ${heldMs} ms`;
   };
 
+const restartReader: FaultKind = {
+  name: 'restart-reader',
+  needs: 'nodes',
+  plan: async ({ nodes, random }) => {
+    const [stop, heldMs] = [stopping(random() < 0.5 ? 'SIGKILL' : 'SIGTERM'), Math.round(2_000 * random())];
+    return (
+      nodes && {
+        servers: [],
+        node: readerNode,
+        target: readerNode,
+        run: () => stop(nodes, readerNode, heldMs),
+      }
+    );
+  },
+};
+
 export const nodeFaultKinds: readonly FaultKind[] = [
+  restartReader,
   onNode('kill-relay', stopping('SIGKILL')),
   onNode('stop-relay', stopping('SIGTERM')),
   onNode('pause-relay', async (nodes, node, heldMs) => {

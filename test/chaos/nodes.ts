@@ -11,6 +11,9 @@ import { workScripts } from './work-log.ts';
 /** Short, so that sessions also expire during a run. */
 const sessionGrace = '15s';
 
+/** A further node, which takes no orders. The load reads, writes and claims through its relay. */
+export const readerNode = 'reader';
+
 export class ChaosNodes {
   readonly names: readonly string[];
   readonly violations: string[] = [];
@@ -41,6 +44,8 @@ export class ChaosNodes {
         appendFileSync(nodes.profile(node), 'orders: { take: [command], puppet: /bin/true }\n');
         nodes.startRelay(node);
       }
+      await succeed(['cert', readerNode, '--dir', cluster.path()]);
+      nodes.startRelay(readerNode);
       for (const node of nodes.names)
         await succeed(['await', `nodes/${node}/relay`, '--timeout', '3m', '--profile', nodes.admin]);
     } catch (error) {
@@ -52,6 +57,10 @@ export class ChaosNodes {
 
   get admin(): string {
     return this.#cluster.path('admin.yaml');
+  }
+
+  get reader(): { readonly name: string; readonly socket: string } {
+    return { name: readerNode, socket: this.path(`${readerNode}.sock`) };
   }
 
   path(...parts: readonly string[]): string {

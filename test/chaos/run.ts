@@ -1,17 +1,19 @@
 /** One run: load and faults, then the healing, then the checks. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { writeHistory } from '../simulation/checks/index.ts';
+import { checkHistory, problemsOf, writeHistory } from '../history/index.ts';
+import type { History, HistoryFault, Rule, RuleCounts } from '../history/index.ts';
 import { seededRandom } from '../store/raft/support/random.ts';
-import { checkEnd, checkHistory } from './checks.ts';
+import { nowMs, realTolerances, siteRules } from '../workloads/index.ts';
+import { checkEnd } from './checks.ts';
 import { faultKinds, missingFor } from './faults.ts';
 import type { FaultContext, FaultKind, FaultPlan } from './faults.ts';
 import { startLoad } from './load-process.ts';
 import type { LoadHandle } from './load-process.ts';
-import { nowMs } from './load.ts';
 import type { LoadReport } from './load.ts';
 import { NodeLoad } from './node-load.ts';
 import type { NodeReport } from './node-load.ts';
 import { ChaosNodes } from './nodes.ts';
+import { runRestore } from './restore.ts';
 import { ChaosServers } from './servers.ts';
 
 export interface ChaosOptions {
@@ -21,9 +23,9 @@ export interface ChaosOptions {
   /** The run continues until at least this many faults have ended, because a busy machine is slower. */
   readonly faultsMin?: number;
   readonly seed: number;
-  /** The kinds of faults. Empty: all that are possible on this machine. */
+  /** The kinds of faults. Empty: all that are possible on this machine. `restore` comes once, after the others have been judged. */
   readonly faults: readonly string[];
-  /** A file for the clients' history, as JSON lines. */
+  /** A file for the clients' history, as JSON lines. It gets the history around the restore if that has failed. */
   readonly history?: string;
   readonly clients?: number;
   /** Nodes with real relays, which take turns and run plans. Default: none. */
@@ -53,8 +55,9 @@ export interface ChaosReport {
   readonly longestOutageMs: number;
   readonly durationsMs: Readonly<Record<string, number>>;
   readonly violations: readonly string[];
-  /** Remarks of the checks. */
-  readonly notes: readonly string[];
+  /** What each rule of the history checker has judged: during the faults, and around the restore. */
+  readonly rules: RuleCounts;
+  readonly restoreRules: RuleCounts | undefined;
   /** The servers' files, if they were kept because of violations. */
   readonly directory: string | undefined;
 }
@@ -73,6 +76,7 @@ const calmMs = 2_000;
 
 class Faults {
   readonly records: FaultRecord[] = [];
+  readonly history: HistoryFault[] = [];
   readonly violations: string[] = [];
   readonly #servers: ChaosServers;
   readonly #nodes: ChaosNodes | undefined;
@@ -184,6 +188,8 @@ class Faults {
     }
     this.#active.delete(plan);
     const tookMs = nowMs() - atMs;
+    const isOutage = plan.node === undefined && plan.isGraceful !== true;
+    this.history.push({ kind: 'fault', name: kind.name, beginMs: atMs, endMs: nowMs(), isOutage });
     const recoveredMs = this.violations.length > 0 ? undefined : await this.#recovery(kind, plan);
     const record = {
       name: kind.name,
@@ -223,10 +229,12 @@ export const faultLine = ({ name, target, atMs, tookMs, recoveredMs, outcome }: 
 
 export const faultHead = `${'at'.padStart(8)} ${'fault'.padEnd(14)} ${'of'.padEnd(30)} ${'lasted'.padStart(7)} ${'writes in'.padStart(9)}  outcome`;
 
+export const faultNames: readonly string[] = [...faultKinds.map(({ name }) => name), 'restore'];
+
 const wantedKinds = (names: readonly string[]): readonly FaultKind[] => {
-  const unknown = names.filter((name) => !faultKinds.some((kind) => kind.name === name));
+  const unknown = names.filter((name) => !faultNames.includes(name));
   if (unknown.length > 0) {
-    const known = faultKinds.map((kind) => kind.name).join(', ');
+    const known = faultNames.join(', ');
     throw new RangeError(`there is no fault ${unknown.join(', ')}; there are ${known}`);
   }
   return names.length === 0 ? faultKinds : faultKinds.filter((kind) => names.includes(kind.name));
@@ -242,6 +250,18 @@ const heal = async (servers: ChaosServers): Promise<string[]> => {
   } catch (error) {
     return [`after all was healed: ${error instanceof Error ? error.message : String(error)}`];
   }
+};
+
+/** A short run leaves it out, unless it is named. */
+const wantsRestore = ({ faults, seconds, signal }: ChaosOptions): boolean =>
+  signal?.aborted !== true && (faults.length === 0 ? seconds >= 60 : faults.includes('restore'));
+
+/** Appends the history's problems to `violations`. */
+const judge = (history: History, tested: readonly Rule[], violations: string[]): RuleCounts => {
+  const report = checkHistory(history, realTolerances);
+  const problems = problemsOf(report, ['linearizable', ...siteRules, ...tested]);
+  violations.push(...problems.map(({ rule, problem }) => `${rule}: ${problem}`));
+  return report.counts;
 };
 
 /** Throws a RangeError for faults that there are not. */
@@ -285,6 +305,7 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
       profile: servers.processes.path('admin.yaml'),
       clients: options.clients ?? defaults.clients,
       seed: options.seed,
+      site: { name: 'site', relay: nodes?.reader },
     });
     const faults = new Faults(servers, nodes, load, kinds, options);
     await timed('faults', () => faults.run());
@@ -296,10 +317,17 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
     violations.push(...report.violations);
     const nodeReport = await timed('nodes', async () => nodeLoad?.finish());
     violations.push(...(nodeReport?.violations ?? []), ...(nodes?.violations ?? []));
-    if (options.history !== undefined) writeHistory(options.history, report.history);
-    const end = await timed('state', () => checkEnd(servers, report));
-    const judged = await timed('history', async () => checkHistory(report.history));
-    violations.push(...end, ...judged.violations);
+    let history: History = [...report.history, ...faults.history];
+    violations.push(...(await timed('state', () => checkEnd(servers, report))));
+    const rules = await timed('history', async () => judge(history, [], violations));
+    let restoreRules: RuleCounts | undefined;
+    if (violations.length === 0 && wantsRestore(options)) {
+      const restored = await timed('restore', () => runRestore(servers, nodes, options.seed));
+      violations.push(...restored.violations);
+      restoreRules = judge(restored.history, ['numbers survive restores'], violations);
+      if (violations.length > 0) history = restored.history;
+    }
+    if (options.history !== undefined) writeHistory(options.history, history);
     kept = violations.length > 0;
     return {
       faults: faults.records,
@@ -309,7 +337,8 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
       longestOutageMs,
       durationsMs,
       violations,
-      notes: judged.notes,
+      rules,
+      restoreRules,
       directory: kept ? servers.processes.directory : undefined,
     };
   } catch (error) {

@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { promisify } from 'node:util';
 import { parse } from 'yaml';
+import type { HistoryRestore } from '../history/index.ts';
 import { eventually, ProcessCluster, run, sleep } from '../support/process-cluster.ts';
 import type { Launch } from '../support/process-cluster.ts';
+import { restoreCluster } from '../support/restore-cluster.ts';
 import { openNetwork } from './network.ts';
 import type { Network } from './network.ts';
 
@@ -16,6 +18,8 @@ const execute = promisify(execFile);
 /** The size of a server's disk. It is in memory, and large enough for a run. */
 const diskBytes = 512 * 1024 * 1024;
 const startTimeoutMs = 40_000;
+/** A restore loses what happened in this time. */
+const lostMs = 5_000;
 const shrinkAttemptsMax = 20;
 /** Other faults may delay the change of members. */
 const replaceTimeoutMs = 60_000;
@@ -144,6 +148,16 @@ export class ChaosServers {
       },
       replaceTimeoutMs,
     );
+  }
+
+  /** Loses all servers, and starts a new cluster from a snapshot that is some seconds old. */
+  restore(): Promise<HistoryRestore> {
+    return restoreCluster(this.processes, {
+      settings: this.#settings,
+      beforeLoss: () => sleep(lostMs),
+      kill: (id) => this.kill(id),
+      start: (id) => this.start(id),
+    }).finally(() => this.away.clear());
   }
 
   /** A replacement has its own directory, whose name is in its settings. */

@@ -1,5 +1,13 @@
 /** Draws the keys and the writes of the load. All clients write to the same keys. */
-import type { HistorySeen, HistoryWrite, HistoryWritten } from '../simulation/checks/index.ts';
+import {
+  declareOperation,
+  deleteOperation,
+  rejectOperation,
+  resolveOperation,
+  touchOperation,
+  type Operation,
+} from '../../src/client/index.ts';
+import type { HistorySeen, HistoryWrite, HistoryWritten } from '../history/index.ts';
 
 /** Clients use a set of keys for this long, and then the next one. So the history of a key stays short enough to check. */
 const epochMs = 3_000;
@@ -53,23 +61,21 @@ export const drawWrite = (
   key: string,
   label: string,
   last: Last | undefined,
-): HistoryWrite => {
+): Operation => {
   const kind = random();
   const conditions = preconditions(random, last);
   const ttl = random() < 0.1 ? { ttlMs: durationMs(random) } : {};
   if (kind < 0.2) {
-    return {
-      kind: 'declare',
-      key,
+    return declareOperation(key, {
       tied: false,
       renew: random() < 0.3,
       ...(random() < 0.2 ? { deadlineMs: durationMs(random) } : {}),
       ...conditions,
-    };
+    });
   }
   const supersede = random() < 0.4;
-  if (kind < 0.75) return { kind: 'resolve', key, value: label, supersede, ...ttl, ...conditions };
-  if (kind < 0.85) return { kind: 'reject', key, code: 'GIVEN_UP', supersede, ...ttl, ...conditions };
-  if (kind < 0.93) return { kind: 'touch', key, ttlMs: durationMs(random), ...conditions };
-  return { kind: 'delete', key, ...conditions };
+  if (kind < 0.75) return resolveOperation(key, label, { supersede, ...ttl, ...conditions });
+  if (kind < 0.85) return rejectOperation(key, { code: 'GIVEN_UP', supersede, ...ttl, ...conditions });
+  if (kind < 0.93) return touchOperation(key, durationMs(random), conditions);
+  return deleteOperation(key, conditions);
 };

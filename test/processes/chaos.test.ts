@@ -23,7 +23,7 @@ describe('under the load of six clients nothing that was promised is broken', ()
     expect(report.faults.length).toBeGreaterThanOrEqual(6);
     expect(report.load.acknowledged.length).toBeGreaterThan(200);
     expect(report.load.history.length).toBeGreaterThan(500);
-    expect(report.load.awaitsEnded).toBeGreaterThan(50);
+    expect(report.rules['awaits end']?.judged).toBeGreaterThan(50);
   });
 });
 

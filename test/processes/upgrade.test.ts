@@ -2,10 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import process from 'node:process';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { Load } from '../chaos/load.ts';
-import { checkHistory } from '../chaos/checks.ts';
+import { checkHistory, problemsOf } from '../history/index.ts';
 import { buildOf, firstRelease, previousRelease } from '../support/other-build.ts';
 import type { OtherBuild } from '../support/other-build.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { realTolerances } from '../workloads/index.ts';
 
 /** The builds to upgrade from, unless the environment names another commit. */
 const revisions = process.env['FUTURESTORE_UPGRADE_FROM']?.split(',') ?? [firstRelease, previousRelease];
@@ -104,8 +105,8 @@ class MixedCluster {
     const report = await this.#load.stop();
     expect(report.violations).toEqual([]);
     expect(report.acknowledged.length).toBeGreaterThan(100);
-    expect(report.awaitsEnded).toBe(report.awaitsMade);
-    expect(checkHistory(report.history).violations).toEqual([]);
+    const judged = checkHistory(report.history, realTolerances);
+    expect(problemsOf(judged, ['linearizable', 'awaits end', 'subscriptions converge'])).toEqual([]);
     const states: string[] = [];
     for (const id of this.processes.ids) {
       const client = await this.processes.connect({ server: id });

@@ -1,7 +1,7 @@
 /** An agent's subscriptions. It reads them, sometimes slowly, ends some, and resumes them later at the same position. */
 import type { Client, Position, Subscription, SubscriptionEvent } from '../../src/client/index.ts';
+import { SubscriptionLog } from '../workloads/index.ts';
 import type { AgentWorld } from './agent.ts';
-import { seenOf } from './agent-records.ts';
 import type { Life } from './clock.ts';
 import type { Random } from './random.ts';
 
@@ -20,6 +20,7 @@ interface Following {
   readonly patterns: readonly string[];
   readonly slowMs: number;
   readonly reader: Subscription;
+  readonly log: SubscriptionLog;
 }
 
 const describeEvent = ({
@@ -37,7 +38,7 @@ export class AgentSubscriptions {
   readonly #owner: SubscriptionOwner;
   readonly #world: AgentWorld;
   readonly #random: Random;
-  readonly #readers = new Set<string>();
+  readonly #readers = new Set<Following>();
   #count = 0;
 
   constructor(owner: SubscriptionOwner, world: AgentWorld, random: Random) {
@@ -46,10 +47,14 @@ export class AgentSubscriptions {
     this.#random = random;
   }
 
-  /** The checks stop watching all of this agent's subscriptions. */
+  /** Whether each reader has everything that its server has. */
+  get areCurrent(): boolean {
+    return [...this.#readers].every(({ reader }) => reader.isCurrent);
+  }
+
+  /** The agent reads none of its subscriptions any more. */
   end(): void {
-    for (const reader of this.#readers) this.#world.feed.end(reader);
-    this.#readers.clear();
+    for (const following of this.#readers) this.#end(following);
   }
 
   /** Begins a subscription to random patterns, unless the client is closed. */
@@ -58,9 +63,7 @@ export class AgentSubscriptions {
     const random = this.#random;
     const patterns = random.chance(0.7) ? ['k/**'] : ['k/1', 'k/2', `k/${random.whole(1, 20)}`, 'none/*'];
     const slowMs = random.chance(0.3) ? random.whole(5, 400) : 0;
-    const unique = [...new Set(patterns)];
-    const name = this.#reader(unique, 'present');
-    this.#read(life, client, { name, patterns: unique, slowMs, reader: client.subscribe(unique) });
+    this.#read(life, client, this.#subscribe(client, { patterns: [...new Set(patterns)], slowMs }));
   }
 
   #read(life: Life, client: Client, following: Following): void {
@@ -72,10 +75,7 @@ export class AgentSubscriptions {
         const event = result.value;
         world.operations.add(`push: ${event.kind}`);
         world.trace.note(describeEvent, { name, event });
-        world.judge(() => {
-          world.feed.event(name, event);
-          if (event.kind === 'future') world.answers.shown(event.key, seenOf(event.future), name);
-        });
+        following.log.add(event, reader.position, world.time.nowMs);
         if (!this.#owner.quiet && this.#random.chance(0.01)) this.#leave(life, client, following);
         else if (slowMs === 0 || this.#owner.quiet) this.#read(life, client, following);
         else {
@@ -94,12 +94,10 @@ export class AgentSubscriptions {
 
   /** Ends a subscription, and resumes it later at the same position. */
   #leave(life: Life, client: Client, following: Following): void {
-    const world = this.#world;
     const { position } = following.reader;
     void following.reader.return();
     // A position in the middle of a revision repeats that revision, so the new reader is checked by itself.
-    world.feed.end(following.name);
-    this.#readers.delete(following.name);
+    this.#end(following);
     if (position === undefined) this.begin(life, client);
     else this.#resume(life, client, following, position);
   }
@@ -109,9 +107,7 @@ export class AgentSubscriptions {
     world.time.after(this.#random.whole(1, 3000), life, 'timer', () => {
       if (this.#owner.closing || client.state.kind === 'closed') return;
       world.operations.add('subscription resumed');
-      const name = this.#reader(following.patterns, position.revision);
-      const reader = client.subscribe(following.patterns, { from: position });
-      this.#read(life, client, { ...following, name, reader });
+      this.#read(life, client, this.#subscribe(client, following, position));
     });
   }
 
@@ -120,8 +116,7 @@ export class AgentSubscriptions {
     const world = this.#world;
     const { position } = following.reader;
     world.operations.add('subscription refused');
-    world.feed.end(following.name);
-    this.#readers.delete(following.name);
+    this.#end(following);
     if (client.state.kind === 'closed') return;
     if (position !== undefined) {
       this.#resume(life, client, following, position);
@@ -132,12 +127,25 @@ export class AgentSubscriptions {
     });
   }
 
-  #reader(patterns: readonly string[], from: number | 'present'): string {
+  #subscribe(
+    client: Client,
+    { patterns, slowMs }: Pick<Following, 'patterns' | 'slowMs'>,
+    from?: Position,
+  ): Following {
+    const { history, time, trace } = this.#world;
+    const { id, lives } = this.#owner;
     this.#count += 1;
-    const name = `subscription ${this.#owner.id}.${this.#owner.lives}.${this.#count}`;
-    this.#world.feed.begin(name, patterns, from);
-    this.#readers.add(name);
-    this.#world.trace.say(`${name} begins at ${from}`);
-    return name;
+    const name = `subscription ${id}.${lives}.${this.#count}`;
+    trace.say(`${name} begins at ${from?.revision ?? 'present'}`);
+    const start = from && { from };
+    const log = new SubscriptionLog(history, { client: id, patterns, callMs: time.nowMs, ...start });
+    const following = { name, patterns, slowMs, log, reader: client.subscribe(patterns, start) };
+    this.#readers.add(following);
+    return following;
+  }
+
+  #end(following: Following): void {
+    following.log.end(this.#world.time.nowMs);
+    this.#readers.delete(following);
   }
 }

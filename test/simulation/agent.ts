@@ -12,13 +12,14 @@ import {
   type WaitsPage,
 } from '../../src/client/index.ts';
 import { jsonCodec, protobufCodec } from '../../src/protocol/index.ts';
+import type { HistoryRecord, HistoryWrite } from '../history/index.ts';
+import { futuresOf, historyOf, seenOf, writtenOf, type Recorded } from '../workloads/index.ts';
 import type { AgentNetwork } from './agent-network.ts';
 import { AgentOperations } from './agent-operations.ts';
 import { AgentSubscriptions } from './agent-subscriptions.ts';
-import { historyOf, seenOf, writtenOf, type Recorded } from './agent-records.ts';
 import { agentRealm, nameOf } from './agent-policies.ts';
 import { clientEnvironment } from './client-environment.ts';
-import type { AnswerChecks, FeedChecks, HistoryWrite, StateChecks } from './checks/index.ts';
+import type { StateChecks } from './checks/index.ts';
 import { Life, type VirtualTime } from './clock.ts';
 import { beginManyAwait } from './many-awaits.ts';
 import type { AgentPlan, Plan } from './plan.ts';
@@ -35,9 +36,7 @@ export interface AgentWorld {
   readonly network: AgentNetwork;
   readonly endpoints: readonly string[];
   readonly random: (name: string) => Random;
-  readonly history: Recorded[];
-  readonly answers: AnswerChecks;
-  readonly feed: FeedChecks;
+  readonly history: HistoryRecord[];
   readonly state: StateChecks;
   readonly fail: (check: string, problem: string) => void;
   /** Runs a check; what it throws becomes the run's failure. */
@@ -94,14 +93,14 @@ export class Agent {
   timesToldRevoked = 0;
   readonly awaits = new Set<OpenAwait>();
   readonly #operations: AgentOperations;
-  readonly #subscriptions: AgentSubscriptions;
+  readonly subscriptions: AgentSubscriptions;
 
   constructor(plan: AgentPlan, world: AgentWorld) {
     this.plan = plan;
     this.#world = world;
     this.#random = world.random(`agent/${plan.id}`);
     this.#operations = new AgentOperations(plan.id, this.#random, world.plan.valueBytesMax);
-    this.#subscriptions = new AgentSubscriptions(this, world, this.#random);
+    this.subscriptions = new AgentSubscriptions(this, world, this.#random);
   }
 
   get id(): number {
@@ -160,7 +159,7 @@ export class Agent {
       ),
     );
     this.#client = client;
-    for (let count = 0; count < this.plan.subscriptions; count += 1) this.#subscriptions.begin(life, client);
+    for (let count = 0; count < this.plan.subscriptions; count += 1) this.subscriptions.begin(life, client);
     this.#think(life);
   }
 
@@ -210,7 +209,7 @@ export class Agent {
     this.#closing = false;
     this.#inFlight = 0;
     this.awaits.clear();
-    this.#subscriptions.end();
+    this.subscriptions.end();
     this.#world.network.agentGone(this.id, silent);
     return true;
   }
@@ -222,7 +221,7 @@ export class Agent {
     if (life === undefined || client === undefined || this.#closing) return false;
     this.#world.trace.say(`agent ${this.id} closes its client`);
     this.#closing = true;
-    this.#subscriptions.end();
+    this.subscriptions.end();
     client.close().then(
       () => {
         if (this.#life === life) this.kill(false);
@@ -320,7 +319,7 @@ export class Agent {
 
   #write(life: Life, client: Client, operation = this.#operations.operation(this.#key())): void {
     const { key, kind } = operation;
-    const record: Extract<Recorded, { kind: HistoryWrite['kind'] }> = {
+    const record: Recorded<HistoryWrite['kind']> = {
       client: this.id,
       kind,
       key,
@@ -369,7 +368,7 @@ export class Agent {
     const [first] = operations;
     if (first === undefined) return;
     if (operations.length === 1) return this.#write(life, client, first);
-    const record: Extract<Recorded, { kind: 'batch' }> = {
+    const record: Recorded<'batch'> = {
       client: this.id,
       kind: 'batch',
       input: operations.map(historyOf),
@@ -396,21 +395,27 @@ export class Agent {
 
   // ---- reads ----
 
-  /** Checks a future that this agent was shown. */
-  shown(future: Future, askedAtMs: number, where: string): void {
-    const { answers } = this.#world;
-    const seen = seenOf(future);
-    const what = `${where} of agent ${this.id}`;
-    answers.shown(future.key, seen, what);
-    answers.fresh(future.key, seen, askedAtMs);
-    this.#operations.saw(future.key, future);
+  /** Remembers what this agent was shown, for its preconditions. */
+  saw(futures: readonly Future[]): void {
+    for (const future of futures) this.#operations.saw(future.key, future);
+  }
+
+  #recordRead(how: 'list' | 'stale get', callMs: number, futures: readonly Future[]): void {
+    const { history, time } = this.#world;
+    history.push({
+      kind: 'read',
+      how,
+      client: this.id,
+      callMs,
+      returnMs: time.nowMs,
+      output: futuresOf(futures),
+    });
   }
 
   #get(life: Life, client: Client, key: string): void {
     const world = this.#world;
     const stale = this.#random.chance(0.1);
-    const askedAtMs = world.state.timeMs;
-    const record: Extract<Recorded, { kind: 'get' }> = {
+    const record: Recorded<'get'> = {
       client: this.id,
       kind: 'get',
       key,
@@ -427,14 +432,16 @@ export class Agent {
         record.returnMs = world.time.nowMs;
         record.output = seenOf(future);
         this.#call(`was answered get ${key}: ${future?.state ?? 'absent'} @${future?.revision ?? 0}`);
-        if (future !== undefined) this.shown(future, stale ? -Infinity : askedAtMs, 'a get');
+        if (future === undefined) return;
+        if (stale) this.#recordRead('stale get', record.callMs, [future]);
+        this.saw([future]);
       },
       () => undefined,
     );
   }
 
   #list(life: Life, client: Client): void {
-    const askedAtMs = this.#world.state.timeMs;
+    const callMs = this.#world.time.nowMs;
     const values = this.#random.chance(0.5);
     this.#call('asks list');
     this.#follow(
@@ -442,9 +449,8 @@ export class Agent {
       'list',
       client.list('k/**', { limit: this.#random.whole(1, 20), values, ...this.#options(life) }),
       ({ futures }) => {
-        for (const future of futures) {
-          if (values || future.state !== 'resolved') this.shown(future, askedAtMs, 'a list');
-        }
+        this.#recordRead('list', callMs, futures);
+        this.saw(futures.filter(({ state }) => values || state !== 'resolved'));
       },
       () => undefined,
     );
@@ -477,12 +483,18 @@ export class Agent {
     };
     const open: OpenAwait = { keys, sinceMs: world.time.nowMs };
     this.awaits.add(open);
-    const askedAtMs = world.state.timeMs;
-    const { nowMs } = world.time;
     this.#call(
       `awaits ${keys.join(', ')}${options.leastGeneration ? ` from ${options.leastGeneration} on` : ''}`,
     );
     const anyOf = random.chance(0.3);
+    const asked: Omit<Recorded<'await'>, 'output'> = {
+      kind: 'await',
+      client: this.id,
+      keys,
+      atLeast: anyOf ? 1 : keys.length,
+      ...(options.leastGeneration !== undefined && { leastGeneration: options.leastGeneration }),
+      callMs: world.time.nowMs,
+    };
     const request = anyOf
       ? client.await({ anyOf: keys }, options).then(({ futures }) => futures)
       : client.await(keys, options);
@@ -493,14 +505,8 @@ export class Agent {
       (futures) => {
         this.#inFlight += 1;
         this.awaits.delete(open);
-        for (const future of futures) {
-          this.shown(future, askedAtMs, 'an await');
-          if (future.state !== 'resolved') throw new Error(`an await gave ${future.key} as ${future.state}`);
-          if (future.generation < (options.leastGeneration ?? 0)) {
-            world.fail('awaits', `an await gave generation ${future.generation} of ${future.key}, too early`);
-          }
-        }
-        this.#awaited(futures, nowMs);
+        world.history.push({ ...asked, returnMs: world.time.nowMs, output: futuresOf(futures) });
+        this.saw(futures);
       },
       (error) => {
         this.#inFlight += 1;
@@ -517,20 +523,6 @@ export class Agent {
     );
     // `awaits` counts these requests, `inFlight` does not.
     this.#inFlight -= 1;
-  }
-
-  /** An await of one key is recorded as a get: at some moment while it was open, a get could have given the same answer. */
-  #awaited(futures: readonly Future[], callMs: number): void {
-    const [future] = futures;
-    if (future === undefined || futures.length !== 1) return;
-    this.#world.history.push({
-      client: this.id,
-      kind: 'get',
-      key: future.key,
-      output: seenOf(future),
-      callMs,
-      returnMs: this.#world.time.nowMs,
-    });
   }
 
   // ---- the end ----

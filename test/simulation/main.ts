@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { writeHistory } from './checks/index.ts';
+import { writeHistory } from '../history/index.ts';
 import { fleetThemes } from './fleet/themes.ts';
 import { flagsOf, planOf, type Mode } from './modes.ts';
 import type { Plan } from './plan.ts';
@@ -68,6 +68,12 @@ const optionsOf = (argv: readonly string[]): Options =>
         '--liveness',
         'heals only a majority, and requires that clients are served within seconds',
       ).conflicts(['relays', 'theme']),
+    )
+    .addOption(
+      new Option(
+        '--readers',
+        'runs only the programs that subscribe, mirror, claim and use a relay',
+      ).conflicts(['relays', 'theme', 'liveness']),
     )
     .option('--counters', 'prints how often each fault, operation and event occurred')
     .option('--bench', 'measures the speed, with five servers under load and no faults')
@@ -265,6 +271,7 @@ const main = async (): Promise<void> => {
       await tellOfFailure(plan, await run(plan), options);
     }
   }
+  console.log(`\n${totals.rulesText}`);
   if (options.counters === true) console.log(totals.table(performance.now() - startedMs));
   const { ok, text } = totals.verdict(failed);
   console.log(`\n${text}`);

@@ -1,7 +1,7 @@
 /** Awaits of agents for a number of keys: any k of several, or of those that match a pattern. */
 import { FutureRejectedError, FuturestoreError, type Client, type Future } from '../../src/client/index.ts';
+import { futuresOf } from '../workloads/index.ts';
 import type { AgentWorld, OpenAwait } from './agent.ts';
-import { checkManyAwaited } from './checks/index.ts';
 import type { Life } from './clock.ts';
 import type { AgentPlan, Plan } from './plan.ts';
 import { Random } from './random.ts';
@@ -23,7 +23,7 @@ export interface ManyAwaitsOwner {
   readonly plan: AgentPlan;
   readonly awaits: Set<OpenAwait>;
   readonly refused: (error: unknown) => boolean;
-  readonly shown: (future: Future, askedAtMs: number, where: string) => void;
+  readonly saw: (futures: readonly Future[]) => void;
 }
 
 export const beginManyAwait = (
@@ -42,8 +42,6 @@ export const beginManyAwait = (
   const open: OpenAwait = { keys: isPattern ? keys.slice(0, atLeast) : keys, sinceMs: world.time.nowMs };
   owner.awaits.add(open);
   world.operations.add('await for many');
-  const askedAtMs = world.state.timeMs;
-  const from = world.state.revision;
   const asked = isPattern
     ? client.awaitMany('k/*', { atLeast })
     : client
@@ -53,9 +51,16 @@ export const beginManyAwait = (
     (futures) => {
       if (!life.alive) return;
       owner.awaits.delete(open);
-      world.judge(() => {
-        for (const future of futures) owner.shown(future, askedAtMs, 'an await for many');
-        checkManyAwaited(world.state, { keys, atLeast, futures, from, to: world.state.revision });
+      owner.saw(futures);
+      world.history.push({
+        kind: 'await',
+        client: owner.id,
+        keys,
+        atLeast,
+        isMany: true,
+        callMs: open.sinceMs,
+        returnMs: world.time.nowMs,
+        output: futuresOf(futures),
       });
     },
     (error: unknown) => {

@@ -2,22 +2,26 @@
 import type { FleetTheme } from './fleet/themes.ts';
 import { drawLivenessPlan } from './liveness/scenario.ts';
 import type { Plan } from './plan.ts';
+import { drawReadersPlan, withReadersSequel } from './readers/plan.ts';
 import { drawPlan, drawRelaysPlan } from './scenario.ts';
 
 export interface Mode {
   readonly liveness?: boolean | undefined;
+  readonly readers?: boolean | undefined;
   readonly relays?: boolean | undefined;
   readonly theme?: FleetTheme | undefined;
 }
 
-export const planOf = (seed: number, { liveness, relays, theme }: Mode): Plan => {
+export const planOf = (seed: number, { liveness, readers, relays, theme }: Mode): Plan => {
   if (liveness === true) return drawLivenessPlan(seed);
-  return relays === true ? drawRelaysPlan(seed, theme) : drawPlan(seed);
+  if (readers === true) return drawReadersPlan(seed);
+  return withReadersSequel(relays === true ? drawRelaysPlan(seed, theme) : drawPlan(seed));
 };
 
 /** The options of `npm run simulate` that choose the mode. */
-export const flagsOf = ({ liveness, relays, theme }: Mode): readonly string[] => [
+export const flagsOf = ({ liveness, readers, relays, theme }: Mode): readonly string[] => [
   ...(liveness === true ? ['--liveness'] : []),
+  ...(readers === true ? ['--readers'] : []),
   ...(relays === true ? ['--relays'] : []),
   ...(theme === undefined ? [] : ['--theme', theme]),
 ];

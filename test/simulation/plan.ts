@@ -4,6 +4,7 @@
  * change what the others do.
  */
 import type { LivenessPlan } from './liveness/plan.ts';
+import type { ReadersPlan } from './readers/plan.ts';
 
 /**
  * A server, by its id or by its role when the fault begins. `newest` is the one that was added last, `damaged` one whose data
@@ -373,6 +374,10 @@ export interface Plan {
   readonly fleet?: FleetPlan;
   /** With it, only a majority is healed (liveness/). */
   readonly liveness?: LivenessPlan;
+  /** With it, the programs of `test/workloads` are the only clients (readers/). */
+  readonly readers?: ReadersPlan;
+  /** Whether the run is followed by the run for the readers of the same seed. */
+  readonly hasReadersSequel?: true;
   /** Nodes that take turns: see turn-takers.ts. */
   readonly turnNodes?: number;
   readonly keys: number;

@@ -3,9 +3,9 @@
  * must be served.
  */
 import type { SnapshotReadPart } from '../../src/protocol/index.ts';
+import type { History } from '../history/index.ts';
 import type { Agent } from './agent.ts';
 import { agentRealm, nameOf } from './agent-policies.ts';
-import { checkLinearizable, type HistoryOperation } from './checks/index.ts';
 import { trackCombinedSignals } from './combined-signals.ts';
 import { nobodyOverstays, oneConnectionEach } from './connection-phases.ts';
 import type { Fleet } from './fleet/fleet.ts';
@@ -15,8 +15,10 @@ import { textOf, type Machine } from './machine.ts';
 import type { Plan, Restore } from './plan.ts';
 import { runProbes } from './probes.ts';
 import { hold } from './programs.ts';
+import { drawReadersPlan } from './readers/plan.ts';
+import { runReaders } from './readers/run.ts';
 import { unrestOf } from './rest.ts';
-import type { Statistics } from './statistics.ts';
+import { withSequel, type Statistics } from './statistics.ts';
 import { World, type Failure } from './world.ts';
 
 export interface RunOptions {
@@ -32,7 +34,7 @@ export interface RunResult {
   readonly simulatedMs: number;
   /** The last lines of the trace. */
   readonly trace: readonly string[];
-  readonly history: readonly HistoryOperation[];
+  readonly history: History;
 }
 
 /** Time for open requests to end after the healing. Noticing a dead connection takes up to 45 s, and sessions may be lost. */
@@ -44,8 +46,12 @@ const stepMs = 200;
 /** How many lines of the trace a result keeps. */
 const tracedLines = 400;
 
-export const run = (plan: Plan, options: RunOptions = {}): Promise<RunResult> =>
-  inOwnTurn(() => runNow(plan, options));
+export const run = async (plan: Plan, options: RunOptions = {}): Promise<RunResult> => {
+  const first = await inOwnTurn(() => runNow(plan, options));
+  if (!first.ok || plan.hasReadersSequel !== true) return first;
+  const sequel = await inOwnTurn(() => runNow(drawReadersPlan(plan.seed), options));
+  return { ...(sequel.ok ? first : sequel), statistics: withSequel(first.statistics, sequel.statistics) };
+};
 
 const runNow = (plan: Plan, options: RunOptions): RunResult => {
   const started = process.cpuUsage();
@@ -89,7 +95,7 @@ const runNow = (plan: Plan, options: RunOptions): RunResult => {
       faults: world.faultCounts.toObject(),
       operations: world.operations.toObject(),
       happenings: world.happenings.toObject(),
-      searched: world.searched,
+      rules: world.rules,
     },
   };
 };
@@ -101,6 +107,7 @@ const processorMs = (since: NodeJS.CpuUsage): number => {
 
 const phases = (world: World, healing: () => void): void => {
   world.begin();
+  if (world.plan.readers !== undefined) return runReaders(world, world.plan.readers);
   const liveness = world.plan.liveness && new LivenessRun(world, world.plan.liveness);
   if (!world.runUntil(world.plan.durationMs)) return;
   healing();
@@ -126,6 +133,7 @@ const healAll = (world: World): void => {
   if (!interruptStreams(world)) return;
   if (!revokeOne(world)) return;
   if (!converge(world, 'after the healing')) return;
+  const convergedMs = time.nowMs;
   // After a restart of all servers, the state on disk must be the state that was in memory.
   const present = membersOfWorld(world);
   for (const machine of present) machine.crash({ silent: false, keepSome: false });
@@ -134,6 +142,7 @@ const healAll = (world: World): void => {
   if (!staysRevoked(world)) return;
   if (!everyWaitIsKnown(world)) return;
   if (fleet === undefined && !passesProbes(world)) return;
+  world.history.push({ kind: 'rest', sinceMs: convergedMs });
   explain(world);
   if (fleet !== undefined && !passesRerunDrills(world, fleet)) return;
   if (plan.fleet?.restore !== undefined && fleet !== undefined) restore(world, fleet, plan.fleet.restore);
@@ -193,19 +202,9 @@ const earlySlackMs = ({ servers, faults, durationMs, fleet }: Plan): number => {
   return faults.length === 0 && fleet === undefined ? slackMs : slackMs + oldWordsMs;
 };
 
-/** Checks that the answers to all clients are linearizable: one copy of the state could have given them. */
-const explain = (world: World): void => {
-  const verdict = checkLinearizable(world.history, { earlySlackMs: earlySlackMs(world.plan) });
-  if (verdict.kind === 'violated') {
-    world.fail('linearizability', verdict.explanation);
-    return;
-  }
-  if (verdict.kind === 'undecided') world.trace.say(`UNDECIDED ${verdict.explanation}`);
-  world.searched = {
-    keys: verdict.keys,
-    undecided: verdict.kind === 'undecided' ? verdict.undecided : 0,
-  };
-};
+/** Cluster time stands still while a majority is down, so no bound says how late a value may expire. */
+const explain = (world: World): void =>
+  world.checkHistory({ earlySlackMs: earlySlackMs(world.plan), lateSlackMs: Infinity, deliveryMs: Infinity });
 
 /** Runs until `holds` returns true. Fails the run after `withinMs`. */
 const until = (
@@ -419,15 +418,19 @@ const converge = (world: World, when: string): boolean => {
   const same = (): boolean => {
     const places = new Set(processes().map(({ process }) => process?.server.status().appliedIndex ?? -1));
     const idle = processes().every(({ process }) => process?.server.status().pendingCommands === 0);
-    return places.size === 1 && !places.has(-1) && idle && world.feed.complete;
+    return (
+      places.size === 1 &&
+      !places.has(-1) &&
+      idle &&
+      world.agents.every(({ subscriptions }) => subscriptions.areCurrent)
+    );
   };
   const reached = until(world, convergeWithinMs, same, () => [
     'convergence',
-    `${when}, the applied indexes differ: ${applied()}`,
+    `${when}, a subscription is not current, or the applied indexes differ: ${applied()}`,
   ]);
   if (!reached) return false;
   world.judge(() => {
-    world.feed.converged();
     // Only members are compared: a removed server that was started again learns nothing more from the cluster.
     world.state.access.converged(world.toldTo(membersOfWorld(world)));
     world.state.converged();

@@ -10,7 +10,7 @@ const statistics = {
   faults: {},
   operations: {},
   happenings: {},
-  searched: { keys: 0, undecided: 0 },
+  rules: {},
 };
 
 const resultOf = (plan: Plan, fails: boolean, check = 'some check'): RunResult => ({

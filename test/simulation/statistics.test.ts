@@ -10,7 +10,7 @@ const statistics = (keys: number, undecided: number): Statistics => ({
   faults: {},
   operations: {},
   happenings: {},
-  searched: { keys, undecided },
+  rules: { linearizable: { judged: keys - undecided, undecided } },
 });
 
 const totalsOf = (...runs: readonly (readonly [keys: number, undecided: number])[]): Totals => {
@@ -19,8 +19,8 @@ const totalsOf = (...runs: readonly (readonly [keys: number, undecided: number])
   return totals;
 };
 
-test('the table always shows how many keys were left undecided, even if none were', () => {
-  expect(totalsOf([10, 0]).table(0)).toMatch(/^keys undecided +0$/m);
+test('the output always shows how many keys were left undecided, even if none were', () => {
+  expect(totalsOf([10, 0]).rulesText).toMatch(/^linearizable +10 judged +0 undecided$/m);
   expect(totalsOf([10, 0]).undecided).toBeUndefined();
 });
 
@@ -29,5 +29,5 @@ test('runs fail if more than one key in 2,000 is undecided', () => {
   expect(totalsOf([10, 0], [10, 1]).undecided).toContain('in seeds 2');
   expect(totalsOf([1999, 1]).undecided).toBeDefined();
   expect(totalsOf([2000, 1]).undecided).toBeUndefined();
-  expect(totalsOf([2000, 1]).table(0)).toMatch(/^keys undecided +1$/m);
+  expect(totalsOf([2000, 1]).rulesText).toMatch(/ 1999 judged +1 undecided$/m);
 });

@@ -1,4 +1,4 @@
-import { undecidedShareMax } from './checks/index.ts';
+import { countsText, undecidedShareMax, type Rule, type RuleCounts } from '../history/index.ts';
 
 /** Counts what happened in a run, so that a long run can show what it has tried. */
 export class Counts {
@@ -32,9 +32,36 @@ export interface Statistics {
   readonly faults: Readonly<Record<string, number>>;
   readonly operations: Readonly<Record<string, number>>;
   readonly happenings: Readonly<Record<string, number>>;
-  /** Keys whose histories were checked for linearizability, and how many of these checks were given up undecided. */
-  readonly searched: { readonly keys: number; readonly undecided: number };
+  /** What each rule of the history checker has judged. */
+  readonly rules: RuleCounts;
 }
+
+const sumOf = (...all: readonly Readonly<Record<string, number>>[]): Record<string, number> => {
+  const sum = new Counts();
+  for (const counts of all) sum.merge(counts);
+  return sum.toObject();
+};
+
+const sumOfRules = (one: RuleCounts, other: RuleCounts): RuleCounts => {
+  const sum = { ...one };
+  for (const [rule, { judged, undecided }] of Object.entries(other)) {
+    const before = sum[rule as Rule] ?? { judged: 0, undecided: 0 };
+    sum[rule as Rule] = { judged: before.judged + judged, undecided: before.undecided + undecided };
+  }
+  return sum;
+};
+
+/** The statistics of one seed that had two runs. */
+export const withSequel = (first: Statistics, sequel: Statistics): Statistics => ({
+  ...first,
+  simulatedMs: first.simulatedMs + sequel.simulatedMs,
+  processorMs: first.processorMs + sequel.processorMs,
+  events: first.events + sequel.events,
+  faults: sumOf(first.faults, sequel.faults),
+  operations: sumOf(first.operations, sequel.operations),
+  happenings: sumOf(first.happenings, sequel.happenings),
+  rules: sumOfRules(first.rules, sequel.rules),
+});
 
 /** The sums over many runs. */
 export class Totals {
@@ -42,18 +69,15 @@ export class Totals {
   simulatedMs = 0;
   processorMs = 0;
   events = 0;
-  keys = 0;
-  undecidedKeys = 0;
+  #rules: RuleCounts = {};
   readonly #undecidedSeeds: number[] = [];
   readonly #faults = new Counts();
   readonly #operations = new Counts();
   readonly #happenings = new Counts();
 
   add(seed: number, statistics: Statistics): void {
-    const { searched } = statistics;
-    this.keys += searched.keys;
-    this.undecidedKeys += searched.undecided;
-    if (searched.undecided > 0) this.#undecidedSeeds.push(seed);
+    this.#rules = sumOfRules(this.#rules, statistics.rules);
+    if ((statistics.rules.linearizable?.undecided ?? 0) > 0) this.#undecidedSeeds.push(seed);
     this.seeds += statistics.seeds;
     this.simulatedMs += statistics.simulatedMs;
     this.processorMs += statistics.processorMs;
@@ -65,11 +89,18 @@ export class Totals {
 
   /** A complaint if too many keys were left undecided, which is no success; otherwise undefined. */
   get undecided(): string | undefined {
-    if (this.undecidedKeys <= undecidedShareMax * this.keys) return undefined;
+    const { judged = 0, undecided = 0 } = this.#rules.linearizable ?? {};
+    const keys = judged + undecided;
+    if (undecided <= undecidedShareMax * keys) return undefined;
     return (
-      `${this.undecidedKeys} of ${this.keys} keys were left undecided, more than one in ${1 / undecidedShareMax}: ` +
+      `${undecided} of ${keys} keys were left undecided, more than one in ${1 / undecidedShareMax}: ` +
       `in seeds ${this.#undecidedSeeds.join(', ')}`
     );
+  }
+
+  /** What each rule of the history checker has judged, and what it has left undecided. */
+  get rulesText(): string {
+    return countsText(this.#rules).join('\n');
   }
 
   /** The last line of the output. */
@@ -96,8 +127,6 @@ export class Totals {
       row('processor seconds', (this.processorMs / 1000).toFixed(1)),
       row('simulated per processor second', `${perProcessorSecond.toFixed(1)} s`),
       row('events', this.events),
-      row('keys searched for an order', this.keys),
-      row('keys undecided', this.undecidedKeys),
       ...section('faults', this.#faults),
       ...section('operations', this.#operations),
       ...section('happenings', this.#happenings),

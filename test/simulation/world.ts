@@ -5,9 +5,10 @@ import { compilePolicies } from '../../src/protocol/scopes/index.ts';
 import type { PeerBatch, PeerRefusal } from '../../src/store/peers/index.ts';
 import type { GatewayEvent, MemberDescription, ServerObserver } from '../../src/store/server/index.ts';
 import type { Storage, WriteBatch } from '../../src/store/disk/index.ts';
+import { checkHistory, problemsOf } from '../history/index.ts';
+import type { HistoryRecord, Rule, RuleCounts, Tolerances } from '../history/index.ts';
 import { AccessOperator } from './access-operator.ts';
 import { Agent } from './agent.ts';
-import type { Recorded } from './agent-records.ts';
 import { AgentNetwork, type SentFrame } from './agent-network.ts';
 import { Copies } from './copies.ts';
 import {
@@ -19,10 +20,8 @@ import {
   withSnapshots,
 } from './agent-policies.ts';
 import {
-  AnswerChecks,
   ClusterTimeChecks,
   ConsensusChecks,
-  FeedChecks,
   SafetyViolation,
   ServingChecks,
   StateChecks,
@@ -40,7 +39,7 @@ import type { Plan } from './plan.ts';
 import { hold, type ProgramWorld } from './programs.ts';
 import { Random } from './random.ts';
 import { placesMax, ServerLists } from './server-lists.ts';
-import { Counts, type Statistics } from './statistics.ts';
+import { Counts } from './statistics.ts';
 import { Trace } from './trace.ts';
 import { Transfers } from './transfers.ts';
 import { TurnTakers } from './turn-takers.ts';
@@ -83,12 +82,11 @@ export class World {
   readonly happenings = new Counts();
   readonly operations = new Counts();
   readonly faultCounts = new Counts();
-  readonly history: Recorded[] = [];
+  readonly history: HistoryRecord[] = [];
   readonly consensus = new ConsensusChecks();
   readonly state = new StateChecks();
   readonly clusterTime = new ClusterTimeChecks();
-  readonly answers = new AnswerChecks();
-  readonly feed = new FeedChecks(this.state);
+  readonly #answers = new Map<string, string>();
   readonly #machines: Machine[] = [];
   readonly #machineById = new Map<number, Machine>();
   readonly #initial: readonly MachineMember[];
@@ -108,7 +106,7 @@ export class World {
   readonly accessOperator: AccessOperator;
   failure: Failure | undefined;
   /** Filled in at the end of the run. */
-  searched: Statistics['searched'] = { keys: 0, undecided: 0 };
+  rules: RuleCounts = {};
   readonly #machineWorld: MachineWorld;
   readonly programs: ProgramWorld;
   readonly #machineOf = new Map<Life, Machine>();
@@ -147,6 +145,7 @@ export class World {
     });
     const fail = (check: string, problem: string): void => this.fail(check, problem);
     const document = documentOf(plan.agents.length, [], plan.soleConnections);
+    const restores = plan.fleet?.restore !== undefined || plan.readers !== undefined;
     this.#machineWorld = {
       clusterId: '5'.repeat(32),
       plan,
@@ -155,7 +154,7 @@ export class World {
       counts: this.happenings,
       peers: this.peers,
       agents: this.agentNetwork,
-      policies: compilePolicies(plan.fleet?.restore === undefined ? document : withSnapshots(document)),
+      policies: compilePolicies(restores ? withSnapshots(document) : document),
       fileOf: (machine) => this.#fileOf(machine),
       random,
       fail,
@@ -181,8 +180,6 @@ export class World {
           endpoints: plan.oneServerEach === true ? staleEndpointsOf(agent.id, plan, endpoints) : endpoints,
           random,
           history: this.history,
-          answers: this.answers,
-          feed: this.feed,
           state: this.state,
           fail,
           judge: (check) => this.judge(check),
@@ -340,6 +337,16 @@ export class World {
     }
   }
 
+  /** Judges what the clients have seen so far. `tested`: the rules that must have had cases. */
+  checkHistory(tolerances: Tolerances, tested: readonly Rule[] = []): void {
+    const report = checkHistory(this.history, tolerances);
+    this.rules = report.counts;
+    const problems = problemsOf(report, tested);
+    const [first] = problems;
+    if (first !== undefined)
+      this.fail(first.rule, problems.map(({ rule, problem }) => `${rule}: ${problem}`).join('\n  '));
+  }
+
   failWith(error: unknown): void {
     if (error instanceof SafetyViolation) this.fail(error.check, error.message);
     else if (error instanceof Error) this.fail(error.name, textOf(error));
@@ -472,7 +479,7 @@ export class World {
     const checks = new ServingChecks({
       name,
       state: this.state,
-      answers: this.answers,
+      answers: this.#answers,
       clusterMs,
     });
     return {

@@ -13,6 +13,7 @@ export const slowFiles: readonly string[] = [
   'console/history/{output,search}',
   'console/notifications/delivery',
   'dashboard/huge-site',
+  'history/linearizability/search',
   'lib/certificates/{openssl,revocation-list}',
   'monitoring/rules',
   'orchestration/api-reference',

@@ -10,7 +10,7 @@ import {
 } from '../../../src/store/raft/index.ts';
 import type { Configuration, Entry, InvariantView, Message } from '../../../src/store/raft/index.ts';
 import type { Recovered, WriteBatch } from '../../../src/store/disk/index.ts';
-import { AnswerChecks, ConsensusChecks, FeedChecks, SafetyViolation, StateChecks } from './index.ts';
+import { ConsensusChecks, SafetyViolation, StateChecks } from './index.ts';
 
 const checkOf = (work: () => void): string => {
   try {
@@ -505,76 +505,5 @@ describe('the checks of the state', () => {
         state.applied(1, { index, timeMs: index, changes: [], commands, results: [result(revision)] }),
       );
     expect([apply(1, 1), apply(2, 1), apply(3, 2)]).toEqual(['nothing', 'nothing', 'same answer']);
-  });
-});
-
-describe('the checks of the feed', () => {
-  const reader = (): { readonly feed: FeedChecks; readonly told: (now: Future) => string } => {
-    const state = stateAfter(
-      resolved(1, 'a'),
-      resolved(2, 'b', { key: 'other' }),
-      resolved(3, 'c', { generation: 2 }),
-    );
-    const feed = new FeedChecks(state);
-    feed.begin('reader', ['**'], 'present');
-    const told = (now: Future): string =>
-      checkOf(() =>
-        feed.event('reader', { kind: 'future', key: now.key, revision: now.revision, future: now }),
-      );
-    return { feed, told };
-  };
-  const first = resolved(1, 'a');
-  const other = resolved(2, 'b', { key: 'other' });
-  const last = resolved(3, 'c', { generation: 2 });
-
-  test('allow a feed to skip states that were replaced', () => {
-    const { feed, told } = reader();
-    expect([told(other), told(last)]).toEqual(['nothing', 'nothing']);
-    expect(feed.complete).toBe(true);
-    expect(checkOf(() => feed.converged())).toBe('nothing');
-  });
-
-  test('find a gap', () => {
-    const { feed, told } = reader();
-    told(last);
-    expect(checkOf(() => feed.converged())).toBe('feed gap');
-    const caughtUp = { kind: 'caught_up', position: { revision: 2 } } as const;
-    expect(checkOf(() => feed.event('reader', caughtUp))).toBe('feed gap');
-  });
-
-  test('find changes that are repeated, out of order, or made up', () => {
-    const again = reader();
-    expect([again.told(first), again.told(first)]).toEqual(['nothing', 'feed repeats']);
-    const back = reader();
-    expect([back.told(last), back.told(other)]).toEqual(['nothing', 'feed order']);
-    expect(reader().told(resolved(1, 'z'))).toBe('feed truth');
-    expect(reader().told(resolved(2, 'a'))).toBe('feed truth');
-  });
-
-  test('find changes of keys outside of the patterns', () => {
-    const { feed } = reader();
-    feed.begin('narrow', ['other'], 'present');
-    const event = { kind: 'future', key: 'k', revision: 1, future: first } as const;
-    expect(checkOf(() => feed.event('narrow', event))).toBe('feed patterns');
-  });
-});
-
-describe('the checks of answers', () => {
-  test('find different answers to one request, or for one generation', () => {
-    const answers = new AnswerChecks();
-    answers.answered('s', 1, 'yes');
-    expect(checkOf(() => answers.answered('s', 1, 'no'))).toBe('same answer');
-    const seen = { state: 'resolved', generation: 1, revision: 1 } as const;
-    answers.shown('k', { ...seen, value: 'a' }, 'a get');
-    expect(checkOf(() => answers.shown('k', { ...seen, revision: 2, value: 'b' }, 'a push'))).toBe(
-      'settled at most once',
-    );
-  });
-
-  test('find a value that had expired before the request', () => {
-    const answers = new AnswerChecks();
-    const seen = { state: 'resolved', generation: 1, revision: 1, value: 'a', expiresAtMs: 100 } as const;
-    expect(checkOf(() => answers.fresh('k', seen, 99))).toBe('nothing');
-    expect(checkOf(() => answers.fresh('k', seen, 100))).toBe('nothing stale');
   });
 });

@@ -1,7 +1,6 @@
 /** Compares the answers of one server to its gateway with the state of the cluster when the request came. */
 import type { AnswerBody, Future } from '../../../src/protocol/index.ts';
 import type { GatewayEvent, GatewayNotice, GatewayRequest } from '../../../src/store/server/index.ts';
-import type { AnswerChecks } from './answer-checks.ts';
 import type { StateChecks } from './state-checks.ts';
 import { violated } from './violation.ts';
 
@@ -27,7 +26,8 @@ export interface ServingChecksOptions {
   /** For example 'server 3' for member 3. */
   readonly name: string;
   readonly state: StateChecks;
-  readonly answers: AnswerChecks;
+  /** The answer to each write of a session, from all servers. */
+  readonly answers: Map<string, string>;
   /** The server's present estimate of cluster time. */
   readonly clusterMs: () => number;
 }
@@ -36,7 +36,7 @@ export interface ServingChecksOptions {
 export class ServingChecks {
   readonly #name: string;
   readonly #state: StateChecks;
-  readonly #answers: AnswerChecks;
+  readonly #answers: Map<string, string>;
   readonly #clusterMs: () => number;
   readonly #member: number;
   readonly #open = new Map<number, Map<number, Asked>>();
@@ -116,7 +116,15 @@ export class ServingChecks {
     if (body.kind === 'awaited') for (const future of body.futures) this.#checkFresh('an await', future);
     if (request.kind !== 'write') return;
     const outcome = outcomeOf(body);
-    if (outcome !== undefined) this.#answers.answered(request.session, request.sequence, outcome);
+    if (outcome !== undefined) this.#checkSame(`${request.session}/${request.sequence}`, outcome);
+  }
+
+  /** A client gets only one of the answers to a repeated write, so only the servers' side can compare them. */
+  #checkSame(write: string, answer: string): void {
+    const before = this.#answers.get(write) ?? answer;
+    if (before !== answer)
+      violated('same answer', `write ${write} was answered "${before}", and then "${answer}"`);
+    this.#answers.set(write, answer);
   }
 
   /** A value that has expired by the server's own estimate must not be shown, even if it has not been swept yet. */

@@ -104,18 +104,6 @@ export class StateChecks {
     return this.#latest;
   }
 
-  changeAt(key: string, revision: number): Change | undefined {
-    return this.#history.get(key)?.get(revision);
-  }
-
-  /** The key's last change at that revision or before. */
-  changeUpTo(key: string, revision: number): Change | undefined {
-    let last: Change | undefined;
-    for (const change of this.#history.get(key)?.values() ?? [])
-      if (change.revision <= revision) last = change;
-    return last;
-  }
-
   /** A server has applied an entry with commands (again, after a restart). */
   applied(member: number, entry: AppliedEntry): void {
     // Sorted, because the futures of an ended session end in any order: a snapshot keeps no order within a revision.

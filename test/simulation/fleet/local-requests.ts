@@ -11,12 +11,12 @@ export type LocalAnswer =
 
 /**
  * Resolves with the first line of the answer. Undefined: the relay does not listen, or has exited without an answer. `hangUp` closes the
- * connection.
+ * connection. Without a body, the request is a GET.
  */
-export const post = (
+export const request = (
   relay: RelayProcess | undefined,
-  path: string,
-  body: object,
+  target: string,
+  body: object | undefined,
   hangUp: AbortSignal,
 ): Promise<LocalAnswer | undefined> =>
   new Promise((resolve, reject) => {
@@ -36,19 +36,21 @@ export const post = (
     const write = (line?: string): void => {
       if (line !== undefined) resolve({ status, body: JSON.parse(line) as Record<string, unknown> });
     };
-    const request = {
-      method: 'POST',
+    const method = body === undefined ? 'GET' : 'POST';
+    const incoming = {
+      method,
       headers: { 'user-agent': 'simulation' },
       socket: {},
       iterator: () => [Buffer.from(JSON.stringify(body))],
     } as unknown as IncomingMessage;
-    const response = { req: request, writeHead: (code: number) => (status = code), write, end: write };
-    const query = new URLSearchParams();
-    const { route, rest } = findRoute('POST', path, query);
+    const response = { req: incoming, writeHead: (code: number) => (status = code), write, end: write };
+    const [path = '', parameters] = target.split('?');
+    const query = new URLSearchParams(parameters);
+    const { route, rest } = findRoute(method, path, query);
     void served.uplink.check();
     route
       .serve(served, {
-        request,
+        request: incoming,
         response: response as unknown as ServerResponse,
         rest,
         query,

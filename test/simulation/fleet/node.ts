@@ -41,6 +41,23 @@ const settings = {
   systemctl: 'systemctl',
 } as const;
 
+/** The fields of the command's JSON that simulated programs read. */
+const formatFuture: RelayOptions['formatFuture'] = ({
+  key,
+  state,
+  generation,
+  revision,
+  value,
+  expiresAtMs,
+}) => ({
+  key,
+  state,
+  generation,
+  revision,
+  ...(value !== undefined && { value: Buffer.from(value).toString() }),
+  ...(expiresAtMs !== undefined && { expiresAt: new Date(expiresAtMs).toISOString() }),
+});
+
 /** One process of the relay. */
 export interface RelayProcess {
   readonly life: Life;
@@ -226,7 +243,7 @@ export class FleetNode {
       sessionGraceMs: this.#plan.sessionGraceMs,
       limits: { queueEntriesMax: this.#plan.queueEntriesMax },
       version: '1.0.0',
-      formatFuture: ({ key }) => ({ key }),
+      formatFuture,
       logger: this.#loggerOf(life),
       onFatal: (error) => this.#exited(life, error),
       clock: {

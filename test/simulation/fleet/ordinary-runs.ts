@@ -6,7 +6,7 @@ import type { WorkChecks } from '../checks/work-checks.ts';
 import { hold, pause, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
 import { turnName } from '../turn-takers.ts';
-import { post, type LocalAnswer } from './local-requests.ts';
+import { request, type LocalAnswer } from './local-requests.ts';
 import type { FleetNode, LocalProgram } from './node.ts';
 
 const meanPauseMs = 2000;
@@ -114,7 +114,7 @@ export class OrdinaryRuns {
   /** Repeats the request until a relay answers it, and returns the state in the answer. */
   async #ask({ life, exited }: LocalProgram, body: object): Promise<unknown> {
     for (;;) {
-      const answer: LocalAnswer | undefined = await post(
+      const answer: LocalAnswer | undefined = await request(
         this.#node.process,
         '/v1/turn',
         { turn: turnName, ...body },

@@ -27,7 +27,7 @@ import {
 import { wallStartMs } from '../clock.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
-import { post } from './local-requests.ts';
+import { request } from './local-requests.ts';
 import type { FleetNode } from './node.ts';
 import type { Work, WorkObserver } from './work.ts';
 
@@ -280,7 +280,7 @@ export class PlayedPuppet implements WorkObserver {
       inputs: [{ key: valueKey, digest: generation }],
     };
     const body = { key: nodeRunKey(node.name, id), value: JSON.stringify(record), wait: 'queued' };
-    hold(this.#world, check, post(node.process, '/v1/resolve', body, new AbortController().signal));
+    hold(this.#world, check, request(node.process, '/v1/resolve', body, new AbortController().signal));
   }
 
   #context(): OperationContext {

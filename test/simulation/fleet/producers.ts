@@ -5,7 +5,7 @@
 import type { Change, FutureState } from '../../../src/protocol/index.ts';
 import { hold, pause, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
-import { post } from './local-requests.ts';
+import { request } from './local-requests.ts';
 import type { FleetNode, LocalProgram } from './node.ts';
 
 const check = 'promised values';
@@ -70,18 +70,18 @@ export class Producers {
     const node = this.#node;
     const key = `nodes/${node.name}/out/${id.pid}`;
     const relay = node.process;
-    const opened = await post(relay, '/v1/lifeline', {}, exited);
+    const opened = await request(relay, '/v1/lifeline', {}, exited);
     if (opened === undefined || 'error' in opened) return;
     const lifeline = String(opened.body['lifeline']);
     // The real relay asks the kernel who holds the connection.
     relay?.served?.leases.recordHolder(lifeline, id);
     const promised: Promised = { losses: node.losses };
     this.#promised.set(key, promised);
-    await post(relay, '/v1/declare', { key, lifeline, wait: 'queued' }, exited);
+    await request(relay, '/v1/declare', { key, lifeline, wait: 'queued' }, exited);
     await pause(time, life, this.#random.exponential(meanWorkMs));
     if (this.#random.chance(0.4)) return operations.add('promise of a program that dies');
     for (;;) {
-      const answer = await post(
+      const answer = await request(
         node.process,
         '/v1/resolve',
         { key, value: 'v', request_id: key, wait: 'queued' },

@@ -9,7 +9,7 @@ import { Machine, type MachineMember, type MachineWorld } from '../machine.ts';
 import { PeerNetwork } from '../peer-network.ts';
 import type { AppliedChanges } from '../checks/work-checks.ts';
 
-const clusterId = '6'.repeat(32);
+export const restoredClusterId = '6'.repeat(32);
 
 export const saveSnapshot = async (client: Client): Promise<readonly SnapshotReadPart[]> => {
   const parts: SnapshotReadPart[] = [];
@@ -20,7 +20,7 @@ export const saveSnapshot = async (client: Client): Promise<readonly SnapshotRea
 /** As `futurestore snapshot restore` does, without the file. */
 const restoredDisk = async (parts: readonly SnapshotReadPart[], diskId: Uint8Array): Promise<MemoryDisk> => {
   const disk = new MemoryDisk('restored');
-  const identity = { clusterId, member: 1 };
+  const identity = { clusterId: restoredClusterId, member: 1 };
   const storage = await openMemoryStorage({ identity, disk, makeDiskId: () => diskId });
   const left = parts.map((part) => ({ ...part, number: part.part }));
   const reader = {
@@ -66,7 +66,7 @@ export const startRestoredServer = async (
   });
   const machine = new Machine(member, {
     ...old,
-    clusterId,
+    clusterId: restoredClusterId,
     peers,
     random,
     fileOf: () => [],

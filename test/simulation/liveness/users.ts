@@ -3,7 +3,7 @@ import { Client, FuturestoreError, type ClientOptions } from '../../../src/clien
 import { protobufCodec } from '../../../src/protocol/index.ts';
 import { clientEnvironment } from '../client-environment.ts';
 import { Life } from '../clock.ts';
-import { post } from '../fleet/local-requests.ts';
+import { request } from '../fleet/local-requests.ts';
 import { FleetNode, usualRebootMs } from '../fleet/node.ts';
 import { agentOfProgram, pause, type Program, type ProgramWorld } from '../programs.ts';
 
@@ -81,7 +81,7 @@ export const relayUser = async (
   const { served, life } = node.process;
   const { signal } = new AbortController();
   const ask = async (path: string, body: object): Promise<Readonly<Record<string, unknown>>> => {
-    const answer = await post(node.process, path, body, signal);
+    const answer = await request(node.process, path, body, signal);
     if (answer !== undefined && 'error' in answer) throw answer.error;
     if (answer?.status !== 200) throw new Error(`${path} was answered with ${JSON.stringify(answer)}`);
     return answer.body;

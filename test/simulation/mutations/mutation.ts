@@ -1,6 +1,7 @@
 import type { FleetTheme } from '../fleet/themes.ts';
 import type { LastingFault, LivenessPlan } from '../liveness/plan.ts';
 import type { AgentPlan, FaultKind, FleetPlan, NodeFault, Plan, StoreTheme } from '../plan.ts';
+import type { Episode } from '../readers/plan.ts';
 
 /** Something that a scenario may have: a theme, a kind of fault, or an option that is set. */
 export type Feature =
@@ -11,7 +12,8 @@ export type Feature =
   | keyof AgentPlan
   | keyof FleetPlan
   | LastingFault['kind']
-  | keyof LivenessPlan;
+  | keyof LivenessPlan
+  | Episode;
 
 export interface Mutation {
   readonly name: string;
@@ -26,6 +28,8 @@ export interface Mutation {
   readonly relays?: true | FleetTheme;
   /** It is tried with the runs of `npm run simulate -- --liveness`. */
   readonly liveness?: true;
+  /** It is tried with the runs of `npm run simulate -- --readers`. */
+  readonly readers?: true;
   /** Seeds whose scenario lacks one of these are skipped, because they can hardly reveal the bug. */
   readonly needs?: readonly Feature[];
   /** Found within a few seeds, so --short tries it too. */

@@ -14,11 +14,13 @@ const hasFeature = (plan: Plan, feature: Feature): boolean => {
     ...plan,
   };
   const faults = [...plan.faults, ...(plan.fleet?.faults ?? []), ...(plan.liveness?.faults ?? [])];
+  if (plan.readers?.episodes.some((episode) => episode === feature) === true) return true;
   return plan.theme === feature || faults.some(({ kind }) => kind === feature) || Boolean(options[feature]);
 };
 
-export const modeOf = ({ liveness, relays }: Mutation): Mode => ({
+export const modeOf = ({ liveness, readers, relays }: Mutation): Mode => ({
   liveness,
+  readers,
   relays: relays !== undefined,
   theme: relays === true ? undefined : relays,
 });

@@ -15,8 +15,10 @@ const tell = (line: TrialLine): void => void writeSync(1, `${JSON.stringify(line
 
 const judge = async (seed: number): Promise<Seeds['failure']> => {
   const theme = fleetThemes.find((name) => process.argv.includes(name));
-  const [relays, liveness] = ['--relays', '--liveness'].map((flag) => process.argv.includes(flag));
-  const result = await run(planOf(seed, { relays, liveness, theme }));
+  const [relays, liveness, readers] = ['--relays', '--liveness', '--readers'].map((flag) =>
+    process.argv.includes(flag),
+  );
+  const result = await run(planOf(seed, { relays, liveness, readers, theme }));
   if (result.failure === undefined) return undefined;
   const { check, problem } = result.failure;
   return { seed, check, problem: problem.slice(0, problemCharactersMax) };

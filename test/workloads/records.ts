@@ -1,14 +1,25 @@
-/** Converts an agent's requests and answers into the records of a history (checks/history.ts). */
+/** Converts the library's requests and answers into the records of a history. */
+import { crc32 } from 'node:zlib';
 import type { Future, Operation, OperationResult } from '../../src/client/index.ts';
-import type { HistoryOperation, HistorySeen, HistoryWrite, HistoryWritten } from './checks/index.ts';
+import type {
+  HistoryFuture,
+  HistoryRecord,
+  HistorySeen,
+  HistoryWrite,
+  HistoryWritten,
+} from '../history/index.ts';
 
-type Mutable<Value> = { -readonly [Key in keyof Value]: Value[Key] };
+type Mutable<Value> = Value extends unknown ? { -readonly [Key in keyof Value]: Value[Key] } : never;
 /** A record that is still open: the answer is filled in later. */
-export type Recorded = HistoryOperation extends infer One
-  ? One extends unknown
-    ? Mutable<One>
-    : never
-  : never;
+export type Recorded<Kind extends HistoryRecord['kind']> = Mutable<Extract<HistoryRecord, { kind: Kind }>>;
+
+const recordedBytesMax = 40;
+
+/** A long value is recorded as its start and a checksum, so that a history of large values fits into memory. */
+export const recordedValue = (value: Uint8Array): string => {
+  const start = Buffer.from(value.subarray(0, recordedBytesMax)).toString();
+  return value.length <= recordedBytesMax ? start : `${start}… ${crc32(value)}`;
+};
 
 export const writtenOf = ({ generation, state, revision, unchanged }: OperationResult): HistoryWritten => ({
   generation,
@@ -19,17 +30,21 @@ export const writtenOf = ({ generation, state, revision, unchanged }: OperationR
 
 export const seenOf = (future: Future | undefined): HistorySeen => {
   if (future === undefined) return { state: 'absent' };
-  const { state, generation, revision, value, rejection, expiresAtMs, deadlineAtMs } = future;
+  const { state, generation, revision, value, rejection, expiresAtMs, deadlineAtMs, changedAtMs } = future;
   return {
     state,
     generation,
     revision,
-    ...(value !== undefined && { value: Buffer.from(value).toString() }),
+    changedAtMs,
+    ...(value !== undefined && { value: recordedValue(value) }),
     ...(rejection !== undefined && { code: rejection.code }),
     ...(expiresAtMs !== undefined && { expiresAtMs }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
   };
 };
+
+export const futuresOf = (futures: readonly Future[]): HistoryFuture[] =>
+  futures.map((future) => ({ key: future.key, seen: seenOf(future) }));
 
 export const historyOf = (operation: Operation): HistoryWrite => {
   const { kind, key, preconditions } = operation;
@@ -43,7 +58,7 @@ export const historyOf = (operation: Operation): HistoryWrite => {
       const { value, supersede, ttlMs } = operation;
       return {
         ...base,
-        value: Buffer.from(value).toString(),
+        value: recordedValue(value),
         supersede,
         ...(ttlMs !== undefined && { ttlMs }),
       };

@@ -1,6 +1,12 @@
 /** Makes correct histories: a store executes one operation after the other, and the clients' requests overlap. */
 import type { Operation, Preconditions } from '../../../../src/protocol/index.ts';
-import type { HistoryError, HistoryOperation, HistorySeen, HistoryWrite, HistoryWritten } from '../index.ts';
+import type {
+  HistoryError,
+  HistoryOperation,
+  HistorySeen,
+  HistoryWrite,
+  HistoryWritten,
+} from '../../records.ts';
 import { Store, type CommandBody, type CommandResult } from '../../../../src/store/state/index.ts';
 
 const session = '00112233445566778899aabbccddeeff';

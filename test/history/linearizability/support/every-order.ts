@@ -1,7 +1,7 @@
 /** Judges a short history of one key by trying every order of its operations, without any rule that shortens the search. */
 import { initialState, isHarmless, isTelling, step } from '../future-model.ts';
 import type { KeyOperation, ModelOptions, ModelState } from '../future-model.ts';
-import type { HistoryOperation } from '../index.ts';
+import type { HistoryOperation } from '../../records.ts';
 
 const ofOneKey = (operation: HistoryOperation): KeyOperation[] => {
   const { callMs, returnMs = Infinity, output } = operation;

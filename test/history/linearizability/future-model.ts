@@ -3,7 +3,7 @@
  * unanswered write takes a revision that nobody has seen, and time passes between operations. So a step returns all states
  * that are possible after it.
  */
-import type { HistoryError, HistorySeen, HistoryWrite, HistoryWritten } from './history.ts';
+import type { HistoryError, HistorySeen, HistoryWrite, HistoryWritten } from '../records.ts';
 
 export interface ModelOptions {
   /**
@@ -13,6 +13,8 @@ export interface ModelOptions {
   readonly earlySlackMs: number;
   /** How long after its expiry a value may still be shown as fresh. Infinity: for ever. */
   readonly lateSlackMs: number;
+  /** When the cluster was restored. A later change may skip generations, because the lost cluster may have used them. */
+  readonly restoredMs?: number;
 }
 
 /** `lapsed`: still pending in the log, but its deadline has passed. */
@@ -118,6 +120,9 @@ const knowing = (state: ModelState, generation: number, revision: number): Model
 const revisionFits = (state: ModelState, revision: number): boolean =>
   state.revisionExact ? revision === state.revision : revision >= state.revision;
 
+const isAfterRestore = ({ returnMs }: Span, { restoredMs }: ModelOptions): boolean =>
+  restoredMs !== undefined && returnMs >= restoredMs;
+
 /** All states that the key may have during the span, because of deadlines, expiries and lost producers. */
 const inTime = (state: ModelState, span: Span, options: ModelOptions): ModelState[] => {
   const { earliestMs, latestMs } = state;
@@ -135,6 +140,7 @@ const inTime = (state: ModelState, span: Span, options: ModelOptions): ModelStat
     kind: 'rejected',
     content: code,
     revision: state.revision + 1,
+    generationExact: state.generationExact && !isAfterRestore(span, options),
   });
   switch (state.kind) {
     case 'absent':
@@ -311,6 +317,7 @@ const writeSteps = (
   options: ModelOptions,
 ): ModelState[] => {
   const after: ModelState[] = [];
+  const isRestored = isAfterRestore(span, options);
   for (const now of inTime(state, span, options)) {
     const { holds, mayFail } = conditioned(now, write);
     if (output !== 'unknown' && 'error' in output && output.error === 'PRECONDITION_FAILED') {
@@ -319,7 +326,9 @@ const writeSteps = (
     }
     if (holds === undefined) continue;
     for (const effect of effectsOf(holds, write, span)) {
-      const next = afterEffect(holds, effect, output);
+      const maySkip = effect.kind === 'changed' && isRestored;
+      const widened = maySkip ? { ...effect, next: { ...effect.next, generationExact: false } } : effect;
+      const next = afterEffect(holds, widened, output);
       if (next !== undefined) after.push(next);
     }
   }

@@ -1,8 +1,8 @@
 import { assert as assertProperty, integer, nat, property } from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { checkLinearizable, formatHistory, parseHistory } from './index.ts';
-import type { HistoryOperation, HistorySeen } from './index.ts';
-import { checkHistory } from '../../chaos/checks.ts';
+import type { HistoryOperation, HistorySeen } from '../records.ts';
+import { checkHistory, problemsOf } from '../index.ts';
+import { checkLinearizable } from './search.ts';
 import { someOrderExplains } from './support/every-order.ts';
 import { HistoryMaker, seededRandom } from './support/history-maker.ts';
 
@@ -52,12 +52,6 @@ describe('a correct history', () => {
       }),
       { numRuns: 60 },
     );
-  });
-
-  test('is the same after it was written to a file and read again', () => {
-    const history = HistoryMaker.make(7, { operations: 60, keys: 4 });
-    expect(checkLinearizable(parseHistory(formatHistory(history)), exact)).toMatchObject({ kind: 'ok' });
-    expect(parseHistory(formatHistory(history))).toEqual(history);
   });
 
   test('may have an unanswered write that happens late, or never', () => {
@@ -224,9 +218,14 @@ describe('a history', () => {
 
   test('that is undecided fails a run with real processes, and is reported', () => {
     const history = HistoryMaker.make(5, { operations: 200, keys: 1, overlap: 20 });
-    const { violations } = checkHistory(history, 10);
-    expect(violations).toEqual([expect.stringContaining('of 1 keys 1 are undecided')]);
-    expect(checkHistory(history)).toEqual({ violations: [], notes: ['of 1 keys 0 are undecided'] });
+    const problems = (stepsMax: number): unknown =>
+      problemsOf(checkHistory(history, { ...exact, deliveryMs: 0, stepsMax }), ['linearizable']).filter(
+        ({ rule }) => rule === 'linearizable',
+      );
+    expect(problems(10)).toEqual([
+      { rule: 'linearizable', problem: 'the run proves too little: 0 judged, 1 undecided' },
+    ]);
+    expect(problems(1_000_000)).toEqual([]);
   });
 });
 

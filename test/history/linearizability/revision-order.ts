@@ -2,7 +2,8 @@
  * Checks revisions across keys. Revisions are counted for the whole cluster, so they order operations on different keys. A
  * check of each key by itself cannot see that.
  */
-import type { HistoryOperation, HistoryWrite, HistoryWritten } from './history.ts';
+import { append } from '../lists.ts';
+import type { HistoryOperation, HistoryWrite, HistoryWritten } from '../records.ts';
 
 interface Change {
   readonly source: HistoryOperation;
@@ -139,6 +140,8 @@ const checkBatches = (history: readonly HistoryOperation[]): string | undefined 
     if (batch === undefined || first.has(batch)) continue;
     first.set(batch, { revision: output.revision, seenAtMs: returnMs ?? Infinity, key });
   }
+  const getsOf = new Map<string, typeof gets>();
+  for (const get of gets) append(getsOf, get.key, get);
   for (const [batch, { revision, seenAtMs, key }] of first) {
     // Only resolves: a declare may have found the key declared already, and changed nothing.
     const settled = new Set(
@@ -146,8 +149,8 @@ const checkBatches = (history: readonly HistoryOperation[]): string | undefined 
         .filter(({ kind }) => kind === 'resolve')
         .map((part) => part.key),
     );
-    for (const get of gets) {
-      if (get.callMs <= seenAtMs || !settled.has(get.key)) continue;
+    for (const get of [...settled].flatMap((one) => getsOf.get(one) ?? [])) {
+      if (get.callMs <= seenAtMs) continue;
       const { output } = get;
       if (output === 'unknown' || 'error' in output || output.state === 'absent') continue;
       if (output.revision < revision) {
@@ -161,6 +164,10 @@ const checkBatches = (history: readonly HistoryOperation[]): string | undefined 
   return undefined;
 };
 
+/** The first revision that was given twice, or is lower than an earlier one, in words. This also holds across a restore. */
+export const checkRevisionsGrow = (history: readonly HistoryOperation[]): string | undefined =>
+  checkUnique(history) ?? checkOrder(history);
+
 /** The first problem with the revisions, in words; undefined if there is none. */
 export const checkRevisions = (history: readonly HistoryOperation[]): string | undefined =>
-  checkUnique(history) ?? checkOrder(history) ?? checkBatches(history);
+  checkRevisionsGrow(history) ?? checkBatches(history);

@@ -11,7 +11,7 @@
 import { Explored } from './explored.ts';
 import { initialState, isHarmless, isTelling, stateText, step } from './future-model.ts';
 import type { KeyOperation, ModelOptions, ModelState } from './future-model.ts';
-import type { HistoryOperation, HistorySeen, HistoryWrite, HistoryWritten, Verdict } from './history.ts';
+import type { HistoryOperation, HistorySeen, HistoryWrite, HistoryWritten } from '../records.ts';
 import { checkRevisions } from './revision-order.ts';
 
 export interface LinearizabilityOptions extends Partial<ModelOptions> {
@@ -19,6 +19,19 @@ export interface LinearizabilityOptions extends Partial<ModelOptions> {
   readonly stepsMax?: number;
 }
 
+/** `keys` counts those that needed a search. `undecided`: for some keys the search reached its limit before it found an answer. */
+export type Verdict =
+  | { readonly kind: 'ok'; readonly keys: number }
+  | { readonly kind: 'violated'; readonly explanation: string }
+  | {
+      readonly kind: 'undecided';
+      readonly keys: number;
+      readonly undecided: number;
+      readonly explanation: string;
+    };
+
+/** A key with so few operations is always decided. Counting thousands of them would hide the undecided keys. */
+const trivialOperationsMax = 2;
 const stepsMaxDefault = 2_000_000;
 
 /**
@@ -367,10 +380,11 @@ export const checkLinearizable = (
   options: LinearizabilityOptions = {},
 ): Verdict => {
   const { stepsMax = stepsMaxDefault, earlySlackMs = Infinity, lateSlackMs = Infinity } = options;
-  const model = { earlySlackMs, lateSlackMs };
+  const model = { ...options, earlySlackMs, lateSlackMs };
   const order = checkRevisions(history);
   if (order !== undefined) return { kind: 'violated', explanation: order };
   const keys = byKey(history);
+  const searched = [...keys.values()].filter(({ length }) => length > trivialOperationsMax).length;
   let undecided = 0;
   let explanation = '';
   for (const [key, operations] of keys) {
@@ -384,6 +398,6 @@ export const checkLinearizable = (
     }
   }
   return undecided === 0
-    ? { kind: 'ok', keys: keys.size }
-    : { kind: 'undecided', keys: keys.size, undecided, explanation };
+    ? { kind: 'ok', keys: searched }
+    : { kind: 'undecided', keys: searched, undecided, explanation };
 };

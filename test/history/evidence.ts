@@ -1,0 +1,81 @@
+/** A history with the indexes that the rules share. */
+import assert from 'node:assert/strict';
+import { Eras } from './eras.ts';
+import { append } from './lists.ts';
+import { isOperation, recordsOf } from './records.ts';
+import type { History, HistoryOperation, HistoryRest, HistoryWrite } from './records.ts';
+import { allSightings, writesOf, type KeyWrite, type Sighting } from './sightings.ts';
+import { Timeline, Versions } from './timeline.ts';
+
+/** How exact the run's clocks and links are. Infinity turns off what depends on that bound. */
+export interface Tolerances {
+  /** How early a deadline or expiry may come by the history's clock, because cluster time differs from it. */
+  readonly earlySlackMs: number;
+  /** How long after its expiry a server may still show a value. */
+  readonly lateSlackMs: number;
+  /** How long a message may be under way between a program and a working cluster, with retries. */
+  readonly deliveryMs: number;
+  /** Limits the search for an order of one key's operations. */
+  readonly stepsMax?: number;
+}
+
+export class Evidence {
+  readonly history: History;
+  readonly tolerances: Tolerances;
+  readonly eras: Eras;
+  readonly operations: readonly HistoryOperation[];
+  readonly rest: HistoryRest | undefined;
+  readonly #writes = new Map<string, KeyWrite[]>();
+  /** The writes whose revision is in no timeline. */
+  readonly #unplaced = new Map<string, KeyWrite[]>();
+  readonly #timelines: readonly Timeline[];
+
+  constructor(history: History, tolerances: Tolerances) {
+    this.history = history;
+    this.tolerances = tolerances;
+    this.eras = new Eras(history);
+    this.operations = history.filter(isOperation);
+    this.rest = recordsOf(history, 'rest').at(-1);
+    for (const write of this.operations.flatMap(writesOf)) {
+      append(this.#writes, write.input.key, write);
+      if (write.output === 'unknown' || this.eras.ofAnswer(write.source) === undefined)
+        append(this.#unplaced, write.input.key, write);
+    }
+    const eras = Array.from({ length: this.eras.last + 1 }, () => new Versions());
+    for (const sighting of this.sightings())
+      if (sighting.era !== undefined) eras[sighting.era]?.add(sighting);
+    this.#timelines = eras.map((versions, era) => {
+      const [previous, restore] = [eras[era - 1], this.eras.restores[era - 1]];
+      if (previous !== undefined && restore !== undefined) versions.inherit(previous, restore.revision);
+      return new Timeline(versions);
+    });
+  }
+
+  sightings(): Iterable<Sighting> {
+    return allSightings(this.history, this.eras);
+  }
+
+  timeline(era: number): Timeline {
+    const timeline = this.#timelines[era];
+    assert(timeline !== undefined, `the history has no era ${era}`);
+    return timeline;
+  }
+
+  /** The writes of a key that have happened, or may have. */
+  writes(key: string): readonly KeyWrite[] {
+    return this.#writes.get(key) ?? [];
+  }
+
+  /** Whether a write of this sort may have changed the key by that time, at a revision that nobody knows. */
+  mayHaveUnseen(key: string, byMs: number, isOfSort: (write: HistoryWrite) => boolean = () => true): boolean {
+    return (
+      this.#unplaced.get(key)?.some(({ source, input }) => source.callMs <= byMs && isOfSort(input)) ?? false
+    );
+  }
+}
+
+export const isDeletion = ({ kind }: HistoryWrite): boolean => kind === 'delete';
+
+/** Whether the key may be without a value after this write, at once or later. */
+export const mayRemoveValue = ({ kind, ttlMs }: HistoryWrite): boolean =>
+  kind !== 'resolve' || ttlMs !== undefined;

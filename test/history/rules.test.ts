@@ -1,0 +1,343 @@
+/** Each rule accepts a correct history, and rejects that history with one corruption. */
+import { describe, expect, test } from 'vitest';
+import { checkHistory, problemsOf } from './index.ts';
+import type { History, Rule } from './index.ts';
+import {
+  awaited,
+  cached,
+  caughtUp,
+  deleted,
+  event,
+  fault,
+  got,
+  mirror,
+  put,
+  putBoth,
+  queued,
+  reset,
+  restore,
+  rested,
+  staleGet,
+  subscription,
+  tolerances,
+  value,
+  won,
+} from './support/records.ts';
+
+const [a1, b2, a3] = [value('a', 1, 1), value('b', 1, 2), value('a', 2, 3)];
+/** a is written at 0 and replaced at 20, and b is written at 10. */
+const writes: History = [put(0, a1), put(10, b2), put(20, a3)];
+const lease = value('a', 1, 1, 1000);
+
+/** Both keys are replaced at once. */
+const [a4, b4] = [value('a', 3, 4), value('b', 2, 4)];
+const batched: History = [...writes, putBoth(30, a4, b4)];
+
+/** The snapshot has a1 and b2, and a3 is lost. */
+const restored: History = [...writes, restore({ saveMs: 15, revision: 2, lostMs: 100 })];
+const afresh = (generation: number, revision: number): ReturnType<typeof value> => ({
+  ...value('a', generation, revision),
+  text: 'new',
+});
+
+/** b is replaced 200 times, while the reader has not got a's second version. */
+const flood = Array.from({ length: 200 }, (_, at) => value('b', at + 2, at + 4));
+const lastOfA = value('a', 3, 204);
+const flooded: History = [...writes, ...flood.map((one, at) => put(30 + 2 * at, one)), put(500, lastOfA)];
+const floodEvents = flood.map((one) => event(600, one));
+
+const cases: Readonly<
+  Record<Rule, readonly (readonly [title: string, correct: History, corrupted: History])[]>
+> = {
+  linearizable: [
+    ['a read misses an acknowledged write', [...writes, got(30, a3)], [...writes, got(30, a1)]],
+    [
+      'a relay does not mark an old answer',
+      [...writes, { ...got(30, a3), relay: 'web' }],
+      [...writes, { ...got(30, a1), relay: 'web' }],
+    ],
+    [
+      'a restored cluster has a lost write',
+      [...restored, got(200, a1), got(210, a1)],
+      [...restored, got(200, a3)],
+    ],
+    [
+      'a snapshot lacks an acknowledged write',
+      [...restored, put(200, afresh(900, 1000)), got(210, afresh(900, 1000))],
+      [...restored, got(200, { key: 'b' })],
+    ],
+  ],
+  'settled once': [
+    [
+      'a generation gets a second value after a restore',
+      [...restored, put(200, afresh(900, 1000))],
+      [...restored, put(200, afresh(2, 1000))],
+    ],
+  ],
+  'numbers name one thing': [
+    [
+      'a version is shown with another generation',
+      [...writes, staleGet(30, a1)],
+      [...writes, staleGet(30, { ...a1, generation: 7 })],
+    ],
+    [
+      "a version is shown at another key's revision",
+      [...writes, staleGet(30, a1)],
+      [...writes, staleGet(30, { ...a1, revision: 2 })],
+    ],
+  ],
+  'numbers survive restores': [
+    [
+      'a revision is used again',
+      [...restored, put(200, afresh(900, 1000))],
+      [...restored, put(200, afresh(900, 3))],
+    ],
+  ],
+  'only written values': [
+    ['a value is shown before it is written', [...writes, staleGet(30, a3)], [...writes, staleGet(5, a3)]],
+  ],
+  'no expired values': [
+    ['a cache serves it', [put(0, lease), cached(900, lease)], [put(0, lease), cached(1200, lease)]],
+    [
+      'a slow reader gets it',
+      [put(0, lease), subscription(0, [event(1100, lease)])],
+      [put(0, lease), subscription(0, [event(1300, lease)])],
+    ],
+    [
+      'a subscription starts with it',
+      [put(0, lease), subscription(900, [event(901, lease)])],
+      [put(0, lease), subscription(1200, [event(1201, lease)])],
+    ],
+    [
+      'a later cluster time had been seen',
+      [put(0, lease), put(2, b2), got(10, { ...b2, changedAtMs: 999 }), got(20, lease)],
+      [put(0, lease), put(2, b2), got(10, { ...b2, changedAtMs: 1000 }), got(20, lease)],
+    ],
+  ],
+  'no expired stale reads': [
+    ['a server shows it', [put(0, lease), staleGet(900, lease)], [put(0, lease), staleGet(1200, lease)]],
+  ],
+  'await results': [
+    [
+      'an earlier generation is returned',
+      [...writes, awaited(5, [a3], { leastGeneration: 2, returnMs: 30 })],
+      [...writes, awaited(5, [a1], { leastGeneration: 2 })],
+    ],
+    [
+      'too few keys are returned',
+      [...writes, awaited(30, [a3, b2], { atLeast: 2 })],
+      [...writes, awaited(30, [a3], { atLeast: 2 })],
+    ],
+  ],
+  'awaits for many': [
+    [
+      'a key with a value is omitted',
+      [...writes, awaited(5, [a1], { isMany: true })],
+      [...writes, awaited(30, [a3], { isMany: true })],
+    ],
+    [
+      'the values never existed together',
+      [...batched, awaited(25, [a4, b4], { isMany: true, returnMs: 40 })],
+      [...batched, awaited(25, [a3, b4], { isMany: true, returnMs: 40 })],
+    ],
+  ],
+  'awaits end': [
+    [
+      'an await misses its value',
+      [...writes, awaited(5, [a3], { returnMs: 30 }), rested(50)],
+      [...writes, awaited(5, 'open'), rested(50)],
+    ],
+    [
+      'an await for the next generation ignores a value after a restore',
+      [
+        ...restored,
+        put(200, afresh(900, 1000)),
+        awaited(50, [afresh(900, 1000)], { leastGeneration: 3, returnMs: 210 }),
+        rested(300),
+      ],
+      [...restored, put(200, afresh(2, 1000)), awaited(50, 'open', { leastGeneration: 3 }), rested(300)],
+    ],
+  ],
+  'subscription order': [
+    [
+      'changes are swapped',
+      [...writes, subscription(30, [event(31, b2), event(32, a3)])],
+      [...writes, subscription(30, [event(31, a3), event(32, b2)])],
+    ],
+    [
+      'a change is repeated',
+      [...writes, subscription(30, [event(31, b2)])],
+      [...writes, subscription(30, [event(31, b2), event(32, b2)])],
+    ],
+    [
+      'a key matches no pattern',
+      [...writes, subscription(30, [event(31, b2)], ['b'])],
+      [...writes, subscription(30, [event(31, b2)], ['a', 'b/**'])],
+    ],
+  ],
+  'subscription without gaps': [
+    [
+      'a version is skipped that was not replaced',
+      [...writes, subscription(0, [event(31, b2), event(32, a3)])],
+      [...writes, subscription(0, [event(1, a1), event(32, a3)])],
+    ],
+  ],
+  'complete at caught_up': [
+    [
+      'a key is missing because it has changed since',
+      [...writes, subscription(15, [event(16, a1), event(31, b2), caughtUp(32, 2)])],
+      [...writes, subscription(15, [event(31, b2), caughtUp(32, 2)])],
+    ],
+    [
+      'a key is missing that is deleted only later',
+      [...writes, deleted(40, 'b', 4), subscription(30, [event(45, a3), caughtUp(46, 4)])],
+      [...writes, deleted(40, 'b', 4), subscription(30, [event(31, a3), caughtUp(32, 3)])],
+    ],
+  ],
+  'caught_up arrives': [
+    [
+      'a slow reader gets only changes',
+      [...flooded, subscription(25, [event(26, b2), event(26, a3), caughtUp(26, 3), ...floodEvents])],
+      [...flooded, subscription(25, [event(26, b2), event(26, a3), ...floodEvents])],
+    ],
+  ],
+  'busy keys arrive': [
+    [
+      'a key is postponed for ever',
+      [...flooded, subscription(0, [caughtUp(0, 0), event(600, b2), event(600, a3), ...floodEvents])],
+      [...flooded, subscription(0, [caughtUp(0, 0), ...floodEvents])],
+    ],
+  ],
+  'subscriptions converge': [
+    [
+      'the last change never arrives',
+      [...writes, subscription(0, [caughtUp(0, 0), event(31, b2), event(32, a3)]), rested(50)],
+      [...writes, subscription(0, [caughtUp(0, 0), event(1, a1), event(11, b2)]), rested(50)],
+    ],
+    [
+      'a restore causes no reset',
+      [
+        ...restored,
+        subscription(0, [
+          reset(200, 'restored'),
+          event(201, a1),
+          event(201, b2),
+          caughtUp(201, 2, 'restored'),
+        ]),
+        rested(300),
+      ],
+      [...restored, subscription(30, [event(31, b2), event(31, a3), caughtUp(31, 3)]), rested(300)],
+    ],
+  ],
+  'mirror states': [
+    [
+      'half of a batch is shown',
+      [...batched, mirror([25, 3, a3, b2], [35, 4, a4, b4])],
+      [...batched, mirror([25, 3, a3, b2], [35, 4, a4])],
+    ],
+    [
+      'a value is ahead of the position',
+      [...batched, mirror([35, 4, a4, b4])],
+      [...batched, mirror([35, 3, a4, b2])],
+    ],
+    ['a key is missing', [...writes, mirror([25, 3, a3, b2])], [...writes, mirror([25, 3, a3])]],
+    [
+      'a deleted key stays',
+      [...writes, deleted(30, 'b', 4), mirror([25, 3, a3, b2], [35, 4, { key: 'b' }])],
+      [...writes, deleted(30, 'b', 4), mirror([25, 3, a3, b2], [35, 4])],
+    ],
+    [
+      'a value is dropped before its TTL ends',
+      [put(0, lease), mirror([5, 1, lease], [1000, 1, { key: 'a' }])],
+      [put(0, lease), mirror([5, 1, lease], [500, 1, { key: 'a' }])],
+    ],
+  ],
+  'mirrors never go back': [
+    [
+      'an earlier state follows',
+      [...writes, mirror([25, 2, a1, b2], [26, 3, a3])],
+      [...writes, mirror([25, 3, a3, b2], [26, 2, a1])],
+    ],
+  ],
+  'mirrors drop expired values': [
+    [
+      'a value is kept in an outage',
+      [put(0, lease), mirror([5, 1, lease], [2000, 1, { key: 'a' }])],
+      [put(0, lease), mirror([5, 1, lease], [2000, 1])],
+    ],
+  ],
+  'mirrors converge': [
+    [
+      'the last change never arrives',
+      [...writes, mirror([25, 3, a3, b2]), rested(50)],
+      [...writes, mirror([15, 2, a1, b2]), rested(50)],
+    ],
+  ],
+  'cache only in outages': [
+    [
+      'a rolling restart brings back an old value',
+      [...writes, fault(100, 9000, true), cached(5000, a1)],
+      [...writes, fault(100, 9000, false), cached(5000, a1)],
+    ],
+    [
+      'a reconnect counts as an outage',
+      [...writes, fault(100, 9000, true), cached(5000, a1)],
+      [...writes, fault(100, 9000, true), cached(500, a1)],
+    ],
+    [
+      'a connected relay serves what a restore lost',
+      [...restored, { ...got(200, a1), relay: 'web' }, cached(5000, a1)],
+      [...restored, { ...got(200, a1), relay: 'web' }, cached(5000, a3)],
+    ],
+  ],
+  'expired queued writes': [
+    [
+      'it replaces a newer value',
+      [put(5000, a1), queued(0, 9000, { error: 'TIMED_OUT' })],
+      [put(5000, a1), queued(0, 9000, { generation: 2, revision: 2, state: 'resolved', unchanged: false })],
+    ],
+  ],
+  'one claim holder': [
+    [
+      'a second one wins too early',
+      [won(0, 'db1', 1), won(1000, 'db2', 2)],
+      [won(0, 'db1', 1), won(900, 'db2', 2)],
+    ],
+    [
+      'an answer arrives after another has won',
+      [won(2000, 'db2', 2), { ...won(3000, 'db1', 3), callMs: 0 }],
+      [won(2000, 'db2', 2), { ...won(2500, 'db1', 1), callMs: 0 }],
+    ],
+  ],
+  'claim validity': [
+    ['it is won with no time left', [won(0, 'db1', 1)], [{ ...won(0, 'db1', 1), validForMs: 0 }]],
+    ['it is valid beyond its TTL', [won(0, 'db1', 1)], [{ ...won(0, 'db1', 1), validForMs: 1001 }]],
+  ],
+  'fencing numbers grow': [
+    [
+      'a number is used again after a restore',
+      [...restored, won(50, 'db1', 5), won(200, 'db2', 900)],
+      [...restored, won(50, 'db1', 5), won(200, 'db2', 5)],
+    ],
+  ],
+};
+
+describe.each(Object.entries(cases))('the rule "%s"', (rule, ofRule) => {
+  test.each(ofRule)('notices if %s', (_title, correct, corrupted) => {
+    expect(problemsOf(checkHistory(correct, tolerances), [rule as Rule])).toEqual([]);
+    expect(checkHistory(corrupted, tolerances).violations.map((found) => found.rule)).toContain(rule);
+  });
+});
+
+test('a case that an unanswered write may explain is undecided, and a rule without cases fails a run that was meant to test it', () => {
+  const unanswered = { ...deleted(22, 'b', 0), output: 'unknown', returnMs: undefined } as const;
+  const report = checkHistory(
+    [...writes, unanswered, subscription(30, [event(31, a3), caughtUp(32, 4)])],
+    tolerances,
+  );
+  expect(report.violations).toEqual([]);
+  expect(report.counts['complete at caught_up']).toEqual({ judged: 1, undecided: 1 });
+  expect(problemsOf(report, ['subscription without gaps', 'mirror states'])).toEqual([
+    { rule: 'mirror states', problem: 'the run proves too little: 0 judged, 0 undecided' },
+  ]);
+});

@@ -1,0 +1,163 @@
+/** Sends requests through the library, and records them with their answers. */
+import { FuturestoreError } from '../../src/client/index.ts';
+import type { Client, Future, Operation, OperationResult } from '../../src/client/index.ts';
+import type { HistoryError, HistoryRecord, HistorySeen, HistoryWrite } from '../history/index.ts';
+import { futuresOf, historyOf, seenOf, writtenOf, type Recorded } from './records.ts';
+
+/** Where programs run: under virtual time, or in a real process. */
+export interface Stage {
+  readonly history: HistoryRecord[];
+  readonly nowMs: () => number;
+  /** Whether `nowMs` is the machine's wall clock. */
+  readonly isWallClock?: true;
+  readonly sleep: (ms: number) => Promise<void>;
+  /** Uniform in [0, 1). */
+  readonly random: () => number;
+  /** Programs then start no new request, and slow readers stop being slow. */
+  readonly isOver: () => boolean;
+}
+
+/** Longer than any fault lasts, so that few outcomes stay unknown. */
+const patientMs = 120_000;
+
+/** With these, the cluster has decided a write. */
+const refusals: ReadonlySet<string> = new Set([
+  'ALREADY_SETTLED',
+  'PRECONDITION_FAILED',
+  'NOT_FOUND',
+  'NO_VALUE',
+]);
+/** After these, a write may or may not have happened. */
+const unknownOutcomes: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'CONNECTION_CLOSED', 'CANCELLED']);
+
+/** `unsent`: certainly no server got the request. Throws an error that no fault explains. */
+const outcomeOf = (error: unknown): HistoryError | 'unknown' | 'unsent' => {
+  if (!(error instanceof FuturestoreError)) throw error;
+  if ('mayHaveHappened' in error) return error.mayHaveHappened === true ? 'unknown' : 'unsent';
+  if (error.code === 'UNAVAILABLE') return 'unsent';
+  if (unknownOutcomes.has(error.code)) return 'unknown';
+  if (refusals.has(error.code)) return { error: error.code };
+  throw error;
+};
+
+const unanswered = (error: unknown): undefined => void outcomeOf(error);
+
+export class Recorder {
+  readonly stage: Stage;
+  readonly client: Client;
+  /** The client's number in the history. */
+  readonly id: number;
+
+  constructor(stage: Stage, client: Client, id: number) {
+    this.stage = stage;
+    this.client = client;
+    this.id = id;
+  }
+
+  /** One write, or a batch. Returns undefined unless it was acknowledged. */
+  async write(
+    operations: readonly Operation[],
+    timeoutMs = patientMs,
+  ): Promise<readonly OperationResult[] | undefined> {
+    const { history, nowMs } = this.stage;
+    const inputs = operations.map(historyOf);
+    const asked = { client: this.id, callMs: nowMs(), output: 'unknown' } as const;
+    const [only] = inputs;
+    const record: Recorded<HistoryWrite['kind'] | 'batch'> =
+      only !== undefined && inputs.length === 1
+        ? { ...asked, kind: only.kind, key: only.key, input: only }
+        : { ...asked, kind: 'batch', input: inputs };
+    history.push(record);
+    try {
+      const { results } = await this.client.batch(operations, { timeoutMs });
+      record.returnMs = nowMs();
+      const written = results.map(writtenOf);
+      if (record.kind === 'batch') record.output = written;
+      else record.output = written[0] ?? 'unknown';
+      return results;
+    } catch (error) {
+      const outcome = outcomeOf(error);
+      if (outcome === 'unsent') history.splice(history.lastIndexOf(record), 1);
+      else if (outcome !== 'unknown') Object.assign(record, { output: outcome, returnMs: nowMs() });
+      return undefined;
+    }
+  }
+
+  /** Returns undefined if there was no answer. */
+  async get(
+    key: string,
+    options: { readonly timeoutMs: number; readonly stale?: true },
+  ): Promise<HistorySeen | undefined> {
+    const { history, nowMs } = this.stage;
+    const callMs = nowMs();
+    const seen = await this.client.get(key, options).then(seenOf, unanswered);
+    if (seen === undefined) return undefined;
+    const asked = { client: this.id, callMs, returnMs: nowMs() };
+    if (options.stale === true)
+      history.push({ ...asked, kind: 'read', how: 'stale get', output: [{ key, seen }] });
+    else history.push({ ...asked, kind: 'get', key, output: seen });
+    return seen;
+  }
+
+  /** Records each listed future as a read, so that the listing must be linearizable too. */
+  async list(pattern: string): Promise<void> {
+    const { history, nowMs } = this.stage;
+    const callMs = nowMs();
+    for await (const future of this.client.listAll(pattern, { values: true, timeoutMs: patientMs }))
+      history.push({
+        kind: 'get',
+        client: this.id,
+        key: future.key,
+        output: seenOf(future),
+        callMs,
+        returnMs: nowMs(),
+      });
+  }
+
+  /** Waits without a time limit. Returns undefined if the await has failed. */
+  async await(key: string, leastGeneration?: number): Promise<Future | undefined> {
+    const { history, nowMs } = this.stage;
+    const least = leastGeneration === undefined ? {} : { leastGeneration };
+    const record: Recorded<'await'> = {
+      kind: 'await',
+      client: this.id,
+      keys: [key],
+      atLeast: 1,
+      ...least,
+      callMs: nowMs(),
+      output: 'open',
+    };
+    history.push(record);
+    try {
+      const future = await this.client.await(key, least);
+      Object.assign(record, { output: futuresOf([future]), returnMs: nowMs() });
+      return future;
+    } catch (error) {
+      // Closing the client at the end of a run leaves the await open in the history.
+      if (this.client.state.kind === 'closed') return undefined;
+      throw error;
+    }
+  }
+
+  /** Returns whether the claim was won. */
+  async claim(key: string, name: string, ttlMs: number): Promise<boolean> {
+    const { history, nowMs } = this.stage;
+    const callMs = nowMs();
+    const claim = await this.client.claim(key, { as: name, ttlMs, timeoutMs: patientMs }).catch(unanswered);
+    if (claim?.won !== true) return false;
+    const { generation, validForMs, validUntilMs } = claim;
+    history.push({
+      kind: 'claim',
+      client: this.id,
+      key,
+      name,
+      ttlMs,
+      callMs,
+      returnMs: nowMs(),
+      generation,
+      validForMs,
+      ...(this.stage.isWallClock && { validUntilMs }),
+    });
+    return true;
+  }
+}

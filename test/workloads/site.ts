@@ -1,0 +1,255 @@
+/** The programs of a small site: a registry of services, settings that change in batches, flags, a lock, and all their readers. */
+import {
+  deleteOperation,
+  resolveOperation,
+  touchOperation,
+  type Client,
+  type Operation,
+} from '../../src/client/index.ts';
+import type { Rule } from '../history/index.ts';
+import { followMirror, followSubscription, type Follower } from './followers.ts';
+import { Recorder, type Stage } from './recorder.ts';
+import { RelayRecorder, type RelayPort } from './relay-recorder.ts';
+
+export interface SiteOptions {
+  /** A key segment that separates this site's keys from those of another run on the same cluster. */
+  readonly name: string;
+  /** The registry must be larger than what a server sends at once. */
+  readonly services: number;
+  readonly serviceBytes: number;
+  /** How many services are renewed ten times a second. */
+  readonly renewals: number;
+  /** The slow reader's work for each event, which must make it slower than the renewals. */
+  readonly slowReaderMs: number;
+  readonly writer: Client;
+  readonly reader: Client;
+  /** A client whose link may be narrow. */
+  readonly distant: Client;
+  /** Subscribes again and again, and leaves at `caught_up`. Its link may be narrow, too. */
+  readonly visitor: Client;
+  readonly claimants: readonly Client[];
+  /** For stale reads: clients that each know only one server. */
+  readonly pinned: readonly Client[];
+  readonly relay: RelayPort | undefined;
+  /** A program has failed. */
+  readonly onError: (error: unknown) => void;
+}
+
+/** The rules for which every run of a site has cases, whichever faults it has. */
+export const siteRules: readonly Rule[] = [
+  'settled once',
+  'numbers name one thing',
+  'only written values',
+  'no expired values',
+  'no expired stale reads',
+  'await results',
+  'awaits end',
+  'subscription order',
+  'subscription without gaps',
+  'complete at caught_up',
+  'caught_up arrives',
+  'busy keys arrive',
+  'subscriptions converge',
+  'mirror states',
+  'mirrors never go back',
+  'mirrors drop expired values',
+  'mirrors converge',
+  'one claim holder',
+  'claim validity',
+  'fencing numbers grow',
+];
+
+const flags = 30;
+const leases = 6;
+const leaseMs = 2500;
+const claimMs = 2000;
+const dayMs = 86_400_000;
+const batchSize = 50;
+/** The site's clients are numbered from here, after those of other loads. */
+const firstId = 1000;
+
+export class Site {
+  /** The directories that the followers read. */
+  readonly directories: readonly string[];
+  readonly claimedKey: string;
+  readonly followers: Follower[] = [];
+  readonly #stage: Stage;
+  readonly #options: SiteOptions;
+  readonly #writer: Recorder;
+  readonly #keys: Readonly<Record<'services' | 'settings' | 'flags' | 'address' | 'primary', string>>;
+  /** The programs that finish by themselves when the run is over. */
+  readonly #running = new Set<Promise<unknown>>();
+  #clients = firstId;
+  #values = 0;
+  #awaitedGeneration = 0;
+  #publishedGeneration = Infinity;
+
+  constructor(stage: Stage, options: SiteOptions) {
+    this.#stage = stage;
+    this.#options = options;
+    this.#writer = this.#recorder(options.writer);
+    // The default policy lets a relay read shared keys, and write those of its node.
+    const [shared, own] = [
+      `shared/${options.name}`,
+      `nodes/${options.relay?.name ?? 'none'}/out/${options.name}`,
+    ];
+    this.#keys = {
+      services: `${shared}/services`,
+      settings: `${shared}/settings`,
+      flags: `${shared}/flags`,
+      address: `${shared}/address`,
+      primary: `${own}/primary`,
+    };
+    this.directories = [this.#keys.services, this.#keys.settings];
+    this.claimedKey = `${own}/lock`;
+  }
+
+  /** Whether the program that follows the address has got the last one. */
+  get hasLastAddress(): boolean {
+    return this.#awaitedGeneration >= this.#publishedGeneration;
+  }
+
+  /** Writes the initial state, and starts all programs. */
+  async start(): Promise<void> {
+    const { services: count, relay, claimants } = this.#options;
+    const all = Array.from({ length: count }, (_, at) => this.#registration(at));
+    for (let at = 0; at < count; at += batchSize) await this.#writer.write(all.slice(at, at + batchSize));
+    this.#startWriters();
+    this.#startReaders();
+    for (const client of claimants) this.#contend(this.#recorder(client));
+    if (relay !== undefined) this.#startOnNode(relay);
+  }
+
+  /** Call it once the stage is over. Waits for the open requests, and publishes a last address. */
+  async finish(): Promise<void> {
+    while (this.#running.size > 0) await Promise.all(this.#running);
+    const [result] = (await this.#writer.write([this.#replacement(this.#keys.address)])) ?? [];
+    this.#publishedGeneration = result?.generation ?? Infinity;
+  }
+
+  #startWriters(): void {
+    const { services: count, renewals } = this.#options;
+    const { services, settings } = this.#keys;
+    const writer = this.#writer;
+    // Service 0 is the key that changes all the time. The last ten come and go.
+    const renewed = (): number[] => [
+      0,
+      ...Array.from({ length: renewals - 1 }, () => this.#below(count - 10)),
+    ];
+    this.#repeat(100, () =>
+      writer.write([...new Set(renewed())].map((at) => touchOperation(`${services}/${at}`, dayMs))),
+    );
+    this.#repeat(700, () => {
+      const at = count - 1 - this.#below(10);
+      return writer.write([
+        this.#below(2) === 0 ? deleteOperation(`${services}/${at}`) : this.#registration(at),
+      ]);
+    });
+    this.#repeat(400, () =>
+      writer.write(['certificate', 'key'].map((name) => this.#replacement(`${settings}/${name}`))),
+    );
+    this.#repeat(500, () => {
+      const key = `${settings}/leases/${this.#below(leases)}`;
+      return writer.write([
+        this.#below(4) === 0 ? touchOperation(key, leaseMs) : this.#replacement(key, leaseMs),
+      ]);
+    });
+    this.#repeat(3000, () => writer.write([this.#replacement(this.#keys.address)]));
+  }
+
+  #startReaders(): void {
+    const { slowReaderMs, pinned, onError } = this.#options;
+    const { services, settings } = this.#keys;
+    const reader = this.#recorder(this.#options.reader);
+    const distant = this.#recorder(this.#options.distant);
+    this.followers.push(
+      followSubscription(reader, `${services}/*`, { pauseMs: slowReaderMs }),
+      followSubscription(reader, `${settings}/**`, { pauseMs: leaseMs / 2 }),
+      followSubscription(distant, `${settings}/**`),
+      followMirror(distant, [`${services}/*`]),
+      followMirror(reader, [`${settings}/**`]),
+      followMirror(reader, [`${settings}/leases/*`, `${settings}/*`], { pauseMs: 900 }),
+      followMirror(distant, [`${settings}/**`], { pollMs: 300 }),
+    );
+    for (const { done } of this.followers) done.catch(onError);
+    const visitor = this.#recorder(this.#options.visitor);
+    this.#repeat(3000, () => followSubscription(visitor, `${services}/*`, { isBrief: true }).done);
+    this.#followAddress(reader).catch(onError);
+    for (const recorder of pinned.map((client) => this.#recorder(client)))
+      this.#repeat(300, () =>
+        recorder.get(`${settings}/leases/${this.#below(leases)}`, { stale: true, timeoutMs: 1000 }),
+      );
+  }
+
+  /** Awaits the generation after the one that it has, again and again. */
+  async #followAddress(recorder: Recorder): Promise<void> {
+    for (let future = await recorder.await(this.#keys.address); future !== undefined;) {
+      this.#awaitedGeneration = future.generation;
+      future = await recorder.await(this.#keys.address, future.generation + 1);
+    }
+  }
+
+  #startOnNode(port: RelayPort): void {
+    const relay = new RelayRecorder(this.#stage, port, (this.#clients += 1));
+    const flag = (): string => `${this.#keys.flags}/${this.#below(flags)}`;
+    const { primary } = this.#keys;
+    this.#repeat(250, () =>
+      this.#writer.write([this.#below(3) === 0 ? deleteOperation(flag()) : this.#replacement(flag())]),
+    );
+    // Without waiting for the answer: during an outage, a key that is not cached would hold up the reads of those that are.
+    this.#repeat(150, async () => this.#run(relay.get(flag())));
+    this.#repeat(500, () => relay.awaitFollowed(this.#keys.address));
+    this.#repeat(1000, async () => this.#run(relay.publish(primary, this.#value(), 1500)));
+    this.#repeat(1000, () => this.#writer.write([this.#replacement(primary)]));
+    this.#contend(relay);
+  }
+
+  /** A winner renews its claim a few times, and then lets it expire. */
+  #contend(claimant: Recorder | RelayRecorder): void {
+    const name = `claimant ${this.#value()}`;
+    this.#repeat(300, async () => {
+      const hasWon = await claimant.claim(this.claimedKey, name, claimMs);
+      if (hasWon && this.#below(4) === 0) await this.#stage.sleep(1.5 * claimMs);
+    });
+  }
+
+  #repeat(meanPauseMs: number, work: () => Promise<unknown>): void {
+    const { isOver, sleep, random } = this.#stage;
+    const loop = async (): Promise<void> => {
+      while (!isOver()) {
+        await work();
+        await sleep(meanPauseMs * (0.5 + random()));
+      }
+    };
+    this.#run(loop());
+  }
+
+  #run(work: Promise<unknown>): void {
+    const running: Promise<unknown> = work
+      .catch(this.#options.onError)
+      .finally(() => this.#running.delete(running));
+    this.#running.add(running);
+  }
+
+  #recorder(client: Client): Recorder {
+    return new Recorder(this.#stage, client, (this.#clients += 1));
+  }
+
+  #below(bound: number): number {
+    return Math.floor(this.#stage.random() * bound);
+  }
+
+  /** A value that was never written before. */
+  #value(): string {
+    return `v${(this.#values += 1)}`;
+  }
+
+  #replacement(key: string, ttlMs?: number): Operation {
+    return resolveOperation(key, this.#value(), { supersede: true, ...(ttlMs !== undefined && { ttlMs }) });
+  }
+
+  #registration(service: number): Operation {
+    const value = this.#value().padEnd(this.#options.serviceBytes, '.');
+    return resolveOperation(`${this.#keys.services}/${service}`, value, { supersede: true, ttlMs: dayMs });
+  }
+}
