@@ -13,6 +13,7 @@ import { orchestrationMutations } from './modules/orchestration.ts';
 import { peersMutations } from './modules/peers.ts';
 import { raftMutations } from './modules/raft.ts';
 import { raftMembershipMutations } from './modules/raft-membership.ts';
+import { readerMutations } from './modules/readers.ts';
 import { relayMutations } from './modules/relay.ts';
 import { requestMutations } from './modules/requests.ts';
 import { rerunMutations } from './modules/reruns.ts';
@@ -41,4 +42,5 @@ export const mutations: readonly Mutation[] = [
   ...rerunMutations,
   ...turnMutations,
   ...streamMutations,
+  ...readerMutations,
 ];

@@ -1,0 +1,106 @@
+/** Wrong answers that leave the log intact, in any module. Only the checker of client histories can notice them. */
+import type { Mutation } from '../mutation.ts';
+
+const faults: readonly Mutation[] = [
+  {
+    name: 'caught-up-misses-keys',
+    rule: 'At caught_up, the reader has the keys that changed while the state was sent.',
+    file: 'store/feed/catch-up.ts',
+    find: '{ revision: subscription.cursor, patterns, pin, within, manyKeys }',
+    replace: '{ revision: subscription.cursor, patterns, within, manyKeys }',
+  },
+  {
+    name: 'caught-up-chases-the-writers',
+    rule: 'A reader whose link is slower than the writers gets caught_up.',
+    file: 'store/feed/catch-up.ts',
+    find: 'progress.pin = source.pin(patterns, subscription.cursor);',
+    replace: 'progress.pin = undefined;',
+  },
+  {
+    name: 'busy-key-overtakes-itself',
+    rule: 'A key that changes all the time reaches a slow reader.',
+    file: 'client/change-buffer.ts',
+    find: 'batch.isSealed = !batch.isEmpty;',
+    replace: 'batch.isSealed = false;',
+  },
+  {
+    name: 'value-expires-in-the-buffer',
+    rule: 'A value whose TTL ends while it waits for a slow reader is delivered as expired.',
+    file: 'client/change-buffer.ts',
+    find: 'if (!this.#hasExpired(future)) return future;',
+    replace: 'if (future.revision > 0) return future;',
+  },
+  {
+    name: 'mirror-shows-half-a-state',
+    rule: 'A mirror shows no state from the middle of a catch-up.',
+    file: 'client/subscription.ts',
+    find: 'if (!isExact) this.#watcher?.fellBehind();\n    else if',
+    replace: 'if',
+  },
+  {
+    name: 'mirror-keeps-expired-values',
+    rule: 'A mirror drops a value whose TTL ends during an outage.',
+    file: 'client/mirror.ts',
+    find: 'if (expiresAtMs <= nowMs) continue;',
+    replace: '',
+    needs: ['outage'],
+  },
+  {
+    name: 'restarted-server-serves-expired-value',
+    rule: 'A server that does not know cluster time shows no value with a TTL.',
+    file: 'store/server/requests/gateways.ts',
+    find: 'this.#options.knowsClusterTime() ? body : withoutDoubtfulValues(body)',
+    replace: 'body',
+    needs: ['lonely restart'],
+  },
+  {
+    name: 'reconnect-counts-as-outage',
+    rule: 'A relay does not use its cache during a rolling restart.',
+    file: 'relay/outage.ts',
+    find: 'return this.#uplink.unreachable && this.#hasLasted;',
+    replace: 'return this.#uplink.unreachable;',
+    needs: ['rolling restart', 'relay restart'],
+  },
+  {
+    name: 'cached-answer-not-marked',
+    rule: 'A relay marks an answer from its cache.',
+    file: 'relay/reads.ts',
+    find: '{ future, fromCache: true }',
+    replace: '{ future, fromCache: false }',
+    needs: ['outage'],
+  },
+  {
+    name: 'expired-queued-write-is-sent',
+    rule: 'A queued write whose TTL has ended changes nothing.',
+    file: 'relay/sender.ts',
+    find: 'const ageMs = this.#queue.ageMs(entry);\n    if (sendableForMs',
+    replace: 'const ageMs = 0;\n    if (sendableForMs',
+    needs: ['outage'],
+  },
+  {
+    name: 'claim-won-after-expiry',
+    rule: "A claim's TTL is counted from before its request.",
+    file: 'client/claims.ts',
+    find: 'lastsMs: ttlMs, since: beforeWrite',
+    replace: 'lastsMs: ttlMs, since: nowOf(port)',
+    needs: ['lost claim answer'],
+  },
+  {
+    name: 'restore-reuses-revisions',
+    rule: 'The revisions of a restored cluster are above all earlier ones.',
+    file: 'store/state/commands/renumber.ts',
+    find: 'counters.revision = floor;',
+    replace: '',
+    needs: ['restore'],
+  },
+  {
+    name: 'restore-reuses-generations',
+    rule: 'The generations of a restored cluster are above all earlier ones.',
+    file: 'store/state/commands/transitions.ts',
+    find: 'Math.max(lastGeneration, restoreFloor) + 1',
+    replace: 'lastGeneration + 1',
+    needs: ['restore'],
+  },
+];
+
+export const readerMutations: readonly Mutation[] = faults.map((fault) => ({ ...fault, readers: true }));
