@@ -147,6 +147,8 @@ export interface HistorySubscription extends Reader {
   /** The cluster of the events before the first reset. */
   readonly clusterId?: string;
   readonly events: readonly HistoryEvent[];
+  /** The position that it gave for resuming, when the program stopped reading. */
+  readonly endPosition?: HistoryPosition | undefined;
 }
 
 export interface HistoryMirrorState {

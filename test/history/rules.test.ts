@@ -177,6 +177,17 @@ const cases: Readonly<
   ],
   'subscription without gaps': [
     [
+      'the position for resuming is ahead of the reader',
+      [
+        ...writes,
+        { ...subscription(30, [event(31, b2)]), endMs: 32, endPosition: { clusterId: 'first', revision: 2 } },
+      ],
+      [
+        ...writes,
+        { ...subscription(30, [event(31, b2)]), endMs: 32, endPosition: { clusterId: 'first', revision: 3 } },
+      ],
+    ],
+    [
       'a version is skipped that was not replaced',
       [...writes, subscription(0, [event(31, b2), event(32, a3)])],
       [...writes, subscription(0, [event(1, a1), event(32, a3)])],

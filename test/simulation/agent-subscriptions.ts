@@ -145,7 +145,7 @@ export class AgentSubscriptions {
   }
 
   #end(following: Following): void {
-    following.log.end(this.#world.time.nowMs);
+    following.log.end(following.reader.position, this.#world.time.nowMs);
     this.#readers.delete(following);
   }
 }

@@ -36,7 +36,8 @@ export class SubscriptionLog {
     this.#events.push(eventOf(event, atMs));
   }
 
-  end(atMs: number): void {
+  end(position: Position | undefined, atMs: number): void {
+    this.#record.endPosition = position;
     this.#record.endMs = atMs;
   }
 }
@@ -54,7 +55,7 @@ export const followSubscription = (
     for await (const event of subscription) {
       log.add(event, subscription.position, stage.nowMs());
       if (event.kind === 'future') shown.add(event.key);
-      if (isBrief && event.kind === 'caught_up') return log.end(stage.nowMs());
+      if (isBrief && event.kind === 'caught_up') return log.end(subscription.position, stage.nowMs());
       if (pauseMs > 0 && !stage.isOver()) await stage.sleep(pauseMs);
     }
   };

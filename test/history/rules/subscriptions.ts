@@ -36,7 +36,7 @@ class Pass {
   /** The keys of which a version was skipped, with the number of events at that time, oldest first. */
   readonly #owed = new Map<string, number>();
   /** The index of the first version in the selection that the reader has not passed. */
-  #passed: number;
+  #nextVersion: number;
   #events = 0;
   #isCaughtUp = false;
   revision: number;
@@ -58,14 +58,14 @@ class Pass {
     this.revision = start.from;
     this.#timeline = evidence.timeline(start.era);
     this.#selection = this.#timeline.select(subscription.patterns);
-    this.#passed = countLeading(this.#selection.versions, ({ revision }) => revision <= start.from);
+    this.#nextVersion = countLeading(this.#selection.versions, ({ revision }) => revision <= start.from);
   }
 
   changed(change: Change): void {
     const { key, revision, atMs } = change;
     this.#findings.judged('subscription order', this.#orderProblem(change));
     // Other changes of the same revision may follow.
-    this.#pass(revision - 1, atMs);
+    this.passed(revision - 1, atMs);
     this.revision = Math.max(this.revision, revision);
     this.#view.set(key, change);
     if (this.#owed.delete(key)) this.#findings.judged('busy keys arrive');
@@ -76,7 +76,7 @@ class Pass {
   caughtUp(revision: number, atMs: number): void {
     this.#isCaughtUp = true;
     this.#findings.judged('caught_up arrives');
-    this.#pass(revision, atMs);
+    this.passed(revision, atMs);
     if (this.#from > 0) return;
     for (const key of this.#selection.keys) this.#checkPresent(key, atMs);
   }
@@ -131,16 +131,16 @@ class Pass {
   }
 
   /** The reader has got beyond all versions up to this revision. */
-  #pass(revision: number, atMs: number): void {
+  passed(revision: number, atMs: number): void {
     const rule = 'subscription without gaps';
     const { versions } = this.#selection;
     const notReached = this.#timeline.notReachedAt(atMs);
     for (
-      let next = versions[this.#passed];
+      let next = versions[this.#nextVersion];
       next !== undefined && next.revision <= revision;
-      next = versions[this.#passed]
+      next = versions[this.#nextVersion]
     ) {
-      this.#passed += 1;
+      this.#nextVersion += 1;
       const { key } = next;
       if (this.#has(next)) this.#findings.judged(rule);
       else if (next.state === 'deleted' && this.#lacks(key)) this.#owed.delete(key);
@@ -194,7 +194,7 @@ const checkSubscription = (
   subscription: HistorySubscription,
 ): void => {
   const { eras, rest } = evidence;
-  const { from, clusterId, events, callMs, endMs } = subscription;
+  const { from, clusterId, events, callMs, endMs, endPosition } = subscription;
   const start = { era: eras.ofCluster(from?.clusterId ?? clusterId), from: from?.revision ?? 0, existed: 0 };
   let pass = new Pass(evidence, findings, subscription, start);
   for (const event of events) {
@@ -206,6 +206,8 @@ const checkSubscription = (
       pass = new Pass(evidence, findings, subscription, { era, from: 0, existed });
     }
   }
+  // Whatever the position skips, a program that resumes from it never gets.
+  if (endMs !== undefined && endPosition !== undefined) pass.passed(endPosition.revision, endMs);
   if (rest !== undefined && endMs === undefined && callMs <= rest.sinceMs) pass.rested(rest.sinceMs);
 };
 

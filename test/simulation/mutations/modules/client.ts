@@ -25,7 +25,7 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/change-buffer.ts',
     find: 'const revision = first === undefined ? caughtUpAt.revision : first.revision - 1;',
     replace: 'const { revision } = received;',
-    likelySeed: 9,
+    likelySeed: 6,
   },
   {
     name: 'sent-again-in-a-new-session',
