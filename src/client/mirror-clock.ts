@@ -1,13 +1,25 @@
-/** A mirror's estimate of cluster time, by which it drops expired values, also during an outage. The machine's wall clock plays no part. */
+/**
+ * A mirror's estimate of cluster time, by which it drops expired values, also during an outage. The machine's wall clock plays no part.
+ *
+ * The servers' answer is the time of some moment during the request. The estimate assumes the earliest, because an answer can wait for
+ * seconds behind pushes, and dropping a value a moment early is safer than showing it late.
+ */
 import type { ClientEnvironment } from './environment.ts';
 
 /** Cluster time drifts by at most a thousandth, so by 60 ms in this time. */
 const refreshMs = 60_000;
+/** A slower request may have waited for a connection or a leader, which would put the estimate ahead by as long. */
+const promptMsMax = 100;
+
+/** The bounds of cluster time minus the local clock. */
+interface Reading {
+  readonly offsetMsMin: number;
+  readonly offsetMsMax: number;
+}
 
 export class MirrorClock {
   readonly #environment: Pick<ClientEnvironment, 'now'>;
   readonly #ask: () => Promise<number>;
-  /** Cluster time minus the local clock. */
   #offsetMs = -Infinity;
   /** Infinity while a request is open. */
   #refreshAtMs = 0;
@@ -22,21 +34,31 @@ export class MirrorClock {
     return this.#environment.now() + this.#offsetMs;
   }
 
-  /** Asks the servers. Their answer is of some moment during the request, so the estimate moves only as far as that proves it wrong. */
-  async read(): Promise<void> {
+  /** Replaces the estimate. */
+  async start(): Promise<void> {
+    const first = await this.#read();
+    const second = first.offsetMsMax - first.offsetMsMin > promptMsMax ? await this.#read() : first;
+    this.#offsetMs = Math.min(first.offsetMsMax, second.offsetMsMax);
+  }
+
+  /** Moves the estimate only as far as a new reading proves it wrong. If that fails, it stays until the next attempt. */
+  refreshIfDue(refreshed: () => void): void {
+    if (this.#environment.now() >= this.#refreshAtMs) this.#refresh().then(refreshed, () => undefined);
+  }
+
+  async #refresh(): Promise<void> {
+    const { offsetMsMin, offsetMsMax } = await this.#read();
+    this.#offsetMs = Math.min(Math.max(this.#offsetMs, offsetMsMin), offsetMsMax);
+  }
+
+  async #read(): Promise<Reading> {
     const askedAtMs = this.#environment.now();
     this.#refreshAtMs = Infinity;
     try {
       const timeMs = await this.#ask();
-      const offsetMsMin = timeMs - this.#environment.now();
-      this.#offsetMs = Math.min(Math.max(this.#offsetMs, offsetMsMin), timeMs - askedAtMs);
+      return { offsetMsMin: timeMs - this.#environment.now(), offsetMsMax: timeMs - askedAtMs };
     } finally {
       this.#refreshAtMs = this.#environment.now() + refreshMs;
     }
-  }
-
-  /** Reads the time in the background. If that fails, the present estimate stays until the next attempt. */
-  refreshIfDue(refreshed: () => void): void {
-    if (this.#environment.now() >= this.#refreshAtMs) this.read().then(refreshed, () => undefined);
   }
 }

@@ -148,7 +148,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   /** A new state may be of another cluster, so it waits for that cluster's time. False if the mirror has ended meanwhile. */
   async #readClock(): Promise<boolean> {
     try {
-      await this.#clock.read();
+      await this.#clock.start();
       return true;
     } catch (error) {
       if (this.#ending.signal.aborted) return false;

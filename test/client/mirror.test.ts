@@ -122,6 +122,32 @@ describe('a mirror', () => {
     expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 (outdated)');
   });
 
+  test.each(['behind pushes', 'for a leader'])(
+    'drops a value on time although its question for the time has waited %s',
+    async (where) => {
+      const rig = new Rig();
+      let isFirst = true;
+      rig.server.handle = ({ id, body }, connection) => {
+        if (body.kind !== 'clock') return undefined;
+        const askedMs = rig.clusterMs;
+        const answer = (): void =>
+          connection.answer(id, {
+            kind: 'clock',
+            clusterTimeMs: where === 'behind pushes' ? askedMs : rig.clusterMs,
+          });
+        rig.world.setTimer(isFirst || where === 'behind pushes' ? 1000 : 0, answer);
+        isFirst = false;
+        return undefined;
+      };
+      await rig.accept();
+      await rig.push(1, [rig.expiring('k/lease', 1, 5000)], { caughtUp: true });
+      await rig.world.advance(4999);
+      expect(rig.mirror.state?.values.has('k/lease')).toBe(true);
+      await rig.world.advance(1);
+      expect(rig.mirror.state?.values.has('k/lease')).toBe(false);
+    },
+  );
+
   test('follows cluster time when it drifts from the local clock', async () => {
     const rig = await following();
     const behindMs = 2000;

@@ -56,7 +56,7 @@ export const drawReadersPlan = (seed: number): Plan => {
     faults: [],
     readers: {
       episodes: random.chance(0.6) ? [...drawn, 'restore'] : drawn,
-      distantBytesPerSecond: random.pick([90_000, 90_000, 300_000]),
+      distantBytesPerSecond: random.pick([60_000, 90_000, 300_000]),
     },
   };
 };

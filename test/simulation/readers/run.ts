@@ -12,7 +12,7 @@ import { Episodes } from './episodes.ts';
 import type { ReadersPlan } from './plan.ts';
 
 /** The clocks of these servers are nearly right. A message waits longest on the distant reader's link, or for an election. */
-const tolerances: Tolerances = { earlySlackMs: 100, lateSlackMs: 500, deliveryMs: 3500 };
+const tolerances: Tolerances = { earlySlackMs: 100, lateSlackMs: 500, deliveryMs: 3000 };
 /** The registry changes faster than the visitor can receive it. */
 const visitorBytesPerSecond = 35_000;
 const withinMs = 400_000;
