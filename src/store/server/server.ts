@@ -540,7 +540,8 @@ export class Server {
     this.#compact();
     outgoing.flush();
     writer.flush();
-    gateways.endIteration(state.applied.index, clusterMs);
+    // The time is read again, because a restarted server that was elected in this iteration has only now learned it.
+    gateways.endIteration(state.applied.index, this.#parts.clusterMs());
     // The number of expiries in flight is limited, so look for more after entries were applied. The next iteration proposes them.
     if (this.#raftState.role === 'leader') housekeeping.expire(state.store, clusterMs);
     if (this.#hasWorkLeft()) this.#wakeAndScheduleIteration();

@@ -159,3 +159,31 @@ describe('a restarted server that reaches no peer', () => {
     },
   );
 });
+
+// Promise: no-expired-values
+test('a restarted server gives no expired value to a stale read that arrives with the vote that elects it', async () => {
+  const cluster = await ServerCluster.start({ servers: 3 });
+  await writeWithTtl(cluster, cluster.leader as number, 'k');
+  await cluster.converged();
+  for (const id of cluster.ids) await cluster.stop(id);
+  await cluster.time.run(2 * ttlMs);
+  for (const id of cluster.ids) await cluster.start(id);
+  const answers: (() => unknown)[] = [];
+  for (const to of cluster.ids) {
+    const reader = cluster.agent(to);
+    const readOnArrival = (): boolean => {
+      cluster.time.after(cluster.network.delayMs, () => {
+        const request = reader.send({ kind: 'get', key: 'k', stale: true });
+        answers.push(() => {
+          const body = reader.answer(request);
+          return body?.kind === 'got' ? body.future?.state : body?.kind;
+        });
+      });
+      return false;
+    };
+    for (const from of cluster.ids) if (from !== to) cluster.network.lose(from, to, readOnArrival);
+  }
+  await cluster.time.run(10_000);
+  const seen = new Set(answers.map((answer) => answer()).filter((state) => state !== undefined));
+  expect(seen).toEqual(new Set(['failed', 'expired']));
+});
