@@ -143,6 +143,16 @@ describe.each([
     expect([store.view.granted.state, store.map.sessionOf(keys.atWork)]).toEqual(['resolved', 'b']);
   });
 
+  test('that was kept and has passed to a plan is not repaired while a cancelled order still runs', async () => {
+    const store = new TurnStore();
+    await (await take(store)).keep('cancelled');
+    store.apply(assignGrantToPlan(store.view, step));
+    const leftover = (isOwn: boolean) => ({ leftoverOrders: () => Promise.resolve([{ order: 'o', isOwn }]) });
+    await (await take(store, 'b', leftover(true))).giveBack();
+    expect(store.view.atWork?.rejection?.message).toBe('cancelled');
+    await expect(take(store, 'c', leftover(false))).rejects.toThrow('enough');
+  });
+
   test('of a program of an earlier release is waited for, and is taken over when that has failed', async () => {
     const store = new TurnStore();
     const asked = resolveOperation(keys.request, '{"at_most":1}', { supersede: true });

@@ -185,13 +185,10 @@ const reasonKept = (view: NodeTurn): Rejection | undefined => {
 
 /**
  * Whether the program's next step could take over a kept turn. If so, the caller must look for leftover orders after reading
- * `view`, and pass them to `turnStep`.
+ * `view`, and pass them to `turnStep`. A kept turn that a plan now owns counts too, because the program's success clears the failure.
  */
 export const mayTakeOver = (view: NodeTurn, { id }: TurnProgram, { kind }: TurnIntent): boolean =>
-  (kind === 'queue' || kind === 'start') &&
-  holderOf(view)?.id !== id &&
-  !isPlanGrant(view.granted) &&
-  reasonKept(view) !== undefined;
+  (kind === 'queue' || kind === 'start') && holderOf(view)?.id !== id && reasonKept(view) !== undefined;
 
 /** For a program that has not asked for the turn: whether it would find a turn that an earlier one has left. */
 export const turnStatus = (view: NodeTurn, isRunning: IsRunning): 'free' | 'kept' | 'busy' => {
