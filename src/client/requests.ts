@@ -287,8 +287,8 @@ export const writeSessionLostError = (content: RequestContent): FuturestoreError
 
 /**
  * Whether a retry can fail like this although an earlier attempt, whose answer was lost, has succeeded:
- * - If the policies have changed in between, the server refuses the retry before it looks up the earlier answer.
- * - The size limit and a policy file's quotas are checked before the log. Only the log's refusals name an operation.
+ * - If the policies have changed in between, a server of 0.3, or beside one, refuses the retry before it looks up the earlier answer.
+ * - Servers of 0.3 check the size limit and a policy file's quotas before the log. Only the log's refusals name an operation.
  * - A successful `acl_apply` changes the policies' revision, so its own retry fails the `ifRevision` condition.
  */
 export const concernsOnlyThisAttempt = ({ kind }: RequestContent, { code, operation }: Failure): boolean => {

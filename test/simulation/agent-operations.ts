@@ -7,22 +7,25 @@ import {
   touchOperation,
   type Operation,
 } from '../../src/client/index.ts';
+import type { Plan } from './plan.ts';
 import type { Random } from './random.ts';
 
 export class AgentOperations {
   readonly #agent: number;
   readonly #random: Random;
   readonly #valueBytesMax: number;
+  readonly #hasSecrets: boolean;
   #count = 0;
   /** How often the agent was started. */
   lives = 0;
   /** The last generation and revision that the agent saw of each key, for preconditions. */
   readonly #seen = new Map<string, { readonly generation: number; readonly revision: number }>();
 
-  constructor(agent: number, random: Random, valueBytesMax: number) {
+  constructor(agent: number, random: Random, { valueBytesMax, limits }: Plan) {
     this.#agent = agent;
     this.#random = random;
     this.#valueBytesMax = valueBytesMax;
+    this.#hasSecrets = limits?.hasSecrets === true;
   }
 
   saw(key: string, seen: { readonly generation: number; readonly revision: number }): void {
@@ -41,12 +44,19 @@ export class AgentOperations {
     return `${this.#agent}.${this.lives}.${this.#count}${filler > 8 ? ` ${'x'.repeat(filler)}` : ''}`;
   }
 
+  /** A write that succeeds whatever the key has now. */
+  replacement(key: string): Operation {
+    return resolveOperation(key, this.value(), { supersede: true, sensitive: this.#hasSecrets });
+  }
+
   operation(key: string): Operation {
     const random = this.#random;
     const ttl = random.chance(0.3) ? { ttlMs: random.whole(300, 6000) } : {};
     const conditions = random.chance(0.15) ? this.#conditions(key) : {};
     const draw = random.next();
-    if (draw < 0.33) return resolveOperation(key, this.value(), { supersede: true, ...ttl, ...conditions });
+    const sensitive = this.#hasSecrets && draw < 0.1;
+    if (draw < 0.33)
+      return resolveOperation(key, this.value(), { supersede: true, sensitive, ...ttl, ...conditions });
     if (draw < 0.53) return resolveOperation(key, this.value(), { ...ttl, ...conditions });
     if (draw < 0.76) {
       return declareOperation(key, {

@@ -4,7 +4,6 @@ import {
   CancelledError,
   FutureRejectedError,
   FuturestoreError,
-  resolveOperation,
   TimedOutError,
   type AwaitOptions,
   type Future,
@@ -69,6 +68,7 @@ const decidedCodes = new Set([
   'NO_VALUE',
   'LIMIT_EXCEEDED',
   'QUOTA_EXCEEDED',
+  'INVALID_ARGUMENT',
 ]);
 
 /** The delay before `ask` tries again while the agent has no open client. */
@@ -99,7 +99,7 @@ export class Agent {
     this.plan = plan;
     this.#world = world;
     this.#random = world.random(`agent/${plan.id}`);
-    this.#operations = new AgentOperations(plan.id, this.#random, world.plan.valueBytesMax);
+    this.#operations = new AgentOperations(plan.id, this.#random, world.plan);
     this.subscriptions = new AgentSubscriptions(this, world, this.#random);
   }
 
@@ -188,12 +188,13 @@ export class Agent {
     return { realm: agentRealm, name: nameOf(this.id) };
   }
 
-  /** Whether the error is explained by a policy, a revocation, or a second process that took the agent's place. */
+  /** Whether the error is explained by a policy, a revocation, a sensitive value, or a second process that took the agent's place. */
   refused(error: unknown): boolean {
     if (!(error instanceof FuturestoreError)) return false;
     const { access } = this.#world.state;
     if (error.code === 'CONNECTION_CLOSED') return this.#world.copied(this.id);
     if (error.code === 'PERMISSION_DENIED') return access.wasRestricted(this.#principal);
+    if (error.code === 'INVALID_ARGUMENT') return this.#world.plan.limits?.hasSecrets === true;
     return error.code === 'UNAUTHENTICATED' && access.wasRevoked(this.#principal);
   }
 
@@ -533,7 +534,7 @@ export class Agent {
     const life = this.#life;
     if (client === undefined || life === undefined) return;
     for (const key of keys) {
-      this.#write(life, client, resolveOperation(key, this.#operations.value(), { supersede: true }));
+      this.#write(life, client, this.#operations.replacement(key));
     }
   }
 

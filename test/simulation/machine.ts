@@ -23,6 +23,7 @@ import type { AgentNetwork } from './agent-network.ts';
 import { Life, MachineClock, type VirtualTime } from './clock.ts';
 import { Disk } from './disk.ts';
 import type { PeerNetwork } from './peer-network.ts';
+import { fileLimitsOf } from './limits.ts';
 import type { Plan, ServerPlan } from './plan.ts';
 import type { Random } from './random.ts';
 import type { Counts } from './statistics.ts';
@@ -188,6 +189,7 @@ export class Machine {
       if (made.gateway === undefined) throw new Error(`server ${this.id} has no gateway yet`);
       return made.gateway;
     };
+    const limits = world.time.nowMs < plan.durationMs ? plan.limits : undefined;
     let announced = 0;
     const server = await startServer({
       clusterId,
@@ -200,7 +202,8 @@ export class Machine {
       electionTimeoutMs: plan.electionTimeoutMs,
       heartbeatIntervalMs: plan.heartbeatIntervalMs,
       logRetainBytes: this.#plan.logRetainBytes ?? plan.logRetainBytes,
-      storeBytesMax: this.#plan.storeBytesMax,
+      storeBytesMax: limits?.storeBytes?.[this.id - 1] ?? this.#plan.storeBytesMax,
+      fileLimits: limits?.fileQuotas && (({ name }) => fileLimitsOf(plan, name)),
       raft: plan.raft,
       store: plan.store,
       environment,

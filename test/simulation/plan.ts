@@ -318,6 +318,16 @@ export type StoreTheme =
   | 'stale-leader'
   | 'wrong-clock-elected';
 
+/** The servers' settings until the healing, when all servers are restarted without them (limits.ts). */
+export interface LimitsPlan {
+  /** The size limit of each founding server. */
+  readonly storeBytes?: readonly number[];
+  /** The quotas of each agent in the policy file. */
+  readonly fileQuotas?: { readonly pending?: number; readonly keys?: number; readonly storedBytes?: number };
+  /** Some values are sensitive, so that writes of plain ones are refused. */
+  readonly hasSecrets?: true;
+}
+
 export interface Plan {
   readonly seed: number;
   readonly theme?: StoreTheme;
@@ -378,6 +388,7 @@ export interface Plan {
   readonly readers?: ReadersPlan;
   /** Whether the run is followed by the run for the readers of the same seed. */
   readonly hasReadersSequel?: true;
+  readonly limits?: LimitsPlan;
   /** Nodes that take turns: see turn-takers.ts. */
   readonly turnNodes?: number;
   readonly keys: number;

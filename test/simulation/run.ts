@@ -117,6 +117,7 @@ const phases = (world: World, healing: () => void): void => {
 
 const healAll = (world: World): void => {
   world.faults.heal();
+  if (world.plan.limits !== undefined) liftLimits(world);
   for (const agent of world.agents) agent.quiet = true;
   world.dependents.rest();
   world.turnTakers.rest();
@@ -146,6 +147,14 @@ const healAll = (world: World): void => {
   explain(world);
   if (fleet !== undefined && !passesRerunDrills(world, fleet)) return;
   if (plan.fleet?.restore !== undefined && fleet !== undefined) restore(world, fleet, plan.fleet.restore);
+};
+
+/** A server that starts after the healing has no limits. */
+const liftLimits = ({ machines }: World): void => {
+  for (const machine of machines.filter(({ on }) => on)) {
+    machine.crash({ silent: false, keepSome: false });
+    machine.start();
+  }
 };
 
 const passesRerunDrills = (world: World, fleet: Fleet): boolean => {
@@ -202,9 +211,17 @@ const earlySlackMs = ({ servers, faults, durationMs, fleet }: Plan): number => {
   return faults.length === 0 && fleet === undefined ? slackMs : slackMs + oldWordsMs;
 };
 
+const mayFill = ({ limits, servers }: Plan): boolean =>
+  limits?.storeBytes !== undefined || servers.some(({ storeBytesMax }) => storeBytesMax !== undefined);
+
 /** Cluster time stands still while a majority is down, so no bound says how late a value may expire. */
 const explain = (world: World): void =>
-  world.checkHistory({ earlySlackMs: earlySlackMs(world.plan), lateSlackMs: Infinity, deliveryMs: Infinity });
+  world.checkHistory({
+    earlySlackMs: earlySlackMs(world.plan),
+    lateSlackMs: Infinity,
+    deliveryMs: Infinity,
+    mayEvict: mayFill(world.plan),
+  });
 
 /** Runs until `holds` returns true. Fails the run after `withinMs`. */
 const until = (

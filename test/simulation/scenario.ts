@@ -10,6 +10,7 @@ import { withTheme as withFleetTheme, type FleetTheme } from './fleet/themes.ts'
 import { withTransfers } from './transfers.ts';
 import { withTurns } from './turn-takers.ts';
 import { withDrains } from './drain-faults.ts';
+import { withLimits } from './limits.ts';
 import { withManyAwaits } from './many-awaits.ts';
 import { canCut } from './partitions.ts';
 import type { AgentPlan, Fault, FaultKind, PartitionShape, Plan, ServerPlan, Target } from './plan.ts';
@@ -369,7 +370,7 @@ export const benchPlan: Plan = {
   faults: [],
 };
 
-export const drawPlan = (seed: number): Plan => withTransfers(drawWithoutTransfers(seed));
+export const drawPlan = (seed: number): Plan => withLimits(withTransfers(drawWithoutTransfers(seed)));
 
 const drawWithoutTransfers = (seed: number): Plan =>
   withTurns(

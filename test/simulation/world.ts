@@ -32,6 +32,7 @@ import { Dependents } from './dependents.ts';
 import { Faults } from './faults.ts';
 import { Fleet } from './fleet/fleet.ts';
 import { startRestoredServer } from './fleet/restore.ts';
+import { countRefusals } from './limits.ts';
 import { Machine, textOf, type AnswerJudge, type MachineMember, type MachineWorld } from './machine.ts';
 import { Operator } from './operator.ts';
 import { PeerNetwork } from './peer-network.ts';
@@ -506,6 +507,7 @@ export class World {
         const server = machine.process?.server;
         const timeMs = server?.inspect().store.timeMs ?? log.timeMs;
         const { changes, results } = outcome;
+        if (entry.index > this.state.index) countRefusals(this.happenings, log.commands, results);
         this.judge(() => {
           const { index, term } = entry;
           this.clusterTime.applied(index, term, log.timeMs);

@@ -7,6 +7,7 @@
  * - A parser returns the names that the key was built from, and undefined for a key of any other kind.
  * - A builder that is given `*` for a name returns the pattern for all such keys.
  */
+export * from './full-store.ts';
 export * from './nodes.ts';
 export * from './orders.ts';
 export * from './plans.ts';

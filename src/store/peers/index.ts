@@ -25,6 +25,7 @@ export {
   eventsSince,
   foundingSince,
   listClaimsSince,
+  logDecidesSince,
   orchestratorSince,
   peerProtocolVersion,
   peerProtocolVersionLeast,

@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 
 /** The version of the first release, and so the oldest that any server speaks. */
 export const peerProtocolVersionLeast = 7;
-export const peerProtocolVersion = 13;
+export const peerProtocolVersion = 14;
 
 /**
  * From this version on, a server tells its peers the time of its own clock, and the warnings for its operators, in its
@@ -64,6 +64,9 @@ export const healthSince = 13;
 
 /** From this version on, a server reports its limit on the store's size. */
 export const sizeLimitSince = 13;
+
+/** From this version on, the log has writes with limits or refusals, and deletes expired keys to make room. */
+export const logDecidesSince = 14;
 
 const prefix = 'futurestore-peer/';
 

@@ -13,10 +13,12 @@ import { AccessRequests } from './requests/access-requests.ts';
 import { AgentsRequests } from './agents/agents-requests.ts';
 import { AppliedState } from './state/applied-state.ts';
 import { ClusterClock } from './state/cluster-clock.ts';
+import { ClusterVersion } from './members/cluster-version.ts';
 import { Commands } from './requests/commands.ts';
 import { CompactionPolicy } from './state/compaction.ts';
 import { Drain } from './agents/drain.ts';
 import { DiskWriter, type Written } from './state/disk-writer.ts';
+import { Eviction } from './state/eviction.ts';
 import { Founding } from './members/founding.ts';
 import { Growth } from './members/growth.ts';
 import { Gateways } from './requests/gateways.ts';
@@ -43,7 +45,6 @@ import { Snapshots } from './state/snapshots.ts';
 import { PeerStatuses } from './members/peer-statuses.ts';
 import { StreamRouter } from './stream-router.ts';
 import { WaitsRequests } from './requests/waits-requests.ts';
-import { WriteAdmission } from './requests/write-admission.ts';
 
 /** For how many election timeouts a backup waits for a leader: enough for an election that needs two attempts. */
 const leaderlessTimeouts = 3;
@@ -85,6 +86,10 @@ export class Components {
   readonly reads = new Reads();
   readonly peerStatuses = new PeerStatuses();
   readonly membership: Membership;
+  /** Knows whether all members can read the newer commands. */
+  readonly clusterVersion: ClusterVersion;
+  /** On the leader, deletes expired keys to make room. */
+  readonly eviction: Eviction;
   /** Decides whether this server makes progress. */
   readonly health: Health;
   /** Decides whether an empty server founds a cluster. */
@@ -135,6 +140,20 @@ export class Components {
     this.sizeLimit = this.#createSizeLimit();
     this.commands = this.#createCommands();
     this.membership = this.#createMembership();
+    const { commands, membership, sizeLimit } = this;
+    this.clusterVersion = new ClusterVersion({
+      self: options.self.id,
+      incarnation: parts.incarnation,
+      membership,
+      store: () => this.state.store,
+      commands,
+    });
+    this.eviction = new Eviction({
+      sizeLimit,
+      clusterVersion: this.clusterVersion,
+      commands,
+      schedule: loop.schedule,
+    });
     this.health = new Health({
       ...options,
       self: options.self.id,
@@ -209,26 +228,21 @@ export class Components {
       ownLimitBytes: this.#options.storeBytesMax ?? Infinity,
       peerLimitsBytes: () =>
         this.membership.otherMemberIds.map((id) => this.peerStatuses.storeBytesMaxOf(id)),
+      isEnforced: () => this.clusterVersion.canLogDecide,
       store: () => this.state.store,
       logger: this.#options.logger,
     });
   }
 
   #createCommands(): Commands {
-    const { self, environment, fileLimits, logger } = this.#options;
-    const { sizeLimit } = this;
-    const store = () => this.state.store;
+    const { self, environment, logger } = this.#options;
     return new Commands({
       member: self.id,
       incarnation: this.#parts.incarnation,
       entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
-      isRenumberingDue: () => store().isRenumberingDue,
+      isRenumberingDue: () => this.state.store.isRenumberingDue,
       nowMs: () => environment.monotonicMs(),
-      // Other servers do not see the writes in this one's window, so these must be small beside the limit.
-      windowBytesMax: () => sizeLimit.limitBytes / 64,
       lastSyncMs: () => this.writer.lastSyncMs,
-      admission: new WriteAdmission({ store, clusterMs: () => this.clusterMs(), sizeLimit, fileLimits }),
-      refuse: (waiter, failure) => this.gateways.refuseWrite(waiter, failure),
       forward: (commands) => this.outgoing.forward(commands),
       logger,
     });
@@ -489,6 +503,9 @@ export class Components {
       metrics,
       commands: this.commands,
       reads: this.reads,
+      sizeLimit: this.sizeLimit,
+      clusterVersion: this.clusterVersion,
+      fileLimits: this.#options.fileLimits,
       feed: this.feed,
       store,
       clusterMs: () => this.clusterMs(),

@@ -50,6 +50,8 @@ type WriteRequest = SessionOfPrincipal &
   RequestOf<'write'> & {
     /** The writer's identity, if the write has a key whose value is stored together with its author. */
     readonly author?: string;
+    /** Set if the policies deny the write. The server logs only this, so that a retry gets the same answer. */
+    readonly refusal?: Failure;
   };
 
 /** `RequestOf` selects the protocol's requests by kind, and `RequestWith` by their effect, such as 'read'. */

@@ -336,6 +336,7 @@ export class Server {
     parts.snapshotViews.tick(nowMs, hasLeader);
     parts.membership.tick(nowMs);
     parts.founding.tick(nowMs);
+    parts.clusterVersion.tick();
     if (this.#raftState.role === 'leader') this.#tickAsLeader(nowMs);
     const areCommandsOverdue = parts.state.takeResendDue(nowMs);
     // A stalled server would not see the results either, and would fill the log with repetitions.
@@ -544,6 +545,7 @@ export class Server {
     gateways.endIteration(state.applied.index, this.#parts.clusterMs());
     // The number of expiries in flight is limited, so look for more after entries were applied. The next iteration proposes them.
     if (this.#raftState.role === 'leader') housekeeping.expire(state.store, clusterMs);
+    if (this.#raftState.role === 'leader') this.#parts.eviction.advance(state.store);
     if (this.#hasWorkLeft()) this.#wakeAndScheduleIteration();
   }
 

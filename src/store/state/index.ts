@@ -22,9 +22,9 @@ export {
   encodeLogEntry,
   encodeLogEntryFromCommands,
 } from './log/log-codec.ts';
-export type { Forecast } from './commands/forecast.ts';
-export { addAmounts, noAmounts, operationBytesMax } from './records/usage.ts';
-export type { Amounts, Holder } from './records/usage.ts';
+export { growthBytesMaxOf } from './records/usage.ts';
+export type { Holder } from './records/usage.ts';
+export type { Answer as WriteAnswer } from './records/remembered-answers.ts';
 export { Store } from './store.ts';
 export { policiesOf } from './records/policies.ts';
 export { restoreWriteRecords } from './records/renumbering.ts';
@@ -50,10 +50,12 @@ export type {
   MemberRecord,
   Origin,
   Pin,
+  Quotas,
   SessionId,
   StateRecord,
   StateWrite,
   StoreOptions,
   Subject,
   WriteEvents,
+  WriteLimits,
 } from './types.ts';

@@ -302,3 +302,29 @@ export const changesAfter = (table: FutureTable, query: ChangesQuery, storeRevis
   };
   return pin === undefined ? page : withReplacedVersions(table, query, pin, page);
 };
+
+/** A page of `expiredAfter` visits this many keys, and the rest of its last revision. Deleting them takes about as long as their expiry. */
+const expiredVisitsMax = 250;
+
+export const expiredAfter = (
+  table: FutureTable,
+  revision: number,
+  storeRevision: number,
+): { readonly keys: readonly string[]; readonly upTo: number } => {
+  const keys: string[] = [];
+  let upTo = storeRevision;
+  let lastRevision = revision;
+  let visits = 0;
+  table.revisions.walk(revision, (row, rowRevision) => {
+    if (visits >= expiredVisitsMax && rowRevision > lastRevision) {
+      upTo = lastRevision;
+      return false;
+    }
+    visits += 1;
+    lastRevision = rowRevision;
+    const { key, future } = table.at(row);
+    if (future?.state === 'expired') keys.push(key);
+    return true;
+  });
+  return { keys, upTo };
+};

@@ -8,7 +8,6 @@ import type { Change, Future, Operation } from '../../protocol/index.ts';
 import type { Pattern } from '../../protocol/scopes/index.ts';
 import { assert } from './assert.ts';
 import { lastEventOf } from './commands/events.ts';
-import { forecastWrite, type Forecast, type ForecastQuery } from './commands/forecast.ts';
 import { renumberIfDue, writeRestored } from './commands/renumber.ts';
 import { runCommand } from './commands/run-command.ts';
 import {
@@ -17,9 +16,11 @@ import {
   restoreConnectionHistory,
   wasLastAttachedTo,
 } from './connection-history.ts';
-import { changesAfter, list } from './queries.ts';
+import { changesAfter, expiredAfter, list } from './queries.ts';
 import { dropServer } from './commands/server-commands.ts';
 import { recordSubject, startGracePeriod, logPositionOf } from './commands/session-commands.ts';
+import { rememberedAnswer, type SessionWrite } from './commands/session-writes.ts';
+import type { Answer } from './records/remembered-answers.ts';
 import type { Attachment } from './records/sessions.ts';
 import { Tables } from './records/tables.ts';
 import type { TicketKeys } from './records/ticket-keys.ts';
@@ -109,7 +110,7 @@ export class Store {
     return this.#tables.futures.liveKeys.size;
   }
 
-  get usage(): Pick<Usage, 'sizeBytes' | 'sizeBytesOf' | 'largest'> {
+  get usage(): Pick<Usage, 'sizeBytes' | 'largest'> {
     return this.#tables.futures.usage;
   }
 
@@ -130,6 +131,11 @@ export class Store {
   /** The highest member id that the log has assigned or mentioned. 0 if there is none. */
   get lastMember(): number {
     return this.#tables.counters.lastMember;
+  }
+
+  /** See `Counters.clusterVersion`. */
+  get clusterVersion(): number {
+    return this.#tables.counters.clusterVersion;
   }
 
   /** The policies and revocations in force, or `undefined` if the log has had none. The same object until something changes. */
@@ -342,10 +348,6 @@ export class Store {
     return { ...future, producerGoneSinceMs: expiresAtMs - graceMs, producerLostAtMs: expiresAtMs };
   }
 
-  forecast(query: ForecastQuery): Forecast {
-    return forecastWrite(this.#tables, query);
-  }
-
   list(query: ListQuery): ListPage {
     return list(this.#tables.futures, query);
   }
@@ -369,9 +371,9 @@ export class Store {
     return session.expiresAtMs - session.graceMs;
   }
 
-  /** Whether this write of the session has been applied, and its answer is still remembered. */
-  hasAnswered(sessionId: string, sequence: number): boolean {
-    return this.#tables.sessions.find(sessionId)?.answers?.get(sequence) !== undefined;
+  /** What a retry of the write would get. Undefined if its session remembers no answer for its number. */
+  rememberedAnswer(write: SessionWrite): Answer | undefined {
+    return rememberedAnswer(this.#tables, write);
   }
 
   /** Whether the session is attached to this connection, which is identified by its server, that server's process, and its number there. */
@@ -469,6 +471,11 @@ export class Store {
     for (const { member, expiresAtMs, graceMs } of this.#tables.sessions.all())
       if (member === 0 && expiresAtMs <= timeMs) longestMs = Math.max(longestMs, graceMs);
     return longestMs;
+  }
+
+  /** The expired keys among a page of those that last changed after the revision. The page ends with the revision `upTo`. */
+  expiredAfter(revision: number): { readonly keys: readonly string[]; readonly upTo: number } {
+    return expiredAfter(this.#tables.futures, revision, this.revision);
   }
 
   /** For a new leader: `due` returns everything again that is still due, because the earlier command may be lost. */

@@ -14,7 +14,14 @@ import type {
   WriteResult,
 } from '../../protocol/index.ts';
 import type { EventNote } from '../../protocol/events/index.ts';
-import type { Credential, Pattern, Policies, Principal, Revocation } from '../../protocol/scopes/index.ts';
+import type {
+  Credential,
+  Pattern,
+  Policies,
+  Principal,
+  Revocation,
+  ScopeLimits,
+} from '../../protocol/scopes/index.ts';
 
 /** 16 random bytes as 32 lower-case hex digits. */
 export type SessionId = string;
@@ -60,6 +67,9 @@ export type CommandBody =
       readonly operations: readonly Operation[];
       readonly authorship?: Authorship;
       readonly events?: WriteEvents;
+      readonly limits?: WriteLimits;
+      /** The write's answer, unless its session remembers one. There are no operations then. */
+      readonly refusal?: Failure;
     }
   /** Attaches the session to (origin.member, origin.incarnation, connection). */
   | {
@@ -112,12 +122,27 @@ export type CommandBody =
   | { readonly kind: 'ticket_keys'; readonly number: number; readonly keys: Uint8Array }
   /** Begins the first entries of a restored cluster, and moves its revisions and generations above those of the old one. */
   | { readonly kind: 'renumber' }
+  /** Records the lowest peer protocol version of the members. No command depends on it. */
+  | { readonly kind: 'cluster_version'; readonly version: number }
+  /** Deletes those of the keys that are expired. */
+  | { readonly kind: 'evict'; readonly keys: readonly string[] }
   /** Each item is ignored if it comes too early, or if the future or session has changed since. */
   | {
       readonly kind: 'expire';
       readonly futures: readonly DueFuture[];
       readonly sessions: readonly DueSession[];
     };
+
+/** Infinity if there is no limit. */
+export type Quotas = Pick<ScopeLimits, 'pending' | 'keys' | 'storedBytes'>;
+
+/** Settings of the server that received a write. */
+export interface WriteLimits {
+  /** The limit on the store's size. */
+  readonly storeBytes?: number;
+  /** From the policy file. Ignored once policies are applied. */
+  readonly quotas?: Quotas;
+}
 
 /** The writer's identity, to be stored with the values of `keys` so that the servers can later act for it. The state does not parse it. */
 export interface Authorship {

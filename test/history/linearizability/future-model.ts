@@ -13,6 +13,8 @@ export interface ModelOptions {
   readonly earlySlackMs: number;
   /** How long after its expiry a value may still be shown as fresh. Infinity: for ever. */
   readonly lateSlackMs: number;
+  /** Whether the store may have been more than half full, so that it deleted expired keys. */
+  readonly mayEvict?: boolean;
   /** When the cluster was restored. A later change may skip generations, because the lost cluster may have used them. */
   readonly restoredMs?: number;
 }
@@ -142,10 +144,13 @@ const inTime = (state: ModelState, span: Span, options: ModelOptions): ModelStat
     revision: state.revision + 1,
     generationExact: state.generationExact && !isAfterRestore(span, options),
   });
+  const orEvicted = (expired: ModelState): ModelState[] =>
+    options.mayEvict === true ? [expired, changedTo(expired, 'absent', undefined)] : [expired];
   switch (state.kind) {
     case 'absent':
-    case 'expired':
       return [state];
+    case 'expired':
+      return orEvicted(state);
     case 'pending': {
       const states = [state];
       if (mayBeDue)
@@ -161,7 +166,7 @@ const inTime = (state: ModelState, span: Span, options: ModelOptions): ModelStat
     case 'resolved':
     case 'rejected': {
       const states = latestMs + options.lateSlackMs < span.callMs ? [] : [state];
-      if (mayBeDue) states.push({ ...ended, kind: 'expired', content: undefined });
+      if (mayBeDue) states.push(...orEvicted({ ...ended, kind: 'expired', content: undefined }));
       return states;
     }
     default:

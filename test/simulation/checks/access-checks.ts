@@ -138,6 +138,11 @@ export class AccessChecks {
     const { principal, operations } = write;
     const version = this.#current;
     const by = this.#actorOf(write);
+    // A gateway has denied it, by the last policies that it was notified of.
+    if (write.refusal !== undefined) {
+      if (write.refusal.code !== 'PERMISSION_DENIED' || this.wasRestricted(by)) return;
+      violated('writes are allowed', `${principal} was denied a write, but has never been restricted`);
+    }
     const forbidden = operations.find(({ kind, key }) => !version.allows(by, kind, key));
     const refused = result.kind === 'failed' && result.failure.code === 'PERMISSION_DENIED';
     if (refused === (forbidden !== undefined)) return;

@@ -3,8 +3,7 @@
  * room for it. Counts what each principal has from the changes in the log, by the rules in docs/reference/policies.md.
  */
 import type { Change, Future, Operation } from '../../../src/protocol/index.ts';
-import type { ScopeLimits } from '../../../src/protocol/scopes/index.ts';
-import type { Command, CommandResult } from '../../../src/store/state/index.ts';
+import type { Command, CommandResult, Quotas } from '../../../src/store/state/index.ts';
 import { violated } from './violation.ts';
 
 interface Used {
@@ -26,7 +25,7 @@ interface Charged {
 type Write = Extract<Command, { readonly kind: 'write' }>;
 
 /** Commands that change futures although their results do not say so. */
-const silent: ReadonlySet<Command['kind']> = new Set<Command['kind']>(['expire', 'session_open']);
+const silent: ReadonlySet<Command['kind']> = new Set<Command['kind']>(['expire', 'evict', 'session_open']);
 
 const sizeOf = ({ value, rejection }: Pick<Future, 'value' | 'rejection'>): number =>
   (value?.length ?? 0) + (rejection === undefined ? 0 : rejection.code.length + rejection.message.length);
@@ -89,11 +88,20 @@ export class QuotaChecks {
     return this.#used.get(principal) ?? nothing;
   }
 
+  /** As docs/reference/limits.md defines it. */
+  get storeBytes(): number {
+    let bytes = 0;
+    for (const { keys, pending, storedBytes } of this.#used.values())
+      bytes += 384 * keys + 640 * pending + storedBytes;
+    return bytes;
+  }
+
   /** A command was applied, and has made these changes. */
   applied(command: Command, result: CommandResult | undefined, changes: readonly Change[]): void {
     if (command.kind === 'acl_apply' && command.strictQuotas === true && result?.kind === 'access')
       this.#strict = true;
-    const writer = command.kind === 'write' ? command.principal : undefined;
+    const isStrict = command.kind === 'write' && (this.#strict || command.limits !== undefined);
+    const writer = isStrict ? command.principal : undefined;
     for (const change of changes) {
       const before = this.#charged.get(change.key);
       if (before !== undefined) this.#charge(before, -1);
@@ -111,7 +119,7 @@ export class QuotaChecks {
   #payerOf(future: Future, before: Charged | undefined, writer: string | undefined): string {
     if (before?.future.generation !== future.generation) return future.producer;
     if (before.future.state !== 'pending') return before.payer;
-    return this.#strict && writer !== undefined ? writer : future.producer;
+    return writer ?? future.producer;
   }
 
   #charge({ future, payer }: Charged, sign: 1 | -1): void {
@@ -142,7 +150,7 @@ export class QuotaChecks {
   }
 
   /** The write was executed. Call it after `applied`. */
-  admitted({ principal }: Write, limits: ScopeLimits, before: Used, settledOwn: boolean): void {
+  admitted({ principal }: Write, limits: Quotas, before: Used, settledOwn: boolean): void {
     const after = this.usedBy(principal);
     for (const name of names) {
       if (after[name] <= Math.max(before[name], limits[name]) || (name === 'storedBytes' && settledOwn))
@@ -154,8 +162,23 @@ export class QuotaChecks {
     }
   }
 
+  /** The write was executed. Call it after `applied`. */
+  grew({ principal }: Write, limitBytes: number, bytesBefore: number): void {
+    const { storeBytes } = this;
+    if (storeBytes > Math.max(bytesBefore, limitBytes))
+      violated(
+        'bounded store',
+        `${principal} took the store from ${bytesBefore} to ${storeBytes} of ${limitBytes} bytes`,
+      );
+  }
+
+  /** Whether the write might take the store beyond 80 % of the limit, from where it may be refused. */
+  mightFill({ operations }: Write, limitBytes: number): boolean {
+    return operations.reduce((sum, one) => sum + 1024 + sizeWritten(one), this.storeBytes) > 0.8 * limitBytes;
+  }
+
   /** The write was refused for a quota, because of this operation. */
-  refused({ principal, operations }: Write, limits: ScopeLimits, operation: number): void {
+  refused({ principal, operations }: Write, limits: Quotas, operation: number): void {
     const { pending, keys, storedBytes } = this.usedBy(principal);
     const tried = operations.slice(0, operation + 1);
     const bytes = tried.reduce((sum, one) => sum + sizeWritten(one), 0);

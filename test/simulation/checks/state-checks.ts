@@ -59,6 +59,8 @@ const resultText = (result: CommandResult): string => {
 /** Errors for writes that were not executed, and whose answers are not remembered. */
 const notRemembered = new Set(['SESSION_EXPIRED', 'STALE_REQUEST', 'LIMIT_EXCEEDED', 'UNAVAILABLE']);
 
+const noQuotas = { pending: Infinity, keys: Infinity, storedBytes: Infinity };
+
 /** An expiry is proposed, committed and applied within this time, if there is a leader. */
 const overdueMs = 5000;
 
@@ -208,14 +210,19 @@ export class StateChecks {
 
   #judgeQuotas(command: Write, result: CommandResult, changes: readonly Change[]): void {
     const quotas = this.#quotas;
-    const limits = this.access.limitsOf(command);
+    const limits = this.access.limitsOf(command) ?? command.limits?.quotas ?? noQuotas;
+    const limitBytes = command.limits?.storeBytes ?? Infinity;
     const before = quotas.usedBy(command.principal);
+    const bytesBefore = limitBytes < Infinity ? quotas.storeBytes : 0;
     const settlesOwn = quotas.settlesOwn(command);
     quotas.applied(command, result, changes);
-    if (limits === undefined) return;
-    if (result.kind === 'written') quotas.admitted(command, limits, before, settlesOwn);
-    else if (result.kind === 'failed' && result.failure.code === 'QUOTA_EXCEEDED')
-      quotas.refused(command, limits, result.failure.operation ?? 0);
+    if (result.kind === 'written') {
+      quotas.admitted(command, limits, before, settlesOwn);
+      if (limitBytes < Infinity) quotas.grew(command, limitBytes, bytesBefore);
+    } else if (result.kind === 'failed' && result.failure.code === 'QUOTA_EXCEEDED') {
+      if (!quotas.mightFill(command, limitBytes))
+        quotas.refused(command, limits, result.failure.operation ?? 0);
+    }
   }
 
   /** Changes of access take revisions too, between those of the keys. */

@@ -82,7 +82,12 @@ export class FakePort implements GatewayPort {
   submit(requests: readonly GatewayRequest[]): void {
     this.submissions.push(requests);
     this.onSubmit(requests);
-    for (const { kind, connection, request } of requests) {
+    for (const submitted of requests) {
+      const { kind, connection, request } = submitted;
+      if (kind === 'write' && submitted.refusal !== undefined) {
+        const body = { kind: 'failed', failure: submitted.refusal } as const;
+        setImmediate(() => this.deliver([{ kind: 'answer', connection, request, body }]));
+      }
       if (kind !== 'clock' || request !== 0 || !this.isCurrent) continue;
       const body = { kind: 'clock', clusterTimeMs: 0 } as const;
       setImmediate(() => this.deliver([{ kind: 'answer', connection, request, body }]));

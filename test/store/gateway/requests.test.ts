@@ -174,25 +174,29 @@ describe('what is not allowed', () => {
     ['reject', 'nodes/web1', write(operation('reject', 'nodes/web1'))],
     ['delete', 'shared/a', write(operation('delete', 'shared/a'))],
     ['touch', 'shared/a', write(operation('delete', 'nodes/web1/out/a'), operation('touch', 'shared/a'))],
-  ])('%s of %s is refused, and does not reach the server', async (verb, key, body) => {
+  ])('%s of %s is refused, and only the refusal of a write reaches the server', async (verb, key, body) => {
     const id = agent.request(body, 5);
     expect(await agent.failure(id)).toMatchObject({
       code: 'PERMISSION_DENIED',
       message: `puppet:web1 may not ${verb} ${key}: no policy allows it`,
     });
-    expect(rig.port.requests.map((request) => request.request)).toEqual([1000]);
-    expect(rig.log.lines).toContainEqual({
-      level: 'warn',
-      message: 'a request was refused',
-      fields: {
-        audit: 'refused',
-        connection: 1,
-        principal: 'puppet:web1',
-        verb,
-        key,
-        code: 'PERMISSION_DENIED',
+    expect(rig.port.requests.slice(1)).toMatchObject(
+      body.kind === 'write' ? [{ request: id, refusal: { code: 'PERMISSION_DENIED' } }] : [],
+    );
+    expect(rig.log.lines.filter(({ fields }) => fields['audit'] === 'refused')).toEqual([
+      {
+        level: 'warn',
+        message: 'a request was refused',
+        fields: {
+          audit: 'refused',
+          connection: 1,
+          principal: 'puppet:web1',
+          verb,
+          key,
+          code: 'PERMISSION_DENIED',
+        },
       },
-    });
+    ]);
     expect(rig.counts.all).toContain('refused PERMISSION_DENIED');
   });
 
@@ -274,7 +278,8 @@ describe('what is not allowed', () => {
     expect(failure.message).toMatch(/18 bytes, but 16 /);
     expect(JSON.stringify([failure, rig.log.lines])).not.toContain('SECRET');
     agent.request(write(operation('resolve', 'nodes/web1/small/x', secret.subarray(0, 16))), 6);
-    await rig.port.until((port) => port.requests.length === 2);
+    await rig.port.until((port) => port.requests.length === 3);
+    expect(rig.port.requests[2]).not.toHaveProperty('refusal');
   });
 
   test('the audit says how many lines it has left out', async () => {

@@ -22,9 +22,6 @@ const setup = () => {
     entryTimeMs: () => 1,
     lastSyncMs: () => 0,
     nowMs: () => 0,
-    windowBytesMax: () => Infinity,
-    admission: { admit: () => 0, release: () => undefined },
-    refuse: () => undefined,
     logger: silentLogger,
     forward: (encoded) => {
       for (const command of encoded) forwarded.push(decodeCommand(command).origin.request);

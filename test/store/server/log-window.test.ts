@@ -7,7 +7,6 @@ test('the window follows a link that narrows, and reopens if slow syncs explain 
   const window = new LogWindow<number>({
     nowMs: () => nowMs,
     lastSyncMs: () => syncMs,
-    windowBytesMax: () => Infinity,
   });
   /** How many values of 100 KB are in flight after some rounds. */
   const settle = (roundMs: (values: number) => number): number => {

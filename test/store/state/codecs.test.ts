@@ -8,6 +8,7 @@ import {
   encodeCommand,
   encodeLogEntry,
   type Command,
+  type CommandBody,
 } from '../../../src/store/state/index.ts';
 
 const whole = fc.oneof(
@@ -145,4 +146,25 @@ test('a command about members says who asked for it, and its unknown fields are 
   const later = Buffer.concat([message, Buffer.from([(15 << 3) | 2, 1, 0x78])]);
   later[message.length - 3] = (later[message.length - 3] ?? 0) + 3;
   expect(decodeCommand(later)).toEqual(promote);
+});
+
+const emptyWrite = {
+  kind: 'write',
+  session: 'a'.repeat(32),
+  principal: 'agents:web1',
+  sequence: 1,
+  answeredBelow: 1,
+  operations: [],
+} as const;
+
+test.each<CommandBody>([
+  { ...emptyWrite, limits: { storeBytes: 2 ** 40 } },
+  { ...emptyWrite, limits: { quotas: { pending: 0, keys: Infinity, storedBytes: 100 } } },
+  { ...emptyWrite, refusal: { code: 'PERMISSION_DENIED', message: 'no', operation: 0 } },
+  { kind: 'evict', keys: ['a', 'b'] },
+  { kind: 'cluster_version', version: 0 },
+  { kind: 'cluster_version', version: 14 },
+])('%j is decoded as it was', (body) => {
+  const command = { origin: { member: 1, incarnation: 2, request: 3 }, ...body };
+  expect(decodeCommand(encodeCommand(command))).toEqual(command);
 });

@@ -36,6 +36,8 @@ export class Audit {
    * never make any.
    */
   #unanswered: Map<number, string> | undefined;
+  /** The ids of unanswered writes whose refusal is already logged. */
+  #deniedWrites: Set<number> | undefined;
 
   constructor(setup: GatewaySetup, connection: number) {
     this.#setup = setup;
@@ -60,6 +62,19 @@ export class Audit {
     );
   }
 
+  /** The gateway has denied a write, whose answer will come from the server. */
+  writeDenied(id: number, refusal: AuditedRefusal): void {
+    (this.#deniedWrites ??= new Set()).add(id);
+    this.refused(refusal);
+  }
+
+  /** Logs a refusal by the state machine, which checks policies and quotas when it applies a command. Call it before `answered`. */
+  failed(id: number, verb: 'write' | 'change', failure: Failure): void {
+    const { code, message } = failure;
+    if (code !== 'PERMISSION_DENIED' && code !== 'QUOTA_EXCEEDED' && code !== 'VALUE_TOO_LARGE') return;
+    if (this.#deniedWrites?.has(id) !== true) this.refused({ failure, verb, reason: message });
+  }
+
   /** Logs that this client has opened a private stream, which carries input to the order's node. */
   streamOpened(order: string, kind: string): void {
     this.#setup.logger.info(
@@ -81,6 +96,7 @@ export class Audit {
 
   /** To be called for every answer. Does nothing if the request is not audited. */
   answered(id: number, body: AnswerBody): void {
+    this.#deniedWrites?.delete(id);
     const request = this.#unanswered?.get(id);
     if (request !== undefined) {
       this.#unanswered?.delete(id);

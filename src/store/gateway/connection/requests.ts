@@ -253,10 +253,15 @@ export class Requests {
     if (rateFailure !== undefined) return this.#refuseRetryable(id, rateFailure, body.kind);
     if (this.#scope === undefined) throw new Error(notIdentifiedMessage);
     const refusal = refusalOf(body, this.#scope, this.#principal);
-    if (refusal !== undefined) return this.refuse(id, refusal.failure, refusal.verb, refusal.key);
+    // The log must remember that a write was denied. Otherwise other policies could let its retry replace a later write.
+    if (refusal !== undefined && (body.kind !== 'write' || this.#session.id === undefined))
+      return this.refuse(id, refusal.failure, refusal.verb, refusal.key);
     const memoryFailure = this.#memoryRefusal(body);
     if (memoryFailure !== undefined) return this.refuse(id, memoryFailure, body.kind);
-    return this.#toServerRequest(request);
+    const admitted = this.#toServerRequest(request);
+    if (refusal === undefined || admitted?.kind !== 'write') return admitted;
+    this.#audit.writeDenied(id, refusal);
+    return { ...admitted, refusal: refusal.failure };
   }
 
   /** Answers with a failure, and audits it. Returns undefined, so that a method that builds a request can `return this.refuse(…)`. */
@@ -555,6 +560,8 @@ export class Requests {
     const tag = this.#inFlight.markAnswered(request);
     // The request has no tag if it was cancelled in the meantime.
     if (tag === undefined) return;
+    if (body.kind === 'failed')
+      this.#audit.failed(request, tag >= firstSessionTag ? 'write' : 'change', body.failure);
     this.#audit.answered(request, body);
     if (body.kind === 'subscribed') {
       const requestBody = this.#inFlight.readBodyOf(request);
@@ -564,7 +571,6 @@ export class Requests {
       this.#session.closed(tag);
     } else if (body.kind === 'failed') {
       this.#setup.metrics.refused(body.failure.code);
-      this.#auditRefusal(tag, body.failure);
       this.#session.failed(tag, body.failure.code, this.#inFlight.isOpening);
     }
     this.#sendVisiblePart(event);
@@ -585,14 +591,5 @@ export class Requests {
     const waitsRequest = body.kind === 'waits' ? this.#inFlight.readBodyOf(request) : undefined;
     const visibleBody = withVisibleValues(body, scope, waitsRequest);
     this.#outbox.add(visibleBody === body ? answer : { ...answer, body: visibleBody });
-  }
-
-  /** Audits a refusal by the state machine, which checks policies and quotas again when it applies a command. */
-  #auditRefusal(tag: number, failure: Failure): void {
-    const { code, message } = failure;
-    if (code !== 'PERMISSION_DENIED' && code !== 'QUOTA_EXCEEDED' && code !== 'VALUE_TOO_LARGE') return;
-    const belongsToSession = tag >= firstSessionTag;
-    const verb = belongsToSession ? 'write' : 'change';
-    this.#audit.refused({ failure, verb, reason: message });
   }
 }

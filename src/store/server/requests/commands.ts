@@ -10,35 +10,32 @@
  * Own commands come from this server. Forwarded commands were sent to it by followers, while it leads. Both wait in a fair queue
  * until the window has room for them.
  */
+import assert from 'node:assert/strict';
 import { TransientMap } from '../../../lib/collections/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
-import type { Failure, Operation } from '../../../protocol/index.ts';
 import type { Dropped, Proposal, Raft, Token } from '../../raft/index.ts';
 import {
   decodeCommand,
   decodeLogEntry,
   encodeCommand,
   encodeLogEntryFromCommands,
+  growthBytesMaxOf,
   type Command,
   type CommandBody,
   type LogEntry,
-  type Subject,
 } from '../../state/index.ts';
 import type { Logger } from '../environment.ts';
 import { FairQueue, type EncodedCommand } from './fair-queue.ts';
 import type { InFlight } from './in-flight.ts';
 import { LogWindow, type LogWindowOptions } from './log-window.ts';
-import type { Reservation, WriteAdmission } from './write-admission.ts';
 
 export interface PendingCommand extends EncodedCommand {
   readonly number: number;
   /** The request that waits for the result. undefined if the server made the command by itself, such as an expiry. */
   readonly waiter: InFlight | undefined;
-  /** For a write: whose quotas apply. */
-  readonly subject: Subject | undefined;
-  /** Set once a write is admitted. It may then be in the log, so it is never refused when it is sent again. */
-  reservation: Reservation | undefined;
+  /** The most that the command can add to the store's size. */
+  readonly growthBytesMax: number;
 }
 
 /** Limits of one log entry, so that applying it never blocks the loop for long. */
@@ -85,8 +82,6 @@ export interface CommandsOptions extends LogWindowOptions {
   readonly entryTimeMs: () => number;
   /** Whether the applied state is restored, and still waits for its first entry. */
   readonly isRenumberingDue: () => boolean;
-  readonly admission: Pick<WriteAdmission, 'admit' | 'release'>;
-  readonly refuse: (waiter: InFlight, failure: Failure) => void;
   readonly logger: Logger;
   /** Sends commands to the leader. Returns false if that was not possible. */
   readonly forward: (commands: readonly Uint8Array[]) => boolean;
@@ -124,6 +119,7 @@ export class Commands {
   /** The own commands that have no result yet, by number. */
   readonly #pending = new TransientMap<number, PendingCommand>();
   #lastNumber = 0;
+  #growthBytesMax = 0;
   /** The commands to propose or forward. Own ones that have left `#pending` meanwhile are skipped. */
   readonly #queue = new FairQueue<Queued>();
   /** It knows an entry by its payload, and a forwarded batch by a command's number. */
@@ -150,18 +146,13 @@ export class Commands {
   }
 
   /** Throws INTERNAL, and sends nothing, if no server could decode the command. */
-  submit(body: CommandBody, waiter?: InFlight, subject?: Subject): PendingCommand {
+  submit(body: CommandBody, waiter?: InFlight): PendingCommand {
     const number = this.#lastNumber + 1;
     const { member, incarnation } = this.#options;
     const command: Command = { origin: { member, incarnation, request: number }, ...body };
-    const pending = {
-      number,
-      command,
-      encoded: this.#encode(command),
-      waiter,
-      subject,
-      reservation: undefined,
-    };
+    const growthBytesMax = body.kind === 'write' ? growthBytesMaxOf(body.operations) : 0;
+    const pending = { number, command, encoded: this.#encode(command), waiter, growthBytesMax };
+    this.#growthBytesMax += growthBytesMax;
     this.#lastNumber = number;
     this.#pending.set(number, pending);
     this.#queue.push(pending);
@@ -169,11 +160,15 @@ export class Commands {
     return pending;
   }
 
-  /** The operations of a session's writes that have not been applied yet. */
-  pendingOperations(session: string): readonly Operation[] {
-    return [...this.#pending.values()].flatMap(({ command }) =>
-      command.kind === 'write' && command.session === session ? command.operations : [],
-    );
+  hasPendingWrite(session: string): boolean {
+    for (const { command } of this.#pending.values())
+      if (command.kind === 'write' && command.session === session) return true;
+    return false;
+  }
+
+  /** The most that the own commands without a result can add to the store's size. */
+  get growthBytesMax(): number {
+    return this.#growthBytesMax;
   }
 
   #encode(command: Command): Uint8Array {
@@ -231,9 +226,8 @@ export class Commands {
     const pending = this.#pending.get(number);
     if (pending === undefined) return undefined;
     this.#pending.delete(number);
-    const { command, reservation } = pending;
-    if (command.kind === 'write' && reservation !== undefined)
-      this.#options.admission.release(command, reservation);
+    this.#growthBytesMax -= pending.growthBytesMax;
+    assert(this.#pending.size > 0 || this.#growthBytesMax === 0, 'room is counted for no command');
     return pending;
   }
 
@@ -279,27 +273,13 @@ export class Commands {
   #takeDrafts(): readonly Draft[] {
     const drafts: Draft[] = [];
     this.#queue.drain(this.#window.room(this.#isForwarding), (item, from) => {
-      if (isOwn(item) && !(this.#pending.has(item.number) && this.#admit(item))) return false;
+      if (isOwn(item) && !this.#pending.has(item.number)) return false;
       const draft = addToDrafts(drafts, item);
       if (from === 'smallBytes') draft.smallBytes += item.encoded.length;
       else if (from === 'backlogBytes') draft.backlogBytes += item.encoded.length;
       return true;
     });
     return drafts;
-  }
-
-  /** Returns false if the command is a write that has been refused. */
-  #admit(pending: PendingCommand): boolean {
-    const { command, encoded, subject, waiter } = pending;
-    if (command.kind !== 'write' || pending.reservation !== undefined) return true;
-    const verdict = this.#options.admission.admit(command, encoded.length, subject);
-    if (typeof verdict === 'number' || !('code' in verdict)) {
-      pending.reservation = verdict;
-      return true;
-    }
-    this.#take(pending.number);
-    if (waiter !== undefined) this.#options.refuse(waiter, verdict);
-    return false;
   }
 
   /** Encodes the entry, and remembers it under a new token, by which raft reports a dropped proposal. */

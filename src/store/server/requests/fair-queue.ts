@@ -6,6 +6,7 @@
  *
  * The commands of a session never overtake each other.
  */
+import assert from 'node:assert/strict';
 import { Queue, TransientMap } from '../../../lib/collections/index.ts';
 import type { Command } from '../../state/index.ts';
 
@@ -79,6 +80,8 @@ export class FairQueue<Item extends EncodedCommand> {
   drain(room: Room, send: Send<Item>): void {
     this.#drainArrivals(room.smallBytes, send);
     this.#drainBacklogs(room.backlogBytes, send);
+    assert(this.#turns.length === this.#backlogs.size, 'a backlog has no turn');
+    assert(this.hasBacklog || this.#sessions.size === 0, 'a session waits in no backlog');
   }
 
   #drainArrivals(roomBytes: number, send: Send<Item>): void {

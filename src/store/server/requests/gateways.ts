@@ -17,18 +17,16 @@ import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, ClusterStatus, Failure, RequestOf, RequestWith } from '../../../protocol/index.ts';
 import type { LogIndex } from '../../raft/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
-import type { Command, CommandBody, CommandResult, Store, Subject, TicketKeys } from '../../state/index.ts';
-import type { AccessChangeRequest, AccessRequests } from './access-requests.ts';
+import type { Command, CommandBody, CommandResult, TicketKeys } from '../../state/index.ts';
+import type { AccessChangeRequest } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
 import type { SessionHold } from '../agents/session-hold.ts';
-import type { Commands } from './commands.ts';
 import { connectionIdOf, connectionNumber, gatewaysMax } from './connection-numbers.ts';
 import { SessionAttachments } from './session-attachments.ts';
 import { DueReads } from './due-reads.ts';
 import type { ServerOptions } from '../options.ts';
 import type { Environment, ServerMetrics } from '../environment.ts';
 import type { Leadership } from '../members/leadership.ts';
-import { protectionFailure } from './protection.ts';
 import type { MemberRequests } from './member-requests.ts';
 import type {
   ConnectionId,
@@ -42,7 +40,6 @@ import type {
   LocalStatus,
 } from '../port.ts';
 import type { PolicyChecks } from './policy-checks.ts';
-import type { Reads } from './reads.ts';
 import { Requests, type InFlight } from './in-flight.ts';
 import type { SnapshotViews } from '../state/snapshot-views.ts';
 import type { StreamRouter } from '../stream-router.ts';
@@ -51,27 +48,22 @@ import type { WaitsRequests } from './waits-requests.ts';
 import { GatewayStatus } from './gateway-status.ts';
 import { RequestTimeouts } from './request-timeouts.ts';
 import { withoutDoubtfulValues } from './unknown-time.ts';
+import { Writes, type WritesOptions } from './writes.ts';
 
 type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
-type WriteCommand = Extract<CommandBody, { readonly kind: 'write' }>;
 
 /** The requests that `#read` must handle: all reads except `waits`, which has its own component. */
 type LocalRead = Exclude<RequestWith<'read'>, RequestOf<'waits'>>;
 
-export interface GatewaysOptions {
+export interface GatewaysOptions extends WritesOptions {
   readonly self: number;
   readonly environment: Environment;
   readonly metrics: ServerMetrics;
-  readonly commands: Commands;
-  readonly reads: Reads;
   readonly feed: Feed;
-  readonly store: () => Store;
-  readonly clusterMs: () => number;
   readonly knowsClusterTime: () => boolean;
   readonly identity: () => ServerIdentity;
   readonly clusterStatus: () => ClusterStatus;
   readonly members: MemberRequests;
-  readonly access: AccessRequests;
   /** Called if a client has seen a revision that this server does not have, which suggests that the cluster has lost data. */
   readonly onOtherHistory?: ServerOptions['onOtherHistory'];
   readonly policyChecks: PolicyChecks;
@@ -88,8 +80,6 @@ export interface GatewaysOptions {
   readonly redirectReason: () => LocalStatus['redirectReason'];
   /** Returns undefined unless this server is the leader. */
   readonly leading: () => LocalStatus['leading'];
-  /** Another iteration of the loop is needed. */
-  readonly schedule: () => void;
   /** Runs the work of a gateway or a timer. An exception in it ends the server. */
   readonly guard: (work: () => void) => void;
 }
@@ -114,6 +104,7 @@ export class Gateways {
   readonly #statuses: GatewayStatus;
   readonly #timeouts: RequestTimeouts;
   readonly #dueReads: DueReads;
+  readonly #writes: Writes;
   #deferredAnswers: { readonly inFlight: InFlight; readonly body: AnswerBody }[] = [];
 
   constructor(options: GatewaysOptions) {
@@ -121,6 +112,12 @@ export class Gateways {
     this.sessions = new SessionAttachments(this.#requests, {
       ...options,
       submitCommand: (command, waiter) => this.#submitCommand(command, waiter),
+    });
+    this.#writes = new Writes(options, {
+      subjectOf: ({ gateway, request }) => this.#requests.session(gateway, request.connection)?.subject,
+      submitCommand: (command, waiter) => this.#submitCommand(command, waiter),
+      dispatch: (inFlight) => this.#dispatch(inFlight),
+      answerLater: (inFlight, body) => this.answerLater(inFlight, body),
     });
     this.#statuses = new GatewayStatus(options);
     this.#dueReads = new DueReads(options.environment);
@@ -173,6 +170,7 @@ export class Gateways {
   #dispatch(inFlight: InFlight): void {
     const { request } = inFlight;
     const { reads } = this.#options;
+    if ('session' in request && this.#writes.holdsBack(inFlight, request.session)) return;
     switch (request.kind) {
       case 'session_open':
         this.sessions.open(inFlight, request);
@@ -181,7 +179,7 @@ export class Gateways {
         this.sessions.close(inFlight, request);
         return;
       case 'write':
-        this.#write(inFlight, request);
+        this.#writes.add(inFlight, request);
         return;
       case 'get':
       case 'list':
@@ -240,31 +238,6 @@ export class Gateways {
     }
   }
 
-  #write(inFlight: InFlight, request: GatewayRequestOf<'write'>): void {
-    const { session, principal, sequence, answeredBelow, operations, author } = request;
-    const { store, commands, clusterMs, access } = this.#options;
-    // Refuse to replace a sealed or sensitive value by a less protected one.
-    const failure = protectionFailure(request, store(), commands, clusterMs);
-    if (failure !== undefined) return this.#failLater(inFlight, failure);
-    let command: WriteCommand = { kind: 'write', session, principal, sequence, answeredBelow, operations };
-    // A few keys, such as runs and schedules, are stored with their author.
-    const authorship = author === undefined ? undefined : access.authorship(author, operations);
-    if (authorship !== undefined) command = { ...command, authorship };
-    const auditEvents = access.writeEvents(principal, operations);
-    if (auditEvents !== undefined) command = { ...command, events: auditEvents };
-    this.#submitCommand(
-      command,
-      inFlight,
-      this.#requests.session(inFlight.gateway, request.connection)?.subject,
-    );
-  }
-
-  /** The write may be a retry of one that another server has committed. So its refusal waits, like a read, until the state is current. */
-  refuseWrite(inFlight: InFlight, failure: Failure): void {
-    inFlight.refusal = failure;
-    this.#options.reads.add(inFlight);
-  }
-
   #changeAccess(inFlight: InFlight, request: AccessChangeRequest): void {
     const checked = this.#options.access.check(request);
     if ('failure' in checked) this.#failLater(inFlight, checked.failure);
@@ -272,9 +245,9 @@ export class Gateways {
   }
 
   /** A command that cannot be encoded is a bug. It fails only its own request. */
-  #submitCommand(command: CommandBody, waiter?: InFlight, subject?: Subject): void {
+  #submitCommand(command: CommandBody, waiter?: InFlight): void {
     try {
-      this.#options.commands.submit(command, waiter, subject);
+      this.#options.commands.submit(command, waiter);
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       const { code, message } = error;
@@ -328,9 +301,7 @@ export class Gateways {
         return;
       }
       case 'write':
-        assert(inFlight.refusal !== undefined, 'a write that was not refused has waited like a read');
-        if (store.hasAnswered(request.session, request.sequence)) this.#write(inFlight, request);
-        else this.#answer(inFlight, { kind: 'failed', failure: inFlight.refusal });
+        this.#writes.stateIsCurrent(inFlight, request);
         return;
       case 'clock':
         this.#answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs, revision: store.revision });
@@ -484,13 +455,15 @@ export class Gateways {
 
   /** Answers a request whose command has been applied. */
   answerCommand(waiter: InFlight, command: Command, result: CommandResult): void {
+    const { request } = waiter;
     switch (result.kind) {
       case 'written':
-        this.#answer(waiter, { kind: 'written', result: result.result });
+      case 'failed': {
+        const isRefusal =
+          request.kind === 'write' && command.kind === 'write' && command.refusal !== undefined;
+        this.#answer(waiter, isRefusal ? this.#writes.answerOfRefused(request, result) : result);
         return;
-      case 'failed':
-        this.#answer(waiter, { kind: 'failed', failure: result.failure });
-        return;
+      }
       case 'member':
         this.#answer(waiter, { kind: 'member_changed', member: result.member });
         return;
@@ -563,6 +536,7 @@ export class Gateways {
     if (!this.#options.store().isRenumberingDue)
       for (const inFlight of this.#options.reads.release(appliedIndex)) this.#readLater(inFlight);
     this.#dueReads.run((inFlight) => this.#read(inFlight, clusterMs));
+    this.#writes.advance();
     this.#options.ownAwaits.advanceSearch();
     // The feed's events keep their extra `gateway` field: copying them without it would make a delivery 3 % more expensive.
     for (const event of this.#options.feed.take(clusterMs)) this.#emit(event.gateway, event);

@@ -5,7 +5,6 @@
  */
 import type { Waiting } from '../../feed/index.ts';
 import { Deadlines, TransientMap } from '../../../lib/collections/index.ts';
-import type { Failure } from '../../../protocol/index.ts';
 import type { Subject } from '../../state/index.ts';
 import type { GatewayRequest, ConnectionId } from '../port.ts';
 
@@ -19,8 +18,6 @@ export interface InFlight {
   resumeAfter: string | undefined;
   /** The number of the log command that was made from this request, if any. */
   commandNumber: number | undefined;
-  /** For a write that this server has refused, while it waits for a read index. */
-  refusal?: Failure;
   /** By the monotonic clock. `Infinity` means no deadline. */
   readonly deadlineMs: number;
 }

@@ -5,6 +5,7 @@
  * The window is what the cluster applies in two round trips plus `queueMs`, at the rate that was last measured. That keeps fast, narrow and
  * long links equally busy, while the rest of a flood stays in the fair queue.
  */
+import assert from 'node:assert/strict';
 import { TransientMap } from '../../../lib/collections/index.ts';
 import type { Room } from './fair-queue.ts';
 
@@ -36,7 +37,6 @@ interface Flight extends Room {
 
 export interface LogWindowOptions {
   readonly nowMs: () => number;
-  readonly windowBytesMax: () => number;
   /** How long this server's last synced disk write took. */
   readonly lastSyncMs: () => number;
 }
@@ -111,10 +111,7 @@ export class LogWindow<Key> {
     const roundTripMs = Math.max(this.#roundTripMs, 2 * this.#options.lastSyncMs());
     const growth = Math.min(growthMax, (2 * roundTripMs + queueMs) / (nowMs - flight.appliedAtMs));
     const wantedBytes = (this.#appliedBytes - flight.appliedBytes) * growth;
-    this.#windowBytes = Math.max(
-      windowBytesMin,
-      Math.min(wantedBytes, windowBytesMax, this.#options.windowBytesMax()),
-    );
+    this.#windowBytes = Math.max(windowBytesMin, Math.min(wantedBytes, windowBytesMax));
     if (flight.backlogBytes > this.#windowBytes && this.#backlogBytes === 0)
       this.#yieldsTo = [...this.#flights.keys()].at(-1);
   }
@@ -131,6 +128,10 @@ export class LogWindow<Key> {
     if (key === this.#yieldsTo) this.#yieldsTo = undefined;
     this.#smallBytes -= flight.smallBytes;
     this.#backlogBytes -= flight.backlogBytes;
+    assert(
+      this.#flights.size > 0 || this.#smallBytes + this.#backlogBytes === 0,
+      'an empty window has bytes',
+    );
   }
 
   /** Everything in flight may be lost, and the next path may be slower. */

@@ -7,12 +7,9 @@
 import { sealedContentType } from '../../../protocol/index.ts';
 import type { Failure, Operation } from '../../../protocol/index.ts';
 import type { Store } from '../../state/index.ts';
-import type { Commands } from './commands.ts';
 
 interface Write {
-  readonly session: string;
   readonly principal: string;
-  readonly sequence: number;
   readonly operations: readonly Operation[];
 }
 
@@ -44,29 +41,19 @@ const lostProtection = (
   return losesSeal ? 'sealed' : 'sensitive';
 };
 
-const isExempt = ({ session, principal, sequence }: Write, store: Store): boolean => {
-  // The servers' own writes are exempt. A node could otherwise block the orchestrator by marking its records as sensitive.
-  if (principal.startsWith('system:')) return true;
-  // A repeated write must get the same answer as the first time.
-  return store.hasAnswered(session, sequence);
-};
-
 export const protectionFailure = (
-  write: Write,
+  { principal, operations }: Write,
   store: Store,
-  commands: Commands,
   clusterMs: () => number,
 ): Failure | undefined => {
-  const { session, operations } = write;
+  // The servers' own writes are exempt. A node could otherwise block the orchestrator by marking its records as sensitive.
+  if (principal.startsWith('system:')) return undefined;
   for (const [index, operation] of operations.entries()) {
     const protection = lostProtection(operation, store, clusterMs);
     if (protection === undefined) continue;
-    if (isExempt(write, store)) return undefined;
-    // A writer drops the protection on purpose by removing the value first. The store does not show that removal yet if it is in one
-    // of the session's pending writes, or earlier in this write.
+    // A writer drops the protection on purpose by removing the value first.
     const { key } = operation;
-    const precedingOperations = [...commands.pendingOperations(session), ...operations.slice(0, index)];
-    if (precedingOperations.some((preceding) => preceding.key === key && removesValue(preceding))) continue;
+    if (operations.slice(0, index).some((earlier) => earlier.key === key && removesValue(earlier))) continue;
     const message = `${key} is ${protection}, and the new value is not: ${remedies[protection]}, or delete the key first to drop the protection`;
     return { code: 'INVALID_ARGUMENT', message, operation: index };
   }

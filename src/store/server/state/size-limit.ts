@@ -1,17 +1,12 @@
-/**
- * The limit on the store's size, which keeps the state within the servers' memory.
- *
- * A principal may grow while it holds at most `holdingPerFreeByte` times what remains free. So nobody is refused below 80 % of the limit,
- * one principal alone stops there, and beyond it the largest holders are refused first.
- */
+/** The limit on the store's size, which keeps the state within the servers' memory. The log enforces it (`commands/size-check.ts`). */
 import { amountOfBytes } from '../../../lib/text/index.ts';
-import type { Failure } from '../../../protocol/index.ts';
 import type { Holder, Store } from '../../state/index.ts';
 import type { Logger } from '../environment.ts';
 
-const holdingPerFreeByte = 4;
-/** A principal may always hold this share of the limit, so that a store that is over its limit still serves small writers. */
-const guaranteedShare = 1 / 10_000;
+/** From this share of the limit on, writes carry the limit into the log, and expired keys are deleted. Refusals begin at 80 %. */
+const nearShare = 0.5;
+/** A server does not see the unapplied writes of the others, so it counts its own for this many servers. */
+const serversMax = 8;
 const warningShare = 0.7;
 const namedHolders = 3;
 
@@ -19,6 +14,8 @@ export interface SizeLimitOptions {
   readonly ownLimitBytes: number;
   /** Every server stores everything, so the lowest limit applies. */
   readonly peerLimitsBytes: () => readonly number[];
+  /** False while a member may be too old to read writes with limits. */
+  readonly isEnforced: () => boolean;
   readonly store: () => Store;
   readonly logger: Logger;
 }
@@ -47,9 +44,14 @@ export class SizeLimit {
     const holders = this.#largestHolders.map(
       ({ principal, bytes }) => `${principal} (${amountOfBytes(bytes)})`,
     );
+    const { sizeBytes } = this.#options.store().usage;
+    const effect = this.#options.isEnforced()
+      ? 'and refuses its largest holders from 80 %'
+      : 'which this server cannot enforce until it has seen every member run 0.4.0 or later. The largest holders are';
     return [
-      `${this.#fullness()}, and refuses its largest holders from 80 %: ${holders.join(', ')}. ` +
-        'Delete keys, or raise limits.store_size on all servers.',
+      `the store has reached ${amountOfBytes(sizeBytes)} of its size limit of ${amountOfBytes(this.#limitBytes)}, ` +
+        `${effect}: ${holders.join(', ')}. Find large keys with futurestore sizes, ` +
+        'and remove them with futurestore delete --pattern, or raise limits.store_size on all servers.',
     ];
   }
 
@@ -64,36 +66,8 @@ export class SizeLimit {
     if (!hasWarned) for (const warning of this.warnings) logger.warn({}, warning);
   }
 
-  /** Whether any principal may add this much. */
-  isFarAfter(growthBytes: number): boolean {
-    const sizeBytes = this.#options.store().usage.sizeBytes + growthBytes;
-    return sizeBytes <= holdingPerFreeByte * (this.#limitBytes - sizeBytes);
-  }
-
-  /** `reservedBytes` is the growth by all unapplied writes, and `ownReservedBytes` the principal's part of it. */
-  refusal(
-    principal: string,
-    growthBytes: number,
-    reservedBytes: number,
-    ownReservedBytes: number,
-  ): Failure | undefined {
-    if (growthBytes === 0) return undefined;
-    const { usage } = this.#options.store();
-    const heldBytes = usage.sizeBytesOf(principal);
-    const freeBytes = this.#limitBytes - usage.sizeBytes - reservedBytes - growthBytes;
-    const allowedBytes = Math.max(holdingPerFreeByte * freeBytes, guaranteedShare * this.#limitBytes);
-    if (heldBytes + ownReservedBytes + growthBytes <= allowedBytes) return undefined;
-    return {
-      // Clients of all releases know this code, and do not retry.
-      code: 'QUOTA_EXCEEDED',
-      message:
-        `${this.#fullness()}, so ${principal}, which holds ${amountOfBytes(heldBytes)}, may not add ${amountOfBytes(growthBytes)}: ` +
-        'delete some of its keys, or raise limits.store_size on all servers',
-    };
-  }
-
-  #fullness(): string {
-    const { sizeBytes } = this.#options.store().usage;
-    return `the store has reached ${amountOfBytes(sizeBytes)} of its size limit of ${amountOfBytes(this.#limitBytes)}`;
+  /** `unappliedBytes` is the most that this server's unapplied writes can add. */
+  isNear(unappliedBytes: number): boolean {
+    return this.#options.store().usage.sizeBytes + serversMax * unappliedBytes > nearShare * this.#limitBytes;
   }
 }

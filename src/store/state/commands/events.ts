@@ -53,6 +53,5 @@ export const recordEvents = (
     strictQuotas: false,
     restoreFloor: tables.renumbering.floor,
   };
-  const noQuota = undefined;
-  write(tables.futures, generationFloor, operations, context, revision, changes, noQuota);
+  write(tables.futures, generationFloor, operations, context, revision, changes);
 };

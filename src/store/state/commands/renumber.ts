@@ -32,8 +32,7 @@ export const writeRestored = (tables: Tables, operation: Operation, changes: Cha
     restoreFloor: renumbering.floor,
   };
   const changesBefore = changes.length;
-  const noQuota = undefined;
-  write(futures, generationFloor, [operation], context, revision, changes, noQuota);
+  write(futures, generationFloor, [operation], context, revision, changes);
   if (changes.length > changesBefore) counters.revision += 1;
 };
 

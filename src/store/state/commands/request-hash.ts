@@ -16,10 +16,9 @@ const kinds: Readonly<Record<Operation['kind'], number>> = {
   touch: 5,
 };
 
-/**
- * Never 0, which stands for an unknown hash. TTLs and deadlines are left out, because a client may shorten them when it sends a write
- * again.
- */
+export const unknownHash = 0;
+
+/** Never `unknownHash`. TTLs and deadlines are left out, because a client may shorten them when it sends a write again. */
 export const requestHash = (operations: readonly Operation[]): number => {
   const hash = new Murmur3();
   for (const operation of operations) {

@@ -4,7 +4,7 @@ import type { CommandResult } from '../types.ts';
 
 export const done: CommandResult = { kind: 'done' };
 
-export const failed = (code: ErrorCode, message: string): CommandResult => ({
+export const failed = (code: ErrorCode, message: string): Extract<CommandResult, { kind: 'failed' }> => ({
   kind: 'failed',
   failure: { code, message },
 });

@@ -1,36 +1,14 @@
-/**
- * What each command of the log does to the state.
- *
- * Each write belongs to a session and has a sequence number. The session remembers the answers until the client confirms them with
- * `answeredBelow`. Its `subject` is the client's principal and credential.
- */
+/** What each command of the log does to the state. */
 import type { Change } from '../../../protocol/index.ts';
-import { limits } from '../../../protocol/index.ts';
 import { unreachable } from '../assert.ts';
 import { dueAtMsOf, type ExpiryGroup, type Session } from '../records/key-record.ts';
-import { recordEvents } from './events.ts';
-import { requestHash } from './request-hash.ts';
-import { done, failed } from './results.ts';
+import { done } from './results.ts';
 import { changeAccess, changeMembers, loseServer, startServer } from './server-commands.ts';
 import { closeSession, detachSession, endSession, openSession, rejectPending } from './session-commands.ts';
+import { applyWrite } from './session-writes.ts';
 import type { Tables } from '../records/tables.ts';
-import { expired } from './transitions.ts';
+import { deleted, expired } from './transitions.ts';
 import type { Command, CommandOf, CommandResult } from '../types.ts';
-import { QuotaCheck } from '../records/usage.ts';
-import { write } from './writes.ts';
-
-/**
- * The result of a write whose session has no recorded principal and credential yet. It is not remembered, so a retry can succeed: the
- * session's server sends them as soon as it applies the first policies or revocations.
- */
-const identityNotRecorded: CommandResult = {
-  kind: 'failed',
-  failure: {
-    code: 'UNAVAILABLE',
-    message:
-      "the cluster's policies have just taken effect, and this session's identity is not recorded yet: retry the write",
-  },
-};
 
 /** Appends the command's changes to `changes`. All of them have the next revision. */
 export const runCommand = (tables: Tables, command: Command, changes: Change[]): CommandResult => {
@@ -61,6 +39,11 @@ export const runCommand = (tables: Tables, command: Command, changes: Change[]):
     case 'renumber':
       // It takes effect before the entry's commands, in `renumberIfDue`.
       return done;
+    case 'cluster_version':
+      tables.counters.clusterVersion = command.version;
+      return done;
+    case 'evict':
+      return evict(tables, command, changes);
     case 'expire':
       return expire(tables, command, changes);
     default:
@@ -68,91 +51,20 @@ export const runCommand = (tables: Tables, command: Command, changes: Change[]):
   }
 };
 
-/** Applies a write at most once: a repeated sequence number gets the answer that the session has remembered. */
-const applyWrite = (tables: Tables, command: CommandOf<'write'>, changes: Change[]): CommandResult => {
-  const { principal, sequence } = command;
-  const session = tables.sessions.find(command.session);
-  if (session === undefined || session.principal !== principal) {
-    return failed('SESSION_EXPIRED', 'the session of this write does not exist: open a new one');
-  }
-  tables.sessions.forgetAnswers(session, command.answeredBelow);
-  if (sequence < session.answeredBelow) {
-    return failed(
-      'STALE_REQUEST',
-      `write ${sequence} is below ${session.answeredBelow}, up to which the client has confirmed all responses: use a new sequence number`,
-    );
-  }
-  const remembered = session.answers?.get(sequence);
-  const hash = requestHash(command.operations);
-  if (remembered !== undefined) {
-    // Refuse a sequence number that is reused for other operations. An answer that was stored without a hash has 0, and is not checked.
-    // Servers of the first release lack this check. It changes no state, so a mixed cluster does not diverge.
-    if (remembered.requestHash !== 0 && remembered.requestHash !== hash) return sequenceReused(sequence);
-    return remembered.answer;
-  }
-  if ((session.answers?.size ?? 0) >= limits.rememberedAnswersMax) {
-    return failed(
-      'LIMIT_EXCEEDED',
-      `the session has ${limits.rememberedAnswersMax} unconfirmed responses: confirm the received ones with answered_below`,
-    );
-  }
-  return applyNewWrite(tables, command, session, hash, changes);
-};
-
-/** Checks the permissions of a write that the session has not seen before, executes it, and remembers its answer. */
-const applyNewWrite = (
-  tables: Tables,
-  command: CommandOf<'write'>,
-  session: Session,
-  hash: number,
+const evict = (
+  { futures, counters }: Tables,
+  { keys }: CommandOf<'evict'>,
   changes: Change[],
 ): CommandResult => {
-  const { principal, sequence, operations } = command;
-  const { strictQuotas } = tables.access;
-  let quota: QuotaCheck | undefined;
-  // Once the log has policies or revocations, each write is checked against them here, in addition to the gateway's check.
-  if (tables.access.hasReplicatedRules) {
-    const { subject } = session;
-    if (subject === undefined) return identityNotRecorded;
-    const permissions = tables.access.permissionsOf(subject, session.cachedPermissions);
-    session.cachedPermissions = permissions;
-    const refusal = tables.access.refusal(permissions, operations, principal);
-    if (refusal !== undefined) {
-      const answer = { kind: 'failed', failure: refusal } as const;
-      tables.sessions.rememberAnswer(session, sequence, answer, hash);
-      return answer;
-    }
-    if (permissions.limits !== undefined) {
-      const usage = tables.futures.usage.of(principal);
-      quota = new QuotaCheck(principal, permissions.limits, usage, strictQuotas);
-    }
+  const revision = counters.revision + 1;
+  for (const key of keys) {
+    const record = futures.find(key);
+    if (record?.future?.state !== 'expired') continue;
+    futures.put(key, record, deleted(record), revision, counters.timeMs);
+    changes.push({ kind: 'deleted', revision, key });
   }
-
-  // A new key's generations start above `generationFloor`, so that it never repeats a generation of a deleted key with the same name.
-  const { revision: lastRevision, timeMs, generationFloor } = tables.counters;
-  const context = {
-    nowMs: timeMs,
-    revision: lastRevision + 1,
-    // Equal to `principal`. Using the session's string saves memory, because all its futures then share one copy.
-    principal: session.principal,
-    session,
-    strictQuotas,
-    restoreFloor: tables.renumbering.floor,
-    authorship: command.authorship,
-  };
-  const answer = write(tables.futures, generationFloor, operations, context, lastRevision, changes, quota);
-  // A write can carry audit events, such as who started or approved a run.
-  if (command.events !== undefined && answer.kind === 'written')
-    recordEvents(tables, command.events, answer.result, changes);
-  tables.sessions.rememberAnswer(session, sequence, answer, hash);
-  return answer;
+  return done;
 };
-
-const sequenceReused = (sequence: number): CommandResult =>
-  failed(
-    'STALE_REQUEST',
-    `sequence number ${sequence} of this session was used for a different write: the client has an older copy of its data, and must open a new session`,
-  );
 
 /** `member` is the id of the server to which the session's client is connected, or 0 for none. */
 const isAttachedToServer = (session: Session): boolean => session.member !== 0;

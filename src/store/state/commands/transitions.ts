@@ -219,12 +219,16 @@ const settleInNewGeneration = (slot: KeyState, operation: Settlement, context: W
 
 const remove = (slot: KeyState, key: string): Outcome => {
   if (slot.future === undefined) return failed('NOT_FOUND', `there is no ${key} to delete`);
-  const { lastGeneration, createdRevision } = slot;
-  return {
-    kind: 'changed',
-    slot: { future: undefined, lastGeneration, createdRevision, tied: undefined, payer: undefined },
-  };
+  return { kind: 'changed', slot: deleted(slot) };
 };
+
+export const deleted = ({ lastGeneration, createdRevision }: KeyState): KeyState => ({
+  future: undefined,
+  lastGeneration,
+  createdRevision,
+  tied: undefined,
+  payer: undefined,
+});
 
 const touch = (slot: KeyState, key: string, ttlMs: number, context: WriteContext): Outcome => {
   const present = slot.future;

@@ -3,8 +3,15 @@ import type { Change, Failure, Operation, OperationResult } from '../../../proto
 import type { FutureTable } from '../records/futures.ts';
 import type { KeyRecord, KeyState } from '../records/key-record.ts';
 import type { Answer } from '../records/remembered-answers.ts';
-import type { QuotaCheck } from '../records/usage.ts';
+import { sizeOfFuture, type QuotaCheck } from '../records/usage.ts';
+import type { SizeCheck } from './size-check.ts';
 import { visibleAt, applyOperation, type WriteContext, type Outcome } from './transitions.ts';
+
+/** Without a check, the write has no such limit. */
+interface CheckedContext extends WriteContext {
+  readonly quota?: QuotaCheck | undefined;
+  readonly size?: SizeCheck | undefined;
+}
 
 /** A key that a batch has touched. Its new state is committed to the table only when all operations have succeeded. */
 interface StagedKey {
@@ -19,20 +26,19 @@ interface StagedKey {
  * Appends the changes to `changes`. The answer has their revision, or `lastRevision` if nothing changed.
  *
  * A new key's generations start above `generationFloor`, because a deleted key of that name, of which no trace is left, may have used
- * the lower ones. Without `quota` the principal has no limits.
+ * the lower ones.
  */
 export const write = (
   table: FutureTable,
   generationFloor: number,
   operations: readonly Operation[],
-  context: WriteContext,
+  context: CheckedContext,
   lastRevision: number,
   changes: Change[],
-  quota: QuotaCheck | undefined,
 ): Answer => {
   const operation = operations[0];
-  if (operation === undefined || operations.length > 1)
-    return writeBatch(table, generationFloor, operations, context, lastRevision, changes, quota);
+  if (operation === undefined || operations.length > 1 || context.size !== undefined)
+    return writeBatch(table, generationFloor, operations, context, lastRevision, changes);
 
   // A fast path for a single operation, which needs no staging.
   const record = table.find(operation.key);
@@ -43,7 +49,7 @@ export const write = (
   const results = [resultOf(before, outcome, context)];
   if (outcome.kind === 'unchanged') return { kind: 'written', result: { revision: lastRevision, results } };
   const after = outcome.slot;
-  const quotaFailure = quota?.admit(operation, before, after);
+  const quotaFailure = context.quota?.admit(operation, before, after);
   if (quotaFailure) return refused(quotaFailure, 0);
   commit(table, operation.key, record, after, context, changes);
   return { kind: 'written', result: { revision: context.revision, results } };
@@ -53,14 +59,15 @@ const writeBatch = (
   table: FutureTable,
   generationFloor: number,
   operations: readonly Operation[],
-  context: WriteContext,
+  context: CheckedContext,
   lastRevision: number,
   changes: Change[],
-  quota: QuotaCheck | undefined,
 ): Answer => {
   const stagedKeys = new Map<string, StagedKey>();
   const results: OperationResult[] = [];
   let revision = lastRevision;
+  let growthBytes = 0;
+  let lastGrowing = 0;
   for (const [number, operation] of operations.entries()) {
     const { key } = operation;
     let staged = stagedKeys.get(key);
@@ -73,19 +80,25 @@ const writeBatch = (
     if (outcome.kind === 'failed') return refused(outcome.failure, number);
     results.push(resultOf(staged.state, outcome, context));
     if (outcome.kind === 'changed') {
-      const quotaFailure = quota?.admit(operation, staged.state, outcome.slot);
+      const quotaFailure = context.quota?.admit(operation, staged.state, outcome.slot);
       if (quotaFailure) return refused(quotaFailure, number);
+      const addedBytes = sizeOfFuture(outcome.slot.future) - sizeOfFuture(staged.state.future);
+      growthBytes += addedBytes;
+      if (addedBytes > 0) lastGrowing = number;
       staged.state = outcome.slot;
       staged.changed = true;
       revision = context.revision;
     }
   }
+  // Only the sum counts, so a batch may replace keys in any order.
+  const sizeFailure = context.size?.(growthBytes);
+  if (sizeFailure) return refused(sizeFailure, lastGrowing);
   for (const [key, staged] of stagedKeys)
     if (staged.changed) commit(table, key, staged.record, staged.state, context, changes);
   return { kind: 'written', result: { revision, results } };
 };
 
-export const absentKeyState = (generationFloor: number): KeyState => ({
+const absentKeyState = (generationFloor: number): KeyState => ({
   future: undefined,
   lastGeneration: generationFloor,
   createdRevision: 0,

@@ -14,8 +14,6 @@ import {
   messages,
   numberToSend,
   partsWithoutBound,
-  operationFromMessage,
-  operationToMessage,
   StrictReader,
   type PlainWriter,
 } from '../../../protocol/index.ts';
@@ -28,12 +26,21 @@ import {
 import { isGiven, unreachable } from '../assert.ts';
 import { asBuffer, sessionFromBytes, sessionToBytes } from '../bytes.ts';
 import type { AskedBy, Command, CommandBody, DueFuture, DueSession, LogEntry } from '../types.ts';
-import { encodePlainWrite, lengthDelimitedTag, tryDecodePlainWrite, varintTag } from './write-codec.ts';
+import {
+  encodePlainWrite,
+  isPlainWrite,
+  lengthDelimitedTag,
+  tryDecodePlainWrite,
+  varintTag,
+} from './write-codec.ts';
+import { guardedWriteFromMessage, writeFromMessage, writeToMessage } from './write-messages.ts';
 
 type CommandMessage = messages.log.Command.$Properties;
 type CommandBodyMessage = Pick<
   messages.log.Command.$Properties,
   | 'write'
+  | 'guardedWrite'
+  | 'evict'
   | 'sessionOpen'
   | 'sessionClose'
   | 'sessionDetach'
@@ -110,8 +117,7 @@ const decodeStrictly = <T>(bytes: Uint8Array, decode: (reader: StrictReader) => 
 };
 
 const encodeCommandTo = (writer: PlainWriter, command: Command): void => {
-  if (command.kind === 'write' && command.authorship === undefined && command.events === undefined)
-    encodePlainWrite(writer, command);
+  if (command.kind === 'write' && isPlainWrite(command)) encodePlainWrite(writer, command);
   else messages.log.Command.encode(commandToMessage(command), writer);
 };
 
@@ -136,21 +142,7 @@ const commandToMessage = (command: Command): CommandMessage => ({
 const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
   switch (command.kind) {
     case 'write':
-      return {
-        write: {
-          sessionId: sessionToBytes(command.session),
-          principal: command.principal,
-          sequence: numberToSend(command.sequence),
-          answeredBelow: numberToSend(command.answeredBelow),
-          operations: command.operations.map(operationToMessage),
-          ...(command.authorship && {
-            authorship: { ...command.authorship, keys: [...command.authorship.keys] },
-          }),
-          ...(command.events && {
-            events: { lastNumber: numberToSend(command.events.lastNumber), notes: [...command.events.notes] },
-          }),
-        },
-      };
+      return writeToMessage(command);
     case 'session_open':
       return {
         sessionOpen: {
@@ -205,6 +197,10 @@ const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
       return { ticketKeys: { number: numberToSend(command.number), keys: command.keys } };
     case 'renumber':
       return { renumber: {} };
+    case 'cluster_version':
+      return { expire: { clusterVersion: numberToSend(command.version) } };
+    case 'evict':
+      return { evict: { keys: [...command.keys] } };
     case 'expire':
       return {
         expire: {
@@ -243,28 +239,8 @@ const commandFromMessage = (message: CommandMessage): Command => ({
 
 const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
   const { write, sessionOpen, sessionClose, sessionDetach, serverStarted, serverLost, expire } = message;
-  if (isGiven(write)) {
-    return {
-      kind: 'write',
-      session: sessionFromBytes(write.sessionId, 'write.session_id'),
-      principal: write.principal ?? '',
-      sequence: receivedNumber(write.sequence, 'write.sequence'),
-      answeredBelow: receivedNumber(write.answeredBelow, 'write.answered_below'),
-      operations: (write.operations ?? []).map(operationFromMessage),
-      ...(isGiven(write.authorship) && {
-        authorship: { author: write.authorship.author ?? '', keys: write.authorship.keys ?? [] },
-      }),
-      ...(isGiven(write.events) && {
-        events: {
-          lastNumber: receivedNumber(write.events.lastNumber, 'write.events.last_number'),
-          notes: (write.events.notes ?? []).map(({ operation, fields }) => ({
-            operation: operation ?? 0,
-            fields: fields ?? '',
-          })),
-        },
-      }),
-    };
-  }
+  if (isGiven(write)) return writeFromMessage(write);
+  if (isGiven(message.guardedWrite)) return guardedWriteFromMessage(message.guardedWrite);
   if (isGiven(sessionOpen)) {
     return {
       kind: 'session_open',
@@ -304,7 +280,13 @@ const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
     const member = receivedNumber(serverLost.member, 'server_lost.member');
     return { kind: 'server_lost', member, incarnation: receivedNumber(serverLost.run, 'server_lost.run') };
   }
+  if (isGiven(message.evict)) return { kind: 'evict', keys: message.evict.keys ?? [] };
   if (isGiven(expire)) {
+    if (isGiven(expire.clusterVersion))
+      return {
+        kind: 'cluster_version',
+        version: receivedNumber(expire.clusterVersion, 'expire.cluster_version'),
+      };
     return {
       kind: 'expire',
       futures: (expire.futures ?? []).map(dueFutureFromMessage),

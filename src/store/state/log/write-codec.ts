@@ -1,5 +1,5 @@
 /**
- * A hand-written protobuf codec for plain writes: `write` commands without `authorship` or `events`. It exists for speed, because nearly
+ * A hand-written protobuf codec for plain writes: `write` commands without any optional field. It exists for speed, because nearly
  * all commands in the log are of this kind. It produces the same bytes as the code that is generated from log.proto.
  */
 import {
@@ -11,7 +11,7 @@ import {
   type StrictReader,
 } from '../../../protocol/index.ts';
 import { checkSessionId, sessionIdBytes } from '../bytes.ts';
-import type { Command, Origin } from '../types.ts';
+import type { Command, CommandOf, Origin } from '../types.ts';
 
 // A protobuf tag is the field's number, followed by three bits for its wire type.
 export const varintTag = (field: number): number => field << 3;
@@ -29,6 +29,9 @@ const principalTag = lengthDelimitedTag(2);
 const sequenceTag = varintTag(3);
 const answeredBelowTag = varintTag(4);
 const operationsTag = lengthDelimitedTag(5);
+
+export const isPlainWrite = ({ authorship, events, limits, refusal }: CommandOf<'write'>): boolean =>
+  (authorship ?? events ?? limits ?? refusal) === undefined;
 
 export const encodePlainWrite = (
   writer: PlainWriter,

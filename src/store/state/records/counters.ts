@@ -25,6 +25,8 @@ export interface Counters {
    * does not know who is a member.
    */
   members: readonly number[];
+  /** The lowest peer protocol version of the members, as a server last saw them. 0 if one did not keep this number. */
+  clusterVersion: number;
 }
 
 const recordKey = 'state';
@@ -40,6 +42,7 @@ export class CounterTable implements StateTable {
     generationFloor: 0,
     lastMember: 0,
     members: [],
+    clusterVersion: 0,
   };
   hasChanged = false;
   #isLoaded = false;
@@ -79,6 +82,7 @@ const encodeCounters = (counters: Counters): Uint8Array =>
     generationFloor: numberToSend(counters.generationFloor),
     lastMember: numberToSend(counters.lastMember),
     members: counters.members.map(numberToSend),
+    ...(counters.clusterVersion > 0 && { clusterVersion: numberToSend(counters.clusterVersion) }),
   });
 
 const decodeCounters = (value: Buffer): Counters => {
@@ -91,6 +95,7 @@ const decodeCounters = (value: Buffer): Counters => {
     generationFloor: receivedNumber(message.generationFloor, 'generation_floor'),
     lastMember: receivedNumber(message.lastMember, 'last_member'),
     members: message.members.map((member) => receivedNumber(member, 'members')),
+    clusterVersion: receivedNumber(message.clusterVersion, 'cluster_version'),
   };
   checkRecord(recordKey, counters.epoch > 0, 'has no epoch');
   checkRecord(

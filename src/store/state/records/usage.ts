@@ -1,9 +1,9 @@
 /** How much each principal has in the state, and whether one more write fits its quotas. */
 import type { Failure, Future, Operation } from '../../../protocol/index.ts';
-import type { ScopeLimits } from '../../../protocol/scopes/index.ts';
 import { assert } from '../assert.ts';
+import type { Quotas } from '../types.ts';
 
-export interface Amounts {
+interface Amounts {
   /** Pending futures that it declared. */
   pending: number;
   /** Futures that it declared or settled first, whatever their state. */
@@ -24,30 +24,32 @@ const pendingOf = (future: Future | undefined): number => (future?.state === 'pe
 const keysOf = (future: Future | undefined): number => (future === undefined ? 0 : 1);
 
 /** Rejections count in UTF-16 units, because servers of the first release do so, and all must get the same result. */
-const storedBytesOf = (future: Future | undefined): number =>
+const storedBytesOf = (future: Pick<Future, 'value' | 'rejection'> | undefined): number =>
   (future?.value?.length ?? 0) +
   (future?.rejection === undefined ? 0 : future.rejection.code.length + future.rejection.message.length);
 
-export const noAmounts: Readonly<Amounts> = { pending: 0, keys: 0, storedBytes: 0 };
-
-export const addAmounts = (one: Readonly<Amounts>, other: Readonly<Amounts>, sign: 1 | -1): Amounts => ({
-  pending: one.pending + sign * other.pending,
-  keys: one.keys + sign * other.keys,
-  storedBytes: one.storedBytes + sign * other.storedBytes,
-});
+const noAmounts: Readonly<Amounts> = { pending: 0, keys: 0, storedBytes: 0 };
 
 /** What a key counts towards the store's size, for its name, its record and the indexes. */
 const keyBytes = 384;
 /** A pending future counts more, because it may be kept as an object. */
 const pendingBytes = 640;
-/** The most that one operation adds to the store's size, beside its content. */
-export const operationBytesMax = keyBytes + pendingBytes;
 
 const sizeOf = (keys: number, pending: number, storedBytes: number): number =>
   keys * keyBytes + pending * pendingBytes + storedBytes;
 
 export const sizeOfFuture = (future: Future | undefined): number =>
   sizeOf(keysOf(future), pendingOf(future), storedBytesOf(future));
+
+/** The most that the operations can add to the store's size. */
+export const growthBytesMaxOf = (operations: readonly Operation[]): number => {
+  let bytes = 0;
+  for (const operation of operations) {
+    const hasContent = operation.kind === 'resolve' || operation.kind === 'reject';
+    bytes += sizeOf(1, 1, hasContent ? storedBytesOf(operation) : 0);
+  }
+  return bytes;
+};
 
 /** A principal with its part of the store's size. */
 export interface Holder {
@@ -138,7 +140,7 @@ export class Usage {
 /** Checks the operations of one write against the quotas of its principal. */
 export class QuotaCheck {
   readonly #principal: string;
-  readonly #limits: ScopeLimits;
+  readonly #limits: Quotas;
   /** False while the cluster still applies the first release's more lenient rule for stored bytes. */
   readonly #strict: boolean;
   /** The principal's totals, including the operations that have been checked so far. */
@@ -146,17 +148,13 @@ export class QuotaCheck {
   #keys: number;
   #storedBytes: number;
 
-  constructor(principal: string, limits: ScopeLimits, used: Readonly<Amounts>, strict: boolean) {
+  constructor(principal: string, limits: Quotas, used: Readonly<Amounts>, strict: boolean) {
     this.#principal = principal;
     this.#limits = limits;
     this.#strict = strict;
     this.#pending = used.pending;
     this.#keys = used.keys;
     this.#storedBytes = used.storedBytes;
-  }
-
-  get totals(): Amounts {
-    return { pending: this.#pending, keys: this.#keys, storedBytes: this.#storedBytes };
   }
 
   /** Adds the operation's effect to the totals. Returns a failure if it increases a total beyond its quota, and otherwise `undefined`. */

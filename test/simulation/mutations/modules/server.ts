@@ -142,8 +142,8 @@ export const serverMutations: readonly Mutation[] = [
   {
     name: 'hoarder-takes-all',
     rule: 'The largest holder is refused while there is still room for others.',
-    file: 'store/server/state/size-limit.ts',
-    find: 'heldBytes + ownReservedBytes + growthBytes <= allowedBytes',
+    file: 'store/state/commands/size-check.ts',
+    find: 'heldBytes + growthBytes <= allowedBytes',
     replace: 'freeBytes >= 0',
     liveness: true,
     needs: ['hoarding'],
@@ -156,6 +156,14 @@ export const serverMutations: readonly Mutation[] = [
     replace: 'ownLimitBytes',
     liveness: true,
     needs: ['hoarding'],
+  },
+  {
+    name: 'writes-pass-a-suspect',
+    rule: 'While a write waits for the check of sensitive values, the later writes of its session wait too.',
+    file: 'store/server/requests/writes.ts',
+    find: '    ahead?.behind.push(inFlight);\n    return ahead !== undefined;',
+    replace: '    return ahead === undefined && inFlight.isFinished;',
+    needs: ['limits'],
   },
   {
     name: 'later-writes-first',

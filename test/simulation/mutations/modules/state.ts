@@ -29,9 +29,8 @@ export const stateMutations: readonly Mutation[] = [
     name: 'generation-used-twice',
     rule: 'A generation is never used again, not even after a deletion.',
     file: 'store/state/commands/transitions.ts',
-    find: 'slot: { future: undefined, lastGeneration, createdRevision, tied: undefined, payer: undefined }',
-    replace:
-      'slot: { future: undefined, lastGeneration: 0, createdRevision, tied: undefined, payer: undefined }',
+    find: 'slot: deleted(slot)',
+    replace: 'slot: { ...deleted(slot), lastGeneration: 0 }',
     quick: true,
   },
   {
@@ -62,8 +61,8 @@ export const stateMutations: readonly Mutation[] = [
   {
     name: 'write-executed-twice',
     rule: 'A write that is sent again gets its first answer, and is not executed again.',
-    file: 'store/state/commands/run-command.ts',
-    find: '    return remembered.answer;\n',
+    file: 'store/state/commands/session-writes.ts',
+    find: '  if (remembered !== undefined) return repeatedAnswer(remembered, hash);\n',
     replace: '',
     quick: true,
     likelySeed: 3,
@@ -71,9 +70,34 @@ export const stateMutations: readonly Mutation[] = [
   {
     name: 'answer-of-another-write',
     rule: 'A write gets its own answer, never that of another write with the same number.',
+    file: 'store/state/commands/session-writes.ts',
+    find: 'firstHash === hash || firstHash === unknownHash',
+    replace: 'firstHash >= 0',
+  },
+  {
+    name: 'refusal-forgotten',
+    rule: 'A refusal is final: a retry of the write gets it again.',
+    file: 'store/state/commands/session-writes.ts',
+    find: '  tables.sessions.rememberAnswer(',
+    replace:
+      "  if (answer.kind === 'written' || (command.limits ?? command.refusal) === undefined)\n    tables.sessions.rememberAnswer(",
+    needs: ['limits'],
+  },
+  {
+    name: 'size-limit-ignored',
+    rule: 'No write takes the store beyond its size limit.',
+    file: 'store/state/commands/writes.ts',
+    find: 'context.size?.(growthBytes)',
+    replace: 'context.size?.(growthBytes / 100)',
+    needs: ['limits'],
+  },
+  {
+    name: 'live-key-evicted',
+    rule: 'Only expired keys give up their room.',
     file: 'store/state/commands/run-command.ts',
-    find: 'remembered.requestHash !== 0 && remembered.requestHash !== hash',
-    replace: 'remembered.requestHash < 0',
+    find: "if (record?.future?.state !== 'expired') continue;",
+    replace: 'if (record?.future === undefined) continue;',
+    needs: ['limits'],
   },
   {
     name: 'answers-not-in-the-snapshot',

@@ -181,9 +181,11 @@ const from = (body: fc.Arbitrary<CommandBody>, asked: fc.Arbitrary<number>, its:
     kind: 'command',
     command: { origin: { member: by, incarnation: inIncarnation, request: 1 }, ...what },
   }));
+const evict = fc.array(key, { maxLength: 8 }).map((keys): CommandBody => ({ kind: 'evict', keys }));
 const other = fc.oneof(
   { weight: 9, arbitrary: from(sessions, member, incarnation) },
   { weight: 1, arbitrary: from(servers, member, incarnation) },
+  { weight: 1, arbitrary: from(evict, member, incarnation) },
   // Commands about members are refused if they come from an earlier run, so most have run 3.
   { weight: 3, arbitrary: from(members, anyMember, fc.constantFrom(2, 3, 3, 3)) },
 );

@@ -209,6 +209,15 @@ export class Model {
       case 'member_remove':
         return this.#changeMembersOnce(command);
       case 'renumber':
+      case 'cluster_version':
+        return 'done';
+      case 'evict':
+        for (const key of command.keys) {
+          const f = s.futures[key];
+          if (f?.state !== 'expired') continue;
+          delete s.futures[key];
+          s.deleted[key] = { generation: f.generation, revision: s.revision, atMs: s.timeMs };
+        }
         return 'done';
       case 'ticket_keys':
         if (command.number === s.ticketKeys + 1) s.ticketKeys += 1;

@@ -52,7 +52,7 @@ describe('the size limit', () => {
     expect(await cluster.answer(web, web.write([put('more', 50_000)]))).toMatchObject({
       failure: {
         message: expect.stringMatching(
-          /size limit of 4.0 MiB, so agents:web1, which holds 3.2 MiB, .*: delete .* limits.store_size/,
+          /size limit of 4.0 MiB, so agents:web1, which holds 3.2 MiB, .*: find .* futurestore sizes, .* futurestore delete .* limits.store_size/,
         ),
       },
     });
@@ -82,6 +82,72 @@ describe('the size limit', () => {
       refused,
       'ok',
     ]);
+  });
+
+  test("counts a value for its writer, also in another principal's future", async () => {
+    const { cluster, web, db, fullness } = await start();
+    const jobs = values('jobs', 200);
+    await cluster.answer(db, db.write(jobs.map(({ key }) => declare(key))));
+    expect(await outcomes(cluster, web, ...jobs)).toContain(refused);
+    expect(fullness()).toBeLessThan(0.85);
+  });
+
+  test('holds while a member is down, also on a server that has restarted since', async () => {
+    const { cluster, at, fullness } = await start();
+    cluster.crash(cluster.followers[1] ?? 0);
+    await cluster.stop(at);
+    await cluster.start(at);
+    expect(await outcomes(cluster, await cluster.node(at, 'web1'), ...values('web', 100))).toContain(refused);
+    expect(fullness()).toBeLessThan(0.81);
+  });
+
+  test('is not reached by expired keys, of which a node record stays', async () => {
+    const { cluster, web } = await start(() => limit / 4);
+    const brief = (key: string): Operation => resolveOperation(key, 'done', { ttlMs: 500 });
+    const stateOf = async (key: string) => {
+      const answer = await cluster.answer(web, web.send({ kind: 'get', key, stale: false }));
+      return answer.kind === 'got' ? answer.future?.state : answer.kind;
+    };
+    await outcomes(cluster, web, brief('nodes/db1/relay'), put('lasting', 1));
+    for (let round = 0; round < 16; round += 1) {
+      const jobs = Array.from({ length: 250 }, (_, index) => brief(`jobs/${round}/${index}`));
+      expect((await cluster.answer(web, web.write(jobs))).kind).toBe('written');
+      await cluster.time.run(200);
+      if (round === 3) expect(await stateOf('jobs/0/0')).toBe('expired');
+    }
+    expect(await stateOf('jobs/0/0')).toBeUndefined();
+    expect(await stateOf('nodes/db1/relay')).toBe('expired');
+    expect(await stateOf('lasting')).toBe('resolved');
+    await cluster.converged();
+  });
+
+  test('lets the node that it refuses take orders, and nothing more', async () => {
+    const { cluster, web, db } = await start();
+    await outcomes(cluster, web, ...values('web', 100), ...values('small', 200, 1));
+    await outcomes(
+      cluster,
+      db,
+      put('nodes/web1/orders/run/stop', 500),
+      put('nodes/web2/orders/run/stop', 500),
+    );
+    const allowed = [
+      put('nodes/web1/relay', 5000),
+      declare('nodes/web1/relay/connection'),
+      declare('nodes/web1/orders/run/stop/result'),
+      put('nodes/web1/orders/run/stop/result', 20_000),
+    ];
+    expect(await outcomes(cluster, web, ...allowed)).toEqual(allowed.map(() => 'ok'));
+    const others = [
+      'nodes/web1/orders/run/invented/result',
+      'nodes/web2/orders/run/stop/result',
+      'nodes/web2/relay',
+    ];
+    expect(await outcomes(cluster, web, ...others.map(declare))).toEqual(others.map(() => refused));
+    expect(
+      await cluster.answer(web, web.write([put('nodes/web1/relay', 1), put('more', 50_000)])),
+    ).toMatchObject({
+      failure: { code: refused, operation: 1 },
+    });
   });
 
   test('warns before it refuses, names the largest holders, and stops warning', async () => {
@@ -179,16 +245,21 @@ describe('quotas in the policy file', () => {
     expect(await outcomes(cluster, web, ...operations)).toEqual(['ok', 'ok', 'ok', refused, 'ok', 'ok']);
   });
 
-  // Promise: idempotent-retries
-  test('a refusal names an operation only if the log has decided it', async () => {
+  test('a refusal names its operation', async () => {
     const { cluster, web } = await startWithQuotas({ keys: 1 });
-    const refusal = () => cluster.answer(web, web.write([put('a', 1), put('b', 1)]));
-    const failure = { code: refused, message: expect.any(String) };
-    expect(await refusal()).toEqual({ kind: 'failed', failure });
-    const document = Buffer.from(canonicalJson(policiesWith({ keys: 1 })));
-    await cluster.answer(web, web.send({ kind: 'acl_apply', document }));
-    await cluster.time.run(100);
-    expect(await refusal()).toEqual({ kind: 'failed', failure: { ...failure, operation: 1 } });
+    expect(await cluster.answer(web, web.write([put('a', 1), put('b', 1)]))).toMatchObject({
+      failure: { code: refused, operation: 1 },
+    });
+  });
+
+  test('a follower that lags refuses nothing that an acknowledged write has made room for', async () => {
+    const { cluster } = await startWithQuotas({ keys: 1 });
+    const [leader = 0, follower = 0] = [cluster.leader, ...cluster.followers];
+    const [one, other] = [await cluster.node(leader, 'web1'), await cluster.node(follower, 'web1')];
+    await outcomes(cluster, other, put('a', 1));
+    cluster.slowDisk(follower, () => 50);
+    await outcomes(cluster, one, remove('a'));
+    expect(await outcomes(cluster, other, put('b', 1))).toEqual(['ok']);
   });
 
   test('a deletion that fails makes no room', async () => {
