@@ -99,6 +99,16 @@ class MixedCluster {
     await this.goesOn();
   }
 
+  /** Causes a log entry that no older server can read, and waits until all servers have applied it. */
+  async logRefusal(): Promise<void> {
+    const client = await this.processes.connect({ server: 1 });
+    await client.resolve('secret', 'old', { sensitive: true });
+    await expect(client.resolve('secret', 'new', { supersede: true })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    });
+    for (const server of this.processes.ids) await (await this.processes.connect({ server })).get('secret');
+  }
+
   /** Ends the load, and checks that nothing is lost, that every answer was true, and that all servers hold the same. */
   async finish(): Promise<void> {
     await sleep(500);
@@ -165,6 +175,7 @@ describe.each(revisions)('a cluster of this build and %s', (revision) => {
     await mixed.goesOn();
     for (const id of mixed.processes.ids) await mixed.restart(id, 'new');
     await sleep(500);
+    await mixed.logRefusal();
     for (const id of mixed.processes.ids) await mixed.restart(id, 'old');
     await mixed.restart(2, 'new');
     await mixed.finish();
