@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
-import { createLogger } from '../../src/cli/daemons/logger.ts';
+import { createLogger, limitedPerProducer } from '../../src/cli/daemons/logger.ts';
 
 test('a log line shows no value, and has nothing that a terminal acts on', () => {
   const lines: string[] = [];
@@ -35,5 +35,22 @@ test('the stack of an error names the sources of a bundle', () => {
     `    at two (src/relay/two.ts in ${url}:5:7)`,
     `    at src/relay/one.ts in ${url}:2:1`,
     `    at old (${url}x.js:1:1)`,
+  ]);
+});
+
+test("the lines about one producer's futures are limited, and no others", () => {
+  const lines: unknown[] = [];
+  let nowMs = 0;
+  const output = { write: (line: string) => void lines.push(JSON.parse(line)) };
+  const logger = limitedPerProducer(createLogger({ level: 'info' }, output), () => nowMs);
+  for (let count = 0; count < 100; count += 1) logger.warn({ producer: 'puppet:web1' }, 'ignoring a record');
+  logger.warn({ producer: 'puppet:web2' }, 'ignoring a record');
+  logger.info({}, 'something else');
+  nowMs += 1000;
+  logger.warn({ producer: 'puppet:web1' }, 'ignoring a record');
+  expect(lines.slice(20)).toMatchObject([
+    { producer: 'puppet:web2' },
+    { msg: 'something else' },
+    { producer: 'puppet:web1', suppressed: 80 },
   ]);
 });

@@ -27,10 +27,9 @@ test('a server with threads serves and stops while nobody reads its log', async 
     server.stdout.pause();
     for (let number = 0; number < connections; number += 1) {
       const agent = await cluster.connect({ profile: cluster.path('agents', 'web1.yaml') });
-      for (let request = 0; request < 10; request += 1)
-        await expect(agent.get(`nodes/db1/${'k'.repeat(100)}`)).rejects.toMatchObject({
-          code: 'PERMISSION_DENIED',
-        });
+      await agent.clock();
+      // The lines of audited requests have no rate limit.
+      for (let request = 0; request < 5; request += 1) await admin.rebalance();
       await agent.close();
     }
   };

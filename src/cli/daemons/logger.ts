@@ -2,6 +2,7 @@
 import { pino } from 'pino';
 import type { DestinationStream, Logger } from 'pino';
 import type { ClientLogger } from '../../client/index.ts';
+import { LogBudget } from '../../lib/admission/index.ts';
 import { withoutUnprintable } from '../../lib/text/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { withSources } from '../command/stack-sources.ts';
@@ -29,11 +30,25 @@ export interface LogOptions {
   readonly server?: string;
 }
 
+type LineLogger = Readonly<Record<'info' | 'warn' | 'error', (fields: object, message: string) => void>>;
+
+const linesPerProducerAndSecondMax = 20;
+
+/** Limits the lines about each `producer`'s futures, since a client can cause one with every write. The next line counts the omitted ones. */
+export const limitedPerProducer = (logger: LineLogger, nowMs = () => performance.now()): LineLogger => {
+  const budget = new LogBudget(linesPerProducerAndSecondMax);
+  const limited = (level: keyof LineLogger) => (fields: object, message: string) => {
+    if (!('producer' in fields)) return logger[level](fields, message);
+    const producer = String(fields.producer);
+    if (!budget.admits(nowMs(), producer)) return;
+    const suppressed = budget.takeSuppressed(producer);
+    logger[level]({ ...fields, ...(suppressed > 0 && { suppressed }) }, message);
+  };
+  return { info: limited('info'), warn: limited('warn'), error: limited('error') };
+};
+
 /** Counts the errors that are logged. */
-export const countingErrors = (
-  logger: Logger,
-  count: () => void,
-): Pick<Logger, 'info' | 'warn'> & { readonly error: (fields: object, message: string) => void } => ({
+export const countingErrors = (logger: LineLogger, count: () => void): LineLogger => ({
   info: logger.info.bind(logger),
   warn: logger.warn.bind(logger),
   error: (fields, message) => {

@@ -7,7 +7,7 @@ import {
   type RerunSummary,
 } from '../../orchestration/orchestrator/index.ts';
 import { RemoteServer, toServer } from '../../store/threads/index.ts';
-import { countingErrors, createLogger } from './logger.ts';
+import { countingErrors, createLogger, limitedPerProducer } from './logger.ts';
 import { threadOutput, type ThreadLog } from './log-threads.ts';
 
 export interface OrchestratorThreadStart extends Pick<OrchestratorOptions, 'firstConnection' | 'policies'> {
@@ -27,6 +27,7 @@ setInterval(() => Atomics.add(heartbeat, 0, 1), heartbeatEachMs);
 /** A proxy for the server in the main thread. The orchestrator reads and writes futures through it. */
 const server = new RemoteServer(parentPort);
 const send = (message: OrchestratorMessage): void => server.send([toServer.custom, message]);
+const logger = limitedPerProducer(createLogger(log, threadOutput(log)).child({ thread: 'orchestrator' }));
 const orchestrator = startOrchestrator({
   ...options,
   port: server,
@@ -42,9 +43,7 @@ const orchestrator = startOrchestrator({
     },
   },
   // The server's main thread turns these two into metrics.
-  logger: countingErrors(createLogger(log, threadOutput(log)).child({ thread: 'orchestrator' }), () =>
-    send({ kind: 'error' }),
-  ),
+  logger: countingErrors(logger, () => send({ kind: 'error' })),
   onRerunSummary: (summary) => send({ kind: 'reruns', summary }),
 });
 // The first callback gets the store's answers and changes. The second gets any other message, and none is expected.

@@ -247,6 +247,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     this.#rechecks.stop();
     for (const connection of this.#connections.values()) connection.terminate();
     await this.#listener.close();
+    this.#setup.principalLog.reportSuppressed();
   }
 
   replaceCertificate(certificate: CertificateAndKey): void {
@@ -411,6 +412,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     // In a drain all agents have already been asked to leave, and none can reconnect here.
     const mayAskToReconnect = !this.#draining;
     this.#connectionAges.tick(nowMs, mayAskToReconnect);
+    this.#setup.principalLog.reportSuppressed();
     this.#redirectIfStalled();
   }
 

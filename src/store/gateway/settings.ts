@@ -113,10 +113,12 @@ export const gatewayLimits = {
   streamsAcceptedMax: 128,
   /** The flow control windows of a connection's streams shrink as their sum approaches this. */
   streamBytesPerConnection: 16 * 1024 * 1024,
-  /** For one connection. Further lines are only counted, so that nobody can fill the disk with forbidden requests. */
+  /** For one principal. Further lines are only counted, so that nobody can fill the disk with forbidden requests. */
   auditLinesPerSecondMax: 20,
   /** The same limit, for the log lines about all refused connections of a gateway. */
   refusalLinesPerSecondMax: 50,
+  /** The same limit, for the lines about one principal's connections. It lets all that a principal may have open and close. */
+  connectionLinesPerMinuteMax: 3_000,
 };
 
 export type GatewayLimits = Readonly<Record<keyof typeof gatewayLimits, number>>;

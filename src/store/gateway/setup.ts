@@ -1,5 +1,6 @@
 /** Completes a gateway's options with defaults, and creates what all its connections share. */
 import type { GatewayPort } from '../server/index.ts';
+import { PrincipalLog } from './access/principal-log.ts';
 import { LocalPrincipals, type Principals } from './quotas/principals.ts';
 import { SocketCounts } from './sockets/socket-counts.ts';
 import { RefusalLog } from './sockets/refusal-log.ts';
@@ -30,6 +31,7 @@ export interface GatewaySetup {
   readonly principals: Principals;
   readonly sockets: SocketCounts;
   readonly refusalLog: RefusalLog;
+  readonly principalLog: PrincipalLog;
 }
 
 export const setupOf = (options: GatewayCoreOptions): GatewaySetup => {
@@ -45,5 +47,6 @@ export const setupOf = (options: GatewayCoreOptions): GatewaySetup => {
     principals: options.principals ?? new LocalPrincipals(),
     sockets: options.sockets ?? new SocketCounts(),
     refusalLog: new RefusalLog({ clock, limits, logger, metrics }),
+    principalLog: new PrincipalLog({ clock, limits, logger }),
   };
 };

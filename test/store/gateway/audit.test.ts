@@ -243,11 +243,32 @@ test('refused requests are logged up to a limit each second, and counted beyond 
   await agent.failure(one);
   agent.ws.close();
   await agent.closed;
-  await rig.log.until((lines) => lines.some(({ fields }) => fields['suppressed'] === 1));
+  rig.clock.advance(1_000);
   expect(auditOf(rig, 'refused')).toMatchObject([
     { verb: 'get', key: 'nodes/web2/x', code: 'PERMISSION_DENIED' },
     { verb: 'write', reason: failure.message, code: 'QUOTA_EXCEEDED' },
     { suppressed: 1 },
+  ]);
+});
+
+test('a principal that reconnects gets no further log lines, and does not use up those of another', async () => {
+  await start({ auditLinesPerSecondMax: 2, connectionLinesPerMinuteMax: 4 });
+  const connectAndBeRefused = async (node: string): Promise<void> => {
+    const agent = await rig.greeted({ credentials: 'none', token: await tokenOf(node) });
+    await agent.failure(agent.request({ kind: 'get', key: 'nodes/db1/x', stale: false }));
+    agent.ws.close();
+    await agent.closed;
+  };
+  const linesOf = (node: string) =>
+    rig.log.lines.filter(({ fields }) => fields['principal'] === `puppet:${node}`);
+  for (let count = 0; count < 10; count += 1) await connectAndBeRefused('web7');
+  await connectAndBeRefused('web8');
+  await rig.log.until(() => linesOf('web8').length === 3);
+  expect(linesOf('web7')).toHaveLength(2 + 4);
+  rig.clock.advance(1_000);
+  expect(linesOf('web7').slice(6)).toMatchObject([
+    { fields: { audit: 'refused', suppressed: 8 } },
+    { fields: { suppressed: 16 }, message: 'further connection events were not logged' },
   ]);
 });
 

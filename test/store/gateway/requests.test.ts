@@ -290,6 +290,7 @@ describe('what is not allowed', () => {
     expect(audited()).toBe(20);
     agent.ws.close();
     await rig.port.until((port) => port.notices.some((notice) => notice.kind === 'closed'));
+    rig.clock.advance(1_000);
     expect(rig.log.lines.map((line) => line.fields['suppressed'])).toContain(30);
   });
 });

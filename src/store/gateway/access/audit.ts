@@ -1,9 +1,8 @@
 /**
- * Writes the audit log: refused requests, and changes to the cluster. Lines never contain values, and are rate-limited so
+ * Writes the audit log: refused requests, and changes to the cluster. Lines never contain values, and refusals are rate-limited so
  * that a client cannot flood the log. docs/guides/monitoring.md lists all lines.
  */
 import type { AnswerBody, Failure } from '../../../protocol/index.ts';
-import { LogBudget } from '../../../lib/admission/index.ts';
 import {
   auditRequestFields,
   auditedName,
@@ -30,7 +29,6 @@ export class Audit {
   readonly #connection: number;
   /** 'realm:name', once the agent is identified. */
   principal = 'nobody';
-  readonly #budget: LogBudget;
   /**
    * The names of audited requests without an answer, by request id. Created on demand, because most connections
    * never make any.
@@ -42,24 +40,10 @@ export class Audit {
   constructor(setup: GatewaySetup, connection: number) {
     this.#setup = setup;
     this.#connection = connection;
-    this.#budget = new LogBudget(setup.limits.auditLinesPerSecondMax);
   }
 
   refused({ verb, key, reason, failure }: AuditedRefusal): void {
-    if (!this.#budget.admits(this.#setup.clock.nowMs())) return;
-    this.logSuppressedCount();
-    this.#setup.logger.warn(
-      {
-        audit: 'refused',
-        connection: this.#connection,
-        principal: this.principal,
-        verb,
-        key,
-        reason,
-        code: failure.code,
-      },
-      'a request was refused',
-    );
+    this.#setup.principalLog.refusal({ ...this.#clientFields, verb, key, reason, code: failure.code });
   }
 
   /** The gateway has denied a write, whose answer will come from the server. */
@@ -109,7 +93,6 @@ export class Audit {
 
   /** Call it when the connection ends. Logs the outcome of unanswered requests as unknown. */
   ended(): void {
-    this.logSuppressedCount();
     for (const request of this.#unanswered?.values() ?? []) this.#logOutcome(request, outcomeUnknown);
     this.#unanswered = undefined;
   }
@@ -123,15 +106,5 @@ export class Audit {
 
   get #clientFields(): { readonly connection: number; readonly principal: string } {
     return { connection: this.#connection, principal: this.principal };
-  }
-
-  /** Logs how many refusals the rate limit has suppressed. */
-  logSuppressedCount(): void {
-    const suppressed = this.#budget.takeSuppressed();
-    if (suppressed === 0) return;
-    this.#setup.logger.warn(
-      { audit: 'refused', connection: this.#connection, principal: this.principal, suppressed },
-      'further refused requests were not logged',
-    );
   }
 }

@@ -209,7 +209,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     });
     this.#ws.on('error', (error) => {
       // Only log it: ws closes the connection itself.
-      this.#setup.logger.info(
+      this.#setup.principalLog.connectionEvent(
         { connection: this.id, principal: this.principal, problem: error.message },
         'a connection violated the WebSocket protocol or was lost',
       );
@@ -403,7 +403,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       revocations.find(identity.credential) === undefined &&
       !readsLess(scope, policies.scopeFor(identity.principal));
     if (mayRead) return true;
-    this.#setup.logger.info(
+    this.#setup.principalLog.connectionEvent(
       { connection: this.id, principal: this.principal },
       'dropped a closing connection: its agent is no longer allowed to read the unsent data',
     );
@@ -491,7 +491,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   /** Closes the connection with a close frame. Messages that are still queued in the outbox are dropped. */
   close(code: number, reason: string): void {
     if (this.ended) return;
-    this.#setup.logger.info(
+    this.#setup.principalLog.connectionEvent(
       { connection: this.id, principal: this.principal, code, reason },
       'closing a connection',
     );
@@ -533,7 +533,10 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       // It ended before its hello was accepted, and has not been counted as refused for another reason.
       this.#setup.metrics.connectionRefused('hello');
     }
-    this.#setup.logger.info({ connection: this.id, principal: this.principal, code }, 'a connection ended');
+    this.#setup.principalLog.connectionEvent(
+      { connection: this.id, principal: this.principal, code },
+      'a connection ended',
+    );
     this.#owner.ended(this);
   }
 
@@ -631,7 +634,10 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   }
 
   renewed(request: number, expiresInMs: number): void {
-    this.#setup.logger.info({ connection: this.id, principal: this.principal }, 'a token was renewed');
+    this.#setup.principalLog.connectionEvent(
+      { connection: this.id, principal: this.principal },
+      'a token was renewed',
+    );
     this.#outbox.add({ kind: 'own_answer', request, body: { kind: 'authenticated', expiresInMs } });
   }
 

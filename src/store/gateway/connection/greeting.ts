@@ -216,7 +216,7 @@ export class Greeting {
     const { principal } = authentication;
     const welcome = welcomeOf(setup, localStatus, authentication, level, limits);
     outbox.sendNow({ welcome, answers: [], pushes: [] });
-    setup.logger.info(
+    setup.principalLog.connectionEvent(
       { connection: id, principal, client: clientName, version: clientVersion, remote },
       'an agent connected',
     );
