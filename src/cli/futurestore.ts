@@ -3,6 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as pause } from 'node:timers/promises';
+import { stopCompiler } from '../lib/garbage/index.ts';
 import { useCompileCache } from './command/compile-cache.ts';
 import type { OutlinedCommand } from './command/completion/outline.ts';
 import type { CommandEnvironment } from './command/environment.ts';
@@ -13,6 +14,8 @@ import { packageVersion } from './package-version.ts';
  * the same key press. A later one ends the process at once.
  */
 const samePressMs = 500;
+
+process.once('exit', stopCompiler);
 
 const commandLine = process.argv.slice(2);
 const [first, second] = commandLine;
@@ -144,4 +147,6 @@ if (process.connected) process.disconnect();
 const outputFlushed = Promise.all([flushed(process.stdout), flushed(standardError)]);
 // A stalled reader must not keep an interrupted process alive.
 await Promise.race([outputFlushed, interrupted]);
+// If the event loop runs empty, Node.js waits for the compiler before it emits `exit`.
+stopCompiler();
 exitSoon();

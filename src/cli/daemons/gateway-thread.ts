@@ -5,6 +5,7 @@ import type { GatewayThreadData } from '../../store/gateway/index.ts';
 import { createLogger } from './logger.ts';
 import { threadOutput, type ThreadLog } from './log-threads.ts';
 import { useSmallBufferPool } from './server-memory.ts';
+import { exitOnRequest } from './server-thread.ts';
 
 /** The thread's `workerData`. */
 export interface GatewayWorkerData {
@@ -13,6 +14,7 @@ export interface GatewayWorkerData {
 }
 
 if (parentPort === null) throw new Error('this file runs only in a server thread');
+exitOnRequest();
 useSmallBufferPool();
 const { gateway, log } = workerData as GatewayWorkerData;
 // Each thread has its own connection numbers, so log lines include the thread's index.

@@ -9,6 +9,7 @@ import {
 import { RemoteServer, toServer } from '../../store/threads/index.ts';
 import { countingErrors, createLogger, limitedPerProducer } from './logger.ts';
 import { threadOutput, type ThreadLog } from './log-threads.ts';
+import { exitOnRequest } from './server-thread.ts';
 
 export interface OrchestratorThreadStart extends Pick<OrchestratorOptions, 'firstConnection' | 'policies'> {
   readonly log: ThreadLog;
@@ -22,6 +23,7 @@ export type OrchestratorMessage =
 const heartbeatEachMs = 1000;
 
 if (parentPort === null) throw new Error('this file runs only in a server thread');
+exitOnRequest();
 const { log, heartbeat, ...options } = workerData as OrchestratorThreadStart;
 setInterval(() => Atomics.add(heartbeat, 0, 1), heartbeatEachMs);
 /** A proxy for the server in the main thread. The orchestrator reads and writes futures through it. */

@@ -1,6 +1,5 @@
 /** Runs a server's orchestrator in its own thread, so that neither its work nor its errors affect the Raft loop. */
 import { extname } from 'node:path';
-import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import { noBytes } from '../../lib/values/index.ts';
 import { superviseOrchestrator } from '../../orchestration/orchestrator/index.ts';
@@ -12,6 +11,7 @@ import { countingErrors } from './logger.ts';
 import type { ThreadLogs } from './log-threads.ts';
 import type { OrchestratorMessage, OrchestratorThreadStart } from './orchestrator-thread.ts';
 import { addRerunMetrics } from './rerun-metrics.ts';
+import { ServerThread } from './server-thread.ts';
 
 export interface OrchestratorThreadsOptions {
   /** The server that runs in this process. */
@@ -54,7 +54,7 @@ export const orchestrateInThreads = ({
       const log = threadLogs.open();
       const workerData: OrchestratorThreadStart = { ...options, log, heartbeat };
       const script = new URL(`./orchestrator-thread${extname(import.meta.url)}`, import.meta.url);
-      const worker = new Worker(script, {
+      const worker = new ServerThread(script, {
         workerData,
         transferList: [log.port],
         resourceLimits: { maxYoungGenerationSizeMb },

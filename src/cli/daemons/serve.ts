@@ -1,7 +1,6 @@
 /** Runs one server process: reads its files, starts this member of the cluster and the orchestrator, and stops them. */
 import { extname } from 'node:path';
 import process from 'node:process';
-import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import { whenAborted } from '../../lib/waiting/index.ts';
 import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
@@ -34,6 +33,7 @@ import {
   useSmallBufferPool,
   letHeapGrow,
 } from './server-memory.ts';
+import { ServerThread } from './server-thread.ts';
 import { notifySystemd } from './systemd-notify.ts';
 import { Backups } from './upkeep/backups.ts';
 import { JobThreads } from './upkeep/job-threads.ts';
@@ -108,8 +108,8 @@ export interface ServeOptions {
   readonly notifySocket?: string | undefined;
 }
 
-const startGatewayThread = (start: GatewayWorkerData): Worker =>
-  new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), {
+const startGatewayThread = (start: GatewayWorkerData): ServerThread =>
+  new ServerThread(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), {
     workerData: start,
     transferList: [start.log.port],
   });

@@ -1,10 +1,12 @@
 /** The entry point of a thread that runs one periodic job of a server. An error ends the thread, and the server reports it. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { RemoteServer, toServer } from '../../store/threads/index.ts';
+import { exitOnRequest } from './server-thread.ts';
 import type { JobThreadStart } from './upkeep/job-threads.ts';
 import { InProcessClient } from './upkeep/port-client.ts';
 
 if (parentPort === null) throw new Error('this file runs only in a server thread');
+exitOnRequest();
 const { job, connection } = workerData as JobThreadStart;
 /** A proxy for the server in the main thread, through which the job reads the store. */
 const server = new RemoteServer(parentPort);

@@ -9,6 +9,10 @@ const jitOn = ['--opt', '--sparkplug', ...(hasMaglev ? ['--maglev'] : [])];
 const flagsByPurpose = {
   /** Makes `gc()` available in new contexts. */
   exposeCollector: ['--expose-gc'],
+  /** Makes V8's `%` functions available to new scripts. */
+  exposeIntrinsics: ['--allow-natives-syntax'],
+  /** Starts no further compilation in the background. */
+  exit: jitOff,
   /** Switches a regular expression that backtracks too much to a linear-time engine. */
   boundBacktracking: ['--enable-experimental-regexp-engine-on-excessive-backtracks'],
 

@@ -1,10 +1,12 @@
 /** The process that executes one order. It reads the order's directory from standard input. See `carry-out.ts`. */
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
+import { stopCompiler } from '../../lib/garbage/index.ts';
 import { runnerName } from '../../orchestration/processes/index.ts';
 import { executeOrder } from './carry-out.ts';
 import { orderMarkerVariable } from './task.ts';
 
+process.once('exit', stopCompiler);
 // A relay of an older version that is still running passes it as an argument.
 const directory = process.argv[2] ?? readFileSync(0, 'utf8');
 // The order was not started, or the relay has died.
@@ -19,4 +21,4 @@ process.on('SIGTERM', () => cancelled.abort());
 // The relay reports the result when this process has exited, so Node.js's own cleanup is skipped.
 process.on('beforeExit', () => process.exit());
 // A rejection ends the process, with the error in its log.
-void executeOrder(directory, cancelled.signal);
+void executeOrder(directory, cancelled.signal).then(stopCompiler);

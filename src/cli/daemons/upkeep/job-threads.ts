@@ -5,9 +5,9 @@
  * Jobs read the store through a port, the server's in-process interface for gateways. Each job has its own connection number there.
  */
 import { extname } from 'node:path';
-import { Worker } from 'node:worker_threads';
 import { RemoteGateway } from '../../../store/index.ts';
 import type { GatewayEvent, RunningMember } from '../../../store/index.ts';
+import { ServerThread } from '../server-thread.ts';
 import { InProcessClient, type Port } from './port-client.ts';
 import type { BackupJob } from './save-backup.ts';
 import type { Survey } from './survey.ts';
@@ -66,7 +66,7 @@ export class JobThreads {
     return this.#withConnection(async (port, connection) => {
       const script = new URL(`../upkeep-thread${extname(import.meta.url)}`, import.meta.url);
       const workerData: JobThreadStart = { job, connection };
-      const worker = new Worker(script, { workerData, resourceLimits });
+      const worker = new ServerThread(script, { workerData, resourceLimits });
       let threadLink: RemoteGateway | undefined;
       let timer: NodeJS.Timeout | undefined;
       const terminate = (): void => {
