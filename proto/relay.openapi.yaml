@@ -909,7 +909,9 @@ components:
         retryable: { type: boolean, description: The same request may succeed later }
         details:
           type: object
-          description: 'For FUTURE_REJECTED: key, generation, code, message and producer of the rejected future'
+          description: >-
+            For FUTURE_REJECTED: key, generation, code, message and producer of the rejected future. For TIMED_OUT: expired, if the cause is a
+            TTL or deadline, and not the request's timeout
     Status:
       type: object
       required: [connected, server, cluster_id, principal, revision, since, queue, cache, prefetched, version]

@@ -5,7 +5,7 @@
  * An answer can arrive after the claim has expired and another client has taken over. So the TTL is counted from before the request, and
  * if nothing is left of it when the answer arrives, the claim is made again.
  */
-import { FuturestoreError } from '../protocol/index.ts';
+import { FuturestoreError, markExpired } from '../protocol/index.ts';
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
 import type { ClientEnvironment } from './environment.ts';
 import { TimedOutError } from './errors.ts';
@@ -163,7 +163,7 @@ const nowOf = (port: ClaimPort): LocalTime =>
 function notConfirmedError(key: string, ttlMs: number | undefined): FuturestoreError {
   const ttl = ttlMs === undefined ? 'its remaining TTL' : `its TTL of ${String(ttlMs)} ms`;
   const message = `the claim of ${key} could not be confirmed within ${ttl}, in ${String(lateAnswersMax)} attempts: claim it with a longer TTL`;
-  return new TimedOutError(message, /* mayHaveHappened */ true);
+  return markExpired(new TimedOutError(message, /* mayHaveHappened */ true));
 }
 
 function nameOf(key: string, principal: string | undefined): string {

@@ -87,6 +87,10 @@ export class FuturestoreError extends Error {
 export const hasErrorCode = (error: unknown, code: string): error is Error =>
   error instanceof Error && 'code' in error && error.code === code;
 
+/** Marks a TIMED_OUT that a TTL or deadline has caused, so that the command does not suggest a longer timeout. */
+export const markExpired = (error: FuturestoreError): FuturestoreError =>
+  Object.assign(error, { expired: true });
+
 /** An error as plain data, for answers, the replicated log, and other modules. */
 export interface Failure {
   readonly code: ErrorCode;

@@ -1,5 +1,5 @@
 /** The TTL or deadline of a queued write counts from its acceptance. Once it has ended, the write could only destroy a newer value. */
-import { FuturestoreError } from '../protocol/index.ts';
+import { FuturestoreError, markExpired } from '../protocol/index.ts';
 import type { Operation } from '../protocol/index.ts';
 
 /** Shorter delays are not deducted. Every write spends some time in the queue, and one with a TTL of 1 ms must still be sent. */
@@ -31,8 +31,10 @@ export const describeLifetime = (operation: Operation): string =>
   `its ${operation.kind === 'declare' ? 'deadline' : 'TTL'} of ${String(lifetimeMsOf(operation))} ms`;
 
 export const expiredUnsentError = (operation: Operation, ageMs: number): FuturestoreError =>
-  new FuturestoreError(
-    'TIMED_OUT',
-    `${operation.kind} ${operation.key} was not sent, because ${describeLifetime(operation)} ended during ` +
-      `${Math.floor(ageMs)} ms in the relay's queue: write again if it is still needed`,
+  markExpired(
+    new FuturestoreError(
+      'TIMED_OUT',
+      `${operation.kind} ${operation.key} was not sent, because ${describeLifetime(operation)} ended during ` +
+        `${Math.floor(ageMs)} ms in the relay's queue: write again if it is still needed`,
+    ),
   );

@@ -1,5 +1,6 @@
 /** How long a claim is valid, if answers take time. */
 import { describe, expect, test } from 'vitest';
+import { describeError } from '../../src/cli/command/exit-codes.ts';
 import { claimThroughRelay } from '../../src/cli/command/relay-claim.ts';
 import { claimKey } from '../../src/client/index.ts';
 import type { AnswerBody, Future } from '../../src/protocol/index.ts';
@@ -67,6 +68,7 @@ describe('a claim with a TTL', () => {
       code: 'TIMED_OUT',
       message: expect.stringContaining('within its TTL of 100 ms') as string,
     });
+    expect(describeError(claim.error).line).toMatch(/claim it with a longer TTL$/);
   });
 
   test('keeps its end if it is repeated without a TTL', async () => {
@@ -116,6 +118,9 @@ describe('a claim with a TTL', () => {
   test('is timed by the command if the relay is too old to do that', async () => {
     const ask = () => Promise.resolve({ won: true, winner: 'web1' });
     expect((await claimThroughRelay(key, 60_000, ask)).validForMs).toBeLessThan(60_000);
-    await expect(claimThroughRelay(key, 1, ask)).rejects.toMatchObject({ code: 'TIMED_OUT' });
+    expect(await claimThroughRelay(key, 1, ask).catch((error: unknown) => describeError(error))).toEqual({
+      line: expect.stringMatching(/claim it with a longer TTL$/) as string,
+      exit: 4,
+    });
   });
 });

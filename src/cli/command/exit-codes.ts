@@ -127,7 +127,7 @@ export const rejectionText = (key: string, { code, message }: Rejection): string
 
 /**
  * The line for standard error, and the exit code. `withAdvice` appends the advice for client commands, unless the error has its own
- * (`hasAdvice`).
+ * (`hasAdvice`), or is about a TTL (`markExpired`).
  */
 export const describeError = (
   error: unknown,
@@ -137,6 +137,6 @@ export const describeError = (
   if (!(error instanceof Error)) return { line: oneLine(String(error)), exit: exitCodes.other };
   if (!hasCode(error)) return { line: oneLine(error.message), exit: exitCodes.other };
   const { exit, advice } = exitsByCode[error.code];
-  const omitsAdvice = advice === undefined || !withAdvice || 'hasAdvice' in error;
+  const omitsAdvice = advice === undefined || !withAdvice || 'hasAdvice' in error || 'expired' in error;
   return { line: oneLine(omitsAdvice ? error.message : `${error.message} (${advice})`), exit };
 };

@@ -1,6 +1,6 @@
 /** Judges a relay's answer to a claim when it reaches the command, because the claim may have expired on the way. */
 import type { Claim } from '../../client/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
+import { FuturestoreError, markExpired } from '../../protocol/index.ts';
 
 /** The response to POST /v1/claim. Relays of earlier releases send only `won` and `winner`. */
 export interface JsonClaim {
@@ -46,5 +46,5 @@ export const claimThroughRelay = async (
     if (validForMs > 0) return { ...claim, validForMs, validUntilMs: nowMs + validForMs };
   }
   const text = `the claim of ${key} had expired twice when the relay's answer arrived, after ${spentMs} ms in all: claim it with a longer TTL`;
-  throw new FuturestoreError('TIMED_OUT', text);
+  throw markExpired(new FuturestoreError('TIMED_OUT', text));
 };

@@ -1,6 +1,6 @@
 /** Converts between the JSON of the relay's HTTP API and the client's futures, errors, operations and events. */
 import { FutureRejectedError } from '../../client/index.ts';
-import { FuturestoreError, isErrorCode } from '../../protocol/index.ts';
+import { FuturestoreError, isErrorCode, markExpired } from '../../protocol/index.ts';
 import type { Future, Operation } from '../../protocol/index.ts';
 import type { SubscriptionEvent } from './environment.ts';
 
@@ -68,7 +68,8 @@ export const errorFromJson = ({ code, message, details = {} }: JsonError): Futur
     const rejection = { code: String(details['code']), message: String(details['message']) };
     return new FutureRejectedError(String(key), rejection, Number(generation), String(producer));
   }
-  return new FuturestoreError(isErrorCode(code) ? code : 'INTERNAL', message);
+  const error = new FuturestoreError(isErrorCode(code) ? code : 'INTERNAL', message);
+  return details['expired'] === true ? markExpired(error) : error;
 };
 
 export const operationAsJson = ({

@@ -64,7 +64,7 @@ export const errorAsJson = (error: FuturestoreError): Record<string, unknown> =>
   code: error.code,
   message: error.message,
   retryable: error.retryable,
-  details: detailsOf(error),
+  details: { ...detailsOf(error), ...('expired' in error && { expired: true }) },
 });
 
 export const answerWith = (
