@@ -143,7 +143,7 @@ export class Sender {
     const isFirstAttempt = this.#isCertainlyUnsent;
     const ageMs = this.#queue.ageMs(entry);
     if (sendableForMs(entry.operation, ageMs) === 0) {
-      this.#finishAsExpired(entry, ageMs);
+      await this.#finishAsExpired(entry, ageMs);
       return;
     }
     this.#isCertainlyUnsent = false;
@@ -153,7 +153,7 @@ export class Sender {
       const [result] = results;
       if (result === undefined)
         throw new FuturestoreError('PROTOCOL_ERROR', "the server's response to a write has no result");
-      this.#finish(entry, { state: 'committed', result });
+      await this.#finish(entry, { state: 'committed', result });
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       entry.lastError = error;
@@ -222,7 +222,7 @@ export class Sender {
         // The servers check policies before they detect duplicates, so an earlier attempt may have succeeded. Only the log's own
         // refusal for a quota, which names the operation, rules that out.
         if (isFirstAttempt || (error.code === 'QUOTA_EXCEEDED' && error instanceof OperationFailedError))
-          this.#finish(entry, { state: 'failed', error });
+          await this.#finish(entry, { state: 'failed', error });
         else
           await this.#recoverOutcome(
             entry,
@@ -230,7 +230,7 @@ export class Sender {
           );
         return;
       default:
-        this.#finish(entry, { state: 'failed', error });
+        await this.#finish(entry, { state: 'failed', error });
     }
   }
 
@@ -255,8 +255,8 @@ export class Sender {
     // An unchanged key proves nothing while the write can still arrive, so `did_not_happen` counts as unknown.
     const evidence = this.#evidenceFor(entry, reading);
     if (evidence === 'happened' && reading.future !== undefined)
-      this.#finishAsCommitted(entry, reading.future);
-    else this.#finishAsUnknown(entry, why);
+      await this.#finishAsCommitted(entry, reading.future);
+    else await this.#finishAsUnknown(entry, why);
   }
 
   /** For a write that another process may have sent: finishes it without sending, unless its key proves that it was not applied. */
@@ -266,8 +266,8 @@ export class Sender {
     const evidence = this.#evidenceFor(entry, reading);
     if (evidence === 'did_not_happen') return 'safe_to_send';
     if (evidence === 'happened' && reading.future !== undefined)
-      this.#finishAsCommitted(entry, reading.future);
-    else this.#finishAsUnknown(entry, directoryCopiedReason);
+      await this.#finishAsCommitted(entry, reading.future);
+    else await this.#finishAsUnknown(entry, directoryCopiedReason);
     return 'finished';
   }
 
@@ -295,32 +295,36 @@ export class Sender {
     return evidenceOf(entry.operation, future, this.#uplink.connected?.principal, acceptedAtMs);
   }
 
-  #finishAsCommitted(entry: QueuedWrite, { state, generation, revision }: Future): void {
-    this.#finish(entry, { state: 'committed', result: { state, generation, revision, unchanged: true } });
+  async #finishAsCommitted(entry: QueuedWrite, { state, generation, revision }: Future): Promise<void> {
+    await this.#finish(entry, {
+      state: 'committed',
+      result: { state, generation, revision, unchanged: true },
+    });
   }
 
   /** If an attempt may have arrived, the key proves nothing: the write's value would have expired, and an equal one is another write's. */
-  #finishAsExpired(entry: QueuedWrite, ageMs: number): void {
+  async #finishAsExpired(entry: QueuedWrite, ageMs: number): Promise<void> {
     const { operation } = entry;
     if (this.#isCertainlyUnsent)
-      this.#finish(entry, { state: 'failed', error: expiredUnsentError(operation, ageMs) });
-    else this.#finishAsUnknown(entry, `${describeLifetime(operation)} ended before the servers responded`);
+      await this.#finish(entry, { state: 'failed', error: expiredUnsentError(operation, ageMs) });
+    else
+      await this.#finishAsUnknown(entry, `${describeLifetime(operation)} ended before the servers responded`);
   }
 
-  #finishAsUnknown(entry: QueuedWrite, why: string): void {
+  async #finishAsUnknown(entry: QueuedWrite, why: string): Promise<void> {
     const { operation } = entry;
     const text = `the outcome of ${operation.kind} ${operation.key} is unknown: ${why}; read the key, then write again`;
-    this.#finish(entry, { state: 'failed', error: new FuturestoreError('OUTCOME_UNKNOWN', text) });
+    await this.#finish(entry, { state: 'failed', error: new FuturestoreError('OUTCOME_UNKNOWN', text) });
   }
 
-  #finish(entry: QueuedWrite, result: Parameters<WriteQueue['end']>[1]): void {
+  async #finish(entry: QueuedWrite, result: Parameters<WriteQueue['end']>[1]): Promise<void> {
     const { id, operation } = entry;
     if (result.state === 'failed' && entry.volatile === undefined) {
       const { kind, key } = operation;
       this.#logger.warn({ id, kind, key, code: result.error.code }, 'a write failed');
     }
     this.#clearMark();
-    this.#queue.end(entry, result);
+    await this.#queue.end(entry, result);
   }
 
   #isMarked(entry: QueuedWrite): boolean {

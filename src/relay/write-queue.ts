@@ -7,7 +7,7 @@
  */
 import { strict as assert } from 'node:assert';
 import { createHash, createHmac } from 'node:crypto';
-import { FuturestoreError, isErrorCode, requestProblem } from '../protocol/index.ts';
+import { FuturestoreError, isErrorCode, markExpired, requestProblem } from '../protocol/index.ts';
 import type { FutureState, Operation } from '../protocol/index.ts';
 import { Notifier, until } from './notifier.ts';
 import { clusterMsAtMost, elapsedMs } from './clock.ts';
@@ -320,14 +320,23 @@ export class WriteQueue {
     throw new FuturestoreError('QUEUE_FULL', text);
   }
 
-  /** Removes the first write from the queue, and records its outcome. */
-  end(entry: QueuedWrite, completion: Completion): void {
+  /**
+   * Removes the first write from the queue, and records its outcome. If a power loss undoes this, the next process resends the write. A
+   * committed write then gets the same answer, but a failed one might succeed. So a failure is synced before any program learns of it.
+   */
+  async end(entry: QueuedWrite, completion: Completion): Promise<void> {
     assert(entry === this.first, `write ${entry.id} has ended before write ${this.first?.id}`);
     const error = completion.state === 'failed' ? completion.error : undefined;
+    const outcome = outcomeOf(entry, completion);
+    if (entry.volatile === undefined) {
+      this.#state.remove(entryPrefix + paddedId(entry.id));
+      this.#state.put(outcomePrefix + paddedId(entry.id), outcomeToRecord(outcome));
+      if (error !== undefined) await this.#state.synced();
+    }
     if (error !== undefined || entry.volatile !== undefined)
       for (const one of [entry.operation, ...(entry.volatile?.rest ?? [])]) this.onOtherOutcome(one, error);
     if (entry.volatile === undefined) {
-      this.#replaceWithOutcome(entry, completion);
+      this.#replaceWithOutcome(entry, outcome);
       this.#evictOldestOutcomes();
     } else {
       entry.volatile.completion = completion;
@@ -336,24 +345,13 @@ export class WriteQueue {
     this.changed.notify();
   }
 
-  #replaceWithOutcome({ id, operation, request, bytes }: QueuedWrite, completion: Completion): void {
-    const { kind, key } = operation;
-    const outcome: QueuedWriteOutcome = {
-      id,
-      kind,
-      key,
-      ...(request !== undefined && { request }),
-      ...completion,
-    };
+  #replaceWithOutcome({ id, operation, bytes }: QueuedWrite, outcome: QueuedWriteOutcome): void {
     if (outcome.state === 'committed') {
       this.#revision = outcome.result.revision;
       this.onCommitted(operation, outcome.result);
     }
     this.#entries.delete(id);
     this.#bytes -= bytes;
-    this.#state.remove(entryPrefix + paddedId(id));
-    // Not synced: if this is lost, the next process resends the write with the same session and number, and gets the same answer.
-    this.#state.put(outcomePrefix + paddedId(id), outcomeToRecord(outcome));
     this.#outcomes.set(id, outcome);
   }
 
@@ -413,10 +411,18 @@ export class WriteQueue {
   }
 }
 
+const outcomeOf = ({ id, operation, request }: QueuedWrite, completion: Completion): QueuedWriteOutcome => ({
+  id,
+  kind: operation.kind,
+  key: operation.key,
+  ...(request !== undefined && { request }),
+  ...completion,
+});
+
 const outcomeToRecord = (outcome: QueuedWriteOutcome): unknown => {
   if (outcome.state === 'committed') return outcome;
   const { code, message } = outcome.error;
-  return { ...outcome, error: { code, message } };
+  return { ...outcome, error: { code, message, ...('expired' in outcome.error && { expired: true }) } };
 };
 
 /** A code that only a later version knows becomes INTERNAL. */
@@ -426,5 +432,6 @@ const outcomeFromRecord = (record: unknown): QueuedWriteOutcome => {
   };
   if (stored.state === 'committed') return stored;
   const { code, message } = stored.error;
-  return { ...stored, error: new FuturestoreError(isErrorCode(code) ? code : 'INTERNAL', message) };
+  const error = new FuturestoreError(isErrorCode(code) ? code : 'INTERNAL', message);
+  return { ...stored, error: 'expired' in stored.error ? markExpired(error) : error };
 };

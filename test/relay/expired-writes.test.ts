@@ -1,5 +1,7 @@
 /** Writes and claims whose TTL or deadline ends while the relay has no connection. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { describeError } from '../../src/cli/command/exit-codes.ts';
+import { errorFromJson, type JsonError } from '../../src/cli/command/relay-json.ts';
 import { textOf } from '../../src/client/index.ts';
 import type { Future } from '../../src/protocol/index.ts';
 import { resolveTo } from '../../src/protocol/index.ts';
@@ -70,6 +72,18 @@ describe('a queued write', () => {
       error: { code: 'TIMED_OUT', message: expect.stringContaining('was not sent') as string },
     });
     expect(await stored()).toMatchObject({ state: 'resolved', revision });
+  });
+
+  test('that has expired is reported without the advice to allow more time, also after a restart', async () => {
+    await disconnect();
+    const id = idOf(await relay.post('/v1/resolve', { ...announcement, wait: 'queued' }));
+    site.passes(hourMs);
+    const lineOf = (outcome: unknown): string =>
+      describeError(errorFromJson((outcome as { error: JsonError }).error)).line;
+    expect(lineOf(await outcomeAfterRepair(id))).toMatch(/write again if it is still needed$/);
+    await relay.close();
+    const { body } = await (await site.relay()).ask(`/v1/queue/${id}`);
+    expect(lineOf(body)).toMatch(/write again if it is still needed$/);
   });
 
   test('is not sent if the machine has been up for longer than its TTL, whatever the wall clock shows', async () => {
