@@ -1,7 +1,7 @@
 /**
  * The checker of client histories, in the manner of etcd's `tests/robustness`.
  *
- * For: judging the store's guarantees by what programs asked and were told, through the library and through relays.
+ * For: judging the store's guarantees by the requests of programs and their responses, through the library and through relays.
  * Owns: the format of a history (records.ts), and one file for each family of rules (rules/).
  * May call: nothing of the product. A rule states a promise as a user would, so that it cannot share a mistake with the code.
  * Promises: a violation is certain, given the tolerances. A case that the history leaves open is counted as undecided, never as kept.

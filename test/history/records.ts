@@ -1,5 +1,5 @@
 /**
- * A history: what programs asked and were told, and when faults began and ended. All times are by one clock that never jumps,
+ * A history: the requests of programs, their responses, and the times of faults. All times are by one clock that never jumps,
  * virtual or real. The records may be in any order.
  */
 

@@ -86,7 +86,7 @@ export interface CatchUpProgress {
   readonly base: number;
   /** The state that the present pass reads. Undefined between passes. */
   pin: Pin | undefined;
-  /** Whether the client was told that a pass is in progress, and must be told of its end. */
+  /** Whether the client has been notified of a pass in progress, and must therefore be notified when it finishes. */
   hasReportedPass: boolean;
   /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
   hasReportedCaughtUp: boolean;

@@ -67,7 +67,7 @@ module PuppetX
         File.socket?(socket)
       end
 
-      # Whether the relay was last waited for in vain. Then each request is tried only once.
+      # Whether the last wait for the relay has timed out. Then each request is tried only once.
       def given_up?
         @given_up
       end
