@@ -97,7 +97,7 @@ export class Writes {
   /** Judges the suspects that need not wait any longer. Call it at the end of each iteration. */
   advance(): void {
     if (this.#suspectsBySession.size === 0) return;
-    for (const [session, suspect] of [...this.#suspectsBySession]) {
+    for (const [session, suspect] of this.#suspectsBySession) {
       const { inFlight, write } = suspect;
       if (!inFlight.isFinished) {
         if (!suspect.isStateCurrent || this.#options.commands.hasPendingWrite(session)) continue;
