@@ -384,20 +384,23 @@ export class Client {
    */
   subscribe(patterns: string | readonly string[], options: SubscribeOptions = {}): Subscription {
     const list = typeof patterns === 'string' ? [patterns] : [...patterns];
-    return this.#engine.subscribe(list, startOf(options.from), options.signal);
+    const watcher = options.markStates === true ? { fellBehind: () => {}, ended: () => {} } : undefined;
+    return this.#engine.subscribe(list, startOf(options.from), options.signal, watcher);
   }
 
   /**
    * Keeps a local copy of the values that match the patterns. Iterating yields its latest state after each change, and every state is one
    * that the store really had. Throws at once if a pattern is invalid or the client is closed.
    */
-  mirror(patterns: string | readonly string[], { signal }: MirrorOptions = {}): Mirror {
+  mirror(patterns: string | readonly string[], { signal, localExpiry = true }: MirrorOptions = {}): Mirror {
     const list = typeof patterns === 'string' ? [patterns] : [...patterns];
+    // Without the default timeout: a mirror outlasts any outage.
+    const clock = async (ending: AbortSignal): Promise<number> =>
+      this.#engine.request({ kind: 'clock' }, toClusterTime, { signal: ending });
     return new Mirror({
       environment: this.#environment,
       subscribe: (watcher) => this.#engine.subscribe(list, { kind: 'present_state' }, signal, watcher),
-      // Without the default timeout: a mirror outlasts any outage.
-      clock: async (ending) => this.#engine.request({ kind: 'clock' }, toClusterTime, { signal: ending }),
+      ...(localExpiry && { clock }),
     });
   }
 

@@ -66,7 +66,8 @@ export {
 export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
 export type { LearnedServers, ServerMemory } from './known-servers.ts';
-export type { Mirror, MirrorState } from './mirror.ts';
+export { Mirror } from './mirror.ts';
+export type { MirrorPort, MirrorSource, MirrorState } from './mirror.ts';
 export { openTunnel, proxyProblem, requestRoute, shownProxy } from './proxy.ts';
 export { connect, connectWithProfile } from './node-environment.ts';
 export type { ConnectOptions } from './node-environment.ts';

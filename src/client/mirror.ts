@@ -19,11 +19,20 @@ export interface MirrorState {
   readonly isCurrent: boolean;
 }
 
+/** A subscription, at the servers or through a relay, that reports `caught_up` after each exact state. */
+export type MirrorSource = AsyncIterable<SubscriptionEvent> & Pick<Subscription, 'isExact' | 'return'>;
+
 export interface MirrorPort {
-  readonly environment: ClientEnvironment;
-  subscribe(watcher: SubscriptionWatcher): Subscription;
-  clock(signal: AbortSignal): Promise<number>;
+  readonly environment: Pick<ClientEnvironment, 'now' | 'setTimer' | 'clearTimer' | 'defer'>;
+  subscribe(watcher: SubscriptionWatcher): MirrorSource;
+  /** Reads cluster time. Without it, only the subscription reports that a value has expired. */
+  readonly clock?: (signal: AbortSignal) => Promise<number>;
 }
+
+type Clock = Pick<MirrorClock, 'nowMs' | 'start' | 'refreshIfDue'>;
+
+/** No TTL ends by this clock. */
+const stoppedClock: Clock = { nowMs: -Infinity, start: () => Promise.resolve(), refreshIfDue: () => {} };
 
 const isSameState = (one: MirrorState, other: MirrorState): boolean => {
   if (one.isCurrent !== other.isCurrent || one.values.size !== other.values.size) return false;
@@ -33,9 +42,9 @@ const isSameState = (one: MirrorState, other: MirrorState): boolean => {
 };
 
 export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
-  readonly #environment: ClientEnvironment;
-  readonly #subscription: Subscription;
-  readonly #clock: MirrorClock;
+  readonly #environment: MirrorPort['environment'];
+  readonly #subscription: MirrorSource;
+  readonly #clock: Clock;
   /** Aborted when the subscription ends. */
   readonly #ending = new AbortController();
   readonly #states = this.#generateStates();
@@ -62,7 +71,11 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
 
   constructor(port: MirrorPort) {
     this.#environment = port.environment;
-    this.#clock = new MirrorClock(port.environment, () => port.clock(this.#ending.signal));
+    const { clock } = port;
+    this.#clock =
+      clock === undefined
+        ? stoppedClock
+        : new MirrorClock(port.environment, () => clock(this.#ending.signal));
     this.#subscription = port.subscribe({
       fellBehind: () => this.#setCurrent(false),
       ended: () => this.#ending.abort(),

@@ -102,9 +102,14 @@ export interface SubscribeOptions {
   readonly from?: 'present' | 'new' | Position | undefined;
   /** Ends the subscription; the iterator throws CANCELLED. */
   readonly signal?: AbortSignal;
+  /** Reports `caught_up` each time that the events so far add up to the exact state of one revision, and only then. */
+  readonly markStates?: boolean;
 }
 
-export type MirrorOptions = Pick<SubscribeOptions, 'signal'>;
+export interface MirrorOptions extends Pick<SubscribeOptions, 'signal'> {
+  /** False: a value stays until the servers report its expiry, so an outage drops none. Default: true. */
+  readonly localExpiry?: boolean;
+}
 
 export interface NewMember {
   /** The CN of its certificate. */

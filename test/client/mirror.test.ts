@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { textOf, type Client, type Mirror, type MirrorState } from '../../src/client/index.ts';
+import {
+  textOf,
+  type Client,
+  type Mirror,
+  type MirrorOptions,
+  type MirrorState,
+} from '../../src/client/index.ts';
 import { protocolLevel, type Change, type Push } from '../../src/protocol/index.ts';
 import { World, change, futureOf, watch, welcome, type Server } from './support/world.ts';
 
@@ -15,12 +21,12 @@ class Rig {
   end: unknown;
   #id = 0;
 
-  constructor({ level = protocolLevel, signal }: { level?: number; signal?: AbortSignal } = {}) {
+  constructor({ level = protocolLevel, ...options }: { level?: number } & MirrorOptions = {}) {
     this.server.welcome = { ...welcome, level };
     this.server.handle = ({ body }) =>
       body.kind === 'clock' ? { kind: 'clock', clusterTimeMs: this.clusterMs } : undefined;
     this.client = this.world.client();
-    this.mirror = this.client.mirror('k/**', signal && { signal });
+    this.mirror = this.client.mirror('k/**', options);
   }
 
   get clusterMs(): number {
@@ -120,6 +126,18 @@ describe('a mirror', () => {
     expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 k/lease=v2 (outdated)');
     await rig.world.advance(1);
     expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 (outdated)');
+  });
+
+  // Promise: synced-files
+  test('without local expiry, keeps a value until the servers report its expiry', async () => {
+    const rig = await following({ localExpiry: false });
+    await rig.push(2, [rig.expiring('k/lease', 2, 5000)]);
+    await rig.world.advance(6000);
+    expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 k/lease=v2');
+    const { value: _value, ...rest } = futureOf('k/lease', 3);
+    const future = { ...rest, state: 'expired' as const };
+    await rig.push(3, [{ kind: 'future', key: 'k/lease', revision: 3, future }]);
+    expect(rig.states.at(-1)).toBe('@3 k/cert=v1 k/key=v1');
   });
 
   test.each(['behind pushes', 'for a leader'])(
