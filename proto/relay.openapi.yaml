@@ -331,6 +331,27 @@ paths:
           description: A stream of lines
           content: { application/x-ndjson: { schema: { type: object } } }
         default: { $ref: '#/components/responses/Error' }
+  /v1/mirror:
+    get:
+      summary: Streams the matching keys and their changes, so that a program can keep an exact copy
+      description: >
+        The lines are those of `/v1/watch`, with two differences. Sensitive values are included, and `caught_up` follows each time
+        that the lines so far add up to the exact state of one revision. Collect the changes, and apply them at `caught_up`. After
+        `reset`, or on a new connection, they replace the whole copy. Nothing comes from the relay's cache. It counts as a watch.
+      x-reads: true
+      parameters:
+        - name: pattern
+          in: query
+          required: true
+          description: A pattern of keys. The parameter can be repeated
+          schema: { type: array, items: { type: string } }
+          style: form
+          explode: true
+      responses:
+        '200':
+          description: A stream of lines
+          content: { application/x-ndjson: { schema: { type: object } } }
+        default: { $ref: '#/components/responses/Error' }
   /v1/resolve:
     post:
       summary: Gives a future its value

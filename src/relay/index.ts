@@ -14,7 +14,7 @@
  * - While a server is connected, only awaits of followed keys are served from the cache, which has their latest state. Other
  *   cached responses are marked, and are returned only once no server has been reachable for 5 s. A relay that the servers have refused
  *   returns none.
- * - On disk, sensitive values appear only in queued writes and in the files of orders. They never appear in a listing, a watch or a log.
+ * - On disk, sensitive values appear only in queued writes and in the files of orders. They never appear in a listing, `/v1/watch` or a log.
  * - Every request, body, watch, queue and cache has a limit.
  * - A turn acquired through the relay lasts as long as the program's processes, and ends as the program requested, even across
  *   a relay restart.

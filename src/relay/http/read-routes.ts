@@ -130,7 +130,7 @@ export const prefetch = async (relay: RelayServices, call: Call): Promise<void> 
   answerJson(call.response, 202, {});
 };
 
-export const watch = async (relay: RelayServices, call: Call): Promise<void> => {
+const serveWatch = async (relay: RelayServices, call: Call, isForMirror: boolean): Promise<void> => {
   const patterns = call.query.getAll('pattern');
   if (patterns.length === 0)
     throw new FuturestoreError('INVALID_ARGUMENT', 'at least one pattern parameter is required');
@@ -140,12 +140,24 @@ export const watch = async (relay: RelayServices, call: Call): Promise<void> => 
     throw new FuturestoreError('TOO_MANY_REQUESTS', text);
   }
   const from = startParameter(call.query);
-  const subscription = relay.uplink.client.subscribe(patterns, { from, signal: call.signal });
+  const subscription = relay.uplink.client.subscribe(patterns, {
+    from,
+    signal: call.signal,
+    markStates: isForMirror,
+  });
   watches.inUse += 1;
   try {
     const onEvent = relay.corrections.watcher(patterns, from === 'present');
-    await writeWatch(call.response, subscription, relay.formatFuture, call.signal, onEvent);
+    const format = (future: Future) => relay.formatFuture(future, /* revealSensitive */ isForMirror);
+    await writeWatch(call.response, subscription, format, call.signal, onEvent);
   } finally {
     watches.inUse -= 1;
   }
 };
+
+export const watch = (relay: RelayServices, call: Call): Promise<void> =>
+  serveWatch(relay, call, /* isForMirror */ false);
+
+/** A watch from which a program can keep an exact copy. The relay holds no copy itself, so it needs no more memory than for a watch. */
+export const mirror = (relay: RelayServices, call: Call): Promise<void> =>
+  serveWatch(relay, call, /* isForMirror */ true);

@@ -8,7 +8,7 @@ import type { Call, RelayServices } from './call.ts';
 import { booleanParameter, checkQuery } from './incoming.ts';
 import { openLease, publishWaitingRecord, releaseLease, withdrawWaitingRecord } from './lease-routes.ts';
 import { encryptQuestions } from './questions-route.ts';
-import { available, awaitKeys, get, list, lookup, prefetch, waits, watch } from './read-routes.ts';
+import { available, awaitKeys, get, list, lookup, mirror, prefetch, waits, watch } from './read-routes.ts';
 import { serveTurn } from './turn-route.ts';
 import { claim, compare, listQueuedWrites, showQueuedWrite, writeHandler } from './write-routes.ts';
 
@@ -109,6 +109,7 @@ export const routes: readonly Route[] = [
   { method: 'POST', path: '/v1/available', isReadOnly: true, serve: available },
   { method: 'POST', path: '/v1/prefetch', isReadOnly: true, serve: prefetch },
   { method: 'GET', path: '/v1/watch', isReadOnly: true, parameters: ['pattern', 'from'], serve: watch },
+  { method: 'GET', path: '/v1/mirror', isReadOnly: true, parameters: ['pattern'], serve: mirror },
   { method: 'POST', path: '/v1/resolve', isReadOnly: false, serve: writeHandler('resolve') },
   { method: 'POST', path: '/v1/compare', isReadOnly: false, serve: compare },
   { method: 'POST', path: '/v1/reject', isReadOnly: false, serve: writeHandler('reject') },

@@ -1,9 +1,10 @@
 /** Listens on a Unix socket, whose mode and group control who can connect. Requests have size and time limits. */
-import { chmodSync, chownSync, lstatSync, readFileSync, unlinkSync } from 'node:fs';
+import { chmodSync, chownSync, lstatSync, unlinkSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import process from 'node:process';
+import { findGroupId } from '../../lib/groups/index.ts';
 import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { RelayLogger } from '../uplink.ts';
@@ -191,13 +192,8 @@ const removeStaleSocket = async (path: string): Promise<void> => {
 };
 
 const groupIdOf = (group: string): number => {
-  if (/^[0-9]{1,10}$/.test(group)) return Number(group);
-  // Each line is name:password:id:members.
-  const line = readFileSync('/etc/group', 'utf8')
-    .split('\n')
-    .find((candidate) => candidate.startsWith(`${group}:`));
-  const id = line?.split(':')[2];
-  if (id !== undefined) return Number(id);
+  const id = findGroupId(group);
+  if (id !== undefined) return id;
   const text = `there is no group ${JSON.stringify(group)} in /etc/group: specify its numeric ID`;
   throw new FuturestoreError('CONFIGURATION_INVALID', text);
 };

@@ -16,10 +16,12 @@ const progressMs = 15_000;
 
 export type FormatFuture = (future: Future, revealsSensitive: boolean) => Record<string, unknown>;
 
-const eventAsJson = (event: SubscriptionEvent, formatFuture: FormatFuture): Record<string, unknown> => {
+type FormatWatched = (future: Future) => Record<string, unknown>;
+
+const eventAsJson = (event: SubscriptionEvent, formatFuture: FormatWatched): Record<string, unknown> => {
   switch (event.kind) {
     case 'future':
-      return { kind: 'future', ...formatFuture(event.future, false), revision: event.revision };
+      return { kind: 'future', ...formatFuture(event.future), revision: event.revision };
     case 'deleted':
       return { kind: 'deleted', key: event.key, revision: event.revision };
     case 'reset':
@@ -34,7 +36,7 @@ const eventAsJson = (event: SubscriptionEvent, formatFuture: FormatFuture): Reco
 export const writeWatch = async (
   response: ServerResponse,
   subscription: Subscription,
-  formatFuture: FormatFuture,
+  formatFuture: FormatWatched,
   signal: AbortSignal,
   onEvent: (event: SubscriptionEvent) => void,
 ): Promise<void> => {
