@@ -2,6 +2,8 @@
  * An agent that keeps a JSON file in step with its own settings. Run `npm run example:sync-file`, and then:
  *
  *   npx futurestore resolve nodes/web1/config/workers 8 --supersede
+ *
+ * It shows how a program uses a mirror. If you only need the file, use `futurestore sync`.
  */
 import { rename, writeFile } from 'node:fs/promises';
 import { connectWithProfile, textOf } from 'futurestore';

@@ -62,6 +62,7 @@ export const commandModules: readonly CommandModule[] = [
     names: ['get', 'await', 'list', 'watch', 'status'],
     load: async () => (await import('./futures/read-commands.ts')).addReadCommands,
   },
+  { names: ['sync'], load: async () => (await import('./sync/command.ts')).addSyncCommand },
   { names: ['waits'], load: async () => (await import('./futures/wait-commands.ts')).addWaitCommands },
   { names: ['runs'], load: async () => (await import('./nodes/run-commands.ts')).addRunCommands },
   { names: ['reruns'], load: async () => (await import('./nodes/rerun-commands.ts')).addRerunCommands },

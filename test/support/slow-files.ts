@@ -5,6 +5,7 @@ export const slowFiles: readonly string[] = [
   'cli/{acl-commands,cert-commands,dev,json-option,member-commands,packaging,read-commands}',
   'cli/{restored-access,server-warnings,snapshot-commands,taken-settings,turn-commands,versions}',
   'cli/runs/program-commands',
+  'cli/sync/*',
   'cli/runs/bolt/calls',
   'client/{node-environment,sealed,writes}',
   'client/streams/streams',

@@ -1,5 +1,5 @@
 /** Everything that a command uses besides files and the network. Provided by the process, or by a test. */
-import type { Claim } from '../../client/index.ts';
+import type { Claim, Mirror } from '../../client/index.ts';
 import type {
   AccessState,
   Change,
@@ -106,6 +106,11 @@ export interface FuturesClient {
     patterns: readonly string[],
     options: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },
   ): AsyncIterable<SubscriptionEvent>;
+  /** Never with local expiry: an outage must not empty synced files, and a relay does not report cluster time. */
+  mirror(
+    patterns: readonly string[],
+    options: { readonly localExpiry: false; readonly signal: AbortSignal },
+  ): Mirror;
   waits(
     pattern: string,
     options: RequestOptions & { readonly after?: string; readonly limit?: number },

@@ -30,6 +30,11 @@ export const helpGroups: readonly HelpGroup[] = [
       },
       { name: 'list', summary: 'list the keys that match a pattern', examples: ["list 'db/*' --values"] },
       { name: 'watch', summary: 'print changes to keys as they happen', examples: ["watch 'db/*'"] },
+      {
+        name: 'sync',
+        summary: 'keep files in step with keys, and run a command on changes',
+        examples: ["sync 'db/*' --file db.json -- systemctl reload shop"],
+      },
       { name: 'declare', summary: 'announce that a key will get a value' },
       { name: 'reject', summary: 'mark a key as failed, so that clients stop waiting for it' },
       { name: 'delete', summary: 'delete a key' },

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { createInterface } from 'node:readline';
-import type { Claim, Stream, StreamRequest } from '../../client/index.ts';
+import type { Claim, Mirror, Stream, StreamRequest } from '../../client/index.ts';
 import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type {
   ClusterStatus,
@@ -21,6 +21,7 @@ import { claimThroughRelay } from './relay-claim.ts';
 import type { JsonClaim } from './relay-claim.ts';
 import { errorFromJson, eventFromJson, futureFromJson, operationAsJson } from './relay-json.ts';
 import type { JsonError, JsonEvent, JsonFuture } from './relay-json.ts';
+import { mirrorThroughRelay } from './relay-mirror.ts';
 import { RelayStream } from './relay-stream.ts';
 
 /** How much longer than the request's own time limit the relay may take to answer. */
@@ -272,16 +273,41 @@ export class RelayClient implements FuturesClient {
     patterns: readonly string[],
     { from, signal }: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },
   ): AsyncGenerator<SubscriptionEvent, void, undefined> {
-    await this.#refreshState();
-    const query = new URLSearchParams({ from });
+    for await (const line of this.#watch('/v1/watch', patterns, { from }, signal)) {
+      const event = eventFromJson(line);
+      if (event !== undefined) yield event;
+    }
+  }
+
+  mirror(patterns: readonly string[], { signal }: { readonly signal: AbortSignal }): Mirror {
+    return mirrorThroughRelay({
+      signal,
+      open: (ending) => this.#watch('/v1/mirror', patterns, {}, ending),
+      onInterrupted: (lastError) => {
+        this.#state = { kind: 'waiting', lastError };
+      },
+    });
+  }
+
+  /** The lines of a watch. It always ends with an error. */
+  async *#watch(
+    route: string,
+    patterns: readonly string[],
+    parameters: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+  ): AsyncGenerator<JsonEvent, never, undefined> {
+    const query = new URLSearchParams(parameters);
     for (const pattern of patterns) query.append('pattern', pattern);
     try {
-      const response = await this.#open({ method: 'GET', path: `/v1/watch?${query.toString()}`, signal });
-      for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
-        const event = eventFromJson(JSON.parse(line) as JsonEvent);
-        if (event !== undefined) yield event;
-      }
+      await this.#refreshState();
+      const response = await this.#open({ method: 'GET', path: `${route}?${query.toString()}`, signal });
+      for await (const line of createInterface({ input: response, crlfDelay: Infinity }))
+        yield JSON.parse(line) as JsonEvent;
     } catch (error) {
+      if (isUnknownRoute(error)) {
+        const text = `the relay at ${this.#socket} is too old for this command: upgrade it, or use --profile to connect without it`;
+        throw new SocketError('VERSION_NOT_SUPPORTED', text);
+      }
       // An abort or a hang-up gets a clearer error below.
       const isExpectedEnd = signal.aborted || isHangUp(error);
       if (!isExpectedEnd) throw error;
@@ -391,8 +417,10 @@ export class RelayClient implements FuturesClient {
   /** Records why the relay is disconnected, so that a watch without events can report it. */
   async #refreshState(): Promise<void> {
     const status = await this.relayStatus();
-    if (!status.connected && status.last_error !== undefined)
-      this.#state = { kind: 'waiting', lastError: errorFromJson(status.last_error) };
+    this.#state =
+      status.connected || status.last_error === undefined
+        ? { kind: 'connected' }
+        : { kind: 'waiting', lastError: errorFromJson(status.last_error) };
   }
 
   async #requestJson(call: RelayRequest): Promise<unknown> {

@@ -40,6 +40,7 @@ export const fakeClient = (given: Partial<CommandClient>): { client: CommandClie
     batch: unexpected('batch'),
     resolveSealed: unexpected('resolveSealed'),
     subscribe: unexpected('subscribe'),
+    mirror: unexpected('mirror'),
     status: unexpected('status'),
     waits: unexpected('waits'),
     members: unexpected('members'),

@@ -1,0 +1,30 @@
+/** `sync --file`: one JSON object. Text is a string, and other bytes are `{"base64": …}`. */
+import { join } from 'node:path';
+import { asText } from '../command/output.ts';
+import { isSameFile, statIfThere, writeNewFile } from './files.ts';
+import type { NamedValues } from './named-values.ts';
+import type { Format, Place } from './target.ts';
+
+/** Exists once sync has written the file. */
+const markOf = ({ stateDirectory }: Place): string => join(stateDirectory, 'owns-file');
+
+const isMarked = async (place: Place): Promise<boolean> => (await statIfThere(markOf(place))) !== undefined;
+
+const jsonOf = (values: NamedValues): Uint8Array => {
+  const members = [...values].map(
+    ([name, bytes]) => [name, asText(bytes) ?? { base64: Buffer.from(bytes).toString('base64') }] as const,
+  );
+  return Buffer.from(`${JSON.stringify(Object.fromEntries(members), undefined, 2)}\n`);
+};
+
+export const jsonFormat: Format = {
+  isReplaceable: async (place) => (await statIfThere(place.path))?.isFile() === true && isMarked(place),
+
+  prepare: async (place, values, next) => {
+    const json = jsonOf(values);
+    if (await isSameFile(place.path, json, place.group)) return false;
+    await writeNewFile(next, json, place.group);
+    if (!(await isMarked(place))) await writeNewFile(markOf(place), '');
+    return true;
+  },
+};

@@ -1,0 +1,167 @@
+/**
+ * The file or directory that `futurestore sync` keeps current. Each new version is prepared in a hidden state directory beside it, and
+ * replaces it with one rename. No key becomes a name in the state directory itself, which holds:
+ *
+ * - `lock`, which the running sync has locked.
+ * - `command-due`, from before a rename until the command has succeeded. After a crash the command may run twice, but is never skipped.
+ * - `next`, which is about to be renamed, and the format's own files.
+ */
+import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { lstat, mkdir, open, rename, rm } from 'node:fs/promises';
+import type { FileHandle } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import process from 'node:process';
+import { errorMessage } from '../../lib/values/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { setDirectoryAccess, statIfThere, syncDirectory, writeNewFile } from './files.ts';
+import type { Group } from './files.ts';
+import type { NamedValues } from './named-values.ts';
+
+export interface Place {
+  readonly path: string;
+  readonly stateDirectory: string;
+  readonly group: Group;
+}
+
+export interface Format {
+  /** Whether what exists at the path may be replaced. */
+  isReplaceable(place: Place): Promise<boolean>;
+  /** Creates `next`, unless the path already has these values. Returns whether it did. */
+  prepare(place: Place, values: NamedValues, next: string): Promise<boolean>;
+  removeOldVersions?(place: Place, report: (text: string) => void): Promise<void>;
+}
+
+const refuseForeign = async (place: Place, format: Format): Promise<void> => {
+  if ((await statIfThere(place.path)) === undefined || (await format.isReplaceable(place))) return;
+  throw new UsageError(
+    `${place.path} exists, and sync did not write it in this format: move it away, or choose another path`,
+  );
+};
+
+/** Node.js has no flock(2). The lock that the child takes belongs to the open file, so it lasts until this process closes that, or dies. */
+const takeLock = (file: FileHandle, path: string): void => {
+  const { status, error, stderr } = spawnSync('flock', ['-n', '3'], {
+    stdio: ['ignore', 'ignore', 'pipe', file.fd],
+    encoding: 'utf8',
+  });
+  if (status === 0) return;
+  if (status === 1 && stderr === '')
+    throw new FuturestoreError(
+      'DATA_IN_USE',
+      `another futurestore sync is writing ${path}: stop it, or choose another path`,
+    );
+  throw new Error(`flock of util-linux is needed to lock it, and failed: ${error?.message ?? stderr}`);
+};
+
+/** Adds the path and advice to an error of the system. */
+const explained = (path: string, error: unknown): unknown => {
+  if (error instanceof FuturestoreError || error instanceof UsageError) return error;
+  const text = `cannot write ${path} (${errorMessage(error)}): check the free space, and that this user may write ${dirname(path)} and use --group`;
+  return new Error(text, { cause: error });
+};
+
+const digestOf = (values: NamedValues): string => {
+  const hash = createHash('sha256');
+  for (const [name, bytes] of values) hash.update(`${name} ${bytes.length} `).update(bytes);
+  return hash.digest('hex');
+};
+
+export class Target {
+  readonly #place: Place;
+  readonly #format: Format;
+  readonly #lock: FileHandle;
+  readonly #dueFile: string;
+  readonly #next: string;
+  #isCommandDue = false;
+  /** Of the values that the files are known to have. It spares the disk when only a TTL was renewed. */
+  #digest: string | undefined;
+
+  private constructor(place: Place, format: Format, lock: FileHandle) {
+    this.#place = place;
+    this.#format = format;
+    this.#lock = lock;
+    this.#dueFile = join(place.stateDirectory, 'command-due');
+    this.#next = join(place.stateDirectory, 'next');
+  }
+
+  static async open(path: string, format: Format, group: Group): Promise<Target> {
+    const stateDirectory = join(dirname(path), `.${basename(path)}.futurestore-sync`);
+    const place = { path, stateDirectory, group };
+    let lock: FileHandle | undefined;
+    try {
+      await refuseForeign(place, format);
+      await mkdir(dirname(path), { recursive: true, mode: 0o755 });
+      await mkdir(stateDirectory, { recursive: true, mode: 0o700 });
+      const stat = await lstat(stateDirectory);
+      // Otherwise its owner could read the values, or redirect the writes.
+      if (!stat.isDirectory() || stat.uid !== process.geteuid?.())
+        throw new UsageError(
+          `${stateDirectory} is not a directory of this user: run sync as its owner, or choose another path`,
+        );
+      lock = await open(join(stateDirectory, 'lock'), 'a', 0o600);
+      takeLock(lock, path);
+      await setDirectoryAccess(stateDirectory, group);
+      const target = new Target(place, format, lock);
+      const found = await Promise.all([statIfThere(path), statIfThere(target.#dueFile)]);
+      target.#isCommandDue = !found.includes(undefined);
+      return target;
+    } catch (error) {
+      await lock?.close();
+      throw explained(path, error);
+    }
+  }
+
+  get path(): string {
+    return this.#place.path;
+  }
+
+  /** The files have changed since the command last succeeded, perhaps in an earlier process. */
+  get isCommandDue(): boolean {
+    return this.#isCommandDue;
+  }
+
+  /** Returns whether anything has changed. Readers see the old values or the new ones, also if it throws. */
+  async write(values: NamedValues, needsCommand: boolean): Promise<boolean> {
+    const digest = digestOf(values);
+    if (digest === this.#digest) return false;
+    const hasChanged = await this.#replace(values, needsCommand).catch(async (error: unknown) => {
+      await rm(this.#next, { force: true }).catch(() => undefined);
+      throw explained(this.path, error);
+    });
+    this.#digest = digest;
+    return hasChanged;
+  }
+
+  async #replace(values: NamedValues, needsCommand: boolean): Promise<boolean> {
+    const { path, stateDirectory } = this.#place;
+    await refuseForeign(this.#place, this.#format);
+    const next = this.#next;
+    await rm(next, { force: true });
+    if (!(await this.#format.prepare(this.#place, values, next))) return false;
+    if (needsCommand && (await statIfThere(this.#dueFile)) === undefined)
+      await writeNewFile(this.#dueFile, '');
+    this.#isCommandDue = needsCommand;
+    await syncDirectory(stateDirectory);
+    await rename(next, path);
+    await syncDirectory(dirname(path));
+    return true;
+  }
+
+  async markCommandDone(): Promise<void> {
+    await rm(this.#dueFile, { force: true });
+    await syncDirectory(this.#place.stateDirectory);
+    this.#isCommandDue = false;
+  }
+
+  async removeOldVersions(report: (text: string) => void): Promise<void> {
+    await this.#format.removeOldVersions?.(this.#place, report).catch((error: unknown) => {
+      throw explained(this.path, error);
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#lock.close();
+  }
+}
