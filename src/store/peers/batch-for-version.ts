@@ -4,6 +4,7 @@ import type { PeerBatch } from './types.ts';
 import {
   backupsSince,
   foundingSince,
+  graceClockSince,
   healthSince,
   policyChecksSince,
   policyDigestSince,
@@ -44,6 +45,10 @@ export const batchForVersion = (original: PeerBatch, version: number): PeerBatch
   }
   if (version < sessionHoldSince && batch.status?.holdsSessions) {
     const { holdsSessions: _holds, ...status } = batch.status;
+    batch = { ...batch, status };
+  }
+  if (version < graceClockSince && batch.status?.graceClock !== undefined) {
+    const { graceClock: _clock, ...status } = batch.status;
     batch = { ...batch, status };
   }
   if (version < waitsSince && (batch.waitsQuestion !== undefined || batch.waitsAnswer !== undefined)) {

@@ -41,7 +41,8 @@ import {
   waitsQuestionFromMessage,
   waitsQuestionToMessage,
 } from './waits-messages.ts';
-import type { PeerBatch, PeerLogStatus, PeerStatus, SnapshotStreamPart } from './types.ts';
+import { gracePausesMax } from './types.ts';
+import type { GraceReading, PeerBatch, PeerLogStatus, PeerStatus, SnapshotStreamPart } from './types.ts';
 
 export const protocolError = (message: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError('PROTOCOL_ERROR', message, cause === undefined ? undefined : { cause });
@@ -119,6 +120,7 @@ const statusToMessage = ({
   health,
   warnings,
   listed,
+  graceClock,
   ...status
 }: PeerStatus): messages.peer.PeerStatus.$Properties => ({
   ...status,
@@ -126,6 +128,7 @@ const statusToMessage = ({
     health: { ...health, hears: { ids: [...health.hears] }, reaches: { ids: [...health.reaches] } },
   }),
   ...(listed && { listed: { ids: [...listed] } }),
+  ...(graceClock && { graceClock: { ...graceClock, pauses: [...graceClock.pauses] } }),
   ...(warnings && {
     warnings: warnings.slice(0, warningsMax).map((warning) => warning.slice(0, textLengthMax)),
   }),
@@ -331,8 +334,24 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   ...(message.storeBytesMax && { storeBytesMax: asWhole(message.storeBytesMax) }),
   ...(message.backupAtMs && { backupAtMs: asWhole(message.backupAtMs) }),
   ...(message.holdsSessions && { holdsSessions: true }),
+  ...(message.graceClock && { graceClock: graceReadingOf(message.graceClock) }),
   ...(message.listed && { listed: memberIdsOf(message.listed) }),
 });
+
+const graceReadingOf = (message: messages.peer.GraceReading.$Properties): GraceReading => {
+  const pauses = (message.pauses ?? []).map(({ fromMs, untilMs }) => ({
+    fromMs: asWhole(fromMs ?? 0),
+    untilMs: asWhole(untilMs ?? 0),
+  }));
+  const isOrdered = pauses.every(
+    ({ fromMs, untilMs }, at) => (pauses[at - 1]?.untilMs ?? 0) <= fromMs && fromMs < untilMs,
+  );
+  if (!isOrdered || pauses.length > gracePausesMax)
+    throw new RangeError(
+      `a status has ${pauses.length} pauses: at most ${gracePausesMax} are accepted, in order`,
+    );
+  return { term: asWhole(message.term ?? 0), ranAtMs: asWhole(message.ranAtMs ?? 0), pauses };
+};
 
 const warningsOf = (warnings: readonly string[]): readonly string[] => {
   if (warnings.length > warningsMax)

@@ -14,6 +14,24 @@ export interface PeerHealth {
   readonly delayMs: number;
 }
 
+/** A span of cluster time that does not count towards the grace periods of sessions. */
+export interface GracePause {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+export const gracePausesMax = 32;
+
+/** The state of the clock for grace periods. */
+export interface GraceReading {
+  /** The term of the leader that it stems from. */
+  readonly term: number;
+  /** The cluster time at which the cluster was last known to take agents back. */
+  readonly ranAtMs: number;
+  /** In order, and at most `gracePausesMax`. The last one may end after `ranAtMs`. */
+  readonly pauses: readonly GracePause[];
+}
+
 export interface PeerStatus {
   readonly name: string;
   readonly role: string;
@@ -25,8 +43,10 @@ export interface PeerStatus {
   readonly version: string;
   /** The server accepts no agents, and leads only if no other server can. */
   readonly draining?: true;
-  /** The server is too busy to take all agents back, so no session should expire. Sent from protocol version 13 on. */
+  /** The server is too busy to take all agents back, so grace periods should pause. Sent from protocol version 13 on. */
   readonly holdsSessions?: true;
+  /** The newest reading that it knows. Sent from protocol version 14 on. */
+  readonly graceClock?: GraceReading;
   /** The server's own clock, in milliseconds since 1970. Sent from protocol version 8 on, like `warnings`. */
   readonly wallTimeMs?: number;
   /** Sent from protocol version 13 on. */

@@ -59,6 +59,9 @@ export const policyDigestSince = 13;
 /** From this version on, an overloaded server can ask the leader to let no session expire. */
 export const sessionHoldSince = 13;
 
+/** From this version on, a server's status has the clock for grace periods. */
+export const graceClockSince = 14;
+
 /** From this version on, a server's status has its health. */
 export const healthSince = 13;
 

@@ -22,7 +22,8 @@ import { Eviction } from './state/eviction.ts';
 import { Founding } from './members/founding.ts';
 import { Growth } from './members/growth.ts';
 import { Gateways } from './requests/gateways.ts';
-import { SessionHold } from './agents/session-hold.ts';
+import { GraceClock } from './agents/grace-clock.ts';
+import { Overload } from './agents/overload.ts';
 import { Health } from './health/health.ts';
 import { Housekeeping } from './state/housekeeping.ts';
 import { knownOlderMemberProblem } from './members/known-versions.ts';
@@ -99,8 +100,9 @@ export class Components {
   readonly policyAgreement: PolicyAgreement;
   /** The leader's periodic tasks, such as proposing expiries. */
   readonly housekeeping: Housekeeping;
-  /** Keeps sessions from expiring while this server is too busy to take their agents back. */
-  readonly sessionHold: SessionHold;
+  /** Times the sessions' grace periods. */
+  readonly graceClock: GraceClock;
+  readonly overload: Overload;
   readonly compaction: CompactionPolicy;
   /** Transfers leadership to another server. */
   readonly leadership: Leadership;
@@ -174,7 +176,8 @@ export class Components {
       statuses: this.peerStatuses,
       store: () => this.state.store,
     });
-    this.sessionHold = new SessionHold(options);
+    this.graceClock = new GraceClock(options.electionTimeoutMs);
+    this.overload = new Overload(options);
     this.housekeeping = this.#createHousekeeping();
     this.compaction = new CompactionPolicy(options.logRetainBytes);
     this.#countRecoveredEntries();
@@ -196,6 +199,16 @@ export class Components {
   /** This server's estimate of cluster time. */
   clusterMs(): number {
     return this.clock.nowMs(this.state.store.timeMs);
+  }
+
+  /** On the leader: whether an agent could resume its session now. It may know only one server, so none may be overloaded. */
+  canTakeAgentsBack(): boolean {
+    const hasCommitted = this.state.applied.term === this.#loop.raftState().term;
+    const isOverloaded = (peer: number): boolean => this.peerStatuses.statusOf(peer)?.holdsSessions === true;
+    const { stall, report } = this.health;
+    return (
+      hasCommitted && stall === undefined && !this.overload.isActive && !report.reaches.some(isOverloaded)
+    );
   }
 
   #createDiskWriter(): DiskWriter {
@@ -298,12 +311,11 @@ export class Components {
     const { electionTimeoutMs, environment } = this.#options;
     return new Housekeeping({
       commands: this.commands,
-      others: () => this.membership.otherMemberIds,
-      areSessionsHeld: () =>
-        this.sessionHold.isActive || this.peerStatuses.holdSessions(environment.monotonicMs()),
-      outageEnded: (graceMs) => this.sessionHold.outageEnded(graceMs),
-      // A server that is silent for this long is declared lost, which detaches its clients' sessions.
-      lostAfterMs: Math.max(5000, 5 * electionTimeoutMs),
+      graceClock: this.graceClock,
+      unreached: () =>
+        this.membership.otherMemberIds.filter((id) => !this.health.report.reaches.includes(id)),
+      // Enough to open a broken link again. Losing a server detaches all its clients' sessions.
+      lostAfterMs: 2.5 * Math.max(1000, electionTimeoutMs),
       randomBytes: (count) => environment.randomBytes(count),
     });
   }
@@ -325,7 +337,7 @@ export class Components {
       raftState: this.#loop.raftState,
       membership: this.membership,
       statuses: this.peerStatuses,
-      isInStorm: () => this.sessionHold.isActive,
+      isInStorm: () => this.overload.isStorm,
       ownHealth: () => this.health.report,
       outgoing: this.outgoing,
       isDraining: this.#isDraining,
@@ -472,7 +484,8 @@ export class Components {
 
   #createSelfDescription(): SelfDescription {
     return new SelfDescription({
-      sessionHold: this.sessionHold,
+      overload: this.overload,
+      graceClock: this.graceClock,
       streams: this.streams,
       options: this.#options,
       raft: this.#parts.raft,
@@ -497,7 +510,7 @@ export class Components {
     const { membership, leadership } = this;
     const store = () => this.state.store;
     return new Gateways({
-      sessionHold: this.sessionHold,
+      overload: this.overload,
       self: self.id,
       environment,
       metrics,

@@ -96,7 +96,7 @@ export type GatewayNotice =
   /** The connection accepts the streams that are addressed to `node`. If `node` is undefined, it has stopped accepting streams. */
   | { readonly kind: 'listening'; readonly connection: ConnectionId; readonly node: string | undefined }
   | StreamMessage
-  /** Sent about once a second while new connections are kept waiting for their handshakes. */
+  /** The connections of several principals are being kept waiting for their handshakes. It is repeated while that lasts. */
   | { readonly kind: 'overloaded' }
   /** The client has left, because it knows another cluster with this one's id. */
   | { readonly kind: 'knows_other_cluster'; readonly connection: ConnectionId }

@@ -362,8 +362,9 @@ export class Server {
   }
 
   #tickAsLeader(nowMs: number): void {
-    const { housekeeping, state } = this.#parts;
+    const { housekeeping, graceClock, state } = this.#parts;
     if (this.#parts.clock.isGuess) this.#correctClock(nowMs);
+    if (this.#parts.canTakeAgentsBack()) graceClock.run(this.#parts.clusterMs());
     housekeeping.reportLostServers(state.store, nowMs);
     housekeeping.renewTicketKeys(state.store.ticketKeys, this.#parts.clusterMs());
     if (state.caughtUp) this.#parts.growth.tick();
@@ -429,7 +430,6 @@ export class Server {
       ended: (peer) => this.#stepRaft({ kind: 'process_ended', peer }),
       transferring: (peer, direction) => {
         const nowMs = this.#options.environment.monotonicMs();
-        this.#parts.housekeeping.heard(peer, nowMs);
         if (direction === 'in') this.#parts.health.receiving(peer, nowMs);
         this.#parts.state.postponeResend(nowMs);
         commands.linkBusy();
@@ -442,17 +442,17 @@ export class Server {
   }
 
   #onPeerBatch(from: MemberId, incarnation: number, batch: PeerBatch): void {
-    const { housekeeping, membership, founding, peerStatuses, clock, commands } = this.#parts;
+    const { graceClock, membership, founding, peerStatuses, clock, commands } = this.#parts;
     if (this.#lifecycle === 'stopped') return;
     const nowMs = this.#options.environment.monotonicMs();
     this.#deliverElapsedTicks();
-    housekeeping.heard(from, nowMs);
     this.#parts.health.heard(from, batch, nowMs);
     membership.heard(from, incarnation, batch);
     if (batch.status) {
       const wallMs = this.#options.environment.wallMs();
       peerStatuses.recordReport(from, batch.status, nowMs, this.#raft.status().commit, wallMs);
       founding.heard(from, batch.status);
+      if (batch.status.graceClock) graceClock.adopt(batch.status.graceClock);
     }
     // Update the clock before raft gets the messages: a vote may make this server the leader.
     clock.onPeerTime(from, batch, from === this.#raftState.leader);
@@ -633,10 +633,10 @@ export class Server {
     const { clock, state, housekeeping, commands, leadership, drain, membership, reads } = this.#parts;
     const before = this.#raftState;
     this.#raftState = soft;
-    const nowMs = this.#options.environment.monotonicMs();
     if (soft.role === 'leader' && before.role !== 'leader') {
       clock.lead(state.store.timeMs);
-      housekeeping.lead(state.store, nowMs, this.#parts.clusterMs());
+      this.#parts.graceClock.lead(soft.term, state.store.timeMs, this.#parts.clusterMs());
+      housekeeping.lead(state.store);
     }
     if (soft.role !== 'leader') {
       clock.follow();

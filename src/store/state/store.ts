@@ -364,11 +364,14 @@ export class Store {
 
   // ---- sessions and their connections ----
 
-  /** When the session lost its connection. Undefined if it has one, or is not a session of this principal. */
-  detachedAtMs(sessionId: string, principal: string): number | undefined {
-    const session = this.#tables.sessions.find(sessionId);
-    if (session?.principal !== principal || isAttached(session)) return undefined;
-    return session.expiresAtMs - session.graceMs;
+  /** When a session that `due` has returned lost its connection. Undefined if it has resumed or ended since. */
+  detachedAtMs({ session: id, atMs }: DueSession): number | undefined {
+    const session = this.#tables.sessions.find(id);
+    return session?.expiresAtMs === atMs ? atMs - session.graceMs : undefined;
+  }
+
+  hasSessionsAt(member: number): boolean {
+    return this.#tables.sessions.attachedTo(member).length > 0;
   }
 
   /** What a retry of the write would get. Undefined if its session remembers no answer for its number. */
@@ -446,13 +449,12 @@ export class Store {
   /**
    * The content of the next `expire` command: up to `limit` futures and sessions that are due at `nowMs`. Each is returned
    * once until `resetDue`. There may be fewer than `limit` although more are due, so ask again in the next iteration.
-   * A session is due only `sessionDelayMs` after the end of its grace period.
    */
-  due(nowMs: number, limit: number, sessionDelayMs = 0): Due {
+  due(nowMs: number, limit: number): Due {
     const futures: DueFuture[] = [];
     const sessions: DueSession[] = [];
     const tables = this.#tables;
-    tables.sessions.timers.visitDue(nowMs - sessionDelayMs, limit, (row, atMs) => {
+    tables.sessions.timers.visitDue(nowMs, limit, (row, atMs) => {
       const session = tables.sessions.at(row);
       assert(session !== undefined, 'a timer stands for a session that is not there');
       sessions.push({ session: session.id, atMs });
@@ -463,14 +465,6 @@ export class Store {
       futures.push({ key, generation: future.generation, atMs });
     });
     return { futures, sessions };
-  }
-
-  /** The longest grace period that had ended at that time, or 0. It visits all sessions. */
-  longestGraceEndedBy(timeMs: number): number {
-    let longestMs = 0;
-    for (const { member, expiresAtMs, graceMs } of this.#tables.sessions.all())
-      if (member === 0 && expiresAtMs <= timeMs) longestMs = Math.max(longestMs, graceMs);
-    return longestMs;
   }
 
   /** The expired keys among a page of those that last changed after the revision. The page ends with the revision `upTo`. */

@@ -9,7 +9,7 @@ class Bench {
   readonly refused: string[] = [];
   readonly queue: HandshakeQueue<number>;
   readonly due: (() => void)[] = [];
-  overloads = 0;
+  readonly keptWaiting: number[] = [];
   nowMs = 0;
 
   constructor(placesMax = 100) {
@@ -19,9 +19,11 @@ class Bench {
       backlog: { lengthMax: 128, resize: (length) => this.backlogs.push(length) },
       nowMs: () => this.nowMs,
       nextIteration: (callback) => this.due.push(callback),
-      begin: (socket) => this.begun.push(socket),
+      begin: (socket, isFromLongLine) => {
+        this.begun.push(socket);
+        if (isFromLongLine) this.keptWaiting.push(socket);
+      },
       refuse: (socket, reason) => this.refused.push(`${socket} ${reason}`),
-      overloaded: () => (this.overloads += 1),
     });
   }
 
@@ -41,7 +43,7 @@ describe('the queue for handshakes', () => {
     bench.iterate(3);
     expect(bench.begun).toEqual([1, 2]);
     bench.iterate();
-    expect(bench).toMatchObject({ begun: [1, 2, 3], due: [], overloads: 0 });
+    expect(bench).toMatchObject({ begun: [1, 2, 3], due: [], keptWaiting: [] });
   });
 
   test('waits one iteration for the news that a client has left', () => {
@@ -53,15 +55,23 @@ describe('the queue for handshakes', () => {
     expect(bench.begun).toEqual([2]);
   });
 
-  test('serves the newest first once it is long, and reports that once a second', () => {
+  test('serves the newest first once it is long, and reports that with each socket', () => {
     const bench = new Bench();
     bench.enter(1, 2, 3);
     bench.nowMs = 1_001;
     bench.iterate(3);
-    expect(bench).toMatchObject({ begun: [3, 2], overloads: 1 });
-    bench.nowMs = 2_001;
-    bench.iterate();
-    expect(bench).toMatchObject({ begun: [3, 2, 1], overloads: 2 });
+    expect(bench).toMatchObject({ begun: [3, 2], keptWaiting: [3, 2] });
+  });
+
+  test("is not long for others because of one address's sockets", () => {
+    const bench = new Bench();
+    for (let socket = 1; socket <= 20; socket += 1) bench.queue.enter(socket, 'crowd');
+    bench.iterate(9);
+    bench.nowMs = 2_000;
+    bench.enter(100);
+    bench.iterate(3);
+    expect(bench.begun).toContain(100);
+    expect(bench.keptWaiting).toEqual([20, 19]);
   });
 
   test('refuses a socket that has waited too long', () => {
@@ -77,7 +87,7 @@ describe('the queue for handshakes', () => {
   test('refuses the oldest socket when it is full', () => {
     const bench = new Bench(2);
     bench.enter(1, 2, 3);
-    expect(bench).toMatchObject({ refused: ['1 full'], overloads: 1 });
+    expect(bench).toMatchObject({ refused: ['1 full'] });
   });
 
   test('serves an address with many sockets last, and refuses it first', () => {

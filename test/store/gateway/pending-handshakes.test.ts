@@ -62,3 +62,43 @@ test('silent sockets make room for new ones, but sockets that wait for a handsha
   expect(connectionRefused.at(-1)).toBe('capacity: too many connections are queued for a TLS handshake');
   expect(handshakes.queued).toBe(4);
 });
+
+// Promise: lost-producers
+test.each([
+  { who: 'two principals', principals: ['web1', 'web2'], waitMs: 2_000, reports: 1 },
+  { who: 'one principal', principals: ['web1', 'web1', 'web1'], waitMs: 2_000, reports: 0 },
+  { who: 'clients without an identity', principals: [undefined, undefined], waitMs: 2_000, reports: 0 },
+  { who: 'two principals', principals: ['web1', 'web2'], waitMs: 500, reports: 0 },
+])(
+  '$who in the queue for $waitMs ms make $reports reports of an overload',
+  async ({ principals, waitMs, reports }) => {
+    let [nowMs, overloads] = [0, 0];
+    const due: (() => void)[] = [];
+    const begun: Socket[] = [];
+    const handshakes = new PendingHandshakes({
+      resizeBacklog: () => undefined,
+      limits: gatewayLimits,
+      proxies: [],
+      nowMs: () => nowMs,
+      nextIteration: (callback) => due.push(callback),
+      overloaded: () => (overloads += 1),
+      unidentifiedElsewhere: () => 0,
+      beginTls: (socket) => begun.push(socket),
+      connectionRefused: () => expect.unreachable(),
+    });
+    const listening = createServer((socket) => handshakes.enter(socket));
+    server = listening;
+    await once(listening.listen(0, '127.0.0.1'), 'listening');
+    for (const _ of principals) {
+      const client = connect((listening.address() as AddressInfo).port, '127.0.0.1');
+      clients.push(client.on('error', () => undefined));
+      client.write('x');
+    }
+    while (handshakes.queued < principals.length) await new Promise((resolve) => setImmediate(resolve));
+    nowMs = waitMs;
+    while (due.length > 0) due.shift()?.();
+    for (const [at, principal] of principals.entries())
+      if (principal !== undefined) handshakes.markIdentified(begun[at] as Socket, principal);
+    expect([begun.length, overloads]).toEqual([principals.length, reports]);
+  },
+);

@@ -125,7 +125,6 @@ export const runStorm = ({
       close(attempt);
       if (!attempt.isOver) attempt.handlers.refused();
     },
-    overloaded: () => undefined,
   });
 
   for (let agent = 0; agent < agents; agent += 1)

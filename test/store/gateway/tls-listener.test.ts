@@ -340,10 +340,9 @@ describe('a server with too many connections', () => {
     held.destroy();
   });
 
-  test('reports an overload to its server, and refuses with a TLS alert', async () => {
+  test('refuses with a TLS alert when its queue is full', async () => {
     const rig = await start({ handshakesWaitingMax: 0 });
     await expect(rig.agent()).rejects.toThrow('alert internal error');
-    expect(rig.port.notices).toEqual([{ kind: 'overloaded' }]);
     expect(rig.counts.all).toEqual(['turned away capacity']);
   });
 

@@ -141,6 +141,9 @@ const draining = fc.constantFrom(
   { backupAtMs: 1_800_000_000_000 },
   { policyDigest: 'digest' },
   { holdsSessions: true },
+  {
+    graceClock: { term: 3, ranAtMs: 1_800_000_000_000, pauses: [{ fromMs: 0, untilMs: 1_800_000_001_000 }] },
+  },
   { health: { serves: true, hears: [1, 2], reaches: [2], delayMs: 1200 } },
   { health: { serves: false, hears: [], reaches: [], delayMs: 0 } },
   { listed: [] },

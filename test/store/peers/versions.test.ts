@@ -84,6 +84,7 @@ describe('a server of the first release', () => {
         storeBytesMax: 9,
         policyDigest: 'a',
         holdsSessions: true,
+        graceClock: { term: 1, ranAtMs: 9, pauses: [] },
         health: { serves: true, hears: [2], reaches: [2], delayMs: 1 },
         listed: [1, 2],
       },
@@ -109,16 +110,16 @@ describe('a server without a common protocol version', () => {
     ports.set(2, listener.port);
     const first = await startPeer(1, ports);
     await first.signal.until(() => first.warnings.length > 0);
-    expect(first.warnings[0]?.reason).toBe('the peer supports none of the protocol versions 7 to 13');
+    expect(first.warnings[0]?.reason).toBe('the peer supports none of the protocol versions 7 to 14');
     expect(heard).toEqual([]);
   });
 
-  test.each([6, 14])('is refused, and receives the supported versions: %d', async (version) => {
+  test.each([6, 15])('is refused, and receives the supported versions: %d', async (version) => {
     const peer = await startPeer(1, new Ports());
     expect(await answersTo(peer.transport.port, nameOf(2), hello({ version }))).toEqual([
       {
         kind: 'hello_refused',
-        reason: `this server supports protocol versions 7 to 13, not ${version}`,
+        reason: `this server supports protocol versions 7 to 14, not ${version}`,
         removed: false,
       },
     ]);

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
+import { GraceClock } from '../../../src/store/server/agents/grace-clock.ts';
 import { Housekeeping } from '../../../src/store/server/state/housekeeping.ts';
 import type { Commands } from '../../../src/store/server/requests/commands.ts';
 import type { CommandBody } from '../../../src/store/state/index.ts';
@@ -36,9 +37,8 @@ describe('keys for TLS session tickets', () => {
     const commands: CommandBody[] = [];
     const housekeeping = new Housekeeping({
       commands: { submit: (body: CommandBody) => ({ number: commands.push(body) }) } as unknown as Commands,
-      others: () => [],
-      areSessionsHeld: () => false,
-      outageEnded: () => undefined,
+      graceClock: new GraceClock(1000),
+      unreached: () => [],
       lostAfterMs: 5000,
       randomBytes: (count) => new Uint8Array(count).fill(commands.length),
     });

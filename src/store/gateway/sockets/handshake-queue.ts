@@ -22,11 +22,10 @@ export interface HandshakeQueueOptions<Socket> {
   readonly nowMs: () => number;
   /** Calls back once the event loop has polled its sockets, like `setImmediate`. */
   readonly nextIteration: (callback: () => void) => void;
-  readonly begin: (socket: Socket) => void;
+  /** `isFromLongLine`: its line, or the kernel's, has kept sockets waiting. One address alone makes only the second line long. */
+  readonly begin: (socket: Socket, isFromLongLine: boolean) => void;
   /** The socket has waited for longer than `waitMs`, or must make room for a newer one. */
   readonly refuse: (socket: Socket, reason: 'late' | 'full') => void;
-  /** Called about once a second while clients are kept waiting. */
-  readonly overloaded: () => void;
 }
 
 interface Place<Socket> {
@@ -39,6 +38,8 @@ interface Place<Socket> {
 
 /** A burst that is served within this time is served in order, and is no overload. */
 const shortWaitMs = 1_000;
+const isLong = (sinceMs: number | undefined, nowMs: number): boolean =>
+  nowMs - (sinceMs ?? nowMs) > shortWaitMs;
 
 /** A node's relay and a few commands fit into this many places. */
 const placesPerAddress = 8;
@@ -63,7 +64,6 @@ export class HandshakeQueue<Socket> {
   #acceptingSinceMs: number | undefined;
   #acceptingBudgetMs = acceptingMsMax;
   #isDelayingHandshakes = false;
-  #overloadReportedAtMs = -Infinity;
 
   constructor(options: HandshakeQueueOptions<Socket>) {
     this.#options = options;
@@ -87,10 +87,8 @@ export class HandshakeQueue<Socket> {
     const place = { socket, address, sinceMs, iteration: this.#iteration, line };
     line.push(place);
     this.#places.set(socket, place);
-    if (this.#places.size > this.#options.placesMax) {
+    if (this.#places.size > this.#options.placesMax)
       this.#refuse(this.#secondLine[0] ?? this.#firstLine[0] ?? place, 'full');
-      this.#reportOverload(sinceMs);
-    }
     this.#scheduleIteration();
   }
 
@@ -114,9 +112,6 @@ export class HandshakeQueue<Socket> {
     this.#isIterationScheduled = false;
     this.#backlog.endIteration(nowMs, this.#hasAcceptedInIteration);
     this.#accountForAccepting(nowMs);
-    const [oldest] = this.#places.values();
-    const waitingSinceMs = Math.min(oldest?.sinceMs ?? nowMs, this.#acceptingSinceMs ?? nowMs);
-    if (nowMs - waitingSinceMs > shortWaitMs) this.#reportOverload(nowMs);
     for (const place of this.#places.values()) {
       if (nowMs - place.sinceMs <= this.#options.waitMs) break;
       this.#refuse(place, 'late');
@@ -142,25 +137,19 @@ export class HandshakeQueue<Socket> {
   #beginNext(nowMs: number): void {
     const next = this.#nextIn(this.#firstLine, nowMs) ?? this.#nextIn(this.#secondLine, nowMs);
     if (next === undefined) return;
+    const isFromLongLine = isLong(next.line[0]?.sinceMs, nowMs) || isLong(this.#acceptingSinceMs, nowMs);
     this.leave(next.socket);
-    this.#options.begin(next.socket);
+    this.#options.begin(next.socket, isFromLongLine);
   }
 
   #nextIn(line: readonly Place<Socket>[], nowMs: number): Place<Socket> | undefined {
     // If a client has already left, the end of its stream is read one iteration after its first bytes.
     const isStillThere = ({ iteration }: Place<Socket>): boolean => iteration < this.#iteration;
-    const isLong = nowMs - (line[0]?.sinceMs ?? nowMs) > shortWaitMs;
-    return isLong ? line.findLast(isStillThere) : line.find(isStillThere);
+    return isLong(line[0]?.sinceMs, nowMs) ? line.findLast(isStillThere) : line.find(isStillThere);
   }
 
   #refuse({ socket }: Place<Socket>, reason: 'late' | 'full'): void {
     this.leave(socket);
     this.#options.refuse(socket, reason);
-  }
-
-  #reportOverload(nowMs: number): void {
-    if (nowMs - this.#overloadReportedAtMs < shortWaitMs) return;
-    this.#overloadReportedAtMs = nowMs;
-    this.#options.overloaded();
   }
 }

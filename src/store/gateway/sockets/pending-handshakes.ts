@@ -28,7 +28,7 @@ export interface PendingHandshakesOptions {
   readonly beginTls: (socket: Socket) => void;
   readonly connectionRefused: (stage: RefusalStage, problem: string, remote: string | undefined) => void;
   readonly resizeBacklog: (length: number) => void;
-  /** Called about once a second while clients are kept waiting. */
+  /** Called for each agent that was kept waiting, unless the previous such agent had the same principal, or came long before. */
   readonly overloaded: () => void;
 }
 
@@ -65,9 +65,12 @@ export class PendingHandshakes {
   readonly #queue: HandshakeQueue<Socket>;
   /** The agents' addresses from PROXY headers, by the load balancer's address and port. */
   readonly #agentAddresses = new Map<string, string>();
+  /** The addresses and ports of the sockets that came from a long queue, until they have an identity. */
+  readonly #keptWaiting = new Set<string>();
+  #lastKeptWaiting = { principal: '', atMs: -Infinity };
 
   constructor(options: PendingHandshakesOptions) {
-    const { limits, proxies, nowMs, nextIteration, overloaded } = options;
+    const { limits, proxies, nowMs, nextIteration } = options;
     this.#options = options;
     this.#proxies = new Networks(proxies);
     this.#unidentified = new UnidentifiedSockets(limits.unauthenticatedMax);
@@ -77,8 +80,10 @@ export class PendingHandshakes {
       backlog: { lengthMax: limits.acceptBacklog, resize: options.resizeBacklog },
       nowMs,
       nextIteration,
-      overloaded,
-      begin: (socket) => this.#beginHandshake(socket),
+      begin: (socket, isFromLongLine) => {
+        if (isFromLongLine) this.#keptWaiting.add(addressAndPortOf(socket));
+        this.#beginHandshake(socket);
+      },
       refuse: (socket, reason) => {
         socket.write(busyAlert);
         this.#refuse(socket, 'capacity', queueProblems[reason]);
@@ -111,6 +116,7 @@ export class PendingHandshakes {
       this.#queue.leave(socket);
       this.#stopReading(socket);
       this.#agentAddresses.delete(name);
+      this.#keptWaiting.delete(name);
     });
     this.#countUnidentified(socket);
     const { tlsHandshakeMs } = this.#options.limits;
@@ -127,8 +133,15 @@ export class PendingHandshakes {
   }
 
   /** Exempts the socket from the limit on unidentified sockets, because its agent has authenticated. */
-  markIdentified(socket: SocketAddress): void {
+  markIdentified(socket: SocketAddress, principal: string): void {
     this.#unidentified.leave(socket);
+    if (!this.#keptWaiting.delete(addressAndPortOf(socket))) return;
+    // An overload pauses all grace periods, so one principal, or a host without any, must not be enough for it. Addresses cannot tell that:
+    // behind a load balancer, all agents may have the same.
+    const { nowMs, limits, overloaded } = this.#options;
+    const previous = this.#lastKeptWaiting;
+    this.#lastKeptWaiting = { principal, atMs: nowMs() };
+    if (principal !== previous.principal && nowMs() - previous.atMs <= limits.handshakeWaitMs) overloaded();
   }
 
   /** The agent's address. Behind a trusted load balancer, it is the one in the PROXY header. */

@@ -39,8 +39,8 @@ import type {
   Listening,
   SharedSocket,
 } from './listener.ts';
-import { Realms } from '../identity/identity.ts';
-import type { IdentityVerdict, Proof, Proved, ProvenCertificate } from '../identity/identity.ts';
+import { principalText, Realms } from '../identity/identity.ts';
+import type { Identity, IdentityVerdict, Proof, Proved, ProvenCertificate } from '../identity/identity.ts';
 import { AgentWebSocket } from './agent-web-socket.ts';
 import {
   certificateProblem,
@@ -325,8 +325,8 @@ export class TlsListener implements AgentListener {
   }
 
   /** Stops counting the socket towards the limit on unauthenticated connections. */
-  #markIdentified(socket: Socket): void {
-    this.#pendingHandshakes.markIdentified(socket);
+  #markIdentified(socket: Socket, identity: Identity): void {
+    this.#pendingHandshakes.markIdentified(socket, principalText(identity));
     this.#publishSocketCounts();
   }
 
@@ -386,7 +386,7 @@ export class TlsListener implements AgentListener {
       }
       answerPings(ws);
       const identity = verdict?.identity;
-      if (identity !== undefined) this.#markIdentified(socket);
+      if (identity !== undefined) this.#markIdentified(socket, identity);
       const identify = this.#tokenVerifierFor(socket, certificate);
       const level = offeredProtocolLevel(offeredSubprotocols(request));
       this.#onAccepted({ ws, socket, codec, remote, level, identity, identify });
@@ -409,7 +409,7 @@ export class TlsListener implements AgentListener {
       const token = await this.#realms.proveToken(jwt, this.#setup.clock.wallMs());
       if (!token.ok) return token;
       const verdict = this.#judge({ ...(certificate && { certificate }), token: token.proved });
-      if (verdict.ok) this.#markIdentified(socket);
+      if (verdict.ok) this.#markIdentified(socket, verdict.identity);
       return verdict;
     };
   }

@@ -4,7 +4,8 @@ import type { PeerStatus } from '../../peers/index.ts';
 import { notReadyPrefix, type ClusterStatus } from '../../../protocol/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { Store } from '../../state/index.ts';
-import type { SessionHold } from '../agents/session-hold.ts';
+import type { GraceClock } from '../agents/grace-clock.ts';
+import type { Overload } from '../agents/overload.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { Gateways } from '../requests/gateways.ts';
 import type { Health } from '../health/health.ts';
@@ -33,7 +34,8 @@ export interface SelfDescriptionParts {
   readonly commands: Commands;
   readonly feed: Feed;
   readonly streams: StreamRouter;
-  readonly sessionHold: SessionHold;
+  readonly overload: Overload;
+  readonly graceClock: GraceClock;
   readonly isDraining: () => boolean;
   readonly clusterMs: () => number;
 }
@@ -59,6 +61,11 @@ export class SelfDescription {
 
   /** The status that is sent to peers. */
   statusForPeers(): PeerStatus {
+    const graceClock = this.#parts.graceClock.reading;
+    return { ...this.#ownStatus(), ...(graceClock && { graceClock }) };
+  }
+
+  #ownStatus(): PeerStatus {
     const { options, raft, store, membership, founding, growth, policyAgreement, gateways, isDraining } =
       this.#parts;
     const { stall, report } = this.#parts.health;
@@ -72,7 +79,7 @@ export class SelfDescription {
       connections: gateways().connections,
       version: options.version,
       draining: isDraining(),
-      holdsSessions: this.#parts.sessionHold.isActive,
+      holdsSessions: this.#parts.overload.isActive,
       health: report,
       wallTimeMs: options.environment.wallMs(),
       warnings: [
@@ -95,7 +102,7 @@ export class SelfDescription {
     const { self, clusterId, environment } = options;
     return statuses.clusterStatus(
       membership.directory.current,
-      { id: self.id, status: this.statusForPeers() },
+      { id: self.id, status: this.#ownStatus() },
       raft.status().leader,
       (member) => membership.isReachable(member),
       { clusterId, epoch: store().epoch, revision: store().revision },
@@ -110,7 +117,7 @@ export class SelfDescription {
     const isLeader = raft.status().role === 'leader';
     const majorityWallMs = (): number => options.environment.wallMs() - clockAheadMs;
     return {
-      ...this.statusForPeers(),
+      ...this.#ownStatus(),
       leader: raft.status().leader,
       revision: store().revision,
       pendingCommands: commands.pendingCount,

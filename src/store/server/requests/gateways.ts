@@ -20,7 +20,7 @@ import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Command, CommandBody, CommandResult, TicketKeys } from '../../state/index.ts';
 import type { AccessChangeRequest } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
-import type { SessionHold } from '../agents/session-hold.ts';
+import type { Overload } from '../agents/overload.ts';
 import { connectionIdOf, connectionNumber, gatewaysMax } from './connection-numbers.ts';
 import { SessionAttachments } from './session-attachments.ts';
 import { DueReads } from './due-reads.ts';
@@ -76,7 +76,7 @@ export interface GatewaysOptions extends WritesOptions {
   /** Serves snapshots to clients. */
   readonly views: SnapshotViews;
   readonly streams: StreamRouter;
-  readonly sessionHold: SessionHold;
+  readonly overload: Overload;
   readonly redirectReason: () => LocalStatus['redirectReason'];
   /** Returns undefined unless this server is the leader. */
   readonly leading: () => LocalStatus['leading'];
@@ -365,7 +365,7 @@ export class Gateways {
         continue;
       }
       if (notice.kind === 'overloaded') {
-        this.#options.sessionHold.gatewayOverloaded();
+        this.#options.overload.reported();
         continue;
       }
       // The gateway's reply when `ownAwaits` has asked who is behind some connections.

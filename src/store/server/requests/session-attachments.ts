@@ -3,7 +3,6 @@
  * A subject is a client's principal together with its credential.
  */
 import type { CommandBody, Store, Subject } from '../../state/index.ts';
-import type { SessionHold } from '../agents/session-hold.ts';
 import type { ConnectionId, GatewayRequest } from '../port.ts';
 import { connectionIdOf, connectionNumber, gatewayOf } from './connection-numbers.ts';
 import type { AttachedSession, InFlight, Requests } from './in-flight.ts';
@@ -12,7 +11,6 @@ export interface SessionAttachmentsOptions {
   readonly self: number;
   readonly store: () => Store;
   readonly clusterMs: () => number;
-  readonly sessionHold: SessionHold;
   readonly submitCommand: (command: CommandBody, waiter?: InFlight) => void;
 }
 
@@ -32,8 +30,6 @@ export class SessionAttachments {
     const connection = connectionNumber(gateway, request.connection);
     const subjectField = this.#subjectField(subject);
     const askedAtMs = Math.max(0, Math.floor(this.#options.clusterMs()));
-    const detachedAtMs = this.#options.store().detachedAtMs(session, principal);
-    if (detachedAtMs !== undefined) this.#options.sessionHold.agentReturned(askedAtMs - detachedAtMs);
     this.#options.submitCommand(
       { kind: 'session_open', session, principal, graceMs, resume, connection, askedAtMs, ...subjectField },
       inFlight,

@@ -2,9 +2,10 @@
  * The leader's periodic tasks: it proposes expiries, reports lost servers so that their agents' sessions end, and rotates the keys for
  * TLS session tickets.
  */
+import { Deadlines } from '../../../lib/collections/index.ts';
 import { ticketKeyBytes } from '../../state/index.ts';
-import type { Store, TicketKeys } from '../../state/index.ts';
-import { sessionHoldMsMax } from '../agents/session-hold.ts';
+import type { DueSession, Store, TicketKeys } from '../../state/index.ts';
+import type { GraceClock } from '../agents/grace-clock.ts';
 import type { Commands } from '../requests/commands.ts';
 
 /**
@@ -21,19 +22,13 @@ const expiriesUnderWayMax = 2;
  */
 const ticketKeysMs = 12 * 3600 * 1000;
 
-/** A session that is overdue by more than this has waited for more than an election. */
-const longOverdueMs = 5_000;
-
 export interface HousekeepingOptions {
   /** Proposes commands for the log. Each gets a number, which is later passed to `applied`. */
   readonly commands: Commands;
-  /** The present other members. */
-  readonly others: () => readonly number[];
-  /** Whether any server is too busy to take agents back. */
-  readonly areSessionsHeld: () => boolean;
-  /** See `SessionHold.outageEnded`. */
-  readonly outageEnded: (graceMs: number) => void;
-  /** After this much silence a server counts as lost. */
+  readonly graceClock: GraceClock;
+  /** The members with which this server does not exchange messages in both directions. */
+  readonly unreached: () => readonly number[];
+  /** A member that is unreached for this long counts as lost. */
   readonly lostAfterMs: number;
   /** Random bytes that are good enough for secrets. */
   readonly randomBytes: (count: number) => Uint8Array;
@@ -45,29 +40,22 @@ export class Housekeeping {
   readonly #expiriesUnderWay = new Set<number>();
   /** The number of the command that replaces the ticket keys, until it is applied. */
   #ticketKeysUnderWay: number | undefined;
-  readonly #lastHeardAtMs = new Map<number, number>();
-  /** The servers that this leader has reported as lost, until they are heard again. */
-  readonly #lost = new Set<number>();
+  /** The sessions that `store.due` has returned, by the earliest time at which their grace periods can end. */
+  #endingSessions = new Deadlines<DueSession>(() => true);
+  /** For each unreached member: since when it is, or when it was last reported as lost. */
+  #unreachedSinceMs = new Map<number, number>();
 
   constructor(options: HousekeepingOptions) {
     this.#options = options;
   }
 
-  heard(member: number, nowMs: number): void {
-    this.#lastHeardAtMs.set(member, nowMs);
-    this.#lost.delete(member);
-  }
-
   /** This server leads from now on. Everything that is due is proposed again, and no server counts as lost yet. */
-  lead(store: Store, nowMs: number, clusterMs: number): void {
+  lead(store: Store): void {
     store.resetDue();
-    const graceMs = store.longestGraceEndedBy(clusterMs - longOverdueMs);
-    if (graceMs > 0) this.#options.outageEnded(graceMs);
+    this.#endingSessions = new Deadlines(() => true);
     this.#expiriesUnderWay.clear();
     this.#ticketKeysUnderWay = undefined;
-    this.#lost.clear();
-    this.#lastHeardAtMs.clear();
-    for (const member of this.#options.others()) this.#lastHeardAtMs.set(member, nowMs);
+    this.#unreachedSinceMs.clear();
   }
 
   /** A command of this server was applied. */
@@ -87,28 +75,45 @@ export class Housekeeping {
   }
 
   expire(store: Store, clusterMs: number): void {
-    const sessionDelayMs = this.#options.areSessionsHeld() ? sessionHoldMsMax : 0;
     while (this.#expiriesUnderWay.size < expiriesUnderWayMax) {
+      const sessions = this.#takeEndedSessions(store, clusterMs);
       // `store.due` returns each item only once, until `resetDue`.
-      const due = store.due(clusterMs, itemsPerExpiryMax, sessionDelayMs);
-      if (due.futures.length === 0 && due.sessions.length === 0) return;
-      const { number } = this.#options.commands.submit({ kind: 'expire', ...due });
-      this.#expiriesUnderWay.add(number);
+      const { futures, sessions: ending } = store.due(clusterMs, itemsPerExpiryMax - sessions.length);
+      for (const session of ending) this.#endingSessions.add(session, session.atMs);
+      if (futures.length + sessions.length > 0)
+        this.#expiriesUnderWay.add(
+          this.#options.commands.submit({ kind: 'expire', futures, sessions }).number,
+        );
+      else if (ending.length === 0) return;
     }
   }
 
+  #takeEndedSessions(store: Store, clusterMs: number): DueSession[] {
+    const ended: DueSession[] = [];
+    while (ended.length < itemsPerExpiryMax) {
+      const due = this.#endingSessions.takePassed(clusterMs);
+      if (due === undefined) break;
+      const detachedAtMs = store.detachedAtMs(due);
+      if (detachedAtMs === undefined) continue;
+      const endMs = this.#options.graceClock.endOf(detachedAtMs, due.atMs, clusterMs);
+      if (endMs <= clusterMs) ended.push(due);
+      else this.#endingSessions.add(due, endMs);
+    }
+    return ended;
+  }
+
+  /** A server that only sends is lost too, because it cannot report that its agents have left. It may still attach sessions, so this repeats. */
   reportLostServers(store: Store, nowMs: number): void {
-    for (const member of this.#options.others()) {
-      if (this.#lost.has(member)) continue;
-      // A new member's silence is measured from now.
-      const heardMs = this.#lastHeardAtMs.get(member) ?? nowMs;
-      this.#lastHeardAtMs.set(member, heardMs);
-      if (nowMs - heardMs < this.#options.lostAfterMs) continue;
+    const { unreached, lostAfterMs, commands } = this.#options;
+    const before = this.#unreachedSinceMs;
+    this.#unreachedSinceMs = new Map(unreached().map((member) => [member, before.get(member) ?? nowMs]));
+    for (const [member, sinceMs] of this.#unreachedSinceMs) {
+      if (nowMs - sinceMs < lostAfterMs) continue;
+      this.#unreachedSinceMs.set(member, nowMs);
+      // Undefined if the log has no start of this member, so that there is no process (incarnation) to report as lost.
       const server = store.announcedIncarnationOf(member);
-      // The log has no start of this member, so there is no process (incarnation) to report as lost.
-      if (server === undefined) continue;
-      this.#lost.add(member);
-      this.#options.commands.submit({ kind: 'server_lost', member, incarnation: server.incarnation });
+      if (server !== undefined && store.hasSessionsAt(member))
+        commands.submit({ kind: 'server_lost', member, incarnation: server.incarnation });
     }
   }
 }
