@@ -9,6 +9,7 @@ import { checkExpiry } from './rules/expiry.ts';
 import { checkOrder } from './rules/linearizable.ts';
 import { checkMirrors } from './rules/mirrors.ts';
 import { checkNumbers } from './rules/numbers.ts';
+import { checkProducers } from './rules/producers.ts';
 import { checkRelays } from './rules/relays.ts';
 import { checkSubscriptions } from './rules/subscriptions.ts';
 
@@ -27,6 +28,7 @@ const families: readonly ((evidence: Evidence, findings: Findings) => void)[] = 
   checkMirrors,
   checkRelays,
   checkClaims,
+  checkProducers,
 ];
 
 export const checkHistory = (history: History, tolerances: Tolerances): HistoryReport => {

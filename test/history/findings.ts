@@ -23,6 +23,8 @@ export type Rule =
   | 'mirrors converge'
   | 'cache only in outages'
   | 'expired queued writes'
+  | 'dead producers are reported'
+  | 'no living producer is lost'
   | 'one claim holder'
   | 'claim validity'
   | 'fencing numbers grow';

@@ -19,6 +19,7 @@ export type {
   HistoryFault,
   HistoryFuture,
   HistoryMirrorState,
+  HistoryProducer,
   HistoryRecord,
   HistoryRestore,
   HistorySeen,

@@ -176,6 +176,19 @@ export interface HistoryClaim extends Asked {
   readonly validUntilMs?: number | undefined;
 }
 
+/** A program that has declared a tied future, which nobody settles. Reads of the key show whether it was reported as lost. */
+export interface HistoryProducer {
+  readonly kind: 'producer';
+  readonly key: string;
+  readonly graceMs: number;
+  /** The longest time for which it may have been unable to reach a cluster that could have taken it back. */
+  readonly awayMs: number;
+  /** When its process ended. Absent: it lives, and keeps trying to connect. */
+  readonly diedMs?: number;
+  /** What silent connections, or slow disks and links, may add to the time until it is reported. */
+  readonly slownessMs?: number;
+}
+
 export interface HistoryFault {
   readonly kind: 'fault';
   readonly name: string;
@@ -213,6 +226,7 @@ export type HistoryRecord =
   | HistorySubscription
   | HistoryMirror
   | HistoryClaim
+  | HistoryProducer
   | HistoryFault
   | HistoryRestore
   | HistoryRest;

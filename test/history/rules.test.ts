@@ -1,7 +1,7 @@
 /** Each rule accepts a correct history, and rejects that history with one corruption. */
 import { describe, expect, test } from 'vitest';
 import { checkHistory, problemsOf } from './index.ts';
-import type { History, Rule } from './index.ts';
+import type { History, HistorySeen, Rule } from './index.ts';
 import {
   awaited,
   cached,
@@ -45,6 +45,29 @@ const flood = Array.from({ length: 200 }, (_, at) => value('b', at + 2, at + 4))
 const lastOfA = value('a', 3, 204);
 const flooded: History = [...writes, ...flood.map((one, at) => put(30 + 2 * at, one)), put(500, lastOfA)];
 const floodEvents = flood.map((one) => event(600, one));
+
+const living = { kind: 'producer', key: 'a', graceMs: 5000, awayMs: 1000 } as const;
+const dead = { ...living, diedMs: 0 };
+const readAt = (callMs: number, output: HistorySeen): History[number] => ({
+  kind: 'get',
+  client: 1,
+  key: 'a',
+  callMs,
+  returnMs: callMs + 1,
+  output,
+});
+const pendingAt = (atMs: number) => readAt(atMs, { state: 'pending', generation: 1, revision: 2 });
+const lostAt = (atMs: number) =>
+  readAt(atMs, { state: 'rejected', code: 'PRODUCER_LOST', generation: 1, revision: 3 });
+const declared: History[number] = {
+  kind: 'declare',
+  client: 1,
+  key: 'a',
+  callMs: -2,
+  returnMs: -1,
+  input: { kind: 'declare', key: 'a', tied: true },
+  output: { state: 'pending', generation: 1, revision: 2, unchanged: false },
+};
 
 const cases: Readonly<
   Record<Rule, readonly (readonly [title: string, correct: History, corrupted: History])[]>
@@ -306,6 +329,30 @@ const cases: Readonly<
       'it replaces a newer value',
       [put(5000, a1), queued(0, 9000, { error: 'TIMED_OUT' })],
       [put(5000, a1), queued(0, 9000, { generation: 2, revision: 2, state: 'resolved', unchanged: false })],
+    ],
+  ],
+  'dead producers are reported': [
+    [
+      'it is pending beyond its grace period',
+      [declared, dead, lostAt(14_000)],
+      [declared, dead, pendingAt(16_000)],
+    ],
+    [
+      'an outage of 20 s delays it by more than 40 s',
+      [declared, dead, fault(1000, 21_000, true), pendingAt(50_000), lostAt(54_000)],
+      [declared, dead, fault(1000, 21_000, true), pendingAt(56_000)],
+    ],
+    [
+      'a fault that is no outage delays it',
+      [declared, dead, fault(1000, 21_000, true), lostAt(50_000)],
+      [declared, dead, fault(1000, 21_000, false), pendingAt(16_000)],
+    ],
+  ],
+  'no living producer is lost': [
+    [
+      'an outage ends its session',
+      [declared, living, fault(1000, 60_000, true), pendingAt(70_000)],
+      [declared, living, fault(1000, 60_000, true), lostAt(70_000)],
     ],
   ],
   'one claim holder': [

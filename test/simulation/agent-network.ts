@@ -39,6 +39,7 @@ interface Proxy {
 }
 
 const unknownCa: SocketFailure = { kind: 'identity_refused', text: 'unknown CA (simulated)' };
+const tooBusy: SocketFailure = { kind: 'busy', text: 'TLS alert internal_error (simulated)' };
 const nobodyThere: SocketFailure = { kind: 'unreachable', text: 'ECONNREFUSED (simulated)' };
 
 export class AgentNetwork {
@@ -57,6 +58,7 @@ export class AgentNetwork {
   readonly #cuts = new Map<number, ReadonlySet<Direction>>();
   /** The servers that accept no agent's certificate. */
   readonly refusing = new Set<number>();
+  readonly #overloads = new Set<{ readonly server: number }>();
   /** By agent, for those with a narrow link. */
   readonly bytesPerSecond = new Map<number, number>();
   /** By endpoint. */
@@ -110,6 +112,20 @@ export class AgentNetwork {
   /** By default: in any direction, so that no connection can be made. */
   isCut(server: number, direction?: Direction): boolean {
     return direction === undefined ? this.#cuts.has(server) : this.#cuts.get(server)?.has(direction) === true;
+  }
+
+  /** Until the result is called, so many others queue at the server that no agent gets a handshake. */
+  overload(server: number): () => void {
+    const overload = { server };
+    const report = (): void => {
+      if (!this.#overloads.has(overload)) return;
+      const listener = this.#listeners.get(server);
+      if (listener?.accepting === true) this.time.after(0, listener.life, 'input', listener.reportOverload);
+      this.time.after(1000, this.time.world, 'input', report);
+    };
+    this.#overloads.add(overload);
+    report();
+    return () => void this.#overloads.delete(overload);
   }
 
   isBlocked(agent: number, server: number): boolean {
@@ -231,8 +247,16 @@ export class AgentNetwork {
 
   /** The listener of a server's gateway. An agent's name comes with its socket, as it would with a certificate. */
   listenerOf(server: number, life: Life): CreateListener {
-    return (_setup, arrived): AgentListener => {
-      const listener: OpenListener = { life, server, accepting: false, arrived, sockets: new Set() };
+    return ({ port }, arrived): AgentListener => {
+      const reportOverload = (): void => port.notify([{ kind: 'overloaded' }]);
+      const listener: OpenListener = {
+        life,
+        server,
+        accepting: false,
+        arrived,
+        sockets: new Set(),
+        reportOverload,
+      };
       return {
         // There is no TLS here. An agent's identity is known when it connects, and does not change.
         judge: { version: 1, judgeAgain: (identity) => ({ ok: true, identity }) },
@@ -288,8 +312,10 @@ export class AgentNetwork {
   #accept(wire: Wire): void {
     const { listener, codec } = wire;
     if (wire.dead || wire.clientOver) return;
-    if (!listener.accepting || this.refusing.has(listener.server)) {
-      const failure = listener.accepting ? unknownCa : nobodyThere;
+    const isOverloaded = [...this.#overloads].some(({ server }) => server === listener.server);
+    if (!listener.accepting || isOverloaded || this.refusing.has(listener.server)) {
+      const refusal = isOverloaded ? tooBusy : unknownCa;
+      const failure = listener.accepting ? refusal : nobodyThere;
       wire.gatewayOver = true;
       wire.toClient(() => wire.endClient(abnormal, '', failure));
       return;

@@ -14,6 +14,7 @@ export interface OpenListener {
   accepting: boolean;
   readonly arrived: (arrival: AcceptedSocket) => void;
   readonly sockets: Set<Wire>;
+  readonly reportOverload: () => void;
 }
 
 export const abnormal = 1006;

@@ -233,6 +233,12 @@ export class Faults {
         const machine = this.#machine(fault.target);
         return machine?.on === true && resetLinks(this.#networkWorld, machine);
       }
+      case 'overloaded_gateway': {
+        const machine = this.#machine(fault.target);
+        if (machine?.on === true)
+          this.#until(fault.forMs, this.#world.agentNetwork.overload(machine.member.place));
+        return machine?.on === true;
+      }
       case 'cut_from_agents': {
         const machine = this.#machine(fault.target);
         return machine?.on === true && cutFromAgents(this.#agentWorld, machine.member.place, fault.forMs);

@@ -2,6 +2,7 @@
 import type { FleetTheme } from './fleet/themes.ts';
 import { drawLivenessPlan } from './liveness/scenario.ts';
 import type { Plan } from './plan.ts';
+import { withProducers } from './producers/plan.ts';
 import { drawReadersPlan, withReadersSequel } from './readers/plan.ts';
 import { drawPlan, drawRelaysPlan } from './scenario.ts';
 
@@ -15,7 +16,7 @@ export interface Mode {
 export const planOf = (seed: number, { liveness, readers, relays, theme }: Mode): Plan => {
   if (liveness === true) return drawLivenessPlan(seed);
   if (readers === true) return drawReadersPlan(seed);
-  return withReadersSequel(relays === true ? drawRelaysPlan(seed, theme) : drawPlan(seed));
+  return withReadersSequel(relays === true ? drawRelaysPlan(seed, theme) : withProducers(drawPlan(seed)));
 };
 
 /** The options of `npm run simulate` that choose the mode. */

@@ -4,6 +4,7 @@
  * change what the others do.
  */
 import type { LivenessPlan } from './liveness/plan.ts';
+import type { Outage } from './producers/plan.ts';
 import type { ReadersPlan } from './readers/plan.ts';
 
 /**
@@ -102,6 +103,8 @@ export type Fault = { readonly atMs: number } &
         readonly salt: number;
       }
     | { readonly kind: 'reset_links'; readonly target: Target }
+    /** The server refuses new agents as too busy. */
+    | { readonly kind: 'overloaded_gateway'; readonly target: Target; readonly forMs: number }
     /** Agents and the server cannot reach each other. */
     | { readonly kind: 'cut_from_agents'; readonly target: Target; readonly forMs: number }
     | {
@@ -389,6 +392,12 @@ export interface Plan {
   /** Whether the run is followed by the run for the readers of the same seed. */
   readonly hasReadersSequel?: true;
   readonly limits?: LimitsPlan;
+  /** With it, producers and their watcher are the only clients (producers/). */
+  readonly outages?: readonly Outage[];
+  /** Whether the run is followed by the run for producers of the same seed. */
+  readonly hasProducersSequel?: true;
+  /** When a producer dies, which must be reported after the healing. */
+  readonly producerDiesAtMs?: number;
   /** Nodes that take turns: see turn-takers.ts. */
   readonly turnNodes?: number;
   readonly keys: number;

@@ -3,7 +3,7 @@
  * must be served.
  */
 import type { SnapshotReadPart } from '../../src/protocol/index.ts';
-import type { History } from '../history/index.ts';
+import type { History, Rule } from '../history/index.ts';
 import type { Agent } from './agent.ts';
 import { agentRealm, nameOf } from './agent-policies.ts';
 import { trackCombinedSignals } from './combined-signals.ts';
@@ -14,6 +14,9 @@ import { inOwnTurn } from './microtasks.ts';
 import { textOf, type Machine } from './machine.ts';
 import type { Plan, Restore } from './plan.ts';
 import { runProbes } from './probes.ts';
+import { drawProducersPlan } from './producers/plan.ts';
+import { producerRules } from './producers/producers.ts';
+import { runProducers, startDyingProducer } from './producers/run.ts';
 import { hold } from './programs.ts';
 import { drawReadersPlan } from './readers/plan.ts';
 import { runReaders } from './readers/run.ts';
@@ -48,8 +51,9 @@ const tracedLines = 400;
 
 export const run = async (plan: Plan, options: RunOptions = {}): Promise<RunResult> => {
   const first = await inOwnTurn(() => runNow(plan, options));
-  if (!first.ok || plan.hasReadersSequel !== true) return first;
-  const sequel = await inOwnTurn(() => runNow(drawReadersPlan(plan.seed), options));
+  if (!first.ok || (plan.hasReadersSequel ?? plan.hasProducersSequel) !== true) return first;
+  const drawSequel = plan.hasReadersSequel === true ? drawReadersPlan : drawProducersPlan;
+  const sequel = await inOwnTurn(() => runNow(drawSequel(plan.seed), options));
   return { ...(sequel.ok ? first : sequel), statistics: withSequel(first.statistics, sequel.statistics) };
 };
 
@@ -108,14 +112,18 @@ const processorMs = (since: NodeJS.CpuUsage): number => {
 const phases = (world: World, healing: () => void): void => {
   world.begin();
   if (world.plan.readers !== undefined) return runReaders(world, world.plan.readers);
+  const { outages, producerDiesAtMs } = world.plan;
+  if (outages !== undefined) return runProducers(world, outages);
+  const awaitLostProducer =
+    producerDiesAtMs === undefined ? undefined : startDyingProducer(world, producerDiesAtMs);
   const liveness = world.plan.liveness && new LivenessRun(world, world.plan.liveness);
   if (!world.runUntil(world.plan.durationMs)) return;
   healing();
-  if (liveness === undefined) healAll(world);
-  else if (liveness.finish()) explain(world);
+  if (liveness === undefined) healAll(world, awaitLostProducer);
+  else if (liveness.finish()) explain(world, producerRules);
 };
 
-const healAll = (world: World): void => {
+const healAll = (world: World, awaitLostProducer = (): boolean => true): void => {
   world.faults.heal();
   if (world.plan.limits !== undefined) liftLimits(world);
   for (const agent of world.agents) agent.quiet = true;
@@ -131,6 +139,7 @@ const healAll = (world: World): void => {
   if (!oneConnectionEach(world) || !nobodyOverstays(world)) return;
   if (!serveAll(world)) return;
   if (!finishChanges(world)) return;
+  if (!awaitLostProducer()) return;
   if (!interruptStreams(world)) return;
   if (!revokeOne(world)) return;
   if (!converge(world, 'after the healing')) return;
@@ -215,13 +224,16 @@ const mayFill = ({ limits, servers }: Plan): boolean =>
   limits?.storeBytes !== undefined || servers.some(({ storeBytesMax }) => storeBytesMax !== undefined);
 
 /** Cluster time stands still while a majority is down, so no bound says how late a value may expire. */
-const explain = (world: World): void =>
-  world.checkHistory({
-    earlySlackMs: earlySlackMs(world.plan),
-    lateSlackMs: Infinity,
-    deliveryMs: Infinity,
-    mayEvict: mayFill(world.plan),
-  });
+const explain = (world: World, tested: readonly Rule[] = []): void =>
+  world.checkHistory(
+    {
+      earlySlackMs: earlySlackMs(world.plan),
+      lateSlackMs: Infinity,
+      deliveryMs: Infinity,
+      mayEvict: mayFill(world.plan),
+    },
+    tested,
+  );
 
 /** Runs until `holds` returns true. Fails the run after `withinMs`. */
 const until = (

@@ -80,6 +80,7 @@ type Drawn = Exclude<
   | 'drain_server'
   | 'rebalance'
   | 'copy_agent'
+  | 'overloaded_gateway'
   | 'change_list'
 >;
 

@@ -511,10 +511,8 @@ export class World {
         this.judge(() => {
           const { index, term } = entry;
           this.clusterTime.applied(index, term, log.timeMs);
-          if (index > this.state.index) {
-            this.state.sessions.entryApplied(term, timeMs);
+          if (index > this.state.index)
             this.fleet?.applied({ changes, timeMs, term }, log.commands, this.time.nowMs);
-          }
           this.state.applied(machine.id, {
             index,
             timeMs,

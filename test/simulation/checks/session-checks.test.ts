@@ -27,10 +27,10 @@ const seen = (work: () => void): boolean => {
   }
 };
 
-/** A session that connection 5 opened at member 1, at time 100. */
+/** A session that connection 5 opened at member 1. */
 const opened = (): SessionChecks => {
   const checks = new SessionChecks();
-  checks.applied(open(1, 5), done, 100);
+  checks.applied(open(1, 5), done);
   return checks;
 };
 
@@ -41,7 +41,7 @@ describe('the checks of a session', () => {
     checks.left(1, session);
     expect(seen(() => checks.idle(2))).toBe(false);
     expect(seen(() => checks.idle(1))).toBe(true);
-    checks.applied(detach(1, 5), done, 200);
+    checks.applied(detach(1, 5), done);
     expect(seen(() => checks.idle(1))).toBe(false);
   });
 
@@ -56,33 +56,9 @@ describe('the checks of a session', () => {
     for (const other of others) {
       const checks = opened();
       checks.left(1, session);
-      checks.applied(other, done, 200);
+      checks.applied(other, done);
       expect(seen(() => checks.idle(1))).toBe(false);
     }
-  });
-
-  test.each([
-    { term: 2, timeMs: 6300, isHeld: true },
-    { term: 2, timeMs: 6299, isHeld: false },
-    { term: 1, timeMs: 6300, isHeld: false },
-  ])('allow a hold only to a new leader that finds one long overdue: %o', ({ term, timeMs, isHeld }) => {
-    const checks = opened();
-    checks.applied(detach(1, 5), done, 300);
-    checks.entryApplied(1, 1400);
-    checks.entryApplied(term, timeMs);
-    expect(seen(() => checks.overdue(26_299))).toBe(!isHeld);
-    expect(seen(() => checks.overdue(26_300))).toBe(true);
-  });
-
-  test('find one that is detached and never ends', () => {
-    const checks = opened();
-    checks.applied(detach(1, 4), done, 200);
-    expect(seen(() => checks.overdue(5000))).toBe(false);
-    checks.applied(detach(1, 5), done, 300);
-    expect(seen(() => checks.overdue(1299))).toBe(false);
-    expect(seen(() => checks.overdue(1300))).toBe(true);
-    checks.applied(by(1, { kind: 'expire', futures: [], sessions: [{ session, atMs: 1300 }] }), done, 1300);
-    expect(seen(() => checks.overdue(5000))).toBe(false);
   });
 });
 

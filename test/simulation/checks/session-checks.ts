@@ -1,7 +1,7 @@
 /**
- * Follows the sessions in the log. The writes of a session must take effect in the order in which they were sent. Only one that
- * was cancelled may come late, through a server that the agent has left. When a session's connection ends, the session must be detached. When its grace period is over, a
- * detached session must end. A session whose fate is uncertain is no longer checked.
+ * Follows the sessions in the log. The writes of a session must take effect in the order in which they were sent. Only one that was cancelled
+ * may come late, through a server that the agent has left. When a session's connection ends, the session must be detached. A session whose fate
+ * is uncertain is no longer checked. The history checker judges when sessions end.
  */
 import type { Command, CommandResult } from '../../../src/store/state/index.ts';
 import { violated } from './violation.ts';
@@ -11,7 +11,6 @@ type Write = Extract<Command, { readonly kind: 'write' }>;
 interface Attached {
   readonly member: number;
   readonly connection: number;
-  readonly graceMs: number;
 }
 
 const serverOf = ({ member, incarnation }: Write['origin']): string => `${member} ${incarnation}`;
@@ -19,13 +18,8 @@ const serverOf = ({ member, incarnation }: Write['origin']): string => `${member
 const outOfOrder = (session: string, sequence: number, last: number): never =>
   violated('order of writes', `write ${sequence} of session ${session} took effect after write ${last}`);
 
-const longOverdueMs = 5_000;
-const holdMsMax = 20_000;
-
 export class SessionChecks {
   readonly #attached = new Map<string, Attached>();
-  /** The cluster time at which each detached session ends. */
-  readonly #detached = new Map<string, number>();
   /** Sessions whose connection has ended, but that are not detached in the log yet. */
   readonly #left = new Set<string>();
   /** The highest sequence number that was executed in each session, and the server through which it came. */
@@ -38,16 +32,14 @@ export class SessionChecks {
   readonly #putOff = new Set<string>();
   /** Members whose removal was requested. They no longer propose anything. */
   readonly #leaving = new Set<number>();
-  #lastEntry = { term: Infinity, timeMs: 0 };
-  #heldUntilMs = -Infinity;
 
-  applied(command: Command, result: CommandResult | undefined, timeMs: number): void {
+  applied(command: Command, result: CommandResult | undefined): void {
     switch (command.kind) {
       case 'session_open': {
         if (result?.kind !== 'done') return;
-        const { session, connection, graceMs, origin } = command;
+        const { session, connection, origin } = command;
         this.#forget(session);
-        this.#attached.set(session, { member: origin.member, connection, graceMs });
+        this.#attached.set(session, { member: origin.member, connection });
         return;
       }
       case 'session_close':
@@ -58,7 +50,6 @@ export class SessionChecks {
         const attached = this.#attached.get(session);
         if (attached?.connection !== connection || attached.member !== origin.member) return;
         this.#attached.delete(session);
-        this.#detached.set(session, timeMs + attached.graceMs);
         return;
       }
       case 'server_started':
@@ -68,9 +59,6 @@ export class SessionChecks {
         return this.#leaves(command.member);
       case 'member_add':
         return this.#leaves(command.replaces);
-      case 'expire':
-        for (const { session } of command.sessions) this.#detached.delete(session);
-        return;
       default:
     }
   }
@@ -117,27 +105,6 @@ export class SessionChecks {
     }
   }
 
-  /** Call it for each new entry. A new leader that finds a long overdue session may hold all sessions. */
-  entryApplied(term: number, timeMs: number): void {
-    if (term > this.#lastEntry.term && this.#mayBeLongOverdue(timeMs)) this.#heldUntilMs = timeMs + holdMsMax;
-    this.#lastEntry = { term, timeMs };
-  }
-
-  /** After an outage or a hold, it can also be a session that is no longer checked. */
-  #mayBeLongOverdue(timeMs: number): boolean {
-    const lastMs = this.#lastEntry.timeMs;
-    if (lastMs < this.#heldUntilMs) return true;
-    return timeMs - Math.min(lastMs, ...this.#detached.values()) >= longOverdueMs;
-  }
-
-  overdue(timeMs: number): void {
-    if (timeMs < this.#heldUntilMs) return;
-    for (const [session, endsMs] of this.#detached) {
-      if (endsMs > timeMs) continue;
-      violated('sessions end', `session ${session} should have ended at ${endsMs}, and it is ${timeMs}`);
-    }
-  }
-
   #leaves(member: number): void {
     this.#leaving.add(member);
     this.#forgetAllOf(member);
@@ -149,7 +116,6 @@ export class SessionChecks {
 
   #forget(session: string): void {
     this.#attached.delete(session);
-    this.#detached.delete(session);
     this.#left.delete(session);
   }
 }

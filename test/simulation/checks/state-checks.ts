@@ -148,7 +148,7 @@ export class StateChecks {
     for (const [position, command] of entry.commands.entries()) {
       const result = entry.results[position];
       const changes = ofEach[position] ?? [];
-      this.sessions.applied(command, result, this.#timeMs);
+      this.sessions.applied(command, result);
       this.access.applied(command, result);
       const isFirst = command.kind === 'write' && result !== undefined && this.#executed(command, result);
       if (isFirst && result.kind === 'written' && result.result.results.some(({ unchanged }) => !unchanged)) {
@@ -163,7 +163,6 @@ export class StateChecks {
   /** Nothing but time has passed for a while, so everything that was due must have happened. */
   converged(): void {
     this.#isIdle = true;
-    this.sessions.overdue(this.#timeMs - overdueMs);
     for (const [key, change] of this.#latest) {
       if (change.kind === 'deleted') continue;
       const atMs = instantOf(change.future);

@@ -75,7 +75,7 @@ export class Bounds {
   }
 
   /** A client may try one faulty server after the other, so their bounds add up. */
-  get #requestMs(): number {
+  get requestMs(): number {
     const faultsMs = [...this.#msByServer.values()].reduce((sum, ms) => sum + ms, 0);
     return Math.max(silentServerMs, faultsMs) + this.slownessMs + (this.isRecovering ? recoveryMs : 0);
   }
@@ -83,7 +83,7 @@ export class Bounds {
   /** By then every client has left the faulty servers, even one that only listens. */
   get settledAtMs(): number {
     const firstServerMs = Math.min(stalledServerMs, ...this.#msByServer.values());
-    return this.#lastFaultAtMs + listenerMs + Math.max(0, this.#requestMs - firstServerMs);
+    return this.#lastFaultAtMs + listenerMs + Math.max(0, this.requestMs - firstServerMs);
   }
 
   /** Returns the function that ends the wait. */
@@ -102,7 +102,7 @@ export class Bounds {
   get overdue(): string | undefined {
     const { nowMs } = this.#time;
     for (const { kind, what, sinceMs } of this.#waits) {
-      const dueAtMs = Math.max(sinceMs, this.#lastFaultAtMs) + this.#requestMs;
+      const dueAtMs = Math.max(sinceMs, this.#lastFaultAtMs) + this.requestMs;
       if (nowMs <= dueAtMs || (kind === 'news' && nowMs <= this.settledAtMs)) continue;
       const [waitedMs, afterMs] = [nowMs - sinceMs, nowMs - this.#lastFaultAtMs].map(Math.round);
       return `${what()} has waited for ${waitedMs} ms, ${afterMs} ms after the last fault`;

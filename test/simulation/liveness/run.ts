@@ -2,7 +2,9 @@
  * The liveness mode, after TigerBeetle's. Only a majority is healed after the random phase. Once everybody has been served, more faults
  * strike the minority, and none ever ends. Clients must be served within the bounds, and then the cluster must come to rest.
  */
+import { AgentNetwork } from '../agent-network.ts';
 import type { Machine } from '../machine.ts';
+import { Producers } from '../producers/producers.ts';
 import type { World } from '../world.ts';
 import { Balancer, balancerEndpoint } from './balancer.ts';
 import { Bounds } from './bounds.ts';
@@ -19,6 +21,7 @@ const steadyMs = 5000;
 const restMs = shortGraceMs / 2;
 /** A user may reconnect this often for each faulty server, and once more. */
 const reconnectsPerServer = 3;
+const dyingGraceMs = 2000;
 const snapshotsMax = 2;
 const lagEntriesMax = 20;
 
@@ -57,20 +60,34 @@ export class LivenessRun {
     for (const machine of world.machines) this.#probes.set(machine, new ReadinessProbe(world, machine));
     if (!this.#serveAll()) return false;
     this.#witnesses.promise();
+    const producers = new Producers(world);
+    const living = producers.start('living', this.#witnesses.graceMs);
+    const dying = world.machines.map(({ id }) =>
+      producers.start('dying', dyingGraceMs, [AgentNetwork.endpointOf(id)]),
+    );
     if (!this.#serveAll() || !this.#runFor(disksHealedAtMs - world.time.nowMs)) return false;
     if (!this.#runFor(steadyMs) || !this.#serveAll()) return false;
     bounds.isRecovering = false;
+    // After a restart of all servers, grace periods start again within 30 s.
+    producers.recordOutage('random faults', world.time.nowMs - 30_000);
     this.#enter('faults');
     for (const fault of this.#plan.faults) {
       if (!this.#runFor(fault.afterMs)) return false;
       this.#faults.begin(fault);
+      producers.recordOutage(fault.kind, world.time.nowMs, world.time.nowMs + bounds.requestMs);
     }
+    // One producer dies on each server, before a faulty one has sent it away.
+    if (!this.#runFor(world.programs.random('deaths').whole(0, 1500))) return false;
+    const deaths = dying.map((producer) => producers.kill(producer));
+    const { slownessMs } = bounds;
+    const reported = Promise.all(deaths.map((death) => producers.watch(death && { ...death, slownessMs })));
     if (!this.#runFor(bounds.settledAtMs - world.time.nowMs)) return false;
     this.#enter('rest');
     if (!this.#runFor(restMs)) return false;
     this.#checkReturned();
     this.#witnesses.checkPromises();
-    return this.#serveAll();
+    const kept = producers.watch({ kind: 'producer', key: living.key, graceMs: living.graceMs, awayMs: 0 });
+    return this.#serveAll() && producers.runUntilDone(Promise.all([reported, kept]));
   }
 
   #enter(phase: 'faults' | 'rest'): void {

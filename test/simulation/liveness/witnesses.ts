@@ -50,9 +50,13 @@ export class Witnesses {
     return this.#world.plan.liveness?.faults.some((fault) => fault.kind === kind) === true;
   }
 
+  get graceMs(): number {
+    return this.#has('all_disks_slow') ? defaultGraceMs : shortGraceMs;
+  }
+
   async #start(): Promise<void> {
     const world = this.#world;
-    const sessionGraceMs = this.#has('all_disks_slow') ? defaultGraceMs : shortGraceMs;
+    const sessionGraceMs = this.graceMs;
     const clients = (role: 'worker' | 'listener', length: number): User[] =>
       Array.from({ length }, (_, at) =>
         libraryUser(startClient(world, `${role} ${at + 1}`, programNumbers[role], { sessionGraceMs })),

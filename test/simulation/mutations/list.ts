@@ -18,6 +18,7 @@ import { relayMutations } from './modules/relay.ts';
 import { requestMutations } from './modules/requests.ts';
 import { rerunMutations } from './modules/reruns.ts';
 import { serverMutations } from './modules/server.ts';
+import { sessionMutations } from './modules/sessions.ts';
 import { diskMutations } from './modules/disk.ts';
 import { stateMutations } from './modules/state.ts';
 import { streamMutations } from './modules/streams.ts';
@@ -30,6 +31,7 @@ export const mutations: readonly Mutation[] = [
   ...diskMutations,
   ...stateMutations,
   ...serverMutations,
+  ...sessionMutations,
   ...healthMutations,
   ...feedMutations,
   ...gatewayMutations,
