@@ -204,11 +204,8 @@ export class Components {
   /** On the leader: whether an agent could resume its session now. It may know only one server, so none may be overloaded. */
   canTakeAgentsBack(): boolean {
     const hasCommitted = this.state.applied.term === this.#loop.raftState().term;
-    const isOverloaded = (peer: number): boolean => this.peerStatuses.statusOf(peer)?.holdsSessions === true;
-    const { stall, report } = this.health;
-    return (
-      hasCommitted && stall === undefined && !this.overload.isActive && !report.reaches.some(isOverloaded)
-    );
+    const isPeerOverloaded = this.peerStatuses.holdSessions(this.#options.environment.monotonicMs());
+    return hasCommitted && this.health.stall === undefined && !this.overload.isActive && !isPeerOverloaded;
   }
 
   #createDiskWriter(): DiskWriter {

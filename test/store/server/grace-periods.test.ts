@@ -104,7 +104,7 @@ describe('while a server keeps new connections waiting', () => {
     const [busy] = cluster.followers as [number];
     await overload(cluster, busy, 5);
     cluster.crash(busy);
-    expect(await secondsUntilLost(cluster)).toBeLessThan(18);
+    expect(await secondsUntilLost(cluster)).toBeLessThan(24);
   });
 
   test('an endless overload does not hide a lost producer for ever', async () => {

@@ -13,8 +13,8 @@ export const sessionMutations: readonly Mutation[] = [
     name: 'only-the-leaders-queue-counts',
     rule: "That also holds for the queue of a follower's gateway.",
     file: 'store/server/components.ts',
-    find: '?.holdsSessions === true',
-    replace: '?.connections === -1',
+    find: ' && !isPeerOverloaded;',
+    replace: ';',
     needs: ['hasProducersSequel'],
   },
   {
