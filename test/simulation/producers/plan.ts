@@ -21,7 +21,7 @@ export const withProducers = (drawn: Plan): Plan => {
   const plan: Plan = drawn.seed % sequelEvery === 7 ? { ...drawn, hasProducersSequel: true } : drawn;
   const random = new Random(plan.seed, 'overloaded gateways');
   // A theme has its own sequence of faults, and nodes take the programs' numbers.
-  if (!random.chance(0.35) || plan.theme !== undefined || plan.fleet !== undefined) return plan;
+  if (!random.chance(0.7) || plan.theme !== undefined || plan.fleet !== undefined) return plan;
   const overloads = Array.from({ length: random.whole(1, 4) }, (): Fault => {
     const [atMs, forMs] = [random.whole(0, plan.durationMs - 1), random.whole(500, 6000)];
     return { atMs, kind: 'overloaded_gateway', target: random.pick(['leader', 'follower'] as const), forMs };
