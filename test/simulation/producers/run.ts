@@ -83,8 +83,8 @@ class Outages {
         agentNetwork.unblockAll();
         await this.#sleep(forMs);
         for (const machine of machines) machine.start();
-        // Grace periods start again, as if the cluster had never worked.
-        return record(0, electionMs);
+        // Grace periods start again within 30 s. Half of that follows from the outage's length.
+        return record(beginMs, electionMs + 15_000);
       case 'handovers':
       case 'rolling restarts':
         agentNetwork.unblockAll();
