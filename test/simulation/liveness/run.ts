@@ -76,8 +76,8 @@ export class LivenessRun {
       this.#faults.begin(fault);
       producers.recordOutage(fault.kind, world.time.nowMs, world.time.nowMs + bounds.requestMs);
     }
-    // One producer dies on each server, before a faulty one has sent it away.
-    if (!this.#runFor(world.programs.random('deaths').whole(0, 1500))) return false;
+    // One producer dies on each server, when a faulty one no longer knows a leader that it could tell.
+    if (!this.#runFor(world.programs.random('deaths').whole(2000, 4000))) return false;
     const deaths = dying.map((producer) => producers.kill(producer));
     const { slownessMs } = bounds;
     const reported = Promise.all(deaths.map((death) => producers.watch(death && { ...death, slownessMs })));

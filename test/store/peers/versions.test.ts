@@ -19,7 +19,7 @@ describe('two servers of this version', () => {
     );
     await first.signal.until(() => first.up.has(two));
     await second.signal.until(() => second.up.has(one));
-    expect([first.versions, second.versions]).toEqual([[13], [13]]);
+    expect([first.versions, second.versions]).toEqual([[14], [14]]);
     expect(presences[0]).toMatchObject({ status: { term: 11, lastIndex: 0 }, lineage: [5, 6] });
   });
 
