@@ -312,7 +312,7 @@ export class Components {
       unreached: () =>
         this.membership.otherMemberIds.filter((id) => !this.health.report.reaches.includes(id)),
       // Enough to open a broken link again. Losing a server detaches all its clients' sessions.
-      lostAfterMs: 2.5 * Math.max(1000, electionTimeoutMs),
+      lostAfterMs: Math.max(5000, 5 * electionTimeoutMs),
       randomBytes: (count) => environment.randomBytes(count),
     });
   }
