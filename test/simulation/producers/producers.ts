@@ -54,7 +54,9 @@ export class Producers {
   start(role: 'dying' | 'living', graceMs: number, endpoints = this.#world.programs.endpoints): Producer {
     const program = this.#program(role, graceMs, endpoints);
     const producer = { program, key: program.life.name, graceMs, isDeclared: false };
-    const declared = this.#recorderOf(program).write([{ kind: 'declare', key: producer.key, preconditions: {}, renew: false, tied: true }]);
+    const declared = this.#recorderOf(program).write([
+      { kind: 'declare', key: producer.key, preconditions: {}, renew: false, tied: true },
+    ]);
     hold(
       this.#world.programs,
       'producers',
