@@ -18,9 +18,6 @@ const lastFrameReadMs = 1_000;
 /** A peer pings every two seconds. If this many bytes of pongs are still queued, it is not reading at all. */
 const unreadPongBytesMax = helloBytesMax * 16;
 
-/** How often the progress of a large batch is reported. It stands in for heartbeats, so this is well below an election timeout. */
-const progressEveryMs = 50;
-
 export interface IncomingLinkOwner {
   admit(hello: PeerHello): Admission;
   /** Called once, when the peer is let in. The owner then closes the peer's earlier link of the same kind. */
@@ -43,7 +40,7 @@ export class IncomingLink {
   #peer: PeerAddress | undefined;
   /** This server has sent its last frame, and ignores everything else that the peer sends. */
   #isClosing = false;
-  #progressReportedAtMs = 0;
+  #progressTimer: NodeJS.Timeout | undefined;
 
   constructor(
     options: LinkOptions,
@@ -67,6 +64,7 @@ export class IncomingLink {
     socket.on('end', () => socket.destroy());
     socket.on('close', () => {
       clearTimeout(this.#deadline);
+      clearTimeout(this.#progressTimer);
       owner.closed(this);
     });
   }
@@ -107,7 +105,7 @@ export class IncomingLink {
         // After an accepted hello, a snapshot's link is read by `#receiveSnapshot` instead.
         if (this.bulk && this.#peer !== undefined) return this.#startSnapshot(this.#peer);
       }
-      if (this.#peer !== undefined && this.#frames.isWithinFrame) this.#reportProgress(this.#peer);
+      if (this.#peer !== undefined && this.#frames.isWithinFrame) this.#reportProgressSoon(this.#peer);
     } catch (error) {
       // Any other error comes from this server itself: it is a bug, not the peer's fault.
       if (!isProtocolError(error)) throw error;
@@ -157,9 +155,11 @@ export class IncomingLink {
 
   #handleFrame(frame: PeerFrame, { incarnation }: PeerHello, peer: PeerAddress): void {
     if (frame.kind === 'stream' && this.carriesStreams) {
-      this.#reportProgress(peer);
+      this.#reportProgressSoon(peer);
       this.#events.streamPacket(peer.id, frame.packet);
     } else if (frame.kind === 'batch' && !this.carriesStreams) {
+      clearTimeout(this.#progressTimer);
+      this.#progressTimer = undefined;
       this.#checkSender(frame.batch, peer);
       this.#events.received(peer.id, incarnation, frame.batch);
     } else if (frame.kind === 'empty') {
@@ -170,14 +170,19 @@ export class IncomingLink {
     }
   }
 
-  /** Sends pongs unasked while data arrives. On a slow link, the ping could queue behind that data until the peer times out. */
-  #reportProgress(peer: PeerAddress): void {
-    const nowMs = performance.now();
-    const everyMs = this.carriesStreams ? this.#times.pingEvery / 2 : progressEveryMs;
-    if (nowMs - this.#progressReportedAtMs < everyMs) return;
-    this.#progressReportedAtMs = nowMs;
-    this.#socket.write(encodeFrame({ kind: 'empty' }));
-    if (!this.carriesStreams) this.#events.transferring(peer.id, 'in');
+  /**
+   * Sends a pong unasked, unless the batch is complete soon. On a slow link, the ping could queue behind the data until the peer times out.
+   * Stream packets are small, but may fill the link too.
+   */
+  #reportProgressSoon(peer: PeerAddress): void {
+    const { pingEvery, progressEvery } = this.#times;
+    const report = (): void => {
+      this.#progressTimer = undefined;
+      if (this.#isClosing || this.#socket.destroyed) return;
+      this.#socket.write(encodeFrame({ kind: 'empty' }));
+      if (!this.carriesStreams) this.#events.transferring(peer.id, 'in');
+    };
+    this.#progressTimer ??= setTimeout(report, this.carriesStreams ? pingEvery / 2 : progressEvery);
   }
 
   /** A peer may only send its own messages, and only to this server. */

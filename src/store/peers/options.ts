@@ -73,6 +73,8 @@ export interface PeerTimes {
   readonly reconnectMin: number;
   readonly reconnectMax: number;
   readonly pingEvery: number;
+  /** The progress of a batch that takes longer is reported this often. It stands in for heartbeats, so this is well below an election timeout. */
+  readonly progressEvery: number;
   /** A link is closed when nothing has arrived for this long. It covers several pings, since a busy peer answers late. */
   readonly silenceMax: number;
   /** A snapshot is given up when nothing has moved for this long. The receiver's disk may be slow. */
@@ -85,6 +87,7 @@ export const defaultTimes: PeerTimes = {
   reconnectMin: 100,
   reconnectMax: 2_000,
   pingEvery: 2_000,
+  progressEvery: 50,
   silenceMax: 5_000,
   snapshotStallMax: 60_000,
 };

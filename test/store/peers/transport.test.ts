@@ -26,13 +26,22 @@ import {
 import { closed, framesUntilClosed, hello, RawListener, rawClient } from './raw.ts';
 
 describe('messages', () => {
-  test('both ends hear of the progress of a large batch, but not of pings', async () => {
-    const [first, second] = await startPair({ times: { pingEvery: 60_000, silenceMax: 120_000 } });
+  test('a large batch that arrives in time is no transfer', async () => {
+    const [first, second] = await startPair({}, { times: { progressEvery: 60_000 } });
+    await first.signal.until(() => first.up.has(two));
+    first.transport.send(two, { raft: [], forward: [Buffer.alloc(2 ** 20)], forwardTerm: 1 });
+    await second.signal.until(() => second.heard.length > 0);
+    expect([...second.transfers]).toEqual([]);
+  });
+
+  test('both ends hear of the progress of a batch that takes longer, but not of pings', async () => {
+    const times = { pingEvery: 60_000, silenceMax: 120_000, progressEvery: 1 };
+    const [first, second] = await startPair({ times }, { times });
     await first.signal.until(() => first.up.has(two));
     first.transport.send(two, batchOf(heartbeat(one, two, 1)));
     await first.signal.until(() => first.roundTrips.length > 0);
     expect([...first.transfers, ...second.transfers]).toEqual([]);
-    first.transport.send(two, { raft: [], forward: [Buffer.alloc(2 ** 20)], forwardTerm: 1 });
+    first.transport.send(two, { raft: [], forward: [Buffer.alloc(2 ** 23)], forwardTerm: 1 });
     await first.signal.until(() => first.transfers.has('out 2'));
     expect([...second.transfers]).toEqual(['in 1']);
   });
