@@ -4,7 +4,8 @@
  * A frozen server's kernel accepts connections, and so does a load balancer in front of a lost one. Neither can be told from a busy server.
  * So a dial that makes no progress is kept, and an extra one starts beside it. The first welcome ends the others.
  */
-import { FuturestoreError } from '../protocol/index.ts';
+import { strict as assert } from 'node:assert';
+import { connectionTimes, FuturestoreError } from '../protocol/index.ts';
 import { endpointsFullAt, historyAfterFailedDial, nextAttemptAtMs } from './connection-attempts.ts';
 import type { AttemptHistory, LinkProblem, RetryInputs } from './connection-attempts.ts';
 
@@ -83,8 +84,8 @@ const alarmLateMsMax = 200;
 const extraDialAfterMs = 1_000;
 /** A server that has answered has also paid for the handshake, and is most likely only busy. */
 const extraDialAfterAnswerMs = 4_000;
-/** A busy server answers or refuses within 5 s. Until then, an extra dial would only add to the storm. */
-const extraDialWhileBusyMs = 7_000;
+/** Until a busy server has answered or refused, an extra dial would only add to the storm. */
+const extraDialWhileBusyMs = connectionTimes.handshakeWaitMs + 2 * extraDialAfterMs;
 
 export const terminate = (link: LinkId): DialEffect => ({ kind: 'terminate', link });
 
@@ -124,6 +125,7 @@ function dialing(
   inputs: DialInputs,
   leaving: Leaving | undefined,
 ): Dialing {
+  assert(extras.length < dialsMax, `${1 + extras.length} dials are open at once`);
   const extraAtMs = inputs.nowMs + extraDialDelayMs([oldest, ...extras], history, leaving);
   return { ...oldest, kind: 'connecting', extras, extraAtMs, history };
 }

@@ -6,23 +6,26 @@
  *
  * Patience grows with each sign that the link or the servers are slow, and fades with time.
  */
+import { strict as assert } from 'node:assert';
+import { connectionTimes } from '../protocol/index.ts';
 import type { ClientEnvironment } from './environment.ts';
 import type { Link } from './link.ts';
 import { CallbackTimer } from './timers.ts';
 import type { Timers } from './timers.ts';
 
+const { pingEveryMs, silenceMsMax } = connectionTimes;
 /** How long a connection may be quiet before it is pinged, while an answer is due. */
 const busyQuietMs = 1_000;
-/** The same while none is due. Servers ping every 15 s, so this adds one ping to each of theirs. */
+/** The same while none is due. */
 const idleQuietMs = 8_000;
 /** Allows for a few lost packets. */
 const patienceMsMin = 1_500;
 const patienceMsMax = 20_000;
 const patienceHalfLifeMs = 30_000;
-/** After three missed pings of the server, the connection is given up even if there is no other. */
-const silenceMsMax = 45_000;
 /** If a new connection falls silent this soon, the link is probably too narrow for what the client resends. */
 const youngLinkMs = 2_000;
+assert(2 * idleQuietMs > pingEveryMs, "an idle client must add only one ping to each of the server's");
+assert(idleQuietMs + patienceMsMax < silenceMsMax, 'a server must be suspected before it is given up');
 
 export interface SilenceOwner {
   /** Whether a request is in flight that a server answers without waiting for other clients. */
@@ -147,6 +150,10 @@ export class SilenceWatch {
   #takeNextStep(watched: Watched): void {
     const { link, heardAtMs, ping } = watched;
     const nowMs = this.#environment.now();
+    assert(
+      ping === undefined || heardAtMs <= ping.atMs,
+      'a ping is open although the server was heard since',
+    );
     if (!link.canPing || ping?.isOverdue === true) {
       this.#owner.dead(link, nowMs - heardAtMs);
     } else if (ping === undefined) {

@@ -16,6 +16,8 @@
 export { revocationFromMessage, revocationToMessage } from './access-messages.ts';
 export * from './addresses.ts';
 export { copyBytes, allocateLongLived, takeMemoryFrom } from './bytes.ts';
+/** @internal */
+export { connectionTimes } from './connection-times.ts';
 export * from './durations.ts';
 export * from './errors.ts';
 export * from './frames.ts';

@@ -3,7 +3,7 @@
  *
  * The hello is a client's first message on its WebSocket.
  */
-import { limits } from '../../protocol/index.ts';
+import { connectionTimes, limits } from '../../protocol/index.ts';
 import type { ErrorCode } from '../../protocol/index.ts';
 import type { Policies } from '../../protocol/scopes/index.ts';
 import type { GatewayPort } from '../server/index.ts';
@@ -77,7 +77,7 @@ export const gatewayLimits = {
   /** The most sockets that the kernel holds until they are accepted. See `sockets/accept-backlog.ts`. */
   acceptBacklog: 128,
   /** How long a handshake may stay queued. Clients give up after ten seconds. */
-  handshakeWaitMs: 5_000,
+  handshakeWaitMs: connectionTimes.handshakeWaitMs,
   /** The length of the handshake queue. One core cannot do this many within `handshakeWaitMs`. */
   handshakesWaitingMax: 2_000,
   httpRequestMs: 5_000,
@@ -86,9 +86,9 @@ export const gatewayLimits = {
   authenticateEveryMs: 1_000,
   /** How long the other side may take to answer a close frame, before its socket is destroyed. */
   closeMs: 5_000,
-  heartbeatMs: 15_000,
+  heartbeatMs: connectionTimes.pingEveryMs,
   /** A connection is closed after this long without a message or a pong: three heartbeats. */
-  silenceMs: 45_000,
+  silenceMs: connectionTimes.silenceMsMax,
   /** While this much is unsent, the server prepares no more changes for the connection. */
   pushBufferedBytesMax: 64 * 1024,
   /** While this much is unsent, answers wait unencoded, and nothing more is read from the connection. */

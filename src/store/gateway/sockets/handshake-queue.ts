@@ -11,6 +11,7 @@
  *
  * The class has no clock or sockets of its own, so that storms can be tested in virtual time.
  */
+import assert from 'node:assert/strict';
 import { Counts } from '../../../lib/collections/index.ts';
 import { AcceptBacklog, type BacklogOptions } from './accept-backlog.ts';
 
@@ -99,6 +100,8 @@ export class HandshakeQueue<Socket> {
     this.#places.delete(socket);
     this.#countsByAddress.add(place.address, -1);
     place.line.splice(place.line.indexOf(place), 1);
+    assert.equal(this.#firstLine.length + this.#secondLine.length, this.length, 'each socket is in one line');
+    assert(this.length > 0 || this.#countsByAddress.size === 0, 'the queue is empty, but counts addresses');
   }
 
   #scheduleIteration(): void {
