@@ -24,7 +24,9 @@ import { Growth } from './members/growth.ts';
 import { Gateways } from './requests/gateways.ts';
 import { GraceClock } from './agents/grace-clock.ts';
 import { Overload } from './agents/overload.ts';
+import { Contacts } from './health/contacts.ts';
 import { Health } from './health/health.ts';
+import { healthLimitsOf } from './health/limits.ts';
 import { Housekeeping } from './state/housekeeping.ts';
 import { knownOlderMemberProblem } from './members/known-versions.ts';
 import { Leadership } from './members/leadership.ts';
@@ -85,7 +87,9 @@ export class Components {
   readonly commands: Commands;
   /** The reads that wait for a read index. */
   readonly reads = new Reads();
-  readonly peerStatuses = new PeerStatuses();
+  /** Decides which peers are alive. */
+  readonly contacts: Contacts;
+  readonly peerStatuses: PeerStatuses;
   readonly membership: Membership;
   /** Knows whether all members can read the newer commands. */
   readonly clusterVersion: ClusterVersion;
@@ -137,6 +141,15 @@ export class Components {
     this.state = new AppliedState(options, parts, loop.raftState, this);
     this.feed = new Feed({ source: parts.store });
     this.clock = new ClusterClock(options.environment);
+    const limits = healthLimitsOf(options.electionTimeoutMs);
+    this.contacts = new Contacts({
+      self: options.self.id,
+      peers: () => this.membership.otherMemberIds,
+      isLinked: (peer) => this.membership.versionOf(peer) !== undefined,
+      statusOf: (peer) => this.peerStatuses.statusOf(peer),
+      limits,
+    });
+    this.peerStatuses = new PeerStatuses(this.contacts);
     this.writer = this.#createDiskWriter();
     this.outgoing = this.#createOutgoing();
     this.sizeLimit = this.#createSizeLimit();
@@ -162,6 +175,8 @@ export class Components {
       raft: parts.raft,
       membership: this.membership,
       statuses: this.peerStatuses,
+      contacts: this.contacts,
+      limits,
     });
     this.founding = this.#createFounding();
     this.growth = new Growth({
@@ -278,6 +293,7 @@ export class Components {
       transport: this.#parts.transport,
       environment,
       logger,
+      contacts: this.contacts,
       rememberedPeers: decodePeerRecords(recovered.peerRecords),
       unapplied: recovered.entries.filter(({ index }) => index > recovered.applied.index),
       onRemoved: (reason) => onRemoved?.(reason),
@@ -338,6 +354,8 @@ export class Components {
       ownHealth: () => this.health.report,
       outgoing: this.outgoing,
       isDraining: this.#isDraining,
+      contacts: this.contacts,
+      limits: healthLimitsOf(this.#options.electionTimeoutMs),
       answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
       schedule: this.#loop.schedule,
     });

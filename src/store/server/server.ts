@@ -19,6 +19,7 @@ import type { MemberId, Raft, Ready, SoftState } from '../raft/index.ts';
 import type { Storage } from '../disk/index.ts';
 import type { Store } from '../state/index.ts';
 import { Components, type Loop } from './components.ts';
+import { statusIntervalMs } from './health/limits.ts';
 import type { Written } from './state/disk-writer.ts';
 import { CatchUpLog } from './progress-log.ts';
 import type { ServerOptions, ServerParts, ServerStatus } from './options.ts';
@@ -28,9 +29,6 @@ import { Ticks, type Pace } from './ticks.ts';
 
 /** An iteration ends after this time, and the next iteration continues its work: applying a long log must not delay heartbeats. */
 const iterationMsMax = 10;
-
-/** How often a server tells its peers how it is doing. */
-const statusIntervalMs = 1000;
 
 /** How often an idle leader does its periodic work. Its other ticks only send heartbeats. */
 const idleFullTickMs = 450;
@@ -327,7 +325,8 @@ export class Server {
     const timing = { lateMs, diskBusyMs: parts.writer.busyMs(nowMs), lastSyncMs: parts.writer.lastSyncMs };
     const hasHealthChanged = parts.health.tick(nowMs, timing);
     parts.leadership.tick(nowMs, timing);
-    parts.compaction.tick(this.#raft, (peer) => parts.membership.isReachable(peer));
+    // A peer may be silent for seconds while it installs a snapshot, so only a closed link ends the wait for it.
+    parts.compaction.tick(this.#raft, (peer) => parts.membership.versionOf(peer) !== undefined);
     parts.drain.tick(nowMs);
     parts.agentsRequests.tick(nowMs);
     parts.waitsRequests.tick(nowMs);

@@ -42,6 +42,14 @@ const suspend = (cluster: ServerCluster, ids: readonly number[], ms: number): vo
     if (ids.includes(id)) clock.stoppedUntilMs = cluster.time.nowMs + ms;
 };
 
+const drain = async (cluster: ServerCluster, members: readonly number[]): Promise<void> => {
+  for (const member of members) {
+    const agent = cluster.agent(member);
+    const answer = await cluster.answer(agent, agent.send({ kind: 'drain_server', member, end: false }));
+    expect(answer.kind).not.toBe('failed');
+  }
+};
+
 describe('a server is not ready, and redirects its agents,', () => {
   test('while it is cut off', async () => {
     const { cluster, leader, followers } = await settled(3);
@@ -82,10 +90,12 @@ describe('a server is not ready, and redirects its agents,', () => {
     expect(readiness).toMatch(/^0+1+$/);
   });
 
-  test('if nobody hears it, although nothing is written', async () => {
-    const { cluster, followers } = await settled(3);
+  test('if nobody hears it, although nothing is written, and the others then list it as unreachable', async () => {
+    const { cluster, leader, followers } = await settled(3);
     for (const id of cluster.ids) cluster.network.lose(followers[0], id, () => true);
     await expectStalled(cluster, followers[0], 'cannot reach a majority of the servers', 5000);
+    expect((await statusAt(cluster, leader)).members[followers[0] - 1]?.role).toBe('unreachable');
+    expect((await cluster.list(leader)).members[followers[0] - 1]?.reachable).toBe(false);
   });
 
   test('if only its status reports arrive', async () => {
@@ -142,6 +152,29 @@ describe('no server redirects its agents', () => {
     expect(cluster.status(leader)).toMatchObject({ role: 'leader', term });
   });
 
+  // Promise: slow-is-not-down
+  test.each([
+    { share: 0.1, slowMs: 700 },
+    { share: 0.02, slowMs: 700 },
+    { share: 0.02, slowMs: 1500 },
+  ])(
+    'if $share of the syncs on all disks take $slowMs ms, and the leadership does not go round',
+    async ({ share, slowMs }) => {
+      const { cluster, leader } = await settled(3);
+      const { term } = cluster.status(leader);
+      for (const id of cluster.ids) cluster.slowDisk(id, () => (cluster.time.random() < share ? slowMs : 5));
+      const agent = cluster.agent(leader);
+      agent.open();
+      for (let count = 0; count < 600; count += 1) {
+        agent.write(put('k', String(count)));
+        await cluster.time.run(200);
+        expect(redirecting(cluster)).toEqual([]);
+      }
+      // A server's first slow sync cannot be told from the start of a hang.
+      expect(cluster.status(leader).term - term).toBeLessThanOrEqual(cluster.ids.length);
+    },
+  );
+
   test('if all disks hang, but after half a minute none is ready', async () => {
     const { cluster, leader } = await settled(3);
     for (const id of cluster.ids) cluster.slowDisk(id, hung);
@@ -150,6 +183,51 @@ describe('no server redirects its agents', () => {
     expect(unready(cluster)).toEqual([]);
     await expectNoRedirectFor(cluster, 2000);
     expect(unready(cluster)).toEqual(cluster.ids);
+  });
+});
+
+describe('a leader whose disk hangs', () => {
+  test('is replaced within two election timeouts, even if all servers were slow a while ago', async () => {
+    const { cluster, leader, followers } = await settled(3);
+    suspend(cluster, cluster.ids, 8000);
+    await cluster.time.run(20_000);
+    cluster.slowDisk(leader, hung);
+    cluster.agent(followers[0]).open();
+    await cluster.time.until('another one leads', () => followers.includes(cluster.leads as number), 2100);
+  });
+
+  test('hands over to a drained server if nothing else lets writes continue', async () => {
+    const { cluster, leader, followers } = await settled(3);
+    await drain(cluster, [followers[1]]);
+    cluster.slowDisk(leader, hung);
+    cluster.network.isolate(leader, [followers[0]]);
+    cluster.agent(leader).open();
+    await expectServing(cluster, followers[0], 2000);
+  });
+});
+
+describe('if all other servers are drained', () => {
+  test('a leader that was slow keeps its term', async () => {
+    const { cluster, leader, followers } = await settled(3);
+    const { term } = cluster.status(leader);
+    await drain(cluster, followers);
+    suspend(cluster, [leader], 650);
+    await cluster.time.run(5000);
+    cluster.slowDisk(leader, () => 700);
+    await write(cluster, leader, 10);
+    expect(cluster.status(leader)).toMatchObject({ role: 'leader', term });
+  });
+
+  // Promise: served-by-a-majority
+  test('and the disk of the last one hangs, one of them serves agents again', async () => {
+    const { cluster, leader, followers } = await settled(3);
+    await drain(cluster, followers);
+    cluster.slowDisk(leader, hung);
+    cluster.agent(leader).open();
+    await cluster.time.run(35_000);
+    const first = Math.min(...followers);
+    expect(unready(cluster)).toEqual(cluster.ids.filter((id) => id !== first));
+    await expectServing(cluster, first, 100);
   });
 });
 

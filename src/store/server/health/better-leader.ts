@@ -1,35 +1,30 @@
 /**
  * Finds a peer that would lead better than this server. The others do not replace a leader whose heartbeats arrive, so it has to notice
- * that itself. Being slow is not enough: if all servers are, an election only adds to the delay.
+ * that itself. Being slow is not enough: if all servers are, now or from time to time, an election only adds to the delay.
  */
 import type { PeerHealth } from '../../peers/index.ts';
 import type { MemberId, RaftStatus } from '../../raft/index.ts';
-import type { Membership } from '../members/membership.ts';
 import type { PeerStatuses } from '../members/peer-statuses.ts';
-import { betterFactor, Streak, type Timing } from './health.ts';
+import type { Contacts } from './contacts.ts';
+import { Streak, type Timing } from './health.ts';
 import { IndexTimes } from './index-times.ts';
-
-/** For how many election timeouts a peer must reach more servers. A returning server's links open up to 2 s apart. */
-const betterConnectedTimeouts = 3;
-
-/** Reports from this long after a pause are compared with it. Earlier ones may have been sent before the peer's own pause. */
-const reportsAfterPauseMs = { least: 250, most: 3000 } as const;
+import { betterFactor, statusIntervalMs, type HealthLimits } from './limits.ts';
 
 type Peer = RaftStatus['progress'][number];
 
 export interface Successor {
   readonly id: MemberId;
   /** What it has better. */
-  readonly advantage: 'disk' | 'event loop' | 'connections';
+  readonly advantage: 'delay' | 'connections';
 }
 
 export interface BetterLeaderOptions {
-  readonly membership: Membership;
+  readonly contacts: Contacts;
   readonly statuses: PeerStatuses;
   readonly ownHealth: () => PeerHealth;
   /** Whether a crowd of agents is connecting. */
   readonly isInStorm: () => boolean;
-  readonly electionTimeoutMs: number;
+  readonly limits: HealthLimits;
 }
 
 /** Lives for one term of leadership. */
@@ -47,54 +42,48 @@ export class BetterLeader {
     this.#options = options;
   }
 
-  /** Call it at each tick. `candidates` are the peers that may lead, the preferred one first. */
-  find(
-    nowMs: number,
-    timing: Timing,
-    status: RaftStatus,
-    candidates: readonly Peer[],
-  ): Successor | undefined {
-    const byDisk = this.#withFasterDisk(nowMs, timing, status, candidates);
-    const byLoop = this.#withFasterLoop(nowMs, timing, candidates);
-    const byConnections = this.#betterConnected(nowMs, status, candidates);
-    if (byDisk !== undefined) return { id: byDisk.id, advantage: 'disk' };
-    if (byLoop !== undefined) return { id: byLoop.id, advantage: 'event loop' };
-    return byConnections && { id: byConnections.id, advantage: 'connections' };
+  /** Call it at each tick. `peers` are the voters that are in contact, the preferred one first. */
+  find(nowMs: number, timing: Timing, status: RaftStatus, peers: readonly Peer[]): Successor | undefined {
+    const { statuses, limits } = this.#options;
+    const { commit, lastIndex } = status;
+    this.#appended.record(lastIndex, nowMs);
+    for (const { match } of peers) this.#storedByPeer.record(match, nowMs);
+    const isWaiting = commit === this.#commit && peers.some(({ match }) => match > commit);
+    const isStuck = this.#withoutCommit.durationMs(isWaiting, nowMs) > limits.slowMs;
+    this.#commit = commit;
+    // A drained peer would hand the leadership back, so it is only the last resort.
+    const candidates = peers.filter(({ id }) => statuses.serves(id) && (isStuck || !statuses.isDraining(id)));
+    const faster = this.#faster(nowMs, timing, status, candidates);
+    const connected = this.#betterConnected(nowMs, status, candidates, isStuck);
+    if (faster !== undefined) return { id: faster.id, advantage: 'delay' };
+    return connected && { id: connected.id, advantage: 'connections' };
   }
 
-  get #slowMs(): number {
-    return this.#options.electionTimeoutMs / 2;
-  }
-
-  /** Compares how long the disks take for the same entry: the oldest that this server has not stored. */
-  #withFasterDisk(
+  /**
+   * Compares this server's present delay with each peer's smoothed one. The delay counts only against a peer that has shown that it does not
+   * share it: by storing the same entry much sooner, or by a report from after the pause.
+   */
+  #faster(
     nowMs: number,
     { diskBusyMs, lateMs }: Timing,
-    { lastIndex, durable }: RaftStatus,
+    { durable }: RaftStatus,
     candidates: readonly Peer[],
   ): Peer | undefined {
-    this.#appended.record(lastIndex, nowMs);
-    for (const { match } of candidates) this.#storedByPeer.record(match, nowMs);
-    const appendedMs = this.#appended.firstAfter(durable);
-    const storedMs = this.#storedByPeer.firstAfter(durable);
-    if (appendedMs === undefined || storedMs === undefined) return undefined;
+    const { contacts, statuses, isInStorm, limits } = this.#options;
+    const appendedMs = this.#appended.firstAfter(durable) ?? nowMs;
+    const peerWriteMs = (this.#storedByPeer.firstAfter(durable) ?? Infinity) - appendedMs;
     // The write may have finished while the event loop was paused.
-    const ownMs = Math.min(diskBusyMs, nowMs - appendedMs) - lateMs;
-    if (ownMs <= Math.max(this.#slowMs, betterFactor * (storedMs - appendedMs))) return undefined;
-    return candidates.find(({ match }) => match > durable);
-  }
-
-  #withFasterLoop(nowMs: number, { lateMs }: Timing, candidates: readonly Peer[]): Peer | undefined {
-    const { statuses } = this.#options;
-    if (this.#pause !== undefined && nowMs - this.#pause.endedMs > reportsAfterPauseMs.most)
-      this.#pause = undefined;
-    if (lateMs > this.#slowMs) this.#pause ??= { ms: lateMs, endedMs: nowMs };
+    const writeMs = Math.min(diskBusyMs, nowMs - appendedMs) - lateMs;
+    if (nowMs - (this.#pause?.endedMs ?? nowMs) > limits.comparisonMs) this.#pause = undefined;
+    if (lateMs > limits.slowMs) this.#pause ??= { ms: lateMs, endedMs: nowMs };
     // A storm pauses each server in turn.
-    if (this.#pause === undefined || this.#options.isInStorm()) return undefined;
-    const { ms, endedMs } = this.#pause;
-    return candidates.find(({ id }) => {
-      const health = statuses.statusOf(id, endedMs + reportsAfterPauseMs.least)?.health;
-      return health?.serves === true && betterFactor * health.delayMs < ms;
+    const pause = isInStorm() ? undefined : this.#pause;
+    return candidates.find(({ id, match }) => {
+      const diskMs = match > durable && writeMs > betterFactor * peerWriteMs ? writeMs : 0;
+      // The first reports may have been sent before the peer's own pause.
+      const loopMs =
+        pause && statuses.statusOf(id, pause.endedMs + statusIntervalMs / 4)?.health ? pause.ms : 0;
+      return Math.max(diskMs, loopMs) > Math.max(limits.slowMs, betterFactor * contacts.delayMsOf(id));
     });
   }
 
@@ -106,27 +95,24 @@ export class BetterLeader {
     nowMs: number,
     { id: self, commit, configuration }: RaftStatus,
     candidates: readonly Peer[],
+    isStuck: boolean,
   ): Peer | undefined {
-    const { membership, statuses, ownHealth, electionTimeoutMs } = this.#options;
+    const { contacts, statuses, ownHealth, limits } = this.#options;
     const own = ownHealth();
     const votersReached = (member: number, reaches: readonly number[]): readonly number[] =>
       configuration.voters.filter((voter) => voter === member || reaches.includes(voter));
     // A link that is still open may only be congested by the log, and the next leader would congest its own.
-    const linked = own.hears.filter((peer) => membership.isReachable(peer));
+    const linked = own.hears.filter((peer) => contacts.isAlive(peer, nowMs));
     const ownVoters = votersReached(self, linked);
-    const isWaiting = commit === this.#commit && candidates.some(({ match }) => match > commit);
-    const isStuck = this.#withoutCommit.durationMs(isWaiting, nowMs) > this.#slowMs;
-    this.#commit = commit;
     const better = candidates.find(({ id, match }) => {
-      const { health, draining } = statuses.statusOf(id) ?? {};
-      // A slower or drained peer would hand the leadership back.
-      if (health?.serves !== true || draining || health.delayMs > Math.max(this.#slowMs, own.delayMs))
-        return false;
+      const health = statuses.statusOf(id)?.health;
+      // A slower peer would hand the leadership back.
+      if (health === undefined || health.delayMs > Math.max(limits.slowMs, own.delayMs)) return false;
       const voters = votersReached(id, health.reaches);
       if (voters.length > ownVoters.length) return true;
       return isStuck && match > commit && voters.some((voter) => !ownVoters.includes(voter));
     });
     const durationMs = this.#worseConnected.durationMs(better !== undefined, nowMs);
-    return durationMs > betterConnectedTimeouts * Math.max(1000, electionTimeoutMs) ? better : undefined;
+    return durationMs > limits.comparisonMs ? better : undefined;
   }
 }

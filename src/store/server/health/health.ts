@@ -4,30 +4,15 @@
  * A server has a *stall* if it cannot serve for longer than an election explains. Slowness is judged against the peers, so servers that are
  * all equally slow have none. A server's *delay* is its longest recent disk write, event loop pause or transfer of one message.
  */
+import assert from 'node:assert/strict';
 import type { PeerBatch, PeerHealth } from '../../peers/index.ts';
 import type { Raft, RaftStatus } from '../../raft/index.ts';
 import type { Logger } from '../environment.ts';
 import type { Membership } from '../members/membership.ts';
 import type { PeerStatuses } from '../members/peer-statuses.ts';
-import { Contacts } from './contacts.ts';
+import type { Contacts } from './contacts.ts';
 import { IndexTimes } from './index-times.ts';
-
-/** One server is doing better than another if it is this many times faster. Equal disks differ by less, even with a queued write. */
-export const betterFactor = 4;
-
-/** Limits in election timeouts, each of at least a second, because peers report once a second. */
-const timeouts = {
-  silence: 2.5,
-  /** Enough for the peers to report that they hear this server again. */
-  cutOff: 0.75,
-  /** The other servers are probably starting too. */
-  cutOffAtStart: 5,
-  /** By then, the peers have noticed too if the leader is gone. */
-  leftOut: 2,
-  behind: 3,
-  stuck: 30,
-  delayRemembered: 10,
-} as const;
+import { betterFactor, type HealthLimits } from './limits.ts';
 
 export interface Stall {
   /** Completes "the server …". */
@@ -73,7 +58,8 @@ export interface HealthOptions {
   readonly raft: Raft;
   readonly membership: Membership;
   readonly statuses: PeerStatuses;
-  readonly electionTimeoutMs: number;
+  readonly contacts: Contacts;
+  readonly limits: HealthLimits;
   readonly logger: Logger;
 }
 
@@ -89,7 +75,7 @@ export class Streak {
 
 export class Health {
   readonly #options: HealthOptions;
-  readonly #timeoutMs: number;
+  readonly #limits: HealthLimits;
   readonly #contacts: Contacts;
   #stall: Stall | undefined;
   #reachesLeader = false;
@@ -115,16 +101,9 @@ export class Health {
   #acknowledged = 0;
 
   constructor(options: HealthOptions) {
-    const { self, membership, statuses, electionTimeoutMs } = options;
     this.#options = options;
-    this.#timeoutMs = Math.max(1000, electionTimeoutMs);
-    this.#contacts = new Contacts({
-      self,
-      peers: () => membership.otherMemberIds,
-      isLinked: (peer) => membership.versionOf(peer) !== undefined,
-      statusOf: (peer) => statuses.statusOf(peer),
-      silenceMsMax: timeouts.silence * this.#timeoutMs,
-    });
+    this.#limits = options.limits;
+    this.#contacts = options.contacts;
   }
 
   get stall(): Stall | undefined {
@@ -152,7 +131,7 @@ export class Health {
     const earlier = this.#transfers.get(peer);
     // After a gap, the link has broken within the earlier message.
     const sinceMs =
-      earlier !== undefined && nowMs - earlier.lastMs < this.#timeoutMs ? earlier.sinceMs : nowMs;
+      earlier !== undefined && nowMs - earlier.lastMs < this.#limits.timeoutMs ? earlier.sinceMs : nowMs;
     this.#transfers.set(peer, { sinceMs, lastMs: nowMs });
     this.#recordDelay(nowMs - sinceMs, nowMs);
     // The heartbeats that would confirm this server's acknowledgements are behind it too.
@@ -162,7 +141,7 @@ export class Health {
   /** Returns true if the report has news that the peers should get at once. */
   tick(nowMs: number, { lateMs, diskBusyMs, lastSyncMs }: Timing): boolean {
     const status = this.#options.raft.status();
-    const suspendedMs = Math.max(0, lateMs - this.#timeoutMs / 2);
+    const suspendedMs = Math.max(0, lateMs - this.#limits.timeoutMs / 2);
     const elapsedMs = Math.max(0, nowMs - (this.#lastTickMs ?? nowMs) - suspendedMs);
     this.#lastTickMs = nowMs;
     this.#runningMs += elapsedMs;
@@ -175,36 +154,30 @@ export class Health {
     this.#setStall(ofContact ?? ofLog);
 
     const before = this.#reported;
-    const { serves, hears, reaches } = this.report;
-    this.#reported = `${serves} ${hears.join()} ${reaches.join()}`;
+    const { serves, hears, reaches, delayMs } = this.report;
+    this.#reported = `${serves} ${hears.join()} ${reaches.join()} ${delayMs > this.#limits.slowMs}`;
     return this.#reported !== before;
   }
 
   #recordDelay(ms: number, nowMs: number): void {
-    const isForgotten = nowMs - this.#delay.atMs > timeouts.delayRemembered * this.#timeoutMs;
+    const isForgotten = nowMs - this.#delay.atMs > this.#limits.delayReportedMs;
     if (ms >= this.#delay.ms || isForgotten) this.#delay = { ms, atMs: nowMs };
   }
 
   #contactStall({ leader, configuration }: RaftStatus): Stall | undefined {
-    const { self, membership } = this.#options;
+    const { self, membership, statuses, limits } = this.#options;
     const { reaches } = this.#contacts;
     const isReached = (member: number): boolean => member === self || reaches.includes(member);
     this.#reachesLeader = leader !== undefined && isReached(leader);
     this.#hadLeader ||= this.#reachesLeader;
     const withoutLeaderMs = this.#withoutLeader.durationMs(!this.#reachesLeader, this.#runningMs);
-    const isLeftOut = !this.#reachesLeader && reaches.some((peer) => this.#serves(peer));
+    const isLeftOut = !this.#reachesLeader && reaches.some((peer) => statuses.serves(peer));
     const leftOutMs = this.#leftOut.durationMs(isLeftOut, this.#runningMs);
 
-    if (withoutLeaderMs < this.#timeoutMs * (this.#hadLeader ? timeouts.cutOff : timeouts.cutOffAtStart))
-      return undefined;
+    if (withoutLeaderMs < (this.#hadLeader ? limits.cutOffMs : limits.cutOffAtStartMs)) return undefined;
     if (configuration.voters.length === 0 || !membership.isMajority(isReached)) return stalls.cutOff;
     // If nobody in this majority serves, no other majority does either. An election is running, however slowly.
-    return leftOutMs >= timeouts.leftOut * this.#timeoutMs ? stalls.leftOut : undefined;
-  }
-
-  #serves(peer: number): boolean {
-    const status = this.#options.statuses.statusOf(peer);
-    return status !== undefined && (status.health?.serves ?? status.role !== 'candidate');
+    return leftOutMs >= limits.leftOutMs ? stalls.leftOut : undefined;
   }
 
   #logStall({ role, leader, applied, lastIndex }: RaftStatus): Stall | undefined {
@@ -214,7 +187,7 @@ export class Health {
     if (role === 'leader' || leader === undefined) this.#acknowledged = Math.max(this.#acknowledged, applied);
     // Without its acknowledgements, the leader does not get this server's requests either.
     if (this.#isBehind(Math.min(applied, this.#acknowledged))) return stalls.behind;
-    return waitingMs > timeouts.stuck * this.#timeoutMs ? stalls.stuck : undefined;
+    return waitingMs > this.#limits.stuckMs ? stalls.stuck : undefined;
   }
 
   /** Whether a peer applied the entry after `index` longer ago than that peer's own slowness would explain. */
@@ -227,10 +200,11 @@ export class Health {
       bestDelayMs = Math.min(bestDelayMs, status.health?.delayMs ?? 0);
     }
     const behindMs = this.#ledMs - (this.#appliedByPeers.firstAfter(index) ?? this.#ledMs);
-    const limitMs = Math.max(timeouts.behind * this.#timeoutMs, betterFactor * bestDelayMs);
+    assert(behindMs >= 0, `a peer applied entry ${index + 1} in the future, ${-behindMs} ms from now`);
+    const limitMs = Math.max(this.#limits.behindMs, betterFactor * bestDelayMs);
     // A slow disk catches up for a moment after each write. Its server must not attract agents and send them away in turn.
     const keptUpMs = this.#keepingUp.durationMs(behindMs <= limitMs / 2, this.#runningMs);
-    return this.#stall === stalls.behind ? keptUpMs < timeouts.behind * this.#timeoutMs : behindMs > limitMs;
+    return this.#stall === stalls.behind ? keptUpMs < this.#limits.behindMs : behindMs > limitMs;
   }
 
   #setStall(stall: Stall | undefined): void {

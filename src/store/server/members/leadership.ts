@@ -10,6 +10,7 @@ import { BetterLeader, type BetterLeaderOptions } from '../health/better-leader.
 import type { Timing } from '../health/health.ts';
 import type { Environment, Logger } from '../environment.ts';
 import { allVoters } from './member-directory.ts';
+import type { Membership } from './membership.ts';
 import type { Outgoing } from '../outgoing.ts';
 import type { InFlight } from '../requests/in-flight.ts';
 
@@ -37,6 +38,8 @@ type PeerProgress = RaftStatus['progress'][number];
 
 export interface LeadershipOptions extends BetterLeaderOptions {
   readonly self: number;
+  readonly membership: Membership;
+  readonly electionTimeoutMs: number;
   readonly raft: Raft;
   /** Raft's "soft state": the current role, term and leader. */
   readonly raftState: () => SoftState;
@@ -138,15 +141,17 @@ export class Leadership {
   // ---- without a request ----
 
   /**
-   * Starts a transfer to an undrained member that is nearly up to date. Returns false if there is none. Raft abandons the transfer
+   * Starts a transfer to an undrained member that serves, and is nearly up to date. Returns false if there is none. Raft abandons the transfer
    * after an election timeout.
    */
   transferForDrain(): boolean {
-    const { raftState, raft, schedule, isDraining } = this.#options;
+    const { raftState, raft, schedule, isDraining, statuses } = this.#options;
     if (raftState().role !== 'leader') return false;
-    const target = this.#mostUpToDateVoter();
-    if (target === undefined || isDraining(target.id)) return false;
-    if (raft.status().lastIndex - target.match > lagMax) return false;
+    const status = raft.status();
+    const target = this.#rankedVoters(status).find(
+      ({ id, recentlyActive }) => recentlyActive && statuses.serves(id) && !isDraining(id),
+    );
+    if (target === undefined || status.lastIndex - target.match > lagMax) return false;
     raft.step({ kind: 'transfer_leader', target: target.id });
     schedule();
     return true;
@@ -207,34 +212,28 @@ export class Leadership {
 
   /** The voters that are in contact and not being removed. An undrained one beats a drained one, and otherwise the longer log wins. */
   #rankedVoters({ progress }: RaftStatus): readonly PeerProgress[] {
-    const { membership, ownHealth } = this.#options;
-    const voters = allVoters(membership.configuration);
-    const desiredVoters = membership.desiredMembers.voters;
-    const { reaches } = ownHealth();
+    const voters = this.#stayingVoters();
+    const { reaches } = this.#options.contacts;
     return progress
-      .filter(({ id, recentlyActive }) => recentlyActive || reaches.includes(id))
-      .filter(({ id }) => voters.includes(id) && desiredVoters.includes(id))
+      .filter(({ id, recentlyActive }) => voters.includes(id) && (recentlyActive || reaches.includes(id)))
       .sort((a, b) => this.#drainPenalty(a.id) - this.#drainPenalty(b.id) || b.match - a.match);
   }
 
   /** A follower does not know the others' logs, so it compares the applied indexes that they have reported. */
   #bestCandidateKnownToFollower(): number | undefined {
-    const { raftState, statuses, self } = this.#options;
+    const { raftState, statuses, membership, self } = this.#options;
     const applied = (id: number): number =>
       id === self ? this.#options.raft.status().applied : statuses.appliedIndexOf(id);
-    const [best] = this.#candidates()
-      .filter((id) => id !== raftState().leader)
+    const [best] = this.#stayingVoters()
+      .filter((id) => id !== raftState().leader && membership.isReachable(id))
       .sort((a, b) => this.#drainPenalty(a) - this.#drainPenalty(b) || applied(b) - applied(a));
     return best;
   }
 
-  /** The reachable voters that are not being removed. */
-  #candidates(): number[] {
-    const { membership } = this.#options;
-    const { desiredMembers } = membership;
-    return allVoters(membership.configuration).filter(
-      (id) => desiredMembers.voters.some((voter) => voter === id) && membership.isReachable(id),
-    );
+  /** The voters that are not being removed. */
+  #stayingVoters(): readonly number[] {
+    const { configuration, desiredMembers } = this.#options.membership;
+    return allVoters(configuration).filter((id) => desiredMembers.voters.some((voter) => voter === id));
   }
 
   /** A sort key that puts drained members last. */

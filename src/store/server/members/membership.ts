@@ -21,15 +21,13 @@ import {
 import type { PeerWrite } from '../../disk/index.ts';
 import { decodeLogEntry, type MemberRecord, type Store } from '../../state/index.ts';
 import type { Environment, Logger } from '../environment.ts';
+import type { Contacts } from '../health/contacts.ts';
 import { MemberDirectory, type MemberDescription } from './member-directory.ts';
 import type { RememberedPeer } from './peer-records.ts';
 import { PeerMemory } from './incarnations.ts';
 
 /** A learner may lack at most this many entries when it becomes a voter. Raft has the same limit. */
 export const promotionLagMax = 1000;
-
-/** A member is reachable if its link is up and it was heard from within this time. It sends its status every second. */
-const silenceMaxMs = 5000;
 
 /** A server that neither the log nor the configuration file names is unknown. It is forgotten after this much silence. */
 const unknownSilenceMaxMs = 60_000;
@@ -90,6 +88,7 @@ export interface MembershipOptions {
   /** Raft's current role, term and leader. */
   readonly raftState: () => SoftState;
   readonly transport: PeerTransport;
+  readonly contacts: Contacts;
   readonly environment: Environment;
   readonly logger: Logger;
   /** What the disk remembers about the peers, by member. */
@@ -110,8 +109,6 @@ export class Membership {
   readonly #memory: PeerMemory;
   /** The protocol version of each link, by peer. */
   readonly #linkVersions = new Map<number, number>();
-  /** When each peer was last heard from. Cleared when its link is lost. */
-  readonly #heardMs = new Map<number, number>();
   /** When each unknown server was last heard from. Kept when its link is lost, so that `tick` can forget the server. */
   readonly #unknownHeardMs = new Map<number, number>();
   /** The servers that this one should have links with. */
@@ -278,13 +275,11 @@ export class Membership {
 
   disconnected(peer: number): void {
     this.#linkVersions.delete(peer);
-    this.#heardMs.delete(peer);
   }
 
   /** Records that the peer is alive, and what its messages acknowledge. `incarnation` identifies its process. */
   heard(peer: number, incarnation: number, { raft, status }: PeerBatch): void {
     const nowMs = this.#options.environment.monotonicMs();
-    this.#heardMs.set(peer, nowMs);
     if (this.#unknownHeardMs.has(peer)) this.#unknownHeardMs.set(peer, nowMs);
     for (const message of raft) this.#memory.recordMessage(peer, incarnation, message);
     if (status !== undefined) this.#memory.recordApplied(peer, incarnation, status.appliedIndex);
@@ -314,13 +309,8 @@ export class Membership {
   }
 
   isReachable(member: number): boolean {
-    if (member === this.#options.self) return true;
-    const heardMs = this.#heardMs.get(member);
-    return (
-      this.#linkVersions.has(member) &&
-      heardMs !== undefined &&
-      this.#options.environment.monotonicMs() - heardMs < silenceMaxMs
-    );
+    const { self, contacts, environment } = this.#options;
+    return member === self || contacts.isAlive(member, environment.monotonicMs());
   }
 
   /** Whether these members are a majority of the voters, in both halves of a joint configuration. */
@@ -390,7 +380,6 @@ export class Membership {
     const isUnexpected = (id: number): boolean => !this.#expectedPeers.has(id);
     this.#memory.forgetDeparted((id) => isUnexpected(id) && this.#directory.isGone(id));
     for (const id of this.#linkVersions.keys()) if (isUnexpected(id)) this.#linkVersions.delete(id);
-    for (const id of this.#heardMs.keys()) if (isUnexpected(id)) this.#heardMs.delete(id);
     // A server that has become known must no longer be forgotten for its silence.
     for (const id of this.#unknownHeardMs.keys())
       if (!this.#directory.isUnknown(id)) this.#unknownHeardMs.delete(id);

@@ -1,11 +1,9 @@
 /** The status that each peer has reported, for operators and their requests. Raft never relies on it. */
 import type { PeerHealth, PeerStatus } from '../../peers/index.ts';
-import type { ClusterStatus, MemberStatus } from '../../../protocol/index.ts';
+import { notReadyPrefix, type ClusterStatus, type MemberStatus } from '../../../protocol/index.ts';
 import type { RaftStatus, Role } from '../../raft/index.ts';
+import type { Contacts } from '../health/contacts.ts';
 import type { MemberDescription } from './member-directory.ts';
-
-/** After this much silence a server is shown as unreachable, instead of with its last role. */
-const unreachableAfterMs = 5000;
 
 interface Report {
   readonly status: PeerStatus;
@@ -17,6 +15,11 @@ interface Report {
 
 export class PeerStatuses {
   readonly #reports = new Map<number, Report>();
+  readonly #contacts: Contacts;
+
+  constructor(contacts: Contacts) {
+    this.#contacts = contacts;
+  }
 
   /** Records a peer's report. `commit` is this server's own commit index, and `wallMs` the time of its own wall clock. */
   recordReport(member: number, status: PeerStatus, nowMs: number, commit: number, wallMs: number): void {
@@ -26,10 +29,10 @@ export class PeerStatuses {
     this.#reports.set(member, { status, atMs: nowMs, lag, clockAheadMs });
   }
 
-  /** For each peer that has reported recently: how far its clock is ahead of this server's. */
+  /** For each peer that is alive: how far its clock is ahead of this server's. */
   clocksAheadMs(nowMs: number): readonly number[] {
-    return [...this.#reports.values()].flatMap(({ atMs, clockAheadMs }) =>
-      clockAheadMs === undefined || nowMs - atMs > unreachableAfterMs ? [] : [clockAheadMs],
+    return [...this.#reports].flatMap(([member, { clockAheadMs }]) =>
+      clockAheadMs !== undefined && this.#contacts.isAlive(member, nowMs) ? [clockAheadMs] : [],
     );
   }
 
@@ -37,6 +40,12 @@ export class PeerStatuses {
   statusOf(member: number, sinceMs = -Infinity): PeerStatus | undefined {
     const report = this.#reports.get(member);
     return report !== undefined && report.atMs >= sinceMs ? report.status : undefined;
+  }
+
+  /** Whether the member reached a leader, and kept up with the log, at its last report. */
+  serves(member: number): boolean {
+    const status = this.statusOf(member);
+    return status !== undefined && (status.health?.serves ?? status.role !== 'candidate');
   }
 
   /** The member's unapplied entries at its last report. Undefined if it has never reported. */
@@ -67,17 +76,16 @@ export class PeerStatuses {
 
   /** Whether a peer has recently asked that no session expires. */
   holdSessions(nowMs: number): boolean {
-    for (const { status, atMs } of this.#reports.values())
-      if (status.holdsSessions && nowMs - atMs <= unreachableAfterMs) return true;
+    for (const [member, { status }] of this.#reports)
+      if (status.holdsSessions && this.#contacts.isAlive(member, nowMs)) return true;
     return false;
   }
 
-  /** How many agents the member has. undefined if it has not been heard lately. */
+  /** How many agents the member has. Undefined if it is no place for agents, because it is not alive or has a stall. */
   agentsOf(member: number, nowMs: number): number | undefined {
-    const report = this.#reports.get(member);
-    return report === undefined || nowMs - report.atMs > unreachableAfterMs
-      ? undefined
-      : report.status.connections;
+    const status = this.statusOf(member);
+    const hasStall = status?.warnings?.some((warning) => warning.startsWith(notReadyPrefix)) === true;
+    return this.#contacts.isAlive(member, nowMs) && !hasStall ? status?.connections : undefined;
   }
 
   /** The highest commit index that any member has reported. */
@@ -96,7 +104,6 @@ export class PeerStatuses {
     members: readonly MemberDescription[],
     self: { readonly id: number; readonly status: PeerStatus },
     leader: number | undefined,
-    isReachable: (member: number) => boolean,
     identity: { readonly clusterId: string; readonly epoch: number; readonly revision: number },
     nowMs: number,
   ): ClusterStatus {
@@ -104,7 +111,7 @@ export class PeerStatuses {
       const report =
         member.id === self.id ? { status: self.status, atMs: nowMs } : this.#reports.get(member.id);
       const heardMsAgo = report && Math.round(nowMs - report.atMs);
-      const reachable = heardMsAgo !== undefined && heardMsAgo < unreachableAfterMs && isReachable(member.id);
+      const reachable = member.id === self.id || this.#contacts.isAlive(member.id, nowMs);
       // An unreachable member keeps its last figures, but not those that describe only a running server.
       const lastStatus = report?.status;
       const liveStatus = reachable ? lastStatus : undefined;

@@ -104,7 +104,6 @@ export class SelfDescription {
       membership.directory.current,
       { id: self.id, status: this.#ownStatus() },
       raft.status().leader,
-      (member) => membership.isReachable(member),
       { clusterId, epoch: store().epoch, revision: store().revision },
       environment.monotonicMs(),
     );
