@@ -22,6 +22,8 @@ export class Disk {
   readonly #name: string;
   readonly #latencyMs: number;
   slowness = 1;
+  /** One sync in five takes this much longer. */
+  stutterMs = 0;
   /** No write completes before this time. */
   hungUntilMs = 0;
   /** All writes fail until this time, because the disk is full. */
@@ -86,10 +88,16 @@ export class Disk {
   #pending(life: Life, bytes: number, sync: boolean): void {
     const takesMs =
       (sync ? this.#latencyMs : this.#latencyMs / 10) * this.slowness * this.#random.between(0.5, 1.5) +
+      (sync ? this.#tailMs() : 0) +
       bytes / 100_000;
     const atMs = Math.max(Math.ceil(this.#time.nowMs + takesMs), this.#lastCompletionMs, this.hungUntilMs);
     this.#lastCompletionMs = atMs;
     this.#time.at(atMs, life, 'input', () => this.#complete(life));
+  }
+
+  #tailMs(): number {
+    if (this.stutterMs > 0 && this.#random.chance(0.2)) return this.stutterMs;
+    return this.#random.tailMs(this.#latencyMs);
   }
 
   #complete(life: Life): void {

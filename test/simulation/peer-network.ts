@@ -111,6 +111,8 @@ const heldMax = 200;
 const stallMs = 1500;
 /** A receiver sees a large batch arrive in parts of this size. */
 const tlsRecordBytes = 16_384;
+/** A real link reports a record of a batch only if the batch is still incomplete this much later. */
+const progressAfterMs = 50;
 const redialMs = 100;
 /** The delay of the first attempt after a link has ended. */
 const firstRedialMs = 10;
@@ -236,8 +238,11 @@ export class PeerNetwork {
 
   #latencyMs(): number {
     const { latencyMs, jitterMs } = this.conditions;
+    // The tail stands for a lost packet. Links without jitter have none, because themes rely on their timing.
+    const extraMs =
+      jitterMs > 0 ? this.#random.exponential(jitterMs) + this.#random.tailMs(Math.min(latencyMs, 10)) : 0;
     // Whole milliseconds, so that messages arrive together and are handled together, as on a real machine.
-    return Math.max(1, Math.round(latencyMs + (jitterMs > 0 ? this.#random.exponential(jitterMs) : 0)));
+    return Math.max(1, Math.round(latencyMs + extraMs));
   }
 
   // ---- faults ----
@@ -551,8 +556,10 @@ export class PeerNetwork {
     const bytes = encodeBatch(batch).reduce((sum, { length }) => sum + length, 0);
     const startMs = Math.max(nowMs, link.busyUntilMs);
     link.busyUntilMs = startMs + (1000 * bytes) / link.bytesPerSecond;
-    for (let sent = tlsRecordBytes; sent < bytes; sent += tlsRecordBytes)
-      this.#reportProgress(link, Math.ceil(startMs + (1000 * sent) / link.bytesPerSecond));
+    for (let sent = tlsRecordBytes; sent < bytes; sent += tlsRecordBytes) {
+      const atMs = Math.ceil(startMs + (1000 * sent) / link.bytesPerSecond) + progressAfterMs;
+      if (atMs < link.busyUntilMs) this.#reportProgress(link, atMs);
+    }
     return Math.ceil(link.busyUntilMs);
   }
 

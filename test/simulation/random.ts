@@ -58,6 +58,11 @@ export class Random {
     return Math.min(10 * mean, -Math.log(1 - this.next()) * mean);
   }
 
+  /** The long tail of a latency: mostly 0, but one draw in a hundred is up to thirty times `usualMs`. */
+  tailMs(usualMs: number): number {
+    return this.chance(0.01) ? this.between(0, 30 * usualMs) : 0;
+  }
+
   pick<Item>(from: readonly Item[]): Item {
     const item = from[Math.floor(this.next() * from.length)];
     if (item === undefined) throw new Error('nothing to pick from');

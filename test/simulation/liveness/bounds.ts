@@ -62,7 +62,8 @@ export class Bounds {
 
   burdened(burden: Burden): void {
     this.#lastFaultAtMs = this.#time.nowMs + (burden.kind === 'clients_pause' ? burden.forMs : 0);
-    if (burden.kind === 'all_disks_slow') this.#slownessMs += syncsPerRequest * burden.syncMs;
+    if (burden.kind === 'all_disks_slow' || burden.kind === 'all_disks_stutter')
+      this.#slownessMs += syncsPerRequest * burden.syncMs;
     if (burden.kind === 'flood')
       this.#slownessMs += (transfersPerRequest * 1000 * burden.valueBytes) / burden.bytesPerSecond;
     if (burden.kind === 'narrow_agent_link') this.#slownessMs += largeTransferMs;

@@ -13,7 +13,7 @@ const peerSilenceMs = 6000;
 
 export class LastingFaults {
   readonly minority = new Set<Machine>();
-  /** The servers that have a reason not to lead: the minority, and both ends of a single link that is cut. */
+  /** The servers that have a reason not to lead: the minority, both ends of a single link that is cut, and those that start to stutter. */
   readonly disadvantaged = new Set<number>();
   /** The server that has to catch up, and how many snapshots it had installed before. */
   returned: { readonly machine: Machine; readonly installs: number } | undefined;
@@ -109,6 +109,12 @@ export class LastingFaults {
     switch (burden.kind) {
       case 'all_disks_slow':
         for (const { disk } of machines) disk.slowTo(burden.syncMs);
+        return;
+      case 'all_disks_stutter':
+        for (const { id, disk } of machines) {
+          disk.stutterMs = burden.syncMs;
+          this.disadvantaged.add(id);
+        }
         return;
       case 'flood':
         for (const link of machines.flatMap(({ id }) => this.#linksOf(id)))

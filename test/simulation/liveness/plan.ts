@@ -30,6 +30,8 @@ export type ServerFault =
 /** It leaves all servers equally healthy, so it is no reason for an election or for agents to move. */
 export type Burden =
   | { readonly kind: 'all_disks_slow'; readonly syncMs: number }
+  /** Some syncs of every disk are slow. Each server's first one may look like a hang, and cause a handover. */
+  | { readonly kind: 'all_disks_stutter'; readonly syncMs: number }
   /** One principal overwrites values as fast as it can, and all links between servers are narrow. */
   | { readonly kind: 'flood'; readonly valueBytes: number; readonly bytesPerSecond: number }
   /** One principal keeps adding keys. The servers have different size limits. */

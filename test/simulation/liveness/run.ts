@@ -130,8 +130,9 @@ export class LivenessRun {
   }
 
   #mustBeReady(machine: Machine): boolean {
-    const { minority } = this.#faults;
-    return this.#phase === 'rest' ? !minority.has(machine) : this.#phase === 'faults' && minority.size === 0;
+    const { minority, disadvantaged } = this.#faults;
+    if (this.#phase === 'rest') return !minority.has(machine);
+    return this.#phase === 'faults' && disadvantaged.size === 0;
   }
 
   #checkLeader(): void {

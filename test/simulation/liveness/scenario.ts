@@ -94,6 +94,13 @@ const drawStallThenFreeze = (random: Random): LivenessPlan | undefined => {
   return { unhealed: 0, faults };
 };
 
+/** In one run of 16, all disks have occasional slow syncs. */
+const drawStutter = (random: Random): LivenessPlan | undefined => {
+  if (!random.chance(1 / 16)) return undefined;
+  const syncMs = random.whole(600, 800);
+  return { unhealed: 0, faults: [{ afterMs: random.whole(0, 2000), kind: 'all_disks_stutter', syncMs }] };
+};
+
 /** A fault that still lasts when the random phase ends, so that there is one to keep. */
 const drawLastFault = (random: Random, durationMs: number): Fault => {
   const forMs = random.whole(100, 3000);
@@ -117,6 +124,7 @@ export const drawLivenessPlan = (seed: number): Plan => {
   const liveness =
     drawOverload(new Random(seed, 'overload')) ??
     drawStallThenFreeze(new Random(seed, 'stall')) ??
+    drawStutter(new Random(seed, 'stutter')) ??
     drawLiveness(random, drawn.servers.length);
   const durationMs = Math.min(drawn.durationMs, randomPhaseMsMax);
   const isHoarding = liveness.faults.some(({ kind }) => kind === 'hoarding');
