@@ -112,7 +112,7 @@ interface SealedWriteOptions extends RequestOptions {
 const defaults = { sessionGraceMs: 60_000, connectTimeoutMs: 10_000, closeGraceMs: 2_000 };
 
 /** Follows the major and minor version in package.json. Servers only log it. */
-const clientVersion = '0.3.0';
+const clientVersion = '0.4.0';
 
 export class Client {
   readonly #environment: ClientEnvironment;
