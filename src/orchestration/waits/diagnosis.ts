@@ -4,7 +4,7 @@
  * Each link of the chain is a `Delay`: a producer, and what it awaits before it can publish.
  */
 import type { Future } from '../../protocol/index.ts';
-import { nodeOfKey, parseTurnKey } from '../../protocol/keys/index.ts';
+import { nodeOfKey, parseTurnKey, publisherOfKey } from '../../protocol/keys/index.ts';
 import type { SetsWait } from '../../protocol/waiting/index.ts';
 import { activityOn, type KnownNodes, type Activity, type PlanHold, type Worker } from './activity.ts';
 import { principalDisplayName } from './phrases.ts';
@@ -231,12 +231,12 @@ function turnCause(key: string, queueOfTurn: WaitContext['queueOfTurn']): RootCa
   return { kind: 'turn', waiter: seeker, queue, node: holder.node, idleSinceMs };
 }
 
-/** The node from which the next value is expected. If a user has written the key on a node's behalf, it is the node that owns the key. */
+/** The node from which the next value is expected. If a user has written the key on a node's behalf, it is the node that normally publishes it. */
 function responsibleNode(key: string, producer: string, nodes: KnownNodes): string {
   const producerName = principalDisplayName(producer);
   const isNode = nodes.stateOf(producerName) !== undefined;
   if (isNode) return producerName;
-  return nodeOfKey(key) ?? producerName;
+  return publisherOfKey(key) ?? producerName;
 }
 
 function pendingCause(key: string, future: ShownFuture, nodes: KnownNodes): RootCause {
@@ -277,7 +277,7 @@ function settledCause(
 }
 
 const undeclaredCause = (key: string, nodes: KnownNodes, nearest: string | undefined): RootCause => {
-  const node = nodeOfKey(key);
+  const node = publisherOfKey(key);
   const common = { kind: 'unannounced', ...(nearest !== undefined && { nearest }) } as const;
   if (node === undefined) return { ...common, idleSinceMs: 0 };
   const nodeState = nodes.stateOf(node);

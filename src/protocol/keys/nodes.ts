@@ -21,6 +21,14 @@ export const nodeOfKey = (key: string): string | undefined => {
   return root === 'nodes' ? node : undefined;
 };
 
+/** What the default policies let a node write. */
+const ownKeys =
+  /^nodes\/[^/]+\/(?:(?:out|runs?|waiting|turns|classes|relay)(?:\/|$)|orders\/[^/]+\/[^/]+\/result$)/;
+
+/** The node that is expected to publish a key. Undefined for keys that others write for the node, such as `nodes/web1/config/workers`. */
+export const publisherOfKey = (key: string): string | undefined =>
+  ownKeys.test(key) ? nodeOfKey(key) : undefined;
+
 /** Narrows a pattern for all nodes to one node, by replacing the `*` after `nodes/`. Other patterns stay as they are. */
 export const withNode = (pattern: string, node: string): string =>
   pattern.replace(/^nodes\/\*(?=\/)/, () => `nodes/${node}`);

@@ -222,3 +222,13 @@ describe('A wait for a key that is being produced is not stalled', () => {
     expect(both).toMatchObject([{ isStalled: true }, { isStalled: true }]);
   });
 });
+
+test.each([
+  ['undeclared', undefined, 'Publish the value, or run the node that does.'],
+  ['expired', { state: 'expired', producer: 'agents:admin' }, 'Run admin again.'],
+] as const)('a node is not blamed for an %s key that others write for it', (_, future, advice) => {
+  const setting = 'nodes/db1/config/workers';
+  const [one] = missing({ futures: { [setting]: future }, records: [waiting('db1', 1, [allOf(setting)])] });
+  expect(one?.advice).toContain(advice);
+  expect(one?.node).not.toBe('db1');
+});
