@@ -7,6 +7,7 @@ import { nodesView, nodeView } from '../../src/dashboard/server/views/nodes.ts';
 import { nodesSnapshot } from '../../src/dashboard/server/views/nodes-snapshot.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
 import type { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapshot.ts';
+import { viewerView } from '../../src/dashboard/server/views/viewer.ts';
 import { waitsView, waitView } from '../../src/dashboard/server/views/waits.ts';
 import { nodeRun } from '../../src/orchestration/waits/index.ts';
 import { allRights, FakeFacts, future, nowMs, snapshotOf } from './support/fake-facts.ts';
@@ -116,6 +117,25 @@ describe('what is wrong now', () => {
     facts.waits = { ...facts.waits, similarKeys: new Map([['nodes/db1/out/prot', 'nodes/db1/out/port']]) };
     expect(told()).toEqual(['nodes/db1/out/prot has not been declared. web1 is waiting for it.']);
     expect(nowView(snapshot, window).incidents.rows[0]?.next).toContain('nodes/db1/out/port');
+  });
+
+  test('is no ordinary await for a key that does not exist yet, unless its node is offline', () => {
+    const key = 'nodes/db1/out/name';
+    const alternatives = [{ keys: [key], hidden: 0 }];
+    const open = { principal: 'agents:web1', clientName: 'cli', server: 's1', sinceMs: nowMs - 60_000 };
+    facts.states.set(key, undefined);
+    facts.waits = {
+      ...facts.waits,
+      awaits: [{ ...open, member: 1, alternatives }],
+      similarKeys: new Map([[key, 'nodes/db1/out/address']]),
+    };
+    expect(told()).toEqual([]);
+    expect(waitsView(snapshot, { filter: '', window })).toMatchObject({ stalled: 0, missing: { total: 1 } });
+    const connection = future('nodes/db1/relay/connection', 'db1', { producerGoneSinceMs: nowMs - 60_000 });
+    facts.nodes = { ...facts.nodes, connections: new Map([['db1', connection]]) };
+    // The next poll.
+    facts.waits = { ...facts.waits };
+    expect(told()).toContain(`${key} has not been declared. web1 is waiting for it.`);
   });
 
   test('is no value that one of several can replace', () => {
@@ -385,4 +405,11 @@ test('The state of an unchanged node without runs is reused', () => {
   const first = nodesSnapshot(facts);
   expect(first.sorted).toHaveLength(1);
   expect(nodesSnapshot(facts, first).sorted[0]).toBe(first.sorted[0]);
+});
+
+test('the pages of the store come first while there are no nodes', () => {
+  const areas = (): string => viewerView(snapshot, 'agents:admin', allRights).areas.join(' ');
+  expect(areas()).toMatch(/^incidents keys waits cluster approvals /);
+  facts.addRun('web1', 'r1');
+  expect(areas()).toMatch(/^incidents approvals .* keys waits cluster$/);
 });

@@ -17,7 +17,7 @@ export type Area =
 export interface ViewerView {
   readonly kind: 'viewer';
   readonly name: string;
-  /** The tabs to show: those in which the viewer's permissions allow something. */
+  /** The tabs to show, in order: those in which the viewer's permissions allow something. */
   readonly areas: readonly Area[];
   /** The plans that the viewer's roles name. */
   readonly plans: readonly string[];

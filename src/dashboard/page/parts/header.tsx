@@ -37,8 +37,9 @@ const tabs: readonly Tab[] = [
 export function Header({ route }: { readonly route: Route }): JSX.Element {
   const { areas = [], incidents = 0, approvals = 0 } = useViewer() ?? {};
   // Schedules and turns are reached through the Plans tab.
-  const isUsable = (area: Area): boolean =>
-    areas.includes(area) || (area === 'runs' && (areas.includes('schedules') || areas.includes('turns')));
+  const usable = areas.map((area) => (area === 'schedules' || area === 'turns' ? 'runs' : area));
+  const isUsable = (area: Area): boolean => usable.some((one) => one === area);
+  const shownTabs = [...new Set(usable)].flatMap((one) => tabs.filter(({ area }) => area === one));
   const { serverConnection } = useConnections();
   const cluster = serverConnection.kind === 'open' ? serverConnection.clusterName : '';
   return (
@@ -56,20 +57,18 @@ export function Header({ route }: { readonly route: Route }): JSX.Element {
       <div class="navigation">
         <nav aria-label="Pages">
           <ul role="list">
-            {tabs
-              .filter(({ area }) => isUsable(area))
-              .map(({ area, text, target, subpages }) => (
-                <li key={text}>
-                  <a
-                    href={addressOf(target)}
-                    aria-current={[target.kind, ...subpages].includes(route.kind) ? 'page' : undefined}
-                  >
-                    {text}
-                    {area === 'incidents' && badge(incidents, 'bad')}
-                    {area === 'approvals' && badge(approvals, 'approval')}
-                  </a>
-                </li>
-              ))}
+            {shownTabs.map(({ area, text, target, subpages }) => (
+              <li key={text}>
+                <a
+                  href={addressOf(target)}
+                  aria-current={[target.kind, ...subpages].includes(route.kind) ? 'page' : undefined}
+                >
+                  {text}
+                  {area === 'incidents' && badge(incidents, 'bad')}
+                  {area === 'approvals' && badge(approvals, 'approval')}
+                </a>
+              </li>
+            ))}
           </ul>
         </nav>
         {isUsable('keys') && <GoTo />}

@@ -58,6 +58,23 @@ const areasOf = (rights: Rights): readonly Area[] => {
   return (Object.keys(isUsable) as Area[]).filter((area) => isUsable[area]);
 };
 
+const orchestrationAreas = new Set<Area>([
+  'approvals',
+  'runs',
+  'start',
+  'schedules',
+  'turns',
+  'nodes',
+  'reruns',
+]);
+
+/** A cluster without nodes is used only as a store, so the pages for orchestration, which are empty, come last. */
+const inOrderOfUse = (areas: readonly Area[], { nodes }: Snapshot): readonly Area[] => {
+  const isOnlyStore = areas.includes('nodes') && nodes.byName.size === 0;
+  if (!isOnlyStore) return areas;
+  return areas.toSorted((a, b) => Number(orchestrationAreas.has(a)) - Number(orchestrationAreas.has(b)));
+};
+
 const areasCache = new WeakMap<Rights, readonly Area[]>();
 
 export const viewerView = (snapshot: Snapshot, principal: string, rights: Rights): ViewOf<'viewer'> => {
@@ -66,7 +83,7 @@ export const viewerView = (snapshot: Snapshot, principal: string, rights: Rights
   return {
     kind: 'viewer',
     name: decodedName(principalDisplayName(principal)),
-    areas,
+    areas: inOrderOfUse(areas, snapshot),
     plans: rights.plans ?? [],
     startable: (rights.plans ?? []).filter((plan) => rights.mayStart?.(plan)),
     incidents: snapshot.incidents.filter((incident) => !isSnoozed(snapshot, incident)).length,

@@ -68,6 +68,26 @@ const waitersAndGraph = ({
   return { waiters, graph };
 };
 
+/**
+ * Awaiting a key that does not exist yet is the store's normal use. It is a problem only if the key's node is offline, or if a waiter has
+ * reported in a waiting record that it is blocked, as a Puppet run does.
+ */
+const isOrdinaryWait = (
+  { key, rootCauseKey, cause, node, waiters }: MissingKey,
+  { records }: Facts['waits'],
+  nodes: NodesSnapshot['byName'],
+): boolean =>
+  cause === 'unannounced' &&
+  rootCauseKey === key &&
+  (node === undefined || nodes.get(node)?.connection.kind !== 'away') &&
+  !waiters.some(({ record }) => records.has(record));
+
+const notStalled = (missing: MissingKey): MissingKey => ({
+  ...missing,
+  isStalled: false,
+  waiters: missing.waiters.map((waiter) => ({ ...waiter, isStalled: false })),
+});
+
 export const waitsSnapshot = (
   { waits, nowMs }: Pick<Facts, 'waits' | 'nowMs'>,
   { byName }: NodesSnapshot,
@@ -94,7 +114,9 @@ export const waitsSnapshot = (
     context,
     reader,
     futuresOf: (pattern) => futuresByPattern.get(pattern) ?? [],
-  });
+  }).map((one) => (isOrdinaryWait(one, waits, byName) ? notStalled(one) : one));
+  // Stalled keys stay at the top.
+  missing.sort((a, b) => Number(b.isStalled) - Number(a.isStalled));
   const byKey = new Map(missing.map((missingKey) => [missingKey.key, missingKey]));
   return {
     missing,
