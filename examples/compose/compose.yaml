@@ -11,7 +11,8 @@ x-server: &server
   <<: *common
   depends_on:
     setup: { condition: service_completed_successfully }
-  restart: unless-stopped
+  # A server that was removed from the cluster exits with 0, and must stay down.
+  restart: on-failure
   # A server first moves its agents to the others.
   stop_grace_period: 60s
   ulimits: { nofile: 65536 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import * as v from 'valibot';
 import { afterAll, describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { serverSettings } from '../../src/cli/configuration/settings.ts';
 import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
@@ -111,4 +112,11 @@ describe('the unit of the server', () => {
     expect(Number(given(unit, 'TimeoutStopSec')[0])).toBeGreaterThan(5 * 2);
     expect(Number(given(unit, 'LimitNOFILE')[0])).toBeGreaterThan(2 * gatewayLimits.connectionsMax);
   });
+});
+
+test('the Compose example, like the unit, does not restart a server that exits with 0 because it was removed', () => {
+  const { services } = parse(readFileSync('examples/compose/compose.yaml', 'utf8'), { merge: true }) as {
+    readonly services: Readonly<Record<string, { readonly restart?: string }>>;
+  };
+  for (const id of [1, 2, 3]) expect(services[`server-${id}`]?.restart).toBe('on-failure');
 });
