@@ -25,3 +25,4 @@ export {
 } from './snapshot-file.ts';
 export type { SnapshotFileInfo, SnapshotFileSummary } from './snapshot-info.ts';
 export * from './types.ts';
+export { outdatedDataAdvice } from './recovery.ts';

@@ -86,12 +86,17 @@ const checkIdentity = (where: string, found: DiskIdentity, expected: StorageIden
   }
 };
 
+/** A refused server cannot tell whether it has lost its disk, or was given the files of a member that is running elsewhere. */
+export const outdatedDataAdvice = (member: number): string =>
+  `Move the data directory aside, and run futurestore member list. If member ${member} is reachable, it runs on another host: ` +
+  "keep it, and install this host's own files (futurestore host-files NAME). " +
+  `Otherwise replace the member (futurestore member replace ${member}); the other servers have the data.`;
+
 const checkNotOutdated = (where: string, { member }: StorageIdentity, why: string | undefined): void => {
   if (why === undefined) return;
   throw new FuturestoreError(
     'DATA_OUTDATED',
-    `The data in ${where} must no longer be used: ${why}. ` +
-      `Move the directory aside and replace the member (futurestore member replace ${member}); the other servers have the data.`,
+    `The data in ${where} must no longer be used: ${why}. ${outdatedDataAdvice(member)}`,
   );
 };
 

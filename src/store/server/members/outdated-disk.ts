@@ -4,7 +4,7 @@
  */
 import type { PeerTransport } from '../../peers/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
-import type { Storage } from '../../disk/index.ts';
+import { outdatedDataAdvice, type Storage } from '../../disk/index.ts';
 import type { DiskWriter } from '../state/disk-writer.ts';
 import type { Logger } from '../environment.ts';
 import { outdatedByLog, type DiskOfIncarnation, type KnownIncarnation } from './incarnations.ts';
@@ -49,8 +49,7 @@ export class OutdatedDisk {
     onFound();
     const error = new FuturestoreError(
       'DATA_OUTDATED',
-      `The data of this server must no longer be used: ${reason}. ` +
-        `Move its data directory aside and replace the member (futurestore member replace ${self}); the other servers have the data.`,
+      `The data of this server must no longer be used: ${reason}. ${outdatedDataAdvice(self)}`,
     );
     this.#markAndClose(reason)
       .catch((cause: unknown) => {
