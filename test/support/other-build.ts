@@ -33,7 +33,7 @@ export const firstWithTurns = 'b2343633';
 export const firstWithConsole = 'b8eee1d2';
 
 /** The release that most sites upgrade from. Move it with each release. */
-export const previousRelease = '9903cc48';
+export const previousRelease = '453efa64';
 
 export interface OtherBuild {
   readonly commit: string;
