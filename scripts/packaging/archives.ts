@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { manifestWithVersion } from './contents.ts';
-import type { PackagedFile } from './tar.ts';
-import { tar } from './tar.ts';
+import type { PackagedFile } from '../../src/cli/cluster/tar.ts';
+import { tar } from '../../src/cli/cluster/tar.ts';
 
 /** A file of a release, by its path in the output directory. */
 export type ReleaseFile = readonly [path: string, content: Uint8Array];

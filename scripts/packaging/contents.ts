@@ -6,7 +6,7 @@ import { ownFiles } from '../../src/cli/daemons/relay-update/own-package.ts';
 import { packageVersion } from '../../src/cli/package-version.ts';
 import type { NodeBinary } from './node-binary.ts';
 import { sbomOf } from './sbom.ts';
-import type { PackagedFile } from './tar.ts';
+import type { PackagedFile } from '../../src/cli/cluster/tar.ts';
 
 export interface PackageParts {
   readonly name: string;
@@ -137,7 +137,7 @@ export const packageParts = (root: string, node?: NodeBinary, version = builtVer
     ' that accepts orders': '',
     ' --profile /etc/futurestore/relay.yaml': ' --profile /etc/futurestore/relay.yaml $RELAY_OPTIONS',
   };
-  const configuration = { '/etc/futurestore/server-1/server.yaml': '${SERVER_CONFIG}' };
+  const configuration = { '/etc/futurestore/server.yaml': '${SERVER_CONFIG}' };
   return {
     name: 'futurestore',
     version,

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gunzipSync, gzip } from 'node:zlib';
 import type { PackageParts } from './contents.ts';
-import type { PackagedFile } from './tar.ts';
-import { tar } from './tar.ts';
+import type { PackagedFile } from '../../src/cli/cluster/tar.ts';
+import { tar } from '../../src/cli/cluster/tar.ts';
 
 const compressed = promisify(gzip);
 

@@ -7,7 +7,7 @@ import { posix } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { PackageParts } from './contents.ts';
-import type { PackagedFile } from './tar.ts';
+import type { PackagedFile } from '../../src/cli/cluster/tar.ts';
 
 const level = 6;
 

@@ -18,6 +18,10 @@ export const commandModules: readonly CommandModule[] = [
     names: ['init', 'dev'],
     load: async () => (await import('./cluster/cluster-commands.ts')).addClusterCommands,
   },
+  {
+    names: ['host-files'],
+    load: async () => (await import('./cluster/host-files-command.ts')).addHostFilesCommand,
+  },
   { names: ['server'], load: async () => (await import('./daemons/server-command.ts')).addServerCommand },
   { names: ['cert'], load: async () => (await import('./access/cert-commands.ts')).addCertCommands },
   {

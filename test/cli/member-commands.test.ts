@@ -219,25 +219,11 @@ describe('member add', () => {
     expect(unnamed).toMatchObject({ code: 2, stdout: '' });
     expect(unnamed.stderr).toMatch(/--host is required: the servers are on fs1\.example\.com/);
     const named = await runCommand(['member', 'add', 'z', '--host', 'fs5.example.com'], { ...here, client });
-    expect(named.stdout).toContain('to fs5.example.com, into one directory');
+    expect(named.stdout).toContain(`futurestore host-files z --dir ${cluster} | ssh root@fs5.example.com `);
     const configuration = readServerConfiguration(join(cluster, 'server-5', 'server.yaml'));
     expect(configuration.agents.listen.host).toBe('0.0.0.0');
     expect(configuration.self.agents).toBe('wss://fs5.example.com:7422');
     rmSync(join(cluster, 'server-5'), { recursive: true });
-  });
-
-  test("names the files of Puppet's CA among those to copy, since the server does not start without them", async () => {
-    const puppet = ['puppet-crl.pem', 'puppet.pem'].map((name) => join(cluster, 'ca', name));
-    for (const file of puppet) writeFileSync(file, '');
-    const client = clientWith([three], adding(5), clusterId);
-    const { stdout } = await runCommand(['member', 'add', 'z', '--host', 'fs5.example.com'], {
-      ...here,
-      client,
-    });
-    for (const path of [...puppet, join(cluster, 'server-5')]) rmSync(path, { recursive: true });
-    expect(stdout).toContain(
-      'server-5/  ca/agents.pem  ca/puppet-crl.pem  ca/puppet.pem  ca/servers.pem  policy.yaml\n',
-    );
   });
 
   test('leaves a profile alone that names only a load balancer', async () => {

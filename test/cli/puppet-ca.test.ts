@@ -52,23 +52,17 @@ test("--puppet-ca makes rules that work, and takes the CA's own revocation list"
 
 const page = (name: string): string => readFileSync(resolve('docs', 'guides', name), 'utf8');
 
-test.each([
-  ['futurestore-0.2.7.tgz', 'server-1/server.yaml'],
-  ['futurestore_0.2.7_amd64.deb', 'server.yaml'],
-])('with %s, the docs bring a server all its files, and keep its list fresh', async (program, settings) => {
-  const own = at(`with-${program}`);
-  const host = join(own, 'etc-futurestore');
-  mkdirSync(host, { recursive: true });
-  writeFileSync(join(own, program), '');
-  await runCommand(['init', join(own, 'cluster'), '--puppet-ca', at('ca_crt.pem')]);
-  const loop = page('deployment.md')
-    .split('```')
-    .find((block) => block.includes(`tar -c ${program.replace('0.2.7', '${version}')}`));
-  const [pack, move = ''] = [/tar -c .*\|/, /mv server-.*/].map((line) => line.exec(loop ?? '')?.[0]);
-  execFileSync('sh', ['-ec', `n=1; version=0.2.7; ${pack} tar -x -C ${host}; cd ${host}; ${move}`], {
-    cwd: own,
+test('a server gets all its files, and the docs keep its list fresh', async () => {
+  const root = at('host');
+  const host = join(root, 'etc', 'futurestore');
+  mkdirSync(root);
+  await runCommand(['init', at('for-host'), '--puppet-ca', at('ca_crt.pem')]);
+  const { stdoutBytes } = await runCommand(['host-files', 'server-1', '--dir', at('for-host')]);
+  execFileSync('tar', ['-x', '-C', root], { input: stdoutBytes });
+  expect(await runCommand(['check-config', join(host, 'server.yaml')])).toMatchObject({
+    code: 0,
+    stderr: '',
   });
-  expect(await runCommand(['check-config', join(host, settings)])).toMatchObject({ code: 0, stderr: '' });
   expect(existsSync(join(host, 'ca', 'servers.key'))).toBe(false);
 
   const hourly = /^cd \/etc\/futurestore(\S*) && curl .*--cacert (\S+) .*\n.* mv \S+ (\S+)$/m;

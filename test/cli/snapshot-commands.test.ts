@@ -242,15 +242,19 @@ describe('snapshot restore', () => {
     for (const place of ['root', 'var/lib/futurestore-server']) mkdirSync(at(place), { recursive: true });
     const authority = readFileSync(at('etc/futurestore/ca/servers.pem'), 'utf8');
     const [loop = ''] =
-      /^ +tar -c -C restored [^`]*?"$\n(?=done)/m.exec(readFileSync('docs/guides/backup.md', 'utf8')) ?? [];
-    const standIns = 'ssh() { (eval "$2"); }; chown() { :; }; systemctl() { echo "$1"; }; n=1';
-    const script = `${standIns}\n${loop.replaceAll(/ \/(?=etc|root|var)/g, ` ${directory.path}/`)}`;
+      /^ +futurestore host-files [^`]*?"$\n(?=done)/m.exec(readFileSync('docs/guides/backup.md', 'utf8')) ??
+      [];
+    const packed = await run(['host-files', 'server-1', '--dir', 'restored', '--with-data']);
+    writeFileSync(at('server-1.tar'), packed.stdoutBytes);
+    const standIns =
+      'futurestore() { cat server-1.tar; }; ssh() { (eval "$2"); }; systemctl() { echo "$1"; }; n=1';
+    const script = `${standIns}\n${loop.replaceAll(/ \/(?=etc|root|var|\n)/g, ` ${directory.path}/`)}`;
     const follow = () => spawnSync('sh', ['-c', script], { cwd: directory.path, encoding: 'utf8' });
-    expect(follow()).toMatchObject({ stdout: 'start\n', stderr: '' });
+    expect(follow()).toMatchObject({ stdout: 'enable\n', stderr: '' });
     expect(readdirSync(at('var/lib/futurestore-server/data'))).toContain('CURRENT');
     // A second time it changes nothing, since the old files would be lost.
     expect(follow().stdout).toBe('');
-    expect(readFileSync(at('root/old/ca/servers.pem'), 'utf8')).toBe(authority);
+    expect(readFileSync(at('root/old/settings/ca/servers.pem'), 'utf8')).toBe(authority);
   });
 
   test('of a damaged file, or into a directory that is not empty, leaves nothing behind', async () => {

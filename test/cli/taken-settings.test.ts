@@ -83,7 +83,7 @@ describe('a new server has the settings of the others', () => {
     expect(configuration.members.map(({ id }) => id)).toEqual([1, 2, 5]);
     expect(certificate.checkHost('lb.example.com')).toBe('lb.example.com');
     expect(outcome.stdout).toContain(
-      `copy the files in ${join(cluster, 'server-5')} to fs3.example.com, overwriting those of server 3, and start it the same way`,
+      `futurestore host-files server-3 --dir ${cluster} | ssh root@fs3.example.com `,
     );
   });
 });

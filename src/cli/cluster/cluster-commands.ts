@@ -9,6 +9,7 @@ import type { Command } from 'commander';
 import { wholeNumber, writeJson } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
+import { shellWord } from '../command/output.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { checkedAlternativeName } from '../access/cert-commands.ts';
 import { basePortMax, initCluster, serversMax } from './cluster-directory.ts';
@@ -94,6 +95,11 @@ const init = async (
       `${startCommands}then, with the administrator's profile:\n` +
       `  futurestore status --profile ${cluster.adminProfile}\n`,
   );
+  if (layout.hosts.length > 0)
+    environment.stdout.write(
+      'to run a server on another host (docs/guides/deployment.md), unpack its files there:\n' +
+        `  futurestore host-files server-1 --dir ${shellWord(layout.directory)}\n`,
+    );
   if (puppetCa === undefined) return;
   environment.stdout.write(
     puppetCa.list === undefined

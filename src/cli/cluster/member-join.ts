@@ -1,5 +1,4 @@
 /** Adds a server to a running cluster: gets its id from the cluster, and creates its directory next to the others. */
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessage } from '../../lib/values/index.ts';
 import type { Member, MemberList } from '../../protocol/index.ts';
@@ -20,6 +19,7 @@ import type { PlannedMember, PlannedServer } from './yaml-text.ts';
 import { memberLine } from './yaml-text.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
+import { shellWord } from '../command/output.ts';
 import { addressesFor, isLoopback } from './member-addresses.ts';
 import type { ServerAddresses } from './member-addresses.ts';
 import { serverLabel } from './member-changes.ts';
@@ -277,30 +277,14 @@ const writeFiles = async (server: NewServer): Promise<string> => {
   return path;
 };
 
-/** The files that each server needs in addition to its own directory. CA keys are excluded. */
-const sharedFiles = (directory: string): string => {
-  const certificates = readdirSync(join(directory, 'ca')).filter((name) => name.endsWith('.pem'));
-  return [...certificates.sort().map((name) => `ca/${name}`), 'policy.yaml'].join('  ');
-};
-
 const startInstructions = (
-  { id, addresses, clusterDirectory, replaced }: NewServer,
+  { name, addresses: { host }, clusterDirectory }: NewServer,
   path: string,
-): string[] => {
-  const { host } = addresses;
-  if (isLoopback(host))
-    return ['start it:', `  futurestore server --config ${join(path, 'server.yaml')} --join`];
-  if (replaced !== undefined && hasAddresses(replaced, addresses)) {
-    return [
-      `copy the files in ${path} to ${host}, overwriting those of server ${replaced.id}, and start it the same way as that server`,
-      'a new machine also needs these files in the parent directory:',
-      `  ${sharedFiles(clusterDirectory)}`,
-    ];
-  }
-  return [
-    `copy these from ${clusterDirectory} to ${host}, into one directory:`,
-    `  server-${id}/  ${sharedFiles(clusterDirectory)}`,
-    'and start it there:',
-    `  futurestore server --config server-${id}/server.yaml --join`,
-  ];
-};
+): string[] =>
+  isLoopback(host)
+    ? ['start it:', `  futurestore server --config ${join(path, 'server.yaml')} --join`]
+    : [
+        `its files are in ${path}. Install the program on ${host} (docs/guides/deployment.md), and start it:`,
+        `  futurestore host-files ${name} --dir ${shellWord(clusterDirectory)} | ssh ${shellWord(`root@${host}`)} ` +
+          "'tar -x -C / && systemctl enable futurestore-server && systemctl restart futurestore-server'",
+      ];

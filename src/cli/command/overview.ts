@@ -120,6 +120,7 @@ export const helpGroups: readonly HelpGroup[] = [
         summary: "create a cluster's certificates and configuration",
         examples: ['init cluster --host fs1 fs2 fs3'],
       },
+      { name: 'host-files', summary: 'print the files that a server or node needs, for tar' },
       { name: 'server', summary: 'run a server', examples: ['server --config cluster/server-1/server.yaml'] },
       { name: 'relay', summary: "run a node's relay" },
       { name: 'console', summary: 'serve the dashboard and an API to a team, with logins' },

@@ -5,6 +5,7 @@ import { writeJson } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { settingsAsData, settingsAsText } from '../configuration/server-configuration.ts';
+import { installedSettings } from './installed-settings.ts';
 import { serve } from './serve.ts';
 
 interface ServerOptions {
@@ -23,7 +24,8 @@ const server = async (environment: CommandEnvironment, options: ServerOptions): 
   }
   if (options.config === undefined)
     throw new UsageError('--config FILE is required (futurestore init creates a server.yaml)');
-  await serve(resolve(environment.workingDirectory, options.config), environment.interruption(), {
+  const file = installedSettings(resolve(environment.workingDirectory, options.config));
+  await serve(file, environment.interruption(), {
     join: options.join === true,
     dataIn: options.dataIn === undefined ? undefined : resolve(environment.workingDirectory, options.dataIn),
     onHangup: (listener) => environment.onHangup(listener),

@@ -105,8 +105,8 @@ export interface ServerFiles {
 }
 
 // A realm in the policy file says how clients authenticate. Its `tls.issuer` and `jwt.keys` hold either a path or the content itself.
-const isInlinePem = (text: string): boolean => text.includes('-----BEGIN ');
-const isInlineJson = (text: string): boolean => text.trimStart().startsWith('{');
+export const isInlinePem = (text: string): boolean => text.includes('-----BEGIN ');
+export const isInlineJson = (text: string): boolean => text.trimStart().startsWith('{');
 
 /** The paths of the files with certificates and keys of realms, which are watched for changes. */
 export const realmFiles = ({ policyFile }: ServerConfiguration): readonly string[] => {

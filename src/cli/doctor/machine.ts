@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { relayProfilePath, socketVariable } from '../command/profile-places.ts';
+import { installedSettings } from '../daemons/installed-settings.ts';
 
 export const defaultSocket = '/run/futurestore-relay/relay.sock';
 export const defaultConfig = '/etc/futurestore/server.yaml';
@@ -39,8 +40,8 @@ const installedConfig = (root: string): string | undefined => {
   // The last assignment applies, as in a shell. Its value may be quoted.
   const assignments = [...defaults.matchAll(/^SERVER_CONFIG=["']?([^"'\n]+)/gm)];
   const configuredPath = assignments.at(-1)?.[1];
-  return [configuredPath ?? defaultConfig, '/etc/futurestore/server-1/server.yaml']
-    .map((file) => root + file)
+  return [configuredPath ?? defaultConfig, defaultConfig]
+    .map((file) => installedSettings(root + file))
     .find(mayExist);
 };
 

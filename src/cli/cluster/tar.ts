@@ -1,4 +1,4 @@
-/** Writes tar archives (ustar) in which root owns every file, for Debian packages and Puppet modules. */
+/** Writes tar archives (ustar) for a host's files, Debian packages and Puppet modules. */
 export interface PackagedFile {
   /** Without a slash at the start. A directory has none at the end either. */
   readonly path: string;
@@ -6,6 +6,9 @@ export interface PackagedFile {
   readonly content?: Uint8Array;
   /** The permissions. */
   readonly mode: number;
+  /** The owner's names. tar uses root if they are absent, or unknown on the machine. */
+  readonly user?: string;
+  readonly group?: string;
   /** An administrator may change it, and an upgrade keeps the changes. */
   readonly isConfiguration?: true;
 }
@@ -27,7 +30,7 @@ const namesOf = (path: string): { readonly name: string; readonly prefix: string
 };
 
 const headerOf = (
-  { path, content, mode }: PackagedFile,
+  { path, content, mode, user = 'root', group = 'root' }: PackagedFile,
   start: string,
   modifiedSeconds: number,
 ): Uint8Array => {
@@ -45,8 +48,8 @@ const headerOf = (
   put(148, ' '.repeat(8));
   put(156, isDirectory ? '5' : '0');
   put(257, 'ustar\x0000');
-  put(265, 'root');
-  put(297, 'root');
+  put(265, user);
+  put(297, group);
   put(345, prefix);
   put(
     148,
@@ -58,13 +61,14 @@ const headerOf = (
   return header;
 };
 
-/** `start`: before each path, such as `./`. */
+/** One file of an archive. `start`: before its path, such as `./`. */
+export const tarEntry = (file: PackagedFile, modifiedSeconds: number, start = ''): Uint8Array => {
+  const content = file.content ?? new Uint8Array();
+  const rest = (blockBytes - (content.length % blockBytes)) % blockBytes;
+  return Buffer.concat([headerOf(file, start, modifiedSeconds), content, new Uint8Array(rest)]);
+};
+
+export const tarEnd: Uint8Array = new Uint8Array(2 * blockBytes);
+
 export const tar = (files: readonly PackagedFile[], modifiedSeconds: number, start = ''): Uint8Array =>
-  Buffer.concat([
-    ...files.flatMap((file) => {
-      const content = file.content ?? new Uint8Array();
-      const rest = (blockBytes - (content.length % blockBytes)) % blockBytes;
-      return [headerOf(file, start, modifiedSeconds), content, new Uint8Array(rest)];
-    }),
-    new Uint8Array(2 * blockBytes),
-  ]);
+  Buffer.concat([...files.map((file) => tarEntry(file, modifiedSeconds, start)), tarEnd]);

@@ -1,0 +1,58 @@
+/** The command host-files. */
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { defaultDirectory } from '../command/profile-places.ts';
+import { dataFilesOf, findHost, restoredDataOf, settingsFilesOf } from './host-files.ts';
+import { tarEnd, tarEntry } from './tar.ts';
+
+interface HostFilesOptions {
+  readonly dir: string;
+  readonly withData?: true;
+}
+
+const hostFiles = async (
+  { stdout, stderr, workingDirectory }: CommandEnvironment,
+  name: string,
+  options: HostFilesOptions,
+): Promise<void> => {
+  if (stdout.isTTY === true)
+    throw new UsageError(
+      "the archive has private keys, and is not printed to a terminal: add | ssh root@HOST 'tar -x -C /'",
+    );
+  const directory = resolve(workingDirectory, options.dir);
+  const host = await findHost(directory, name);
+  // All settings are read before anything is written, so that a host never gets half of them.
+  const settings = settingsFilesOf(directory, host);
+  const data = restoredDataOf(host);
+  if (options.withData === true && data === undefined)
+    throw new UsageError(
+      `there is no data beside ${host.file}: --with-data is for the servers that snapshot restore creates`,
+    );
+  if (options.withData !== true && data !== undefined)
+    stderr.write(`futurestore: ${data} is not included: add --with-data if the host lacks it\n`);
+
+  const write = (bytes: Uint8Array): Promise<void> =>
+    new Promise((done, fail) => {
+      if (stdout.write(bytes, (error) => (error ? fail(error) : done())) !== false) done();
+    });
+  for (const file of settings) await write(tarEntry(file, file.modifiedSeconds));
+  if (options.withData === true && data !== undefined)
+    for (const file of dataFilesOf(data)) await write(tarEntry(file, file.modifiedSeconds));
+  await write(tarEnd);
+};
+
+export const addHostFilesCommand = (program: Command, environment: CommandEnvironment): void => {
+  program
+    .command('host-files')
+    .description("print a server's or node's settings, certificates and keys as a tar archive")
+    .argument('<name>', "a server's name, as in member list, or an agent's")
+    .option('--dir <dir>', 'the cluster directory that init created', defaultDirectory)
+    .option('--with-data', 'include the data of a restored server; never unpack it over existing data')
+    .addHelpText(
+      'after',
+      '\nInstall the program on the host first. Then unpack the archive as root: tar -x -C /',
+    )
+    .action((name: string, options: HostFilesOptions) => hostFiles(environment, name, options));
+};
