@@ -1,4 +1,4 @@
-// npm run pack:client [-- DIRECTORY]
+// npm run pack:client [-- DIRECTORY [VERSION]]
 //
 // Packs the client library alone, as futurestore-client. It needs a current build, for the declarations and the version.
 import { execFileSync } from 'node:child_process';
@@ -12,11 +12,14 @@ import { read, remove, write } from './files.mjs';
 const { version, license, type, engines, exports, dependencies } = JSON.parse(read('package.json'));
 const manifest = {
   name: 'futurestore-client',
-  version,
+  version: process.argv[3] ?? version,
   description: 'The client library of Futurestore, a replicated store of futures',
   license,
   type,
   engines,
+  // For TypeScript's `moduleResolution: node10` and other tools that do not read `exports`.
+  main: exports['.'].default,
+  types: exports['.'].types,
   exports: { '.': exports['.'] },
   dependencies: Object.fromEntries(clientDependencies.map((name) => [name, dependencies[name]])),
 };

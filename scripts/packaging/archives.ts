@@ -1,6 +1,9 @@
-/** Builds the archives of the Puppet module and of the npm package, with the build's version in their manifests. */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+/** Builds the archives of the Puppet module and of the npm packages, with the build's version in their manifests. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import process from 'node:process';
 import { gzipSync } from 'node:zlib';
 import { manifestWithVersion } from './contents.ts';
 import type { PackagedFile } from '../../src/cli/cluster/tar.ts';
@@ -60,4 +63,17 @@ export const npmArchive = (build: Build): ReleaseFile => {
     .flatMap((path) => filesAt(build, path, [...skipped, 'puppet/files']))
     .filter(({ content }) => content !== undefined);
   return [`futurestore-${build.version}.tgz`, gzipSync(tar(files, build.modifiedSeconds, 'package/'))];
+};
+
+/** The client library alone, as `npm run pack:client` makes it. */
+export const clientArchive = ({ root, version }: Build): ReleaseFile => {
+  const directory = mkdtempSync(join(tmpdir(), 'futurestore-client-archive-'));
+  try {
+    const script = join(root, 'scripts', 'pack-client.mjs');
+    execFileSync(process.execPath, [script, directory, version], { stdio: ['ignore', 'ignore', 'inherit'] });
+    const [name = ''] = readdirSync(directory);
+    return [`futurestore-client-${version}.tgz`, readFileSync(join(directory, name))];
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 };

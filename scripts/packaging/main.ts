@@ -13,9 +13,18 @@ const usage = `npm run package -- [options]
   --key ID               sign with this gpg key, and make the output an apt and dnf repository
   --architecture NAME    ${known.join(' or ')}; can be repeated (default: both)
   --without-node         depend on the system's Node.js instead of bundling one
+  --tag TAG              fail unless this git tag, such as v0.4.0, names the version
   --output DIR           (default: dist/packages)`;
 
 const report = (line: string): void => void process.stdout.write(`${line}\n`);
+
+/** A series' first release is tagged `v0.4.0`, and a later one by its version, such as `v0.4.2500`. */
+const checkTag = (tag: string, version: string): void => {
+  const [number = ''] = version.split('+');
+  const tags = [`v${number.replace(/^(\d+\.\d+).*/, '$1.0')}`, `v${number}`];
+  if (!tags.includes(tag))
+    throw new Error(`the tag ${tag} does not name the version ${version}: use ${tags.join(' or ')}`);
+};
 
 const main = async (): Promise<void> => {
   const { values } = parseArgs({
@@ -23,6 +32,7 @@ const main = async (): Promise<void> => {
       key: { type: 'string' },
       architecture: { type: 'string', multiple: true },
       'without-node': { type: 'boolean' },
+      tag: { type: 'string' },
       output: { type: 'string', default: join('dist', 'packages') },
       help: { type: 'boolean' },
     },
@@ -34,6 +44,7 @@ const main = async (): Promise<void> => {
   // npm runs scripts in the repository's root.
   const root = resolve('.');
   const version = builtVersion(root);
+  if (values.tag !== undefined) checkTag(values.tag, version);
   await writeRelease({
     root,
     version,

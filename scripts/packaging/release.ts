@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { aptEntry, aptIndex } from './apt-repository.ts';
-import { moduleArchives, npmArchive, type Build, type ReleaseFile } from './archives.ts';
+import { clientArchive, moduleArchives, npmArchive, type Build, type ReleaseFile } from './archives.ts';
 import { packageParts } from './contents.ts';
 import { debOf } from './deb.ts';
 import { dnfEntry, dnfIndex } from './dnf-repository.ts';
@@ -83,7 +83,11 @@ export const writeRelease = async (release: Release): Promise<void> => {
     writeTo(output, [path, content]);
     report?.(`${relative('.', join(output, path))}  ${megabytes(content.length)}`);
   };
-  for (const archive of [...moduleArchives(release, signer?.publicKey), npmArchive(release)])
+  for (const archive of [
+    ...moduleArchives(release, signer?.publicKey),
+    npmArchive(release),
+    clientArchive(release),
+  ])
     write(...archive);
   for (const { npm, deb, rpm } of architectures.filter((one) => release.architectures.includes(one.deb))) {
     const node = await release.nodeFor?.(npm);

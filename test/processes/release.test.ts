@@ -4,6 +4,7 @@ import {
   appendFileSync,
   cpSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   truncateSync,
@@ -12,7 +13,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { parse } from 'yaml';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { builtVersion } from '../../scripts/packaging/contents.ts';
 import { writeIndexes, writeRelease } from '../../scripts/packaging/release.ts';
 import { gpgSigner } from '../../scripts/packaging/signer.ts';
 import { hasPrograms, withSigner, writeSignedReleases } from '../support/release.ts';
@@ -48,6 +51,49 @@ const download = (repository: string, wanted = 'futurestore', preferences = ''):
     export APT_CONFIG=$PWD/apt.conf
     apt-get -qq update; apt-get -qq download ${wanted}
     dpkg-deb --extract *.deb .; ${installedVersion}`);
+
+describe("the workflow's build command", () => {
+  const { jobs } = parse(readFileSync('.github/workflows/release.yml', 'utf8')) as {
+    readonly jobs: { readonly build: { readonly steps: readonly { readonly run?: string }[] } };
+  };
+  const command = jobs.build.steps.findLast(({ run }) => run !== undefined)?.run;
+  const output = join(directory, 'tagged');
+  // The bundled Node.js would be downloaded.
+  const build = (tag: string): Promise<string> =>
+    sh(`TAG=${tag}; ${command} --without-node --output ${output}`, resolve('.'));
+
+  test('refuses the tag of another version', async () => {
+    await expect(build('v0.1.0')).rejects.toThrow('the tag v0.1.0 does not name the version');
+  });
+
+  test('makes the packages, both npm archives, SBOMs and checksums', async () => {
+    const { version: series } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
+    await build(`v${series}`);
+    const built = builtVersion(resolve('.'));
+    const files = readdirSync(output);
+    expect(files.map((name) => name.replace(built, 'V')).sort()).toEqual([
+      'SHA256SUMS',
+      'futurestore-V-1.aarch64.rpm',
+      'futurestore-V-1.x86_64.rpm',
+      'futurestore-V.tgz',
+      'futurestore-client-V.tgz',
+      'futurestore-futurestore-V.tar.gz',
+      'futurestore-puppetfile-V.tar.gz',
+      'futurestore_V_amd64.cdx.json',
+      'futurestore_V_amd64.deb',
+      'futurestore_V_arm64.cdx.json',
+      'futurestore_V_arm64.deb',
+    ]);
+    expect((await sh('sha256sum --check SHA256SUMS', output)).split('\n')).toHaveLength(files.length - 1);
+
+    const client = newRoot();
+    await sh(`tar -xzf ${output}/futurestore-client-${built}.tgz --strip-components 1`, client);
+    const manifest = JSON.parse(readFileSync(join(client, 'package.json'), 'utf8')) as Record<string, string>;
+    expect(manifest['version']).toBe(built);
+    for (const field of ['main', 'types'])
+      expect(readFileSync(join(client, manifest[field] ?? field), 'utf8')).toContain('connectWithProfile');
+  });
+});
 
 describe.skipIf(!hasPrograms('gpg', 'gpgv'))('a signed release', () => {
   beforeAll(async () => {
