@@ -58,6 +58,8 @@ export interface MemberSettings {
   readonly adminListen: HostAndPort;
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
+  /** Whether clients' writes are logged. */
+  readonly auditsWrites: boolean;
   readonly logRetainBytes: number;
   readonly storeBytesMax: number;
   readonly connectionsMax: number;
@@ -267,7 +269,8 @@ class MemberParts {
       connectionMaxAgeMs,
       serverSilenceMs: serverSilenceTimeouts * settings.electionTimeoutMs,
     };
-    const listener = { listen, origins, proxies, advertise, ...files.agents };
+    const { auditsWrites } = settings;
+    const listener = { listen, origins, proxies, advertise, auditsWrites, ...files.agents };
     const common = { policies: files.policies, limits, logger, metrics: this.#metrics };
     if (settings.gatewayThreads === 0) {
       const { localGateway } = await import('./local-gateway.ts');

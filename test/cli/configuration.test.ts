@@ -88,6 +88,7 @@ describe('server.yaml', () => {
       electionTimeoutMs: 2000,
       heartbeatIntervalMs: 50,
       logLevel: 'debug',
+      auditsWrites: false,
       logRetainBytes: 1024 ** 3,
       stopGraceMs: 0,
       connectionsMax: 50,
@@ -174,6 +175,11 @@ describe('server.yaml', () => {
       const settings = { ...validSettings(), election_timeout: timeout, ...interval };
       expect(parse(settings).heartbeatIntervalMs).toBe(expected);
     }
+  });
+
+  test('an audit of writes is refused at a log level that would hide it', () => {
+    expect(parse({ ...validSettings(), log: { audit_writes: true } }).auditsWrites).toBe(true);
+    expect(changed({ log: { audit_writes: true, level: 'warn' } })).toContain('set the level to info');
   });
 
   test('at most 64 origins are accepted', () => {
@@ -270,6 +276,7 @@ describe('server --print-settings', () => {
       'election_timeout',
       'heartbeat_interval',
       'log.level',
+      'log.audit_writes',
       'log_retain',
       'stop_grace',
       'backup.to_keys[]',

@@ -69,6 +69,9 @@ const contradictions = (settings: ServerSettings): SettingProblem[] => {
       `${heartbeatIntervalMsOf(settings)}ms must be at most a third of election_timeout (${settings.election_timeout}ms), or a single lost heartbeat causes an election`,
     );
   }
+  const { level, audit_writes: auditsWrites } = settings.log;
+  if (auditsWrites && (level === 'warn' || level === 'error'))
+    report('log.audit_writes', `logs nothing at log.level ${level}: set the level to info`);
   const listens = [settings.agents.listen, settings.peers.listen, settings.admin.listen];
   const taken = duplicates(
     listens.filter(({ port }) => port !== 0).map(({ host, port }) => `${host}:${port}`),
@@ -145,6 +148,7 @@ const toConfiguration = (
     electionTimeoutMs: settings.election_timeout,
     heartbeatIntervalMs: heartbeatIntervalMsOf(settings),
     logLevel: settings.log.level,
+    auditsWrites: settings.log.audit_writes,
     logRetainBytes: settings.log_retain,
     stopGraceMs: settings.stop_grace,
     ...(settings.backup.to_keys.length > 0 && { backup: backupOf(settings, file, dataRoot) }),

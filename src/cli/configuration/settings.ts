@@ -222,6 +222,10 @@ export const serverSettings = v.object(
             v.optional(choice(logLevels), 'info'),
             v.description('The lowest level that is logged: trace, debug, info, warn or error.'),
           ),
+          audit_writes: v.pipe(
+            v.optional(yesOrNo(), false),
+            v.description('Log which client wrote or deleted which keys, without their values.'),
+          ),
         },
         notAGroup,
       ),

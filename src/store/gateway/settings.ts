@@ -130,6 +130,8 @@ export interface GatewayCoreOptions {
   readonly port: GatewayPort;
   /** The addresses that agents are told. By default, those of the servers themselves. */
   readonly advertise?: readonly string[];
+  /** Whether the audit log has the keys of writes. Default false. */
+  readonly auditsWrites?: boolean;
   readonly limits?: Partial<GatewayLimits>;
   readonly clock?: GatewayClock;
   readonly logger?: GatewayLogger;

@@ -23,6 +23,7 @@ export interface GatewaySetup {
   readonly port: GatewayPort;
   /** The addresses that are announced to agents. If empty, those of the servers themselves. */
   readonly advertise: readonly string[];
+  readonly auditsWrites: boolean;
   readonly limits: GatewayLimits;
   readonly clock: GatewayClock;
   readonly logger: GatewayLogger;
@@ -40,6 +41,7 @@ export const setupOf = (options: GatewayCoreOptions): GatewaySetup => {
   return {
     port: options.port,
     advertise: options.advertise ?? [],
+    auditsWrites: options.auditsWrites ?? false,
     limits,
     clock,
     logger,

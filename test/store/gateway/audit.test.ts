@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs';
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { compilePolicies } from '../../../src/protocol/scopes/index.ts';
 import type { PolicyDocument, Revocation } from '../../../src/protocol/scopes/index.ts';
-import type { AnswerBody, RequestBody } from '../../../src/protocol/index.ts';
+import { resolveTo } from '../../../src/protocol/index.ts';
+import type { AnswerBody, ErrorCode, Operation, RequestBody } from '../../../src/protocol/index.ts';
 import type { Subject } from '../../../src/store/state/index.ts';
 import { auditFieldsOf } from '../../../src/store/server/requests/change-lines.ts';
 import { issue, makeRevocationList } from './certificates.ts';
@@ -418,6 +419,78 @@ describe('a request that changes the cluster is logged, and its outcome, too', (
   });
 });
 
+describe('writes', () => {
+  const keyOf = (name: string | number): string => `nodes/web1/out/${name}`;
+  const resolve = (name: string | number): Operation =>
+    resolveTo(keyOf(name), Buffer.from('secret-value'), { contentType: 'text/plain' });
+  const written = (...unchanged: readonly boolean[]): AnswerBody => {
+    const results = unchanged.map(
+      (one) => ({ generation: 1, state: 'resolved', revision: 9, unchanged: one }) as const,
+    );
+    return { kind: 'written', result: { revision: 9, results } };
+  };
+  const failed = (code: ErrorCode): AnswerBody => ({ kind: 'failed', failure: { code, message: '' } });
+
+  /** Without an answer, the agent disconnects. */
+  const linesAfter = async (
+    auditsWrites: boolean,
+    operations: readonly Operation[],
+    body?: AnswerBody,
+  ): Promise<LogFields[]> => {
+    rig = await startGateway({}, { auditsWrites });
+    const agent = await rig.greeted();
+    agent.request(openSession);
+    const request = agent.request({ kind: 'write', sequence: 1, answeredBelow: 1, operations });
+    await rig.port.until(({ requests }) => requests.length === 2);
+    const connection = rig.port.requests[1]?.connection ?? 0;
+    if (body !== undefined) {
+      rig.gateway.deliver([{ kind: 'answer', connection, request, body }]);
+      await agent.answer(request);
+    }
+    agent.ws.terminate();
+    await rig.port.until(({ notices }) => notices.some(({ kind }) => kind === 'closed'));
+    return auditOf(rig, 'write');
+  };
+
+  test('are not logged by default', async () => {
+    expect(await linesAfter(false, [resolve('a')], written(false))).toEqual([]);
+  });
+
+  test('are logged with principal, verb and the keys that changed', async () => {
+    const operations = [
+      resolve('a'),
+      resolve('same'),
+      { kind: 'delete', key: keyOf('b'), preconditions: {} } as const,
+    ];
+    const done = { principal: 'puppet:web1', outcome: 'done', revision: 9 };
+    expect(await linesAfter(true, operations, written(false, true, false))).toMatchObject([
+      { ...done, verb: 'resolve', keys: [keyOf('a')] },
+      { ...done, verb: 'delete', keys: [keyOf('b')] },
+    ]);
+  });
+
+  test('that a policy denies are logged only as refused', async () => {
+    const forbidden = { ...resolve('a'), key: 'nodes/web2/out/a' };
+    expect(await linesAfter(true, [forbidden])).toEqual([]);
+    expect(auditOf(rig, 'refused')).toHaveLength(1);
+  });
+
+  test('of many keys take few lines, and lose no key', async () => {
+    const operations = Array.from({ length: 256 }, (_, number) => resolve(number));
+    const lines = await linesAfter(true, operations, written(...operations.map(() => false)));
+    expect(lines).toHaveLength(4);
+    expect(lines.flatMap(({ keys }) => keys)).toEqual(operations.map(({ key }) => key));
+  });
+
+  test.each([
+    ['a conflict', failed('ALREADY_SETTLED'), []],
+    ['a timeout', failed('TIMED_OUT'), [{ outcome: 'unknown', keys: [keyOf('a')] }]],
+    ['a disconnect', undefined, [{ outcome: 'unknown', keys: [keyOf('a')] }]],
+  ])('that end in %s are logged only if they may have happened', async (_, body, expected) => {
+    expect(await linesAfter(true, [resolve('a')], body)).toMatchObject(expected);
+  });
+});
+
 // Promise: audit
 test('docs/guides/monitoring.md lists the lines with all their fields', async () => {
   await start();
@@ -458,6 +531,7 @@ test('docs/guides/monitoring.md lists the lines with all their fields', async ()
       ...who,
       'request',
     ),
+    write: [...who, 'verb', 'keys', 'outcome', 'revision'],
     stream: [...who, 'kind', 'order'],
     changed: all(
       changes.filter((line) => line !== undefined),

@@ -1,8 +1,8 @@
 /**
- * Writes the audit log: refused requests, and changes to the cluster. Lines never contain values, and refusals are rate-limited so
- * that a client cannot flood the log. docs/guides/monitoring.md lists all lines.
+ * Writes the audit log: refused requests, changes to the cluster, and optionally writes. Lines never contain values. Refusals are
+ * rate-limited, so that a client cannot flood the log. docs/guides/monitoring.md lists all lines.
  */
-import type { AnswerBody, Failure } from '../../../protocol/index.ts';
+import type { AnswerBody, Failure, Operation } from '../../../protocol/index.ts';
 import {
   auditRequestFields,
   auditedName,
@@ -11,6 +11,7 @@ import {
   snapshotRequest,
 } from './audited-changes.ts';
 import type { AuditedRequest } from './audited-changes.ts';
+import { writeLines, type AuditedOperation } from './audited-writes.ts';
 import type { GatewaySetup } from '../setup.ts';
 
 export interface AuditedRefusal {
@@ -36,6 +37,8 @@ export class Audit {
   #unanswered: Map<number, string> | undefined;
   /** The ids of unanswered writes whose refusal is already logged. */
   #deniedWrites: Set<number> | undefined;
+  /** The operations of unanswered writes, if writes are audited. */
+  #unansweredWrites: Map<number, readonly AuditedOperation[]> | undefined;
 
   constructor(setup: GatewaySetup, connection: number) {
     this.#setup = setup;
@@ -78,8 +81,26 @@ export class Audit {
     );
   }
 
+  /** To be called for every write that is passed to the server. `answered` then logs its keys. */
+  writing(id: number, operations: readonly Operation[]): void {
+    if (!this.#setup.auditsWrites) return;
+    const withoutValues = operations.map(({ kind, key }) => ({ kind, key }));
+    (this.#unansweredWrites ??= new Map()).set(id, withoutValues);
+  }
+
+  #logWrite(id: number, answer: AnswerBody | undefined): void {
+    const operations = this.#unansweredWrites?.get(id);
+    if (operations === undefined) return;
+    this.#unansweredWrites?.delete(id);
+    // The refusal is in the log already. Only the retry of an earlier write can still succeed.
+    if (this.#deniedWrites?.has(id) === true && answer?.kind !== 'written') return;
+    for (const fields of writeLines(operations, answer))
+      this.#setup.logger.info({ audit: 'write', ...this.#clientFields, ...fields }, 'a client wrote keys');
+  }
+
   /** To be called for every answer. Does nothing if the request is not audited. */
   answered(id: number, body: AnswerBody): void {
+    this.#logWrite(id, body);
     this.#deniedWrites?.delete(id);
     const request = this.#unanswered?.get(id);
     if (request !== undefined) {
@@ -95,6 +116,7 @@ export class Audit {
   ended(): void {
     for (const request of this.#unanswered?.values() ?? []) this.#logOutcome(request, outcomeUnknown);
     this.#unanswered = undefined;
+    for (const id of this.#unansweredWrites?.keys() ?? []) this.#logWrite(id, undefined);
   }
 
   #logOutcome(request: string, outcome: Readonly<Record<string, unknown>>): void {

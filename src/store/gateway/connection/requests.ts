@@ -398,6 +398,7 @@ export class Requests {
     const session = this.#session.id;
     if (session === undefined) return this.#refuseWithoutSession(id, 'write');
     this.#inFlight.beginWrite(id, this.#session.tag, body);
+    this.#audit.writing(id, body.operations);
     const { sequence, answeredBelow, operations } = body;
     const principal = this.#principal;
     const connection = this.#connection;

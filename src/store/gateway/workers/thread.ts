@@ -26,7 +26,7 @@ import { RemotePrincipals } from './remote-principals.ts';
 
 export type ThreadListenOptions = Pick<
   GatewayOptions,
-  'listen' | 'cert' | 'key' | 'origins' | 'proxies' | 'advertise'
+  'listen' | 'cert' | 'key' | 'origins' | 'proxies' | 'advertise' | 'auditsWrites'
 >;
 
 /** What a thread is started with. It is cloned on its way there. */
