@@ -54,6 +54,9 @@ export const commandModules: readonly CommandModule[] = [
     names: ['snapshot'],
     load: async () => (await import('./cluster/snapshot-commands.ts')).addSnapshotCommands,
   },
+  { names: ['export'], load: async () => (await import('./bulk/export-command.ts')).addExportCommand },
+  { names: ['import'], load: async () => (await import('./bulk/import-command.ts')).addImportCommand },
+  { names: ['sizes'], load: async () => (await import('./bulk/sizes-command.ts')).addSizesCommand },
   { names: ['relay'], load: async () => (await import('./daemons/relay-command.ts')).addRelayCommand },
   {
     names: ['puppetdb'],

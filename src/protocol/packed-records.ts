@@ -30,7 +30,7 @@ export class PackedCursor {
   from = 0;
   to = 0;
 
-  constructor({ bytes }: PackedRecords) {
+  constructor({ bytes }: Pick<PackedRecords, 'bytes'>) {
     this.bytes = bytes;
   }
 

@@ -2,7 +2,7 @@
  * The store: one server of the replicated cluster.
  *
  * `startMember` assembles a server from the modules in this folder and starts it. The caller, such as `futurestore
- * server`, reads the settings and the files that they name. This module also writes, verifies and restores snapshot
+ * server`, reads the settings and the files that they name. This module also writes, reads and restores snapshot
  * files.
  *
  * Its own files may import every module of the store. Other code imports only this entry point, except that thread
@@ -23,7 +23,7 @@ export {
 export type { FileReader, GatewayThreadData } from './gateway/index.ts';
 export { startMember } from './running-member.ts';
 export type { RunningMember, StartMemberOptions, MemberSettings } from './running-member.ts';
-export { nodeEnvironment, restoreSnapshotFile } from './server/index.ts';
+export { nodeEnvironment, restoreSnapshotFile, sizeOfFuture, snapshotFutures } from './server/index.ts';
 export type { GatewayEvent, Restored, RestoredFutures, RestoreOptions } from './server/index.ts';
 export { encryptedSnapshotInfo, SnapshotFileWriter, verifySnapshotFile } from './disk/index.ts';
 export type { SnapshotFileSummary } from './disk/index.ts';

@@ -42,6 +42,7 @@ export const timeoutHelp = {
   work: 'how long the work may take on each node, such as 30s or 5m (default: 1h; 2m for a restart of relays)',
   reruns: 'how long to wait, such as 30s or 5m (default: 30m)',
   part: `the time limit for each part of about 256 KiB (default: ${defaultTimeout})`,
+  each: `the time limit for each request (default: ${defaultTimeout})`,
   check: `the time limit for each request of a check (default: ${defaultTimeout})`,
   bench: `the time limit for each request (default: ${defaultBenchTimeout})`,
 } as const;
@@ -49,6 +50,8 @@ export const timeoutHelp = {
 /** The help text for node selectors. */
 export const nodesHelp =
   'names, patterns such as "web*", selectors such as role=web or "group=web and not web1", or @FILE';
+
+export const patternHelp = 'a key pattern, in which * matches one segment and a final ** matches one or more';
 
 /** Makes a command that talks to the cluster, with the common options. */
 export const clientCommand = (

@@ -33,9 +33,16 @@ interface RequestOptions {
   readonly signal?: AbortSignal;
 }
 
+interface ReadOptions extends RequestOptions {
+  /** Leaves sealed values unopened. A relay ignores it. */
+  readonly asStored?: boolean;
+}
+
 interface CommandListPage {
   readonly futures: readonly Future[];
   readonly next: string | undefined;
+  /** The store's revision. Not available through a relay. */
+  readonly revision?: number;
 }
 
 export type SubscriptionEvent = Change | { readonly kind: 'reset' } | { readonly kind: 'caught_up' };
@@ -60,10 +67,10 @@ export interface FuturesClient {
     readonly server?: { readonly serverName: string; readonly principal?: string };
   };
   /** With `stale`, one server or the relay answers alone, possibly with old data. */
-  get(key: string, options: RequestOptions & { readonly stale?: boolean }): Promise<Future | undefined>;
+  get(key: string, options: ReadOptions & { readonly stale?: boolean }): Promise<Future | undefined>;
   list(
     pattern: string,
-    options: RequestOptions & { readonly after?: string; readonly limit?: number; readonly values?: boolean },
+    options: ReadOptions & { readonly after?: string; readonly limit?: number; readonly values?: boolean },
   ): Promise<CommandListPage>;
   await(
     alternatives: { readonly anyOf: readonly (readonly string[])[] },

@@ -15,6 +15,7 @@ import {
   failure,
   unavailableErrorFor,
   optionalDuration,
+  patternHelp,
   timeoutOf,
   wholeNumber,
   withFuturesClient,
@@ -379,8 +380,6 @@ const status = async (environment: CommandEnvironment, options: ClientOptions): 
     else writeStatus(environment.stdout, answer, environment.now());
   });
 };
-
-const patternHelp = 'a key pattern, in which * matches one segment and a final ** matches one or more';
 
 export const addReadCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'get')

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import type { Claim } from '../../client/index.ts';
 import { defaultContentType, limits, rejectionCodes, resolveTo } from '../../protocol/index.ts';
 import type { Operation, OperationResult, Preconditions } from '../../protocol/index.ts';
+import type { PatternOptions } from '../bulk/delete-pattern.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import {
   clientCommand,
@@ -16,7 +17,7 @@ import {
   writeJson,
 } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
 import { keyProblem } from '../../protocol/scopes/index.ts';
 import { asText, escapeForTerminal, writtenAsJson } from '../command/output.ts';
 import { standardInput } from '../command/standard-input.ts';
@@ -193,6 +194,28 @@ const claim = async (environment: CommandEnvironment, key: string, options: Clai
   });
 };
 
+interface DeleteOptions extends WriteOptions, PatternOptions {
+  readonly pattern?: readonly string[];
+}
+
+const deleteKeys = async (
+  environment: CommandEnvironment,
+  key: string | undefined,
+  options: DeleteOptions,
+): Promise<void> => {
+  const misuse = (problem: string): Error => new UsageError(`${problem} (see futurestore delete --help)`);
+  if (options.pattern !== undefined) {
+    if (key !== undefined) throw misuse('give either a key or --pattern, and put the pattern in quotes');
+    if (options.ifRevision !== undefined) throw misuse('--if-revision is for one key: use --unchanged-since');
+    const { deleteByPattern } = await import('../bulk/delete-pattern.ts');
+    return deleteByPattern(environment, options.pattern, options);
+  }
+  if (key === undefined) throw misuse("missing required argument 'key'");
+  if ((options.dryRun ?? options.yes ?? options.unchangedSince) !== undefined)
+    throw misuse('--dry-run, --yes and --unchanged-since need --pattern');
+  return write(environment, options, { kind: 'delete', key, preconditions: preconditionsOf(options) });
+};
+
 const writeCommand = (program: Command, name: string): Command =>
   clientCommand(program, name).option('--if-revision <n>', "only if the key's last change has this revision");
 
@@ -245,11 +268,17 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     )
     .action((key: string, options: ClaimOptions) => claim(environment, key, options));
   writeCommand(program, 'delete')
-    .description('delete a key')
-    .argument('<key>')
-    .action((key: string, options: WriteOptions) =>
-      write(environment, options, { kind: 'delete', key, preconditions: preconditionsOf(options) }),
-    );
+    .description('delete a key, or all keys that match a pattern')
+    .argument('[key]')
+    .option('--pattern <pattern>', "instead of a key, such as 'app/**'; can be repeated", collectRepeated)
+    .option('--dry-run', 'with --pattern: print the keys, and delete nothing')
+    .option('--yes', 'with --pattern: do not ask for confirmation')
+    .option('--unchanged-since <revision>', 'with --pattern: spare keys that changed after a dry run')
+    .addHelpText(
+      'after',
+      '\nWith --pattern, a key that changes after it was listed is not deleted, and the exit code is then 7.\n--timeout then limits each request.',
+    )
+    .action((key: string | undefined, options: DeleteOptions) => deleteKeys(environment, key, options));
   writeCommand(program, 'touch')
     .description('set how long a settled key stays fresh, counted from now')
     .argument('<key>')

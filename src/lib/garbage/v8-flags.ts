@@ -23,6 +23,9 @@ const flagsByPurpose = {
   /** Runs minor collections without helper threads. */
   serverSerialScavenge: ['--no-parallel-scavenge'],
 
+  /** For commands that stream many small objects: the young generation stops growing, and the heap stays near its live size. */
+  smallHeap: ['--semi-space-growth-factor=1', '--heap-growing-percent=50'],
+
   /** No JIT, a young generation that never grows, and only full collections, so that startup garbage does not grow the heap. */
   relayStartup: [...jitOff, '--semi-space-growth-factor=1', '--gc-global'],
   /** Trades memory for speed. */

@@ -1,7 +1,15 @@
 /** Text from and for people: files in any common encoding, YAML, safe printing, and suggestions for misspelled names. */
 export { editDistance, nearestName } from './nearest-name.ts';
 export { onOneLine, printableJson, withoutUnprintable } from './printable-json.ts';
-export { decodeTextFile, encodingProblem, isDer, placeOfPath, readTokenText } from './text-files.ts';
+export {
+  decodeTextFile,
+  decodeTextStream,
+  EncodingError,
+  encodingProblem,
+  isDer,
+  placeOfPath,
+  readTokenText,
+} from './text-files.ts';
 export { parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
 export { amountOfBytes } from './amounts.ts';
 export { escapeForTerminal, withoutColours } from './visible.ts';

@@ -49,6 +49,66 @@ export const encodingProblem = (bytes: Uint8Array): string => {
   return `is not UTF-8 text (see line ${firstNonUtf8Line(bytes)}): save it as UTF-8`;
 };
 
+/** The message is meant to follow the file's name. */
+export class EncodingError extends Error {
+  readonly isBinary: boolean;
+
+  constructor(message: string, isBinary = false) {
+    super(message);
+    this.name = 'EncodingError';
+    this.isBinary = isBinary;
+  }
+}
+
+/** Text has no control character below this one. */
+const tab = 0x09;
+
+const countLineFeeds = (text: string): number => {
+  let count = 0;
+  for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1;
+  return count;
+};
+
+/** Why a later piece of a file could not be decoded. It may start with the rest of the previous piece's last character. */
+const pieceProblem = (piece: Uint8Array, linesBefore: number): string => {
+  const firstWhole = piece.findIndex((byte, at) => at === 3 || (byte & 0xc0) !== 0x80);
+  const line = linesBefore + firstNonUtf8Line(piece.subarray(Math.max(0, firstWhole)));
+  return `is not UTF-8 text (see line ${line}): save it as UTF-8`;
+};
+
+/** Like `decodeTextFile` for a file of any size, but it keeps the line endings. Throws EncodingError. */
+export async function* decodeTextStream(
+  pieces: AsyncIterable<Uint8Array>,
+): AsyncGenerator<string, void, undefined> {
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  let lines = 0;
+  const decode = (bytes: Uint8Array, stream: boolean): string => {
+    const isFirst = decoder === undefined;
+    decoder ??= new TextDecoder(encodingOf(bytes), { fatal: true });
+    try {
+      const text = decoder.decode(bytes, { stream });
+      lines += countLineFeeds(text);
+      return text;
+    } catch {
+      if (decoder.encoding !== 'utf-8')
+        throw new EncodingError('is neither UTF-8 nor UTF-16 text: save it as UTF-8');
+      if (isFirst)
+        throw new EncodingError(
+          encodingProblem(bytes),
+          bytes.some((byte) => byte < tab),
+        );
+      throw new EncodingError(pieceProblem(bytes, lines));
+    }
+  };
+  let start = new Uint8Array();
+  for await (const piece of pieces) {
+    // The encoding shows in the first two bytes.
+    if (decoder === undefined) start = Buffer.concat([start, piece]);
+    if (start.length >= 2) yield decode(decoder === undefined ? start : piece, true);
+  }
+  yield decode(decoder === undefined ? start : new Uint8Array(), false);
+}
+
 const inQuotes = /^(?<quote>["'])(?<content>.*)\k<quote>$/s;
 const jwtPattern = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 

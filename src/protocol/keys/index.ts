@@ -8,6 +8,7 @@
  * - A builder that is given `*` for a name returns the pattern for all such keys.
  */
 export * from './full-store.ts';
+export * from './managed.ts';
 export * from './nodes.ts';
 export * from './orders.ts';
 export * from './plans.ts';

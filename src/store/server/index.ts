@@ -30,6 +30,8 @@ export {
   type RestoredFutures,
   type RestoreOptions,
 } from './state/restore.ts';
+export { snapshotFutures } from './state/snapshot-futures.ts';
+export { sizeOfFuture } from '../state/index.ts';
 export type { FoundWith } from './members/founding.ts';
 export type { MemberDescription } from './members/member-directory.ts';
 export type { ServerOptions, ServerStatus } from './options.ts';

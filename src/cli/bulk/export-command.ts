@@ -1,0 +1,128 @@
+/** The command export. It writes a JSON array, whose closing bracket follows only when everything was read. */
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { setV8Flags } from '../../lib/garbage/index.ts';
+import { printableJson } from '../../lib/text/index.ts';
+import { FuturestoreError, type Future } from '../../protocol/index.ts';
+import { matches, type Pattern } from '../../protocol/scopes/index.ts';
+import { clientCommand, patternHelp, warningPrinter, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { percent, withProgress } from '../command/progress.ts';
+import { listValues, noMatchText, patternOf, withCluster } from './cluster.ts';
+import { entryOf, permanentOmission } from './entries.ts';
+import { standardOutput, writeWholeFile, type Write } from './long-output.ts';
+import { keysText, Tally } from './tally.ts';
+
+interface ExportOptions extends ClientOptions {
+  readonly output?: string;
+  readonly snapshot?: string;
+  readonly key?: string;
+  readonly includeSensitive?: true;
+}
+
+type Pages = AsyncIterable<{ readonly futures: readonly Future[]; readonly shareRead?: number }>;
+
+const writeEntries = (
+  environment: CommandEnvironment,
+  pages: Pages,
+  { includeSensitive, output = '-' }: ExportOptions,
+  tally: Tally,
+  write: Write,
+): Promise<void> =>
+  withProgress(environment, async (progress) => {
+    const showsEntries = output === '-' && environment.stdout.isTTY === true;
+    let separator = '[\n';
+    for await (const { futures, shareRead } of pages) {
+      let text = '';
+      for (const future of futures) {
+        const entry = entryOf(future, includeSensitive === true);
+        tally.add(entry.omitted ?? 'exported', entry.key);
+        text += separator + printableJson(entry);
+        separator = ',\n';
+      }
+      if (text !== '') await write(text);
+      const ofSnapshot = shareRead === undefined ? '' : `, ${percent(shareRead)} of the snapshot`;
+      if (!showsEntries) progress.show(() => `${keysText(tally.count())} read${ofSnapshot}`);
+    }
+    await write(tally.count() === 0 ? '[]\n' : '\n]\n');
+  });
+
+const withPages = async (
+  environment: CommandEnvironment,
+  patterns: readonly Pattern[],
+  options: ExportOptions,
+  use: (pages: Pages) => Promise<void>,
+): Promise<void> => {
+  if (options.snapshot !== undefined) {
+    setV8Flags('smallHeap');
+    // Loaded on demand, because the store's code is large.
+    const { snapshotFutures } = await import('../../store/index.ts');
+    const { secretKeysOf } = await import('../cluster/snapshot-keys.ts');
+    const file = resolve(environment.workingDirectory, options.snapshot);
+    const isWanted = (key: string): boolean => patterns.some((pattern) => matches(pattern, key));
+    return use(snapshotFutures(file, await secretKeysOf(environment, options), isWanted));
+  }
+  const wantsSensitive = (future: Future): boolean =>
+    options.includeSensitive === true && permanentOmission(future) === undefined;
+  return withCluster(environment, options, (cluster) => {
+    async function* pages(): Pages {
+      for await (const futures of listValues(cluster, patterns, wantsSensitive)) yield { futures };
+    }
+    return use(pages());
+  });
+};
+
+const checkOptions = (
+  { workingDirectory }: CommandEnvironment,
+  { key, snapshot, output }: ExportOptions,
+): void => {
+  if (key !== undefined && snapshot === undefined)
+    throw new UsageError('--key names the secret key file of a snapshot: add --snapshot, or omit --key');
+  const isOutput = (input: string | undefined): boolean =>
+    input !== undefined &&
+    output !== undefined &&
+    resolve(workingDirectory, input) === resolve(workingDirectory, output);
+  if (isOutput(snapshot) || isOutput(key))
+    throw new UsageError('--output would replace the snapshot or its key: choose another name');
+};
+
+const exportKeys = async (
+  environment: CommandEnvironment,
+  patternTexts: readonly string[],
+  options: ExportOptions,
+): Promise<void> => {
+  const patterns = patternTexts.map(patternOf);
+  checkOptions(environment, options);
+  const { output = '-' } = options;
+  const file = output === '-' ? undefined : resolve(environment.workingDirectory, output);
+  const tally = new Tally();
+  await withPages(environment, patterns, options, (pages) => {
+    const fill = (write: Write): Promise<void> => writeEntries(environment, pages, options, tally, write);
+    return file === undefined ? fill(standardOutput(environment)) : writeWholeFile(environment, file, fill);
+  });
+  if (tally.count() === 0) warningPrinter(environment)(noMatchText(patterns));
+  if (file !== undefined && options.json === true) await writeJson(environment, { file, ...tally.asJson() });
+  else for (const line of tally.lines('done')) environment.stderr.write(`${line}\n`);
+  const deniedCount = tally.count((outcome) => outcome === 'denied');
+  if (deniedCount > 0)
+    throw new FuturestoreError(
+      'PERMISSION_DENIED',
+      `the export lacks the values of ${keysText(deniedCount)}`,
+    );
+};
+
+export const addExportCommand = (program: Command, environment: CommandEnvironment): void => {
+  clientCommand(program, 'export', 'each')
+    .description('print the keys that match patterns as JSON, from the cluster or a snapshot')
+    .argument('<pattern...>', patternHelp)
+    .option(
+      '--output <file>',
+      'write a file that only you can read; it is replaced only if the export finishes',
+    )
+    .option('--include-sensitive', 'include sensitive values, unencrypted')
+    .option('--snapshot <file>', 'read this snapshot instead of the cluster')
+    .option('--key <file>', 'the secret key of an encrypted snapshot')
+    .action((patterns: string[], options: ExportOptions) => exportKeys(environment, patterns, options));
+};
