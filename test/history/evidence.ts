@@ -42,6 +42,7 @@ export class Evidence {
       append(this.#writes, write.input.key, write);
       if (write.output === 'unknown' || this.eras.ofAnswer(write.source) === undefined)
         append(this.#unplaced, write.input.key, write);
+      if (tolerances.mayEvict === true && write.input.ttlMs !== undefined) this.#addEviction(write);
     }
     const eras = Array.from({ length: this.eras.last + 1 }, () => new Versions());
     for (const sighting of this.sightings())
@@ -51,6 +52,14 @@ export class Evidence {
       if (previous !== undefined && restore !== undefined) versions.inherit(previous, restore.revision);
       return new Timeline(versions);
     });
+  }
+
+  /** To a reader, the store's deletion of an expired key is like a deletion whose answer was lost. */
+  #addEviction(write: KeyWrite): void {
+    const { key } = write.input;
+    const deletion = { ...write, input: { kind: 'delete', key }, output: 'unknown' } as const;
+    append(this.#writes, key, deletion);
+    append(this.#unplaced, key, deletion);
   }
 
   sightings(): Iterable<Sighting> {
