@@ -1,5 +1,5 @@
 /**
- * Every promise of docs/reference/guarantees.md has a test, and every known failure of test/known-failures.md has one.
+ * Every promise on the manual's two pages of guarantees has a test, and every known failure of test/known-failures.md has one.
  *
  * A promise is a heading of the third level. The test that holds it has a comment with the heading's anchor on the line above:
  * `// Promise: settled-once`. A test for a known failure says `pitfall` and the failure's number in its title.
@@ -68,11 +68,14 @@ describe('the guarantees', () => {
     .map((name) => join(root, 'test', name))
     .filter((path) => path !== thisFile)
     .map((path) => ({ path, text: readFileSync(path, 'utf8') }));
-  const promises = promisesOf(readFileSync(join(root, 'docs', 'reference', 'guarantees.md'), 'utf8'));
+  const pages = ['guarantees.md', 'orchestration-guarantees.md'].map((name) =>
+    promisesOf(readFileSync(join(root, 'docs', 'reference', name), 'utf8')),
+  );
+  const promises = pages.flat();
   const tagged = files.flatMap(({ text }) => tagsOf(text).promises);
 
   test('have different names', () => {
-    expect(promises.length).toBeGreaterThan(30);
+    for (const page of pages) expect(page.length).toBeGreaterThan(30);
     expect(promises.filter((promise, at) => promises.indexOf(promise) !== at)).toEqual([]);
   });
 
