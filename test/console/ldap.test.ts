@@ -116,7 +116,8 @@ describe.skipIf(!hasSlapd)('with OpenLDAP', () => {
     const john = await logIn('jsmith');
     expect(await who(john)).toBe('console:john.smith approve');
     await change(personDn('jsmith'), 'replace', 'pwdEndTime', '20200101000000Z');
-    rig.aheadMs += 120_000;
+    // Two intervals: the watcher of the previous request may have claimed the recheck, and the session stays valid meanwhile.
+    rig.aheadMs += 240_000;
     expect(await who(john)).toBe(401);
   });
 
