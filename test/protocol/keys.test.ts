@@ -177,6 +177,8 @@ describe('outside of protocol/keys', () => {
     // The dashboard's own keys.
     'dashboard/server/history/records.ts': 1,
     // Any key, whatever it is for.
+    'cli/bulk/sizes-command.ts': 2,
+    'cli/sync/named-values.ts': 1,
     'dashboard/server/incidents/texts.ts': 1,
     'dashboard/server/views/flow.ts': 1,
     'orchestration/operations/reads.ts': 1,
@@ -185,7 +187,10 @@ describe('outside of protocol/keys', () => {
     'orchestration/reruns/input-cover.ts': 1,
     'orchestration/waits/nearest-key.ts': 2,
     // Paths of files, and names in the relay's state directory.
+    'cli/cluster/host-files.ts': 1,
+    'cli/cluster/tar.ts': 1,
     'cli/configuration/memory-limit.ts': 1,
+    'cli/sync/directory-format.ts': 2,
     'orchestration/plans/check/catalog-order.ts': 2,
     'orchestration/plans/orders/file-work.ts': 2,
     'orchestration/plans/proof/runners.ts': 1,
