@@ -55,13 +55,13 @@ test('The store records when a node went offline, keeps that time, and records i
     };
     return nodeState(facts, await client.clock()).connection;
   };
-  const first = await site.relay(options);
+  // A jump of the clock would not end the session, because the server takes it for an outage.
+  const first = await site.relay({ ...options, sessionGraceMs: 2000 });
   await expect.poll(connection).toEqual({ kind: 'connected' });
   const leftAtMs = await client.clock();
   await first.close();
   await expect.poll(connection).toMatchObject({ kind: 'away' });
   // Its session ends.
-  site.passes(61_000);
   await expect.poll(async () => (await client.get(connectionKey('web1')))?.state).toBe('rejected');
   site.passes(9 * 3600 * 1000);
   const away = await connection();

@@ -15,6 +15,7 @@ export class AgentOperations {
   readonly #random: Random;
   readonly #valueBytesMax: number;
   readonly #hasSecrets: boolean;
+  readonly #hasBriefValues: boolean;
   #count = 0;
   /** How often the agent was started. */
   lives = 0;
@@ -25,6 +26,7 @@ export class AgentOperations {
     this.#agent = agent;
     this.#random = random;
     this.#valueBytesMax = valueBytesMax;
+    this.#hasBriefValues = limits?.hasBriefValues === true;
     this.#hasSecrets = limits?.hasSecrets === true;
   }
 
@@ -51,7 +53,8 @@ export class AgentOperations {
 
   operation(key: string): Operation {
     const random = this.#random;
-    const ttl = random.chance(0.3) ? { ttlMs: random.whole(300, 6000) } : {};
+    const [ttlShare, ttlMsMin, ttlMsMax] = this.#hasBriefValues ? [0.7, 10, 200] : [0.3, 300, 6000];
+    const ttl = random.chance(ttlShare) ? { ttlMs: random.whole(ttlMsMin, ttlMsMax) } : {};
     const conditions = random.chance(0.15) ? this.#conditions(key) : {};
     const draw = random.next();
     const sensitive = this.#hasSecrets && draw < 0.1;

@@ -17,7 +17,9 @@ const withSmallStore = (drawn: Plan, limits: LimitsPlan, random: Random): Plan =
   } = drawn;
   const usualBytes = plan.keys * (600 + plan.valueBytesMax / 2);
   const storeBytes = plan.servers.map(() => Math.round(usualBytes * random.between(0.5, 1.5)));
-  return { ...plan, limits: { ...limits, storeBytes } };
+  if (random.chance(0.6)) return { ...plan, limits: { ...limits, storeBytes } };
+  const agents = plan.agents.map((agent) => ({ ...agent, thinkMs: Math.min(agent.thinkMs, 100) }));
+  return { ...plan, agents, limits: { ...limits, storeBytes, hasBriefValues: true } };
 };
 
 export const withLimits = (plan: Plan): Plan => {

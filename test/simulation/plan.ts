@@ -329,6 +329,8 @@ export interface LimitsPlan {
   readonly fileQuotas?: { readonly pending?: number; readonly keys?: number; readonly storedBytes?: number };
   /** Some values are sensitive, so that writes of plain ones are refused. */
   readonly hasSecrets?: true;
+  /** Most values expire at once, so that writes race with the deletion of expired keys. */
+  readonly hasBriefValues?: true;
 }
 
 export interface Plan {

@@ -136,7 +136,12 @@ export class StateChecks {
     const accessRevisions = entry.results.flatMap((result) =>
       result.kind === 'access' && !result.unchanged ? [result.revision] : [],
     );
+    const deletedByClients = entry.commands.flatMap((command) =>
+      command.kind === 'write' ? command.operations.filter(({ kind }) => kind === 'delete') : [],
+    );
+    const hasEviction = entry.commands.some(({ kind }) => kind === 'evict');
     for (const change of entry.changes) {
+      if (hasEviction && !deletedByClients.some(({ key }) => key === change.key)) this.#checkEviction(change);
       this.#passAccess(accessRevisions, change.revision);
       this.#changed(change);
     }
@@ -235,6 +240,13 @@ export class StateChecks {
       this.#revision = next;
       revisions.shift();
     }
+  }
+
+  /** Call it before `#changed`, for a key that no client deletes in this entry. */
+  #checkEviction({ kind, key }: Change): void {
+    const before = this.#latest.get(key);
+    if (kind === 'deleted' && before?.kind === 'future' && before.future.state !== 'expired')
+      violated('bounded store', `${key} was deleted to make room, although it was ${before.future.state}`);
   }
 
   #changed(change: Change): void {
