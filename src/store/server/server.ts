@@ -430,6 +430,7 @@ export class Server {
       transferring: (peer, direction) => {
         const nowMs = this.#options.environment.monotonicMs();
         if (direction === 'in') this.#parts.health.receiving(peer, nowMs);
+        this.#parts.health.transferring();
         this.#parts.state.postponeResend(nowMs);
         commands.linkBusy();
         this.#stepRaft({ kind: 'transferring', peer, direction });

@@ -134,7 +134,10 @@ export class Health {
       earlier !== undefined && nowMs - earlier.lastMs < this.#limits.timeoutMs ? earlier.sinceMs : nowMs;
     this.#transfers.set(peer, { sinceMs, lastMs: nowMs });
     this.#recordDelay(nowMs - sinceMs, nowMs);
-    // The heartbeats that would confirm this server's acknowledgements are behind it too.
+  }
+
+  /** A large message is crossing a link, in either direction. This server's acknowledgements, or the heartbeats that confirm them, are behind it. */
+  transferring(): void {
     this.#acknowledged = Math.max(this.#acknowledged, this.#applied);
   }
 

@@ -140,6 +140,16 @@ export const serverMutations: readonly Mutation[] = [
     likelySeed: 132,
   },
   {
+    name: 'sender-counts-as-behind',
+    rule: 'A follower stays ready while its acknowledgements wait behind a large message of its own.',
+    file: 'store/server/server.ts',
+    find: 'this.#parts.health.transferring();',
+    replace: "if (direction === 'in') this.#parts.health.transferring();",
+    liveness: true,
+    needs: ['flood'],
+    likelySeed: 1019999241,
+  },
+  {
     name: 'hoarder-takes-all',
     rule: 'The largest holder is refused while there is still room for others.',
     file: 'store/state/commands/size-check.ts',
