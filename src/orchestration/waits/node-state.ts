@@ -146,7 +146,7 @@ const connectionOf = ({ nodeRecord, connection, heard: hint }: NodeFacts, nowMs:
   }
   if (connection === undefined) return hint ?? { kind: 'unknown' };
   const { state, changedAtMs, producerGoneSinceMs } = connection;
-  // The future was rejected when the session expired, so the connection was lost one grace period earlier.
+  // The future was rejected when the session expired, so the connection was lost one grace period earlier, not counting its pauses.
   if (state !== 'pending')
     return { kind: 'away', sinceMs: changedAtMs - (nodeRecord?.sessionGraceMs ?? defaultGraceMs) };
   return producerGoneSinceMs === undefined
