@@ -1,5 +1,5 @@
 /**
- * Finds the JSON objects in a text of any length, which arrives in pieces. They may stand in arrays or follow each other, with or without
+ * Finds the JSON objects in a text of any length, which arrives in pieces. They may be in arrays or follow each other, with or without
  * commas, as export, jq, grep and editors leave them. An array must be closed: that shows that an export has finished.
  */
 

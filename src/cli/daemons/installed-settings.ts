@@ -12,7 +12,7 @@ export const installedSettings = (file: string): string => {
       .filter((path) => existsSync(path));
     return only !== undefined && another === undefined ? only : file;
   } catch {
-    // Whoever reads the file reports why it cannot be read.
+    // The caller reports the error when it reads the file.
     return file;
   }
 };

@@ -26,7 +26,7 @@ import { GraceClock } from './agents/grace-clock.ts';
 import { Overload } from './agents/overload.ts';
 import { Contacts } from './health/contacts.ts';
 import { Health } from './health/health.ts';
-import { healthLimitsOf } from './health/limits.ts';
+import { healthLimitsOf, type HealthLimits } from './health/limits.ts';
 import { Housekeeping } from './state/housekeeping.ts';
 import { knownOlderMemberProblem } from './members/known-versions.ts';
 import { Leadership } from './members/leadership.ts';
@@ -196,7 +196,7 @@ export class Components {
     this.housekeeping = this.#createHousekeeping();
     this.compaction = new CompactionPolicy(options.logRetainBytes);
     this.#countRecoveredEntries();
-    this.leadership = this.#createLeadership();
+    this.leadership = this.#createLeadership(limits);
     this.drain = this.#createDrain();
     this.agentsRequests = this.#createAgentsRequests();
     this.ownAwaits = this.#createOwnAwaits();
@@ -325,8 +325,7 @@ export class Components {
     return new Housekeeping({
       commands: this.commands,
       graceClock: this.graceClock,
-      unreached: () =>
-        this.membership.otherMemberIds.filter((id) => !this.health.report.reaches.includes(id)),
+      unreached: () => this.membership.otherMemberIds.filter((id) => !this.contacts.reaches.includes(id)),
       // Enough to open a broken link again. Losing a server detaches all its clients' sessions.
       lostAfterMs: Math.max(5000, 5 * electionTimeoutMs),
       randomBytes: (count) => environment.randomBytes(count),
@@ -342,7 +341,7 @@ export class Components {
     }
   }
 
-  #createLeadership(): Leadership {
+  #createLeadership(limits: HealthLimits): Leadership {
     return new Leadership({
       ...this.#options,
       self: this.#options.self.id,
@@ -355,7 +354,7 @@ export class Components {
       outgoing: this.outgoing,
       isDraining: this.#isDraining,
       contacts: this.contacts,
-      limits: healthLimitsOf(this.#options.electionTimeoutMs),
+      limits,
       answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
       schedule: this.#loop.schedule,
     });
