@@ -23,9 +23,9 @@ import {
   type Message,
   type Term,
 } from '../../src/store/raft/index.ts';
-import type { RoutedPacket } from '../../src/protocol/index.ts';
 import type { Life, VirtualTime } from './clock.ts';
-import { pause } from './programs.ts';
+import { PeerSnapshots } from './peer-snapshots.ts';
+import { PeerStreams } from './peer-streams.ts';
 import type { Random } from './random.ts';
 import type { Counts } from './statistics.ts';
 import type { Trace } from './trace.ts';
@@ -94,17 +94,6 @@ interface Link {
   breaking: boolean;
 }
 
-/** The links for streams between two processes. Both directions end together. */
-interface StreamLinks {
-  readonly ends: readonly [Endpoint, Endpoint];
-  /** The processes that know of the end. */
-  readonly closedAt: Set<Endpoint>;
-  /** By receiver. */
-  readonly lastArrivalMs: Map<Endpoint, number>;
-  /** A packet was lost, so no later one arrives. */
-  isBroken: boolean;
-}
-
 /** How many batches a link holds while the network is cut. It refuses more, as a full buffer would. */
 const heldMax = 200;
 /** A link that makes no progress is given up after one to two times this. */
@@ -120,8 +109,6 @@ const firstRedialMs = 10;
 const refusingShare = 0.3;
 /** After this an attempt without an answer is given up. The receiver may have died or paused in the middle of it. */
 const dialTimeoutMs = 10 * redialMs;
-/** After this a snapshot stream whose receiver does not answer is given up. */
-const streamStallMs = 5000;
 
 const decoded = (frame: Buffer): readonly PeerBatch[] => {
   const given = decodeFrame(frame.subarray(lengthBytes));
@@ -170,8 +157,8 @@ export class PeerNetwork {
   readonly shunned = new Set<number>();
   readonly #endpoints = new Map<number, Endpoint>();
   readonly #links = new Map<number, Link>();
-  /** By the process that uses them, and its peer. */
-  readonly #streamLinks = new WeakMap<Endpoint, Map<number, StreamLinks>>();
+  readonly #streams: PeerStreams;
+  readonly #snapshots: PeerSnapshots;
   readonly #atAddress = new Map<string, Endpoint>();
   /** Addresses whose machines are down, so that not even a refusal comes back. */
   readonly #dark = new Set<string>();
@@ -209,6 +196,20 @@ export class PeerNetwork {
     this.#counts = options.counts;
     this.conditions = options.conditions;
     this.#encodes = options.encodes;
+    const network = {
+      latencyMs: () => this.#latencyMs(),
+      isBlocked: (from: number, to: number) => this.isBlocked(from, to),
+    };
+    this.#streams = new PeerStreams(options.time, {
+      ...network,
+      stallMs,
+      linkedReceiver: (from, to) => this.#link(from, to).up?.receiver,
+    });
+    this.#snapshots = new PeerSnapshots(options, {
+      ...network,
+      link: (from, to) => this.#link(from, to),
+      endpoint: (member) => this.#endpoints.get(member),
+    });
   }
 
   #link(from: number, to: number): Link {
@@ -482,14 +483,11 @@ export class PeerNetwork {
       },
       send: (to: MemberId, batch: PeerBatch): boolean => life.alive && this.#send(self, to, batch),
       sendSnapshot: (to: MemberId, term: Term, source: SnapshotSource) =>
-        this.#sendSnapshot(self, life, to, term, source),
+        this.#snapshots.send(self, life, to, term, source),
       sendStream: (to, packet) =>
-        life.alive && endpoint !== undefined && this.#sendStream(endpoint, to, packet),
+        life.alive && endpoint !== undefined && this.#streams.send(endpoint, to, packet),
       closeStreams: (peer) => {
-        const links = endpoint && this.#streamLinksOf(endpoint).get(peer);
-        if (endpoint === undefined || links === undefined) return;
-        this.#closeStreams(endpoint, peer, links);
-        this.#breakStreams(links, this.#latencyMs());
+        if (endpoint !== undefined) this.#streams.close(endpoint, peer);
       },
       close: (): Promise<void> => {
         this.gone(self, false);
@@ -631,124 +629,6 @@ export class PeerNetwork {
           forward: [],
           forwardTerm,
         });
-      });
-    });
-  }
-
-  #streamLinksOf(endpoint: Endpoint): Map<number, StreamLinks> {
-    const links = this.#streamLinks.get(endpoint) ?? new Map<number, StreamLinks>();
-    this.#streamLinks.set(endpoint, links);
-    return links;
-  }
-
-  #sendStream(sender: Endpoint, to: number, packet: RoutedPacket): boolean {
-    const links = this.#streamLinksOf(sender).get(to) ?? this.#openStreams(sender, to);
-    const receiver = links?.ends.find((end) => end !== sender);
-    if (links === undefined || receiver === undefined) return false;
-    if (this.isBlocked(sender.id, to) || !receiver.life.alive) this.#breakStreams(links, stallMs);
-    const atMs = Math.max(this.#time.nowMs + this.#latencyMs(), links.lastArrivalMs.get(receiver) ?? 0);
-    links.lastArrivalMs.set(receiver, atMs);
-    if (links.isBroken) return true;
-    this.#time.at(atMs, receiver.life, 'input', () => {
-      if (!links.closedAt.has(receiver)) receiver.events.streamPacket(asMemberId(sender.id), packet);
-    });
-    return true;
-  }
-
-  #openStreams(sender: Endpoint, to: number): StreamLinks | undefined {
-    const receiver = this.#link(sender.id, to).up?.receiver;
-    if (receiver === undefined) return undefined;
-    const links: StreamLinks = {
-      ends: [sender, receiver],
-      closedAt: new Set(),
-      lastArrivalMs: new Map(),
-      isBroken: false,
-    };
-    this.#streamLinksOf(sender).set(to, links);
-    // A receiver that still has older links gives them up, as when a real link replaces another.
-    this.#time.after(1, receiver.life, 'input', () => {
-      const older = this.#streamLinksOf(receiver).get(sender.id);
-      if (older !== undefined) {
-        this.#breakStreams(older, 1);
-        this.#reportStreamsLost(receiver, older);
-      }
-      if (!links.closedAt.has(receiver)) this.#streamLinksOf(receiver).set(sender.id, links);
-    });
-    return links;
-  }
-
-  /** Both processes notice after this time. */
-  #breakStreams(links: StreamLinks, afterMs: number): void {
-    if (links.isBroken) return;
-    links.isBroken = true;
-    for (const end of links.ends)
-      this.#time.after(afterMs, end.life, 'input', () => this.#reportStreamsLost(end, links));
-  }
-
-  #reportStreamsLost(end: Endpoint, links: StreamLinks): void {
-    const peer = links.ends.find((other) => other !== end)?.id ?? 0;
-    const wasInUse = this.#streamLinksOf(end).get(peer) === links;
-    this.#closeStreams(end, peer, links);
-    if (wasInUse) end.events.streamsLost(asMemberId(peer));
-  }
-
-  #closeStreams(end: Endpoint, peer: number, links: StreamLinks): void {
-    links.closedAt.add(end);
-    if (this.#streamLinksOf(end).get(peer) === links) this.#streamLinksOf(end).delete(peer);
-  }
-
-  async #sendSnapshot(
-    from: number,
-    life: Life,
-    to: number,
-    term: Term,
-    source: SnapshotSource,
-  ): Promise<void> {
-    this.#counts.add('snapshot begun');
-    this.#trace.say(`${from}→${to} begins a snapshot at ${source.point.index}@${source.point.term}`);
-    for (;;) {
-      const part = await source.next();
-      if (part === undefined) break;
-      // A snapshot has a connection of its own, so batches do not wait behind it.
-      const takesMs = (1000 * part.records.length) / this.#link(from, to).bytesPerSecond;
-      if (takesMs > 0) await pause(this.#time, life, takesMs);
-      await this.#carryPart(from, life, to, (events) =>
-        events.snapshotPart(asMemberId(from), { term, point: source.point, part }),
-      );
-    }
-    this.#counts.add('snapshot sent');
-    this.#trace.say(`${from}→${to} has sent the snapshot at ${source.point.index}@${source.point.term}`);
-  }
-
-  /** Carries a part of a snapshot to the receiver, and its answer back. Rejects if either is lost. */
-  #carryPart(
-    from: number,
-    life: Life,
-    to: number,
-    give: (events: PeerEvents) => Promise<void>,
-  ): Promise<void> {
-    const link = this.#link(from, to);
-    const receiver = this.#endpoints.get(to);
-    if (link.up === undefined || receiver === undefined || link.blocked) {
-      return Promise.reject(new Error(`server ${to} cannot be reached`));
-    }
-    return new Promise((resolve, reject) => {
-      const stalled = this.#time.after(streamStallMs, life, 'timer', () => {
-        reject(new Error(`server ${to} took nothing for ${streamStallMs} ms`));
-      });
-      const back = (settle: () => void): void => {
-        if (this.isBlocked(to, from)) return;
-        this.#time.after(this.#latencyMs(), life, 'input', () => {
-          stalled.cancelled = true;
-          settle();
-        });
-      };
-      this.#time.after(this.#latencyMs(), receiver.life, 'input', () => {
-        if (link.blocked) return;
-        give(receiver.events).then(
-          () => back(resolve),
-          (error: Error) => back(() => reject(error)),
-        );
       });
     });
   }
