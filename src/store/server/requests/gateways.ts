@@ -6,28 +6,24 @@
  *
  * `#dispatch` sends a request one of three ways:
  * - A change becomes a command for the log, and `answerCommand` answers it once that is applied.
- * - A read waits in `reads` until this server's state is confirmed to be current, and then in `#dueReads` until `#read` answers it.
- *   A stale read skips the first wait. `#read` passes awaits and subscriptions on to the feed.
+ * - A read waits in `reads` until this server's state is confirmed to be current, and then in `#localReads`, which answers it.
+ *   A stale read skips the first wait.
  * - Other requests, such as a drain, go to their own components, which call `answerLater`.
  */
 import assert from 'node:assert/strict';
-import { isAhead, type Feed } from '../../feed/index.ts';
 import { Counts } from '../../../lib/collections/index.ts';
-import { FuturestoreError, limits } from '../../../protocol/index.ts';
-import type { AnswerBody, ClusterStatus, Failure, RequestOf, RequestWith } from '../../../protocol/index.ts';
+import { FuturestoreError } from '../../../protocol/index.ts';
+import type { AnswerBody, Failure } from '../../../protocol/index.ts';
 import type { LogIndex } from '../../raft/index.ts';
-import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Command, CommandBody, CommandResult, TicketKeys } from '../../state/index.ts';
 import type { AccessChangeRequest } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
 import type { Overload } from '../agents/overload.ts';
 import { connectionIdOf, connectionNumber, gatewaysMax } from './connection-numbers.ts';
 import { SessionAttachments } from './session-attachments.ts';
-import { DueReads } from './due-reads.ts';
-import type { ServerOptions } from '../options.ts';
-import type { Environment, ServerMetrics } from '../environment.ts';
+import { LocalReads, type LocalReadsOptions } from './local-reads.ts';
+import type { ServerMetrics } from '../environment.ts';
 import type { Leadership } from '../members/leadership.ts';
-import type { MemberRequests } from './member-requests.ts';
 import type {
   ConnectionId,
   Gateway,
@@ -41,31 +37,17 @@ import type {
 } from '../port.ts';
 import type { PolicyChecks } from './policy-checks.ts';
 import { Requests, type InFlight } from './in-flight.ts';
-import type { SnapshotViews } from '../state/snapshot-views.ts';
 import type { StreamRouter } from '../stream-router.ts';
 import type { OwnAwaits } from './own-awaits.ts';
 import type { WaitsRequests } from './waits-requests.ts';
 import { GatewayStatus } from './gateway-status.ts';
 import { RequestTimeouts } from './request-timeouts.ts';
-import { withoutDoubtfulValues } from './unknown-time.ts';
 import { Writes, type WritesOptions } from './writes.ts';
 
-type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
-
-/** The requests that `#read` must handle: all reads except `waits`, which has its own component. */
-type LocalRead = Exclude<RequestWith<'read'>, RequestOf<'waits'>>;
-
-export interface GatewaysOptions extends WritesOptions {
+export interface GatewaysOptions extends LocalReadsOptions, WritesOptions {
   readonly self: number;
-  readonly environment: Environment;
   readonly metrics: ServerMetrics;
-  readonly feed: Feed;
-  readonly knowsClusterTime: () => boolean;
   readonly identity: () => ServerIdentity;
-  readonly clusterStatus: () => ClusterStatus;
-  readonly members: MemberRequests;
-  /** Called if a client has seen a revision that this server does not have, which suggests that the cluster has lost data. */
-  readonly onOtherHistory?: ServerOptions['onOtherHistory'];
   readonly policyChecks: PolicyChecks;
   readonly leadership: Leadership;
   /** Handles drains and rebalancing. */
@@ -73,8 +55,6 @@ export interface GatewaysOptions extends WritesOptions {
   /** Lists the open awaits on this server. `waits` collects those lists from all servers. */
   readonly ownAwaits: OwnAwaits;
   readonly waits: WaitsRequests;
-  /** Serves snapshots to clients. */
-  readonly views: SnapshotViews;
   readonly streams: StreamRouter;
   readonly overload: Overload;
   readonly redirectReason: () => LocalStatus['redirectReason'];
@@ -103,7 +83,7 @@ export class Gateways {
   readonly #attached: GatewayState[] = [];
   readonly #statuses: GatewayStatus;
   readonly #timeouts: RequestTimeouts;
-  readonly #dueReads: DueReads;
+  readonly #localReads: LocalReads;
   readonly #writes: Writes;
   #deferredAnswers: { readonly inFlight: InFlight; readonly body: AnswerBody }[] = [];
 
@@ -120,7 +100,10 @@ export class Gateways {
       answerLater: (inFlight, body) => this.answerLater(inFlight, body),
     });
     this.#statuses = new GatewayStatus(options);
-    this.#dueReads = new DueReads(options.environment);
+    this.#localReads = new LocalReads(options, this.#requests, {
+      answer: (inFlight, body) => this.#answer(inFlight, body),
+      stateIsCurrent: (inFlight, write) => this.#writes.stateIsCurrent(inFlight, write),
+    });
     this.#timeouts = new RequestTimeouts(options, this.#requests, (inFlight, failure) =>
       this.#failLater(inFlight, failure),
     );
@@ -183,7 +166,7 @@ export class Gateways {
         return;
       case 'get':
       case 'list':
-        if (request.stale) this.#readLater(inFlight);
+        if (request.stale) this.#localReads.add(inFlight);
         else reads.add(inFlight);
         return;
       case 'await':
@@ -207,7 +190,7 @@ export class Gateways {
         return;
       case 'status':
       case 'member_list':
-        this.#readLater(inFlight);
+        this.#localReads.add(inFlight);
         return;
       case 'member_add':
       case 'member_promote':
@@ -253,106 +236,6 @@ export class Gateways {
       const { code, message } = error;
       if (waiter !== undefined) this.#failLater(waiter, { code, message });
     }
-  }
-
-  // ---- reads
-
-  /** Queues the request for `#read`, which runs at the end of an iteration. */
-  #readLater(inFlight: InFlight): void {
-    this.#dueReads.add(connectionNumber(inFlight.gateway, inFlight.request.connection), inFlight);
-  }
-
-  /** Answers from the present state. */
-  #read(inFlight: InFlight, clusterMs: number): void {
-    const { request, gateway } = inFlight;
-    const store = this.#options.store();
-    const { feed } = this.#options;
-    switch (request.kind) {
-      case 'get': {
-        const future = store.get(request.key);
-        // Hide a value whose TTL has passed, even if its expiry is not in the log yet.
-        const fresh = future && store.fresh(future, clusterMs);
-        this.#answerRead(inFlight, {
-          kind: 'got',
-          revision: store.revision,
-          future: fresh && store.withProducerLossTimes(fresh),
-        });
-        return;
-      }
-      case 'list':
-        this.#list(inFlight, request, clusterMs);
-        return;
-      case 'await': {
-        const waiting = feed.await({ ...request, gateway }, clusterMs);
-        // The feed sends the answer, at once if `waiting` is undefined. Otherwise this class still watches the await's deadline.
-        if (waiting === undefined) this.#requests.finish(inFlight);
-        else this.#requests.handToFeed(inFlight, waiting);
-        return;
-      }
-      case 'subscribe': {
-        const { connection, request: requestId, patterns, within, start } = request;
-        // This server's state is confirmed to be current, so no client should have seen a later revision.
-        if (start.kind === 'after' && isAhead(start.position, store))
-          this.#options.onOtherHistory?.(
-            `had already seen revision ${start.position.revision} when the cluster was at ${store.revision}`,
-          );
-        feed.subscribe({ gateway, connection, request: requestId, patterns, within, start });
-        this.#requests.finish(inFlight);
-        return;
-      }
-      case 'write':
-        this.#writes.stateIsCurrent(inFlight, request);
-        return;
-      case 'clock':
-        this.#answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs, revision: store.revision });
-        return;
-      case 'status':
-        this.#answer(inFlight, { kind: 'status', status: this.#options.clusterStatus() });
-        return;
-      case 'member_list': {
-        const { members } = this.#options;
-        const failure = members.problemWithList;
-        if (failure === undefined) this.#answer(inFlight, { kind: 'members', list: members.list() });
-        else this.#answer(inFlight, { kind: 'failed', failure });
-        return;
-      }
-      case 'acl_get':
-        this.#answer(inFlight, { kind: 'access', access: this.#options.access.state() });
-        return;
-      case 'snapshot_read':
-        this.#options.views.startQueued(inFlight);
-        return;
-      default:
-        request satisfies Exclude<GatewayRequest, LocalRead>;
-        throw new Error(`a ${request.kind} is not a read`);
-    }
-  }
-
-  #list(inFlight: InFlight, request: GatewayRequestOf<'list'>, clusterMs: number): void {
-    const store = this.#options.store();
-    const { pattern: patternText, within, after, limit, values } = request;
-    const parsed = parsePattern(patternText);
-    assert(parsed.ok, `a gateway let the pattern ${patternText} pass`);
-    const bytesMax = limits.listPageBytesMax;
-    const parsedWithin = within === undefined ? undefined : parsePattern(within);
-    const { resumeAfter, futures, next } = store.list({
-      pattern: parsed.pattern,
-      within: parsedWithin?.ok === true ? parsedWithin.pattern : undefined,
-      after: inFlight.resumeAfter ?? after,
-      limit,
-      values,
-      bytesMax,
-      nowMs: clusterMs,
-    });
-    // `resumeAfter` is set if the search reached its work limit without a match. It then continues after other reads.
-    inFlight.resumeAfter = resumeAfter;
-    if (resumeAfter !== undefined) return this.#readLater(inFlight);
-    const withLossTimes = futures.map((future) => store.withProducerLossTimes(future));
-    this.#answerRead(inFlight, { kind: 'listed', revision: store.revision, futures: withLossTimes, next });
-  }
-
-  #answerRead(inFlight: InFlight, body: Extract<AnswerBody, { readonly kind: 'got' | 'listed' }>): void {
-    this.#answer(inFlight, this.#options.knowsClusterTime() ? body : withoutDoubtfulValues(body));
   }
 
   // ---- notices from the gateways
@@ -534,8 +417,8 @@ export class Gateways {
     this.#deferredAnswers = [];
     // A restored state lacks the restore's own changes, such as cancelled runs, until its first entry is applied.
     if (!this.#options.store().isRenumberingDue)
-      for (const inFlight of this.#options.reads.release(appliedIndex)) this.#readLater(inFlight);
-    this.#dueReads.run((inFlight) => this.#read(inFlight, clusterMs));
+      for (const inFlight of this.#options.reads.release(appliedIndex)) this.#localReads.add(inFlight);
+    this.#localReads.run(clusterMs);
     this.#writes.advance();
     this.#options.ownAwaits.advanceSearch();
     // The feed's events keep their extra `gateway` field: copying them without it would make a delivery 3 % more expensive.
@@ -583,6 +466,6 @@ export class Gateways {
 
   /** Whether reads are left for the next iteration. */
   get hasWorkLeft(): boolean {
-    return this.#dueReads.hasReads || this.#options.ownAwaits.hasWorkLeft;
+    return this.#localReads.hasReads || this.#options.ownAwaits.hasWorkLeft;
   }
 }

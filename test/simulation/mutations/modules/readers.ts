@@ -48,7 +48,7 @@ const faults: readonly Mutation[] = [
   {
     name: 'restarted-server-serves-expired-value',
     rule: 'A server that does not know cluster time shows no value with a TTL.',
-    file: 'store/server/requests/gateways.ts',
+    file: 'store/server/requests/local-reads.ts',
     find: 'this.#options.knowsClusterTime() ? body : withoutDoubtfulValues(body)',
     replace: 'body',
     needs: ['lonely restart'],

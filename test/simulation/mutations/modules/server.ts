@@ -48,8 +48,8 @@ export const serverMutations: readonly Mutation[] = [
     name: 'read-from-the-own-state',
     rule: 'A read that must not be stale asks the leader first.',
     file: 'store/server/requests/gateways.ts',
-    find: 'if (request.stale) this.#readLater(inFlight);',
-    replace: 'if (request.stale || inFlight.gateway >= 0) this.#readLater(inFlight);',
+    find: 'if (request.stale) this.#localReads.add(inFlight);',
+    replace: 'if (request.stale || inFlight.gateway >= 0) this.#localReads.add(inFlight);',
     quick: true,
   },
   {
