@@ -6,7 +6,7 @@
 import type { Wait } from '../protocol/waiting/index.ts';
 import type { AnswerBody, Future, RequestOf } from '../protocol/index.ts';
 import type { BlockingOptions } from './blocking.ts';
-import { FutureRejectedError } from './errors.ts';
+import { FutureRejectedError } from './base/index.ts';
 import { unexpectedAnswer } from './requests.ts';
 import type { RequestOptions } from './requests.ts';
 

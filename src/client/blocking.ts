@@ -8,8 +8,8 @@ import type { WaitLocation, Wait, WaitingRecord } from '../protocol/waiting/inde
 import { FuturestoreError, type Operation } from '../protocol/index.ts';
 import { announceWait } from './announced-wait.ts';
 import type { AnnouncedWait, AnnouncingClient, WaitVerdict } from './announced-wait.ts';
-import type { ClientEnvironment, ClientLogger } from './environment.ts';
-import { CircularWaitError } from './errors.ts';
+import type { ClientEnvironment, ClientLogger } from './base/index.ts';
+import { CircularWaitError } from './base/index.ts';
 import type { RequestOptions } from './requests.ts';
 
 export interface BlockingOptions extends WaitLocation {

@@ -7,8 +7,8 @@
  */
 import { FuturestoreError, markExpired } from '../protocol/index.ts';
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
-import type { ClientEnvironment } from './environment.ts';
-import { TimedOutError } from './errors.ts';
+import type { ClientEnvironment } from './base/index.ts';
+import { TimedOutError } from './base/index.ts';
 import { resolveOperation } from './operations.ts';
 import type { RequestOptions } from './requests.ts';
 import { textOf } from './values.ts';

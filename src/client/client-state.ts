@@ -1,5 +1,5 @@
 /** The connection's state, as programs see it. */
-import type { ConnectionState } from './connection-state.ts';
+import type { ConnectionState } from './connection/index.ts';
 import type { ClientState } from './options.ts';
 
 /** 'realm:name'; undefined if the client is not connected. */

@@ -20,7 +20,7 @@ import type {
 } from '../protocol/index.ts';
 import { announceWait } from './announced-wait.ts';
 import type { AnnouncedWait, AnnouncingClient } from './announced-wait.ts';
-import { reconnectBackoff } from './backoff.ts';
+import { reconnectBackoff } from './connection/index.ts';
 import { BlockingAwaits } from './blocking.ts';
 import {
   toAccessChange,
@@ -57,9 +57,9 @@ import type {
 import { claimKey, localTimeOf } from './claims.ts';
 import type { Claim, ClaimOptions } from './claims.ts';
 import { nameOf, principalOf, stateOf } from './client-state.ts';
-import type { ConnectionState } from './connection-state.ts';
+import type { ConnectionState } from './connection/index.ts';
 import { Engine } from './engine.ts';
-import type { ClientEnvironment, ClientLogger } from './environment.ts';
+import type { ClientEnvironment, ClientLogger } from './base/index.ts';
 import { Mirror } from './mirror.ts';
 import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import {

@@ -3,7 +3,7 @@ import { urlToHttpOptions } from 'node:url';
 import { boundedRequest } from '../lib/http/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
-import { requestRoute } from './proxy.ts';
+import { requestRoute } from './connection/index.ts';
 
 export interface ConsoleLogin {
   /** The console's origin. */

@@ -19,14 +19,19 @@ import type {
   SubscriptionStart,
   Welcome,
 } from '../protocol/index.ts';
-import { fullJitter, requestBackoff } from './backoff.ts';
+import { Connection, fullJitter, requestBackoff, TokenRenewal } from './connection/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
-import { Connection } from './connection.ts';
-import type { ConnectionOptions } from './connection.ts';
-import type { ConnectionState } from './connection-state.ts';
-import type { ClientEnvironment } from './environment.ts';
-import { CancelledError, clientClosed, errorOf, outcomeUnknown } from './errors.ts';
-import type { Link } from './link.ts';
+import type { ConnectionOptions, ConnectionState, Link } from './connection/index.ts';
+import type { ClientEnvironment } from './base/index.ts';
+import {
+  CallbackTimer,
+  CancelledError,
+  clientClosed,
+  errorOf,
+  isScheduled,
+  outcomeUnknown,
+  Timers,
+} from './base/index.ts';
 import { requestTimeoutError } from './not-answered.ts';
 import { decryptEvent } from './opened-values.ts';
 import { Outbox } from './outbox.ts';
@@ -42,8 +47,6 @@ import { SessionRecovery } from './session-recovery.ts';
 import { Streams } from './streams/streams.ts';
 import { Subscription } from './subscription.ts';
 import type { SubscriptionOwner, SubscriptionWatcher } from './subscription.ts';
-import { CallbackTimer, Timers, isScheduled } from './timers.ts';
-import { TokenRenewal } from './token-renewal.ts';
 
 /** If the socket has more than this to send, requests stay in their queues, where they take less memory. */
 const socketBufferedBytesMax = 4 * 1024 * 1024;

@@ -54,7 +54,7 @@ export type {
   SocketFailure,
   SocketHandlers,
   TimerHandle,
-} from './environment.ts';
+} from './base/index.ts';
 export {
   CancelledError,
   CircularWaitError,
@@ -62,13 +62,13 @@ export {
   IdentityRefusedError,
   OperationFailedError,
   TimedOutError,
-} from './errors.ts';
+} from './base/index.ts';
 export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
-export type { LearnedServers, ServerMemory } from './known-servers.ts';
+export type { LearnedServers, ServerMemory, TokenSource } from './connection/index.ts';
 export { Mirror } from './mirror.ts';
 export type { MirrorPort, MirrorSource, MirrorState } from './mirror.ts';
-export { openTunnel, proxyProblem, requestRoute, shownProxy } from './proxy.ts';
+export { openTunnel, proxyProblem, requestRoute, shownProxy } from './connection/index.ts';
 export { connect, connectWithProfile } from './node-environment.ts';
 export type { ConnectOptions } from './node-environment.ts';
 export {
@@ -102,7 +102,6 @@ export type {
   StreamRequest,
 } from './streams/types.ts';
 export type { Subscription } from './subscription.ts';
-export type { TokenSource } from './tokens.ts';
 export { takeTurn } from './turns.ts';
 export type { Turn, TurnOptions } from './turns.ts';
 export {

@@ -4,7 +4,7 @@
  * The servers' answer is the time of some moment during the request. The estimate assumes the earliest, because an answer can wait for
  * seconds behind pushes, and dropping a value a moment early is safer than showing it late.
  */
-import type { ClientEnvironment } from './environment.ts';
+import type { ClientEnvironment } from './base/index.ts';
 
 /** Cluster time drifts by at most a thousandth, so by 60 ms in this time. */
 const refreshMs = 60_000;

@@ -6,7 +6,7 @@
  */
 import { timerMsMax, type Future, type Position } from '../protocol/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
-import type { ClientEnvironment } from './environment.ts';
+import type { ClientEnvironment } from './base/index.ts';
 import { MirrorClock } from './mirror-clock.ts';
 import type { Subscription, SubscriptionWatcher } from './subscription.ts';
 

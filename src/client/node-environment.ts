@@ -18,14 +18,18 @@ import { FuturestoreError, levelSubprotocol, limits, protobufCodec } from '../pr
 import { Client } from './client.ts';
 import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
-import { DialPacer } from './dial-pacer.ts';
-import { endpointProblem } from './endpoints.ts';
-import type { ClientEnvironment, ClientSocket, SocketHandlers } from './environment.ts';
-import { NodeSocket } from './node-socket.ts';
-import type { HandshakeProgress } from './node-socket.ts';
+import {
+  DialPacer,
+  endpointProblem,
+  hostOf,
+  NodeSocket,
+  openTunnel,
+  proxyProblem,
+} from './connection/index.ts';
+import type { ClientEnvironment, ClientSocket, SocketHandlers } from './base/index.ts';
+import type { HandshakeProgress } from './connection/index.ts';
 import { loadProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
-import { hostOf, openTunnel, proxyProblem } from './proxy.ts';
 import type { Seals } from './sealed/index.ts';
 import { serverMemoryIn } from './server-memory.ts';
 

@@ -1,7 +1,7 @@
 /** The error for a request that timed out. It explains why, and whether a write may still take effect. */
 import { FuturestoreError } from '../protocol/index.ts';
-import type { ConnectionState } from './connection-state.ts';
-import { TimedOutError, UnansweredError } from './errors.ts';
+import type { ConnectionState } from './connection/index.ts';
+import { TimedOutError, UnansweredError } from './base/index.ts';
 import { describeRequest } from './requests.ts';
 import type { Pending } from './requests.ts';
 

@@ -6,8 +6,8 @@
 import { hasErrorCode, sealedContentType } from '../protocol/index.ts';
 import type { AnswerBody, Future, RequestOf } from '../protocol/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
-import type { ClientEnvironment } from './environment.ts';
-import { TimedOutError } from './errors.ts';
+import type { ClientEnvironment } from './base/index.ts';
+import { TimedOutError } from './base/index.ts';
 
 type Environment = Pick<ClientEnvironment, 'seals'>;
 

@@ -1,17 +1,14 @@
 /** What callers pass to the client, and the plain results that they get. */
 import { FuturestoreError, helloProblem, limits } from '../protocol/index.ts';
 import type { Future, Position, SubscriptionStart, Welcome } from '../protocol/index.ts';
-import { reconnectBackoff } from './backoff.ts';
-import type { ClientLogger } from './environment.ts';
-import { errorOf } from './errors.ts';
-import type { ServerMemory } from './known-servers.ts';
-import type { ClientIdentity } from './link.ts';
+import { reconnectBackoff, tokenProblem } from './connection/index.ts';
+import type { ClientLogger } from './base/index.ts';
+import { errorOf } from './base/index.ts';
+import type { ClientIdentity, ServerMemory, TokenSource } from './connection/index.ts';
 import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import type { RequestOptions } from './requests.ts';
 import type { SeenStore } from './rewinds.ts';
 import type { LastingSession } from './session.ts';
-import { tokenProblem } from './tokens.ts';
-import type { TokenSource } from './tokens.ts';
 
 export interface ClientOptions {
   /** The servers' addresses: wss://host:port. The client is connected to one of them. */

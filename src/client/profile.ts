@@ -12,8 +12,7 @@ import { decodeTextFile, encodingProblem, nearestName, parseYaml, YamlError } fr
 import { errorMessage, isObject } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import { isConsoleUrl, type ConsoleLogin } from './console-login.ts';
-import { endpointProblem } from './endpoints.ts';
-import { proxyProblem } from './proxy.ts';
+import { endpointProblem, proxyProblem } from './connection/index.ts';
 
 /** The content of a profile. Certificates and the key are PEM text. */
 export interface Profile {

@@ -1,6 +1,6 @@
 /** The errors that a request can end with. Each tells the caller if the request may have taken effect nevertheless. */
 import type { Failure, FuturestoreError } from '../protocol/index.ts';
-import { CancelledError, UnansweredError, errorOf, outcomeUnknown } from './errors.ts';
+import { CancelledError, errorOf, outcomeUnknown, UnansweredError } from './base/index.ts';
 import { concernsOnlyThisAttempt, describeRequest } from './requests.ts';
 import type { Pending } from './requests.ts';
 

@@ -10,7 +10,7 @@ import { toWaitingRecordEntry } from './awaits.ts';
 import type { AwaitOptions } from './awaits.ts';
 import type { BlockingAwaits } from './blocking.ts';
 import type { Engine } from './engine.ts';
-import type { ClientEnvironment } from './environment.ts';
+import type { ClientEnvironment } from './base/index.ts';
 import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import { awaitReadableAnswer, decryptAnswer } from './opened-values.ts';
 import type { RequestContent, RequestOptions, WriteOptions } from './requests.ts';

@@ -8,9 +8,9 @@ import type {
   RequestBody,
   RequestWith,
 } from '../protocol/index.ts';
-import { errorOf } from './errors.ts';
+import { errorOf } from './base/index.ts';
 import { listenForAbort, stopListening } from './signals.ts';
-import type { Timed } from './timers.ts';
+import type { Timed } from './base/index.ts';
 
 /** A request as the caller made it. */
 export type RequestContent =

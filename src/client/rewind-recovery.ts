@@ -1,13 +1,13 @@
 /** Asks the servers whether the store has gone back, and then ends or restarts the requests that depend on its lost history. */
 import { clockRevisionLevel, FuturestoreError } from '../protocol/index.ts';
 import type { AnswerBody, ReceivedServerFrame, RequestBody, Welcome } from '../protocol/index.ts';
-import { fullJitter, requestBackoff } from './backoff.ts';
-import type { ClientEnvironment, ClientLogger } from './environment.ts';
+import { fullJitter, requestBackoff } from './connection/index.ts';
+import type { ClientEnvironment, ClientLogger } from './base/index.ts';
 import { isTransient } from './request-errors.ts';
 import type { Pending, RequestContent } from './requests.ts';
 import { Rewinds, type SeenStore } from './rewinds.ts';
 import type { Subscription } from './subscription.ts';
-import { CallbackTimer, type Timers } from './timers.ts';
+import { CallbackTimer, type Timers } from './base/index.ts';
 
 interface RecoveryParts {
   readonly environment: ClientEnvironment;

@@ -7,8 +7,8 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import type { ClientLogger } from './environment.ts';
-import type { LearnedServers, ServerMemory } from './known-servers.ts';
+import type { ClientLogger } from './base/index.ts';
+import type { LearnedServers, ServerMemory } from './connection/index.ts';
 import type { Profile } from './profile.ts';
 
 const isLearned = (data: unknown): data is LearnedServers =>

@@ -1,16 +1,14 @@
 /** Opens the client's session on each link, retries if that fails, and gives the session up if it cannot be resumed safely. */
 import { FuturestoreError } from '../protocol/index.ts';
 import type { AnswerBody, Failure, Request } from '../protocol/index.ts';
-import { fullJitter, requestBackoff } from './backoff.ts';
-import type { Connection } from './connection.ts';
-import type { ClientEnvironment, ClientLogger } from './environment.ts';
-import { errorOf, outcomeUnknown } from './errors.ts';
+import { fullJitter, requestBackoff } from './connection/index.ts';
+import type { Connection } from './connection/index.ts';
+import type { ClientEnvironment, ClientLogger, Timers } from './base/index.ts';
+import { CallbackTimer, errorOf, isScheduled, outcomeUnknown } from './base/index.ts';
 import type { Outbox } from './outbox.ts';
 import { isTransient } from './request-errors.ts';
 import type { Pending } from './requests.ts';
 import type { LastingSession, Session } from './session.ts';
-import { CallbackTimer, isScheduled } from './timers.ts';
-import type { Timers } from './timers.ts';
 
 /**
  * A session may take this many times as long to open as a ping to be answered, so at least 15 s. This is a last resort: a server that lags

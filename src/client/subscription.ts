@@ -13,9 +13,9 @@ import type { Failure, Position, Push, RequestBody, SubscriptionStart } from '..
 import { Backpressure } from './backpressure.ts';
 import { ChangeBuffer } from './change-buffer.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
-import { CancelledError } from './errors.ts';
+import { CancelledError } from './base/index.ts';
 import { listenForAbort, stopListening } from './signals.ts';
-import type { Timed } from './timers.ts';
+import type { Timed } from './base/index.ts';
 
 const noRequest = 0;
 

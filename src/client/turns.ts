@@ -20,7 +20,7 @@ import type {
   TurnProgram,
   TurnRequest,
 } from '../protocol/waiting/index.ts';
-import { FutureRejectedError } from './errors.ts';
+import { FutureRejectedError } from './base/index.ts';
 import {
   advanceTurn,
   isTransient,

@@ -4,7 +4,7 @@ import { checkStatus } from '../../src/cli/doctor/cluster.ts';
 import { failed, warning } from '../../src/cli/doctor/findings.ts';
 import { unavailableErrorFor } from '../../src/cli/command/command-options.ts';
 import type { FuturesClient } from '../../src/cli/command/environment.ts';
-import { IdentityUnavailableError } from '../../src/client/errors.ts';
+import { IdentityUnavailableError } from '../../src/client/base/errors.ts';
 import type { SubscriptionEvent } from '../../src/cli/command/environment.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
 import type { ClusterStatus, Future } from '../../src/protocol/index.ts';

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { alarmAtMs, initialTransition, transition } from '../../src/client/connection-state.ts';
+import { alarmAtMs, initialTransition, transition } from '../../src/client/connection/connection-state.ts';
 import type {
   ConnectionEvent,
   ConnectionState,
   LinkProblem,
   Transition,
   TransitionInputs,
-} from '../../src/client/connection-state.ts';
+} from '../../src/client/connection/connection-state.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { randomOf, welcome } from './support/world.ts';
 

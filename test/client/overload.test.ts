@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { DialPacer } from '../../src/client/dial-pacer.ts';
+import { DialPacer } from '../../src/client/connection/dial-pacer.ts';
 import { connect, type ClientSocket, type SocketFailure } from '../../src/client/index.ts';
 import { startGateway } from '../store/gateway/harness.ts';
 import { World } from './support/world.ts';

@@ -1,8 +1,8 @@
 import { fc, test as property } from '@fast-check/vitest';
 import { describe, expect, test } from 'vitest';
-import { fullJitter, reconnectBackoff } from '../../src/client/backoff.ts';
+import { fullJitter, reconnectBackoff } from '../../src/client/connection/backoff.ts';
 import { ChangeBuffer } from '../../src/client/change-buffer.ts';
-import { Timers } from '../../src/client/timers.ts';
+import { Timers } from '../../src/client/base/timers.ts';
 import { bytesOf, jsonOf, textOf } from '../../src/client/values.ts';
 import type { Change } from '../../src/protocol/index.ts';
 import { World, change, futureOf } from './support/world.ts';

@@ -14,7 +14,7 @@
 import { Queue } from '../../lib/collections/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { StreamOpen } from '../../protocol/index.ts';
-import type { ClientEnvironment, ClientLogger } from '../environment.ts';
+import type { ClientEnvironment, ClientLogger } from '../base/index.ts';
 import { ChangeNotifier, Channel, textBytesMax } from './channel.ts';
 import type { PacketAfterOpen, Wire } from './channel.ts';
 import { KeyPair, keyText, secretBytes, StreamCipher, tamperedError } from './cipher.ts';

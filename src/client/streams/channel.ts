@@ -7,7 +7,7 @@
 import { countStreamedBytes } from '../../lib/garbage/index.ts';
 import { recordCost, streamLimits } from '../../protocol/index.ts';
 import type { Failure, RoutedPacket, StreamData, StreamOpen } from '../../protocol/index.ts';
-import type { ClientEnvironment } from '../environment.ts';
+import type { ClientEnvironment } from '../base/index.ts';
 import { tamperedError } from './cipher.ts';
 import type { StreamCipher, StreamRecord } from './cipher.ts';
 

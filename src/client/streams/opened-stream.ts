@@ -18,9 +18,9 @@ import {
   timerMsMax,
 } from '../../protocol/index.ts';
 import type { Failure, StreamOpen } from '../../protocol/index.ts';
-import { fullJitter, requestBackoff } from '../backoff.ts';
-import type { ClientEnvironment, TimerHandle } from '../environment.ts';
-import { CancelledError, TimedOutError } from '../errors.ts';
+import { fullJitter, requestBackoff } from '../connection/index.ts';
+import type { ClientEnvironment, TimerHandle } from '../base/index.ts';
+import { CancelledError, TimedOutError } from '../base/index.ts';
 import { ChangeNotifier, Channel } from './channel.ts';
 import type { PacketAfterOpen, Wire } from './channel.ts';
 import { KeyPair, secretBytes, StreamCipher, tamperedError } from './cipher.ts';

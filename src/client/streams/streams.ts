@@ -8,8 +8,8 @@
 import { FuturestoreError, StreamPacer, streamProblem, streamsLevel } from '../../protocol/index.ts';
 import type { Failure, StreamOpen, StreamPacket, Welcome } from '../../protocol/index.ts';
 import { nodeOfKey } from '../../protocol/keys/index.ts';
-import type { ClientEnvironment, ClientLogger } from '../environment.ts';
-import type { Link } from '../link.ts';
+import type { ClientEnvironment, ClientLogger } from '../base/index.ts';
+import type { Link } from '../connection/index.ts';
 import { AcceptedStream } from './accepted-stream.ts';
 import type { AcceptorContext } from './accepted-stream.ts';
 import type { PacketAfterOpen, Wire } from './channel.ts';

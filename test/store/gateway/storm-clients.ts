@@ -1,15 +1,15 @@
 /** The clients of `storm-model.ts`. */
-import { busyPauseMs, fullJitter, reconnectBackoff } from '../../../src/client/backoff.ts';
-import { emptyHistory } from '../../../src/client/connection-attempts.ts';
+import { busyPauseMs, fullJitter, reconnectBackoff } from '../../../src/client/connection/backoff.ts';
+import { emptyHistory } from '../../../src/client/connection/connection-attempts.ts';
 import {
   afterAlarm,
   afterFailure,
   afterProgress,
   searchAlarmAtMs,
   startDialing,
-} from '../../../src/client/dialing.ts';
-import type { DialInputs, Search, SearchStep } from '../../../src/client/dialing.ts';
-import { problemOfClose } from '../../../src/client/link-problems.ts';
+} from '../../../src/client/connection/dialing.ts';
+import type { DialInputs, Search, SearchStep } from '../../../src/client/connection/dialing.ts';
+import { problemOfClose } from '../../../src/client/connection/link-problems.ts';
 import type { ClientWorld } from './storm-model.ts';
 
 /** Retries as release 0.2.0 does with three servers. */

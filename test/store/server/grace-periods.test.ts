@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { busyPauseMs, reconnectBackoff } from '../../../src/client/backoff.ts';
+import { busyPauseMs, reconnectBackoff } from '../../../src/client/connection/backoff.ts';
 import { gracePausesMax } from '../../../src/store/peers/index.ts';
 import { backoffMsMax, GraceClock, graceDelayMsMax } from '../../../src/store/server/agents/grace-clock.ts';
 import { Overload } from '../../../src/store/server/agents/overload.ts';

@@ -47,7 +47,7 @@ export const clientMutations: readonly Mutation[] = [
   {
     name: 'no-way-back',
     rule: 'A client that is asked to leave, and finds no other server, reconnects to the same one before it is closed.',
-    file: 'client/dialing.ts',
+    file: 'client/connection/dialing.ts',
     find: 'if (leaving?.here && isLastOfRound',
     replace: 'if (attempt < 0 && leaving?.here && isLastOfRound',
     needs: ['oneServerEach'],
@@ -55,7 +55,7 @@ export const clientMutations: readonly Mutation[] = [
   {
     name: 'silent-server-keeps-clients',
     rule: 'A client looks for another server if its ping is not answered.',
-    file: 'client/silence-watch.ts',
+    file: 'client/connection/silence-watch.ts',
     find: 'this.#owner.suspected(link, nowMs - heardAtMs);',
     replace: '',
     liveness: true,
@@ -74,7 +74,7 @@ export const clientMutations: readonly Mutation[] = [
   {
     name: 'listener-never-pings',
     rule: 'A client that only awaits or subscribes pings, too.',
-    file: 'client/silence-watch.ts',
+    file: 'client/connection/silence-watch.ts',
     find: 'heardAtMs + this.#idleQuietMs',
     replace: 'heardAtMs + silenceMsMax + this.#idleQuietMs',
     liveness: true,
@@ -83,7 +83,7 @@ export const clientMutations: readonly Mutation[] = [
   {
     name: 'accepted-socket-ends-search',
     rule: 'A client dials another server beside one whose host has only accepted the connection.',
-    file: 'client/dialing.ts',
+    file: 'client/connection/dialing.ts',
     find: "return awaits === 'token' ?",
     replace: "return awaits !== 'welcome' ?",
     liveness: true,
@@ -92,7 +92,7 @@ export const clientMutations: readonly Mutation[] = [
   {
     name: 'one-refusal-ends-client',
     rule: 'A client that has been connected survives a refusal.',
-    file: 'client/connection-state.ts',
+    file: 'client/connection/connection-state.ts',
     find: 'mayGiveUp && isRefusedEverywhere(next.history, problem, inputs)',
     replace: 'isRefusedEverywhere({ ...next.history, wasEverAccepted: false }, problem, inputs)',
     liveness: true,

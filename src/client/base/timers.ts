@@ -1,6 +1,6 @@
 /** Runs all deadlines of a client on one timer. They are in a binary heap, and each item knows its place in it. */
 import { strict as assert } from 'node:assert';
-import { timerMsMax } from '../protocol/index.ts';
+import { timerMsMax } from '../../protocol/index.ts';
 import type { ClientEnvironment, TimerHandle } from './environment.ts';
 
 /** An item with a deadline. While it is in the heap, only the heap sets `dueAtMs` and `heapIndex`; outside, the index is -1. */

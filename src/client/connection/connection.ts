@@ -7,8 +7,8 @@
  * the old link carries the requests until the next one is adopted.
  */
 import { strict as assert } from 'node:assert';
-import { FuturestoreError, closeCodes } from '../protocol/index.ts';
-import type { ReceivedServerFrame, Welcome } from '../protocol/index.ts';
+import { FuturestoreError, closeCodes } from '../../protocol/index.ts';
+import type { ReceivedServerFrame, Welcome } from '../../protocol/index.ts';
 import { busyPauseMs, fullJitter, reconnectBackoff } from './backoff.ts';
 import { dialOf, dialsOf } from './dialing.ts';
 import type { Dial, Search } from './dialing.ts';
@@ -23,15 +23,14 @@ import type {
   Transition,
   TransitionInputs,
 } from './connection-state.ts';
-import type { ClientEnvironment, ClientLogger } from './environment.ts';
+import type { ClientEnvironment, ClientLogger, Timers } from '../base/index.ts';
 import { KnownServers } from './known-servers.ts';
 import type { ServerMemory } from './known-servers.ts';
 import { problemOfClose } from './link-problems.ts';
 import { Link } from './link.ts';
 import type { ClientIdentity } from './link.ts';
 import { SilenceWatch } from './silence-watch.ts';
-import { CallbackTimer } from './timers.ts';
-import type { Timers } from './timers.ts';
+import { CallbackTimer } from '../base/index.ts';
 import { currentToken, tokenError } from './tokens.ts';
 import type { TokenSource } from './tokens.ts';
 

@@ -2,7 +2,7 @@
  * What a client remembers about its failed attempts to connect, and what follows from that: when to try again, and when to give up. The
  * client tries its endpoints (server addresses) in rotation, and a round is one attempt for each. These functions are pure.
  */
-import type { FuturestoreError } from '../protocol/index.ts';
+import type { FuturestoreError } from '../../protocol/index.ts';
 
 /** Why a link (a socket to an endpoint) failed, and what that means for further attempts. */
 export type LinkProblem = {

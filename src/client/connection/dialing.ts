@@ -5,7 +5,7 @@
  * So a dial that makes no progress is kept, and an extra one starts beside it. The first welcome ends the others.
  */
 import { strict as assert } from 'node:assert';
-import { connectionTimes, FuturestoreError } from '../protocol/index.ts';
+import { connectionTimes, FuturestoreError } from '../../protocol/index.ts';
 import { endpointsFullAt, historyAfterFailedDial, nextAttemptAtMs } from './connection-attempts.ts';
 import type { AttemptHistory, LinkProblem, RetryInputs } from './connection-attempts.ts';
 

@@ -15,8 +15,8 @@
  * - moving → connected on the new link's welcome, or if the old server answers after all;
  * - connected or moving → closing → closed when the client is closed.
  */
-import { FuturestoreError } from '../protocol/index.ts';
-import type { Welcome } from '../protocol/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { Welcome } from '../../protocol/index.ts';
 import {
   emptyHistory,
   historyAfterDisconnect,

@@ -1,5 +1,5 @@
 /** Sends a newer token on the present connection before the old one expires. */
-import type { ClientLogger } from './environment.ts';
+import type { ClientLogger } from '../base/index.ts';
 import type { Link } from './link.ts';
 import { currentToken, tokenError } from './tokens.ts';
 import type { TokenSource } from './tokens.ts';

@@ -7,11 +7,10 @@
  * Patience grows with each sign that the link or the servers are slow, and fades with time.
  */
 import { strict as assert } from 'node:assert';
-import { connectionTimes } from '../protocol/index.ts';
-import type { ClientEnvironment } from './environment.ts';
+import { connectionTimes } from '../../protocol/index.ts';
+import type { ClientEnvironment, Timers } from '../base/index.ts';
 import type { Link } from './link.ts';
-import { CallbackTimer } from './timers.ts';
-import type { Timers } from './timers.ts';
+import { CallbackTimer } from '../base/index.ts';
 
 const { pingEveryMs, silenceMsMax } = connectionTimes;
 /** How long a connection may be quiet before it is pinged, while an answer is due. */

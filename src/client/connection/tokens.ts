@@ -1,6 +1,6 @@
 /** Tokens (JWT) that identify a client instead of a certificate, or together with one. */
-import { errorMessage } from '../lib/values/index.ts';
-import { FuturestoreError, helloProblem } from '../protocol/index.ts';
+import { errorMessage } from '../../lib/values/index.ts';
+import { FuturestoreError, helloProblem } from '../../protocol/index.ts';
 
 /**
  * A token, or a function that gets one. The function is called for each connection, and again before the token expires.

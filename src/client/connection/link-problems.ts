@@ -6,11 +6,11 @@
  * - `suspected`: the endpoint either refuses the client or is overloaded.
  * - `fatal`: the client must not connect again.
  */
-import { FuturestoreError, closeCodes, mayReconnect, retryAfterMsOfReason } from '../protocol/index.ts';
-import type { ErrorCode } from '../protocol/index.ts';
+import { FuturestoreError, closeCodes, mayReconnect, retryAfterMsOfReason } from '../../protocol/index.ts';
+import type { ErrorCode } from '../../protocol/index.ts';
 import type { LinkProblem } from './connection-state.ts';
-import type { SocketFailure } from './environment.ts';
-import { IdentityRefusedError, IdentityUnavailableError } from './errors.ts';
+import type { SocketFailure } from '../base/index.ts';
+import { IdentityRefusedError, IdentityUnavailableError } from '../base/index.ts';
 import type { TokenSource } from './tokens.ts';
 
 const fatalCodes: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode>([

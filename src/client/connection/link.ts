@@ -3,8 +3,8 @@
  *
  * The client's first frame carries `hello`, which identifies it. The server answers with `welcome`.
  */
-import type { ClientFrame, FrameCodec, Hello, Request, StreamPacket } from '../protocol/index.ts';
-import type { ClientSocket } from './environment.ts';
+import type { ClientFrame, FrameCodec, Hello, Request, StreamPacket } from '../../protocol/index.ts';
+import type { ClientSocket } from '../base/index.ts';
 import type { LinkId } from './connection-state.ts';
 
 export interface ClientIdentity {

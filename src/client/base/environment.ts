@@ -1,6 +1,6 @@
 /** What the client's core needs from outside: sockets, time, randomness, and the codec. The simulation passes its own. */
-import type { FrameCodec } from '../protocol/index.ts';
-import type { Seals } from './sealed/index.ts';
+import type { FrameCodec } from '../../protocol/index.ts';
+import type { Seals } from '../sealed/index.ts';
 
 /** Why a socket could not be opened or was lost, if there was no close code. */
 export interface SocketFailure {

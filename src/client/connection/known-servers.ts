@@ -1,5 +1,5 @@
 /** The servers that a client tries: those of its configuration, and after them those that it has learned from the cluster. */
-import { foundingIdLevel, type Welcome } from '../protocol/index.ts';
+import { foundingIdLevel, type Welcome } from '../../protocol/index.ts';
 import { endpointProblem, isSameEndpoint } from './endpoints.ts';
 
 /** Servers of the cluster that the configuration does not name. */

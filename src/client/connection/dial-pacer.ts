@@ -4,8 +4,8 @@
  *
  * Nothing here waits for a server, so a silent one delays no other connection.
  */
-import { errorMessage } from '../lib/values/index.ts';
-import type { ClientSocket, SocketHandlers } from './environment.ts';
+import { errorMessage } from '../../lib/values/index.ts';
+import type { ClientSocket, SocketHandlers } from '../base/index.ts';
 
 /** The WebSocket close code for a socket that ended without a close frame. */
 const abnormalClosure = 1006;

@@ -2,8 +2,8 @@
  * The errors that carry more than a code. Every error of the client is a FuturestoreError, so a caller can rely on `code`
  * alone.
  */
-import { FuturestoreError } from '../protocol/index.ts';
-import type { Failure, Rejection } from '../protocol/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { Failure, Rejection } from '../../protocol/index.ts';
 
 /** `FUTURE_REJECTED`: an awaited future was rejected, by its producer or by the cluster. */
 export class FutureRejectedError extends FuturestoreError {

@@ -3,8 +3,8 @@ import { request, type RequestOptions } from 'node:http';
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
-import { trusting } from '../lib/certificates/index.ts';
-import { sharedLookup } from '../lib/network/index.ts';
+import { trusting } from '../../lib/certificates/index.ts';
+import { sharedLookup } from '../../lib/network/index.ts';
 
 const example = 'use http://host:port or http://user:password@host:port';
 

@@ -1,0 +1,27 @@
+/**
+ * What all parts of the client build on: the environment that gives them sockets, time and randomness, the timers that run on it, and
+ * the errors. May call protocol, and names a type of client/sealed. It does no I/O of its own.
+ */
+export type {
+  ClientEnvironment,
+  ClientLogger,
+  ClientSocket,
+  SocketFailure,
+  SocketHandlers,
+  TimerHandle,
+} from './environment.ts';
+export {
+  CancelledError,
+  CircularWaitError,
+  clientClosed,
+  errorOf,
+  FutureRejectedError,
+  IdentityRefusedError,
+  IdentityUnavailableError,
+  OperationFailedError,
+  outcomeUnknown,
+  TimedOutError,
+  UnansweredError,
+} from './errors.ts';
+export { CallbackTimer, isScheduled, Timers } from './timers.ts';
+export type { Timed } from './timers.ts';
