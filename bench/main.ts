@@ -37,6 +37,7 @@ interface Options {
 
 const program = new Command('npm run bench --')
   .argument('[NAME...]', `of ${workloads.map(({ name }) => name).join(', ')}; none: all`)
+  .addHelpText('after', '\nnpm run bench -- --list describes these workloads and all other benchmarks.')
   .option('--goals', 'only what the table of goals needs, beside etcd with TLS')
   .option('--quick', 'one short round of each workload, for a first look')
   .option('--alone', 'measure only this build, not the other stores')
@@ -53,7 +54,10 @@ const options = program.opts<Options>();
 const quick = options.quick ?? false;
 const asked = options.rounds === undefined ? undefined : Number(options.rounds);
 const unknown = program.args.find((name) => !workloads.some((workload) => workload.name === name));
-if (unknown !== undefined) program.error(`there is no workload '${unknown}'`);
+if (unknown !== undefined)
+  program.error(
+    `there is no workload '${unknown}': see --list. The name of any other benchmark must come first`,
+  );
 if (asked !== undefined && (!Number.isInteger(asked) || asked < 1))
   program.error(`--rounds: ${String(options.rounds)} is no number of rounds`);
 const agents = options.agents === undefined ? undefined : Number(options.agents);

@@ -15,7 +15,7 @@ let project = dirname(file);
 while (project !== dirname(project) && !existsSync(join(root, project, 'tsconfig.json')))
   project = dirname(project);
 if (!file.endsWith('.ts') || !existsSync(join(root, file)) || project === dirname(project)) {
-  console.error(`"${file}" is not a tool: name a .ts file below a tsconfig.json, such as bench/main.ts`);
+  console.error(`"${file}" is not a tool: name a .ts file below a tsconfig.json, such as bench/start.ts`);
   process.exit(2);
 }
 

@@ -1,5 +1,5 @@
 /**
- * npm run bench:bolt: what a Bolt task costs through a relay, and over SSH on loopback. It needs `bolt` in PATH, and OpenSSH's server.
+ * npm run bench -- bolt: what a Bolt task costs through a relay, and over SSH on loopback. It needs `bolt` in PATH, and OpenSSH's server.
  * One Bolt plan runs the same task on both in turn, so that other load affects them alike.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process';

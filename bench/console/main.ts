@@ -1,5 +1,5 @@
 /**
- * npm run bench:console: a console process with TLS, on a real server with a large site, while people watch and nodes finish runs. Prints
+ * npm run bench -- console: a console process with TLS, on a real server with a large site, while people watch and nodes finish runs. Prints
  * each figure beside its target, and exits with 1 if one is missed.
  */
 import { setMaxListeners } from 'node:events';

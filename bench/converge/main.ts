@@ -1,5 +1,5 @@
 /**
- * npm run bench:converge [-- NAME…]: how long a three-tier stack takes from nothing, with a real Puppet server, PuppetDB and agents.
+ * npm run bench -- converge [NAME…]: how long a three-tier stack takes from nothing, with a real Puppet server, PuppetDB and agents.
  * Prints Markdown tables, and its progress on standard error. docs/reference/benchmarks.md describes the method.
  */
 import process from 'node:process';

@@ -1,5 +1,5 @@
 /**
- * npm run bench:cost -- --bounds: measures the unavoidable costs on this machine, in µs of processor time. These are a message
+ * npm run bench -- cost --bounds: measures the unavoidable costs on this machine, in µs of processor time. These are a message
  * over TLS, alone and together with others, and the coding of a write. Also measures how often the disk syncs.
  */
 import { once } from 'node:events';

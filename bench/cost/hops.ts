@@ -1,5 +1,5 @@
 /**
- * npm run bench:cost -- --hops [--rounds N] [BUILD…]: follows single writes through three servers in separate processes, and
+ * npm run bench -- cost --hops [--rounds N] [BUILD…]: follows single writes through three servers in separate processes, and
  * shows when they pass each step. Also measures what some of the steps cost by themselves. Only the faster half of the writes
  * is shown, because the others had to wait for a processor.
  */

@@ -1,5 +1,5 @@
 /**
- * npm run bench:cost -- [--work settle] [--shape 100x10] [--count N] [--warm N] [--rounds N] [--profile FILE] [--heap FILE]
+ * npm run bench -- cost [--work settle] [--shape 100x10] [--count N] [--warm N] [--rounds N] [--profile FILE] [--heap FILE]
  * [BUILD…]: measures the processor time of a settle, a read or a delivery. Several builds take turns, round by round. Each
  * round is a separate process with three servers and their load, so other load on the machine hardly matters: two rounds of one
  * build differ by two or three per cent, even if the machine has ten times more work than processors. See bench/PROFILE.md.
@@ -28,7 +28,7 @@ interface Options {
   readonly entry?: boolean;
 }
 
-const program = new Command('npm run bench:cost --')
+const program = new Command('npm run bench -- cost')
   .argument('[BUILD...]', 'folders with dist/, package.json and node_modules; none: this one')
   .option('--shape <c>x<o>', 'connections x requests in flight (or subscriptions) per connection', '100x10')
   .addOption(new Option('--work <what>', 'what is measured').choices(works).default('settle'))

@@ -1,5 +1,5 @@
 /**
- * One round of `npm run bench:cost`. Three servers of a build and their load run in this one process. So only their own work is
+ * One round of `npm run bench -- cost`. Three servers of a build and their load run in this one process. So only their own work is
  * counted, and batches are as large as in a busy cluster. Prints a `Round` as JSON.
  */
 import { execFileSync } from 'node:child_process';

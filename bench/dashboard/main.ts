@@ -1,5 +1,5 @@
 /**
- * npm run bench:dashboard: the dashboard of a huge site in a real browser. Prints how soon each page is there, and how smoothly it is
+ * npm run bench -- dashboard: the dashboard of a huge site in a real browser. Prints how soon each page is there, and how smoothly it is
  * drawn while a hundred nodes a second end a run. The store answers at once, so these are the figures of the dashboard alone.
  */
 import { resolve } from 'node:path';

@@ -16,7 +16,7 @@ tls.DEFAULT_ECDH_CURVE = 'X25519';
 const setups = ['direct', 'haproxy', 'etcd'] as const;
 type Setup = (typeof setups)[number];
 
-const usage = `npm run bench:failover -- [NAME…] [--agents 100] [--hold 5] [--grace SECONDS]
+const usage = `npm run bench -- failover-drill [NAME…] [--agents 100] [--hold 5] [--grace SECONDS]
 
 Names select from these lists. Without a name from a list, all of it runs.
   ${[faults, roles, setups].map((names) => names.join(', ')).join('\n  ')}

@@ -1,7 +1,7 @@
 /**
  * A client for the part of Futurestore's protocol that the workloads need. It is as simple as the clients for the other
  * stores: the real codec over a WebSocket, with callbacks, and one frame for all requests of a turn. It does not use the
- * client library, whose cost `npm run bench:cost` measures.
+ * client library, whose cost `npm run bench -- cost` measures.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectTls } from 'node:tls';

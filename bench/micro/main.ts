@@ -1,5 +1,5 @@
 /**
- * npm run bench:micro [-- [--against REVISION] [NAME…]]: measures parts of the code by themselves, in this build and in that of
+ * npm run bench -- micro [--against REVISION] [NAME…]: measures parts of the code by themselves, in this build and in that of
  * another commit. The two take turns within one run, so that noise affects both alike. Compare the ratio.
  */
 import { resolve } from 'node:path';
@@ -12,7 +12,7 @@ import { median } from '../statistics.ts';
 import { microCases, type MicroCase } from './cases.ts';
 import { modulesOf, type Modules } from './modules.ts';
 
-const program = new Command('npm run bench:micro --')
+const program = new Command('npm run bench -- micro')
   .argument('[NAME...]', 'only cases whose name has one of these in it')
   .option('--against <revision>', 'the commit to compare with', 'HEAD~1')
   .option('--rounds <n>', 'rounds of each build', '5')

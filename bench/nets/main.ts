@@ -1,4 +1,4 @@
-/** npm run bench:nets: measures how fast Petri nets are analysed. Uses processor time, so other load hardly matters. */
+/** npm run bench -- nets: measures how fast Petri nets are analysed. Uses processor time, so other load hardly matters. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

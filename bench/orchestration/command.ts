@@ -1,5 +1,5 @@
 /**
- * npm run bench:waits, the second half: how long the command waits takes in a cluster with 10,000 waiting runs and 100,000 waits that
+ * npm run bench -- waits, the second half: how long the command waits takes in a cluster with 10,000 waiting runs and 100,000 waits that
  * each miss a key of its own.
  */
 import { execFileSync } from 'node:child_process';

@@ -1,5 +1,5 @@
 /**
- * npm run bench:waits, the first half: measures the graph of waits with 10,000 waiting runs and 100,000 waits, in usual and in bad
+ * npm run bench -- waits, the first half: measures the graph of waits with 10,000 waiting runs and 100,000 waits, in usual and in bad
  * shapes. The same changes are made several times, and each counts with its median, so that other load hardly matters.
  */
 import { setTimeout as sleep } from 'node:timers/promises';

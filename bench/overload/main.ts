@@ -1,5 +1,5 @@
 /**
- * npm run overload: three real servers with a memory limit serve ordinary agents, while one node floods them with large values and a crowd
+ * npm run bench -- overload: three real servers with a memory limit serve ordinary agents, while one node floods them with large values and a crowd
  * connects all at once, again and again. Exits with 1, and keeps the servers' files, unless all of the printed checks hold.
  */
 import process from 'node:process';
@@ -19,7 +19,7 @@ const count = (text: string): number => {
   return Number(text);
 };
 
-const options = new Command('npm run overload --')
+const options = new Command('npm run bench -- overload')
   .option('--seconds <n>', 'how long new storms start; the last one runs to its end', count, 600)
   .option('--agents <n>', 'ordinary agents, which must be served throughout', count, 100)
   .option('--storm <n>', 'agents in each storm', count, 2_000)

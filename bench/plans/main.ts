@@ -1,5 +1,5 @@
 /**
- * npm run bench:plans: a plan with a thousand simulated nodes, on a cluster of three servers. Each node's second step depends on its first
+ * npm run bench -- plans: a plan with a thousand simulated nodes, on a cluster of three servers. Each node's second step depends on its first
  * one. Then a command on as many nodes, with ten lines from each. Prints how long the orders and the output take, and how many writes the
  * orchestrator makes. The times are those of the log, so it does not matter how late this process learns of them. Then it prints how long other
  * writes take while 30,000 nodes get orders. With `--other-writes` it measures only that.

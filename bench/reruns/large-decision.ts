@@ -6,7 +6,7 @@ import { ModelSite } from '../../test/orchestration/reruns/support/model-site.ts
 import { megabytesText, print } from './print.ts';
 
 const liveBytes = (): number => {
-  assert(globalThis.gc !== undefined, 'start this benchmark with npm run bench:reruns');
+  assert(globalThis.gc !== undefined, 'start this benchmark with npm run bench -- reruns');
   globalThis.gc();
   return process.memoryUsage().heapUsed;
 };

@@ -1,4 +1,4 @@
-/** npm run bench:reruns [PART…]: how soon reruns notice a change, and what they cost PuppetDB and the servers. */
+/** npm run bench -- reruns [PART…]: how soon reruns notice a change, and what they cost PuppetDB and the servers. */
 import process from 'node:process';
 import { missingForPuppetDb } from '../../test/support/real-puppet-db.ts';
 import { printLargeDecisions } from './large-decision.ts';

@@ -1,5 +1,5 @@
 /**
- * npm run bench:streams: uploads through three real servers and real relays, each figure beside its target.
+ * npm run bench -- streams: uploads through three real servers and real relays, each figure beside its target.
  *
  *   --megabytes 200      to one node, which is connected to another server than the operator
  *   --nodes 100          that each get --each 10 MB; 0 omits this part. Each relay has its own mount namespace

@@ -1,5 +1,5 @@
 /**
- * npm run agents [-- --agents N --processes P]: thousands of agents with certificates of their own on three real servers,
+ * npm run bench -- agents [--agents N --processes P]: thousands of agents with certificates of their own on three real servers,
  * which are killed while values flow; then some of the agents lose their rights. Ends with 1 if anybody got too much, too
  * little or something wrong, or an agent costs a server too much memory; the servers' files and logs are kept then.
  */
@@ -7,7 +7,7 @@ import process from 'node:process';
 import { parseArgs } from 'node:util';
 import { runAgents } from './run.ts';
 
-const usage = 'usage: npm run agents -- [--agents N] [--processes P]';
+const usage = 'usage: npm run bench -- agents [--agents N] [--processes P]';
 
 const countOf = (name: string, text: string, most: number): number => {
   const value = Number(text);

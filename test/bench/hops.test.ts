@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 
-test('all methods that `bench:cost -- --hops` watches exist', () => {
+test('all methods that `npm run bench -- cost --hops` watches exist', () => {
   const preload = readFileSync('bench/cost/hops-preload.ts', 'utf8');
   const watched = [...preload.matchAll(/^await wrap\(\s*'([^']+)\.js',\s*'(\w+)',\s*'(\w+)'/gm)];
   expect(watched).toHaveLength(5);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { runAgents } from '../agents/run.ts';
 
 describe('hundreds of agents with certificates of their own', () => {
-  // `npm run agents` does the same with ten thousand agents, and checks what each costs a server.
+  // `npm run bench -- agents` does the same with ten thousand agents, and checks what each costs a server.
   test('get exactly the values that they may see, while servers are killed and some agents lose their rights', async ({
     signal,
   }) => {
