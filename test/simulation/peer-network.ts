@@ -482,6 +482,9 @@ export class PeerNetwork {
         this.#time.after(0, own, 'input', () => this.#follow(changed));
       },
       send: (to: MemberId, batch: PeerBatch): boolean => life.alive && this.#send(self, to, batch),
+      resetLinks: () => {
+        if (life.alive) for (const to of endpoint?.members.keys() ?? []) this.reset(self, to);
+      },
       sendSnapshot: (to: MemberId, term: Term, source: SnapshotSource) =>
         this.#snapshots.send(self, life, to, term, source),
       sendStream: (to, packet) =>

@@ -1,4 +1,5 @@
 /** How this server opens a link to a peer, for messages, a snapshot or streams. */
+import { connect as connectTcp } from 'node:net';
 import { connect } from 'node:tls';
 import type { TLSSocket } from 'node:tls';
 import { sharedLookup } from '../../lib/network/index.ts';
@@ -11,17 +12,22 @@ import { agreedVersion, peerProtocolVersion, peerProtocolVersionLeast } from './
 
 export type LinkPurpose = 'messages' | 'snapshot' | 'streams';
 
+export interface Dialed {
+  readonly socket: TLSSocket;
+  /** Closes the socket, and discards what the kernel has not sent yet. After `destroy`, the kernel would go on sending. */
+  readonly reset: () => void;
+}
+
 /**
  * Connects to the peer. Once its certificate is verified, sends the hello: the frame that identifies this server, its process and its disk.
  * Throws CONFIGURATION_INVALID if the peer's address is not host:port.
  */
-export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpose): TLSSocket => {
+export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpose): Dialed => {
   const { host, port } = parseAddress(peer.address);
+  const tcp = connectTcp({ host, port, lookup: sharedLookup }).setNoDelay(true).setKeepAlive(true, 10_000);
   const socket = connect({
     ...tlsOptions(options),
-    host,
-    port,
-    lookup: sharedLookup,
+    socket: tcp,
     // The certificate has the member's name, not its host's.
     checkServerIdentity: (_host, certificate) => {
       const name = commonNameOf(certificate);
@@ -32,8 +38,8 @@ export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpo
       );
     },
   });
-  socket.setNoDelay(true);
-  socket.setKeepAlive(true, 10_000);
+  // Otherwise the TLS socket would close as if without an error.
+  tcp.once('error', (error) => socket.destroy(error));
   socket.once('secureConnect', () => {
     const version = agreedVersion(socket);
     if (version === undefined) {
@@ -56,7 +62,7 @@ export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpo
     };
     socket.write(encodeFrame({ kind: 'hello', hello: { ...hello, status: status() } }));
   });
-  return socket;
+  return { socket, reset: () => void tcp.resetAndDestroy() };
 };
 
 /**

@@ -36,6 +36,7 @@ export class OutgoingLink {
   /** Whether the peer has an open link to this server. */
   readonly #hasIncomingLink: () => boolean;
   #socket: TLSSocket | undefined;
+  #resetSocket: (() => void) | undefined;
   #protocolVersion = peerProtocolVersion;
   #up = false;
   #upSinceMs = 0;
@@ -132,6 +133,13 @@ export class OutgoingLink {
     socket.uncork();
   }
 
+  /** Discards what has not arrived yet. The link is then opened again. */
+  reset(): void {
+    if (!this.#up) return;
+    this.#logFailure('the connection is too slow for the messages of a leader');
+    this.#resetSocket?.();
+  }
+
   /** Ends the link for good, without reporting `disconnected`. */
   close(): void {
     this.#suppressDisconnected = true;
@@ -149,7 +157,7 @@ export class OutgoingLink {
     this.#attempts += 1;
     let socket: TLSSocket;
     try {
-      socket = dial(this.#options, this.#peer, this.#purpose);
+      ({ socket, reset: this.#resetSocket } = dial(this.#options, this.#peer, this.#purpose));
     } catch (error) {
       this.#logFailure(errorMessage(error));
       this.#connectLater(this.#backoffMs());

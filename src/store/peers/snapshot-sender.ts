@@ -35,7 +35,7 @@ export class SnapshotSender {
     this.peer = peer;
     this.#source = source;
     this.#term = term;
-    this.#socket = dial(options, peer, 'snapshot');
+    this.#socket = dial(options, peer, 'snapshot').socket;
     this.#stallTimer = this.#stallAfter(times.helloMax);
     const frames = new FrameAssembler(helloBytesMax);
     this.#socket.on('data', (chunk: Buffer) => {

@@ -185,6 +185,10 @@ class TlsPeerTransport implements TlsTransport {
     return this.#outgoing.get(to)?.send(batch) ?? false;
   }
 
+  resetLinks(): void {
+    for (const link of this.#outgoing.values()) link.reset();
+  }
+
   async sendSnapshot(to: MemberId, term: Term, source: SnapshotSource): Promise<void> {
     const peer = this.#members.get(to);
     if (peer === undefined || this.#closed) {

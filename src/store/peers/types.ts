@@ -263,6 +263,8 @@ export interface PeerTransport {
   setMembers(members: readonly PeerAddress[]): void;
   /** Returns false, and drops the batch, if the link is down or its buffer is full. */
   send(to: MemberId, batch: PeerBatch): boolean;
+  /** Discards the batches that have not arrived yet, by breaking the links on which this server sends. They are opened again. */
+  resetLinks(): void;
   /**
    * Sends a snapshot on a link of its own, and reads its parts as fast as the receiver takes them. Resolves when the
    * receiver has taken the last part. Rejects if the link breaks or the receiver refuses the snapshot.

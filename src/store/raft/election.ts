@@ -204,7 +204,7 @@ export const handleVoteResponse = (core: Core, { from, granted }: MessageOf<'vot
   countVotes(core);
 };
 
-/** A leader with congested links stays out of the next election, which starts only when its queued heartbeats have arrived. */
+/** A leader with congested links stays out of the next election. It would often win, because its log is the longest. */
 const congestedTimeouts = 8;
 
 /** Runs once per election timeout. A leader that a quorum does not answer cannot commit anything, so it steps down. */
@@ -220,5 +220,6 @@ export const checkQuorum = (core: Core): void => {
   else if (!isAnsweredInTime(core, leadership)) {
     becomeFollower(core, core.term, undefined);
     core.electionTimeout = congestedTimeouts * core.settings.electionTicks;
+    core.outbox.reportCongestion();
   }
 };

@@ -61,6 +61,7 @@ export class Outbox {
   #reads: { readonly token: Token; readonly index: LogIndex }[] = [];
   #dropped: Dropped[] = [];
   #snapshots: { readonly to: MemberId; readonly term: Term }[] = [];
+  #isCongested = false;
   /** The sequence number of the last write that was handed out. */
   #sequence = 0;
   /** The sequence number of the last write that is on disk. */
@@ -127,6 +128,10 @@ export class Outbox {
 
   streamSnapshot(to: MemberId, term: Term): void {
     this.#snapshots.push({ to, term });
+  }
+
+  reportCongestion(): void {
+    this.#isCongested = true;
   }
 
   /** Releases the messages that waited for the writes up to `sequence`. Returns false if this write was reported before. */
@@ -218,12 +223,14 @@ export class Outbox {
       reads: this.#reads,
       dropped: this.#dropped,
       snapshots: this.#snapshots,
+      isCongested: this.#isCongested,
       soft: softStateChanged ? this.#reportedSoftState : undefined,
     };
     this.#sendNow = [];
     this.#reads = [];
     this.#dropped = [];
     this.#snapshots = [];
+    this.#isCongested = false;
     return ready;
   }
 }

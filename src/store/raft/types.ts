@@ -236,6 +236,8 @@ export interface Ready {
   readonly dropped: readonly Dropped[];
   /** Stream a snapshot to each of these peers. Answer with `snapshot_sent`. */
   readonly snapshots: readonly { readonly to: MemberId; readonly term: Term }[];
+  /** This member has stepped down because its messages arrive too late. Discard those that are still queued: they delay the election. */
+  readonly isCongested: boolean;
   /** Present if it has changed. */
   readonly soft?: SoftState | undefined;
 }

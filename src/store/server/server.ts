@@ -599,6 +599,7 @@ export class Server {
       else membership.dropped(dropped);
     }
     for (const { to, term } of ready.snapshots) snapshots.send(to, term);
+    if (ready.isCongested) this.#transport.resetLinks();
     if (ready.soft) this.#roleChanged(ready.soft);
   }
 

@@ -1,5 +1,8 @@
-import { connect as connectTcp } from 'node:net';
+import { once } from 'node:events';
+import { connect as connectTcp, createServer as createTcpServer } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { asLogIndex, asMemberId, asTerm } from '../../../src/store/raft/index.ts';
@@ -168,6 +171,40 @@ describe('messages', () => {
     while (sent < 1000 && peer.transport.send(two, { raft: [], forward, forwardTerm: 1 })) sent += 1;
     expect(sent).toBeGreaterThan(32);
     expect(sent).toBeLessThan(100);
+  });
+
+  test('a reset discards the batches that the kernel still holds, and the link is opened again', async () => {
+    const ports = new Ports();
+    const times = { pingEvery: 60_000, silenceMax: 120_000, progressEvery: 60_000 };
+    const second = await startPeer(2, ports, { times });
+    const fromFirst: Socket[] = [];
+    const proxy = createTcpServer((socket) => {
+      const toSecond = connectTcp(second.transport.port, '127.0.0.1');
+      fromFirst.push(socket);
+      socket.on('error', () => toSecond.end()).on('data', (chunk) => toSecond.write(chunk));
+      // An answer to a closed socket would reset it too.
+      toSecond.on('error', () => undefined).on('data', (chunk) => socket.isPaused() || socket.write(chunk));
+      onTestFinished(() => void toSecond.destroy());
+    });
+    onTestFinished(() => void proxy.close());
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    ports.set(2, (proxy.address() as AddressInfo).port);
+    const first = await startPeer(1, ports, { times });
+    await first.signal.until(() => first.up.has(two));
+
+    const [narrow] = fromFirst as [Socket];
+    narrow.pause();
+    const sentBytes = 2 ** 20;
+    first.transport.send(two, { ...batchOf(heartbeat(one, two, 1)), forward: [Buffer.alloc(sentBytes)] });
+    await setImmediate();
+    first.transport.resetLinks();
+    await first.signal.until(() => first.connects === 2);
+    await closed(narrow.resume());
+    expect(narrow.bytesRead).toBeLessThan(sentBytes / 2);
+
+    first.transport.send(two, batchOf(heartbeat(one, two, 2)));
+    await second.signal.until(() => second.heard.length > 0);
+    expect(second.heard.map(({ batch }) => batch.raft)).toEqual([[heartbeat(one, two, 2)]]);
   });
 
   test('a link is opened again after the peer restarts', async () => {

@@ -114,4 +114,14 @@ export const healthMutations: readonly Mutation[] = [
     needs: ['narrow_links'],
     likelySeed: 50,
   },
+  {
+    name: 'queued-heartbeats-delay-the-election',
+    rule: 'A leader that steps down because of congestion discards its queued messages.',
+    file: 'store/server/server.ts',
+    find: 'if (ready.isCongested) this.#transport.resetLinks();',
+    replace: '',
+    liveness: true,
+    needs: ['narrow_links'],
+    likelySeed: 1019999136,
+  },
 ];

@@ -186,6 +186,7 @@ export class VirtualNetwork {
     /** Whether this process still runs. After a crash, another one may have taken its place. */
     const alive = (): boolean => this.#sides.get(self) === side && side.events !== undefined;
     const arrivals = new Map<MemberId, number>();
+    let resets = 0;
     const busyUntilMs = new Map<MemberId, number>();
     /** Returns when the batch's last byte has left. Until then, both ends hear of its progress. */
     const transmit = (to: MemberId, batch: PeerBatch): number => {
@@ -227,17 +228,27 @@ export class VirtualNetwork {
         if (batch.forward.length > 0 && this.#losing.delete(`${self}>${to}`)) return true;
         if (this.#lost.get(`${self}>${to}`)?.(batch) === true) return true;
         const receiver = this.#sides.get(to);
+        const resetsBefore = resets;
         // Also when the delay has just become shorter: a later batch never overtakes an earlier one.
         const atMs = Math.max(transmit(to, batch) + this.delayMs, arrivals.get(to) ?? 0);
         arrivals.set(to, atMs);
         this.#time.after(atMs - this.#time.nowMs, () => {
           receiver?.endpoint.takesUp(() => {
             // A batch under way is lost with its link or receiver.
-            if (this.#isOpen(self, to) && this.#sides.get(to) === receiver)
+            if (this.#isOpen(self, to) && this.#sides.get(to) === receiver && resets === resetsBefore)
               receiver.events?.received(self as MemberId, endpoint.presence.incarnation, batch);
           });
         });
         return true;
+      },
+      resetLinks: () => {
+        resets += 1;
+        arrivals.clear();
+        busyUntilMs.clear();
+        this.#time.after(0, () => {
+          for (const to of side.up) side.events?.disconnected(to as MemberId);
+          side.up.clear();
+        });
       },
       sendSnapshot: async (to: MemberId, term: Term, source: SnapshotSource) => {
         for (;;) {
