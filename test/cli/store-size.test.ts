@@ -1,6 +1,13 @@
 import { expect, test } from 'vitest';
-import { cgroupMemoryLimitBytes } from '../../src/cli/configuration/memory-limit.ts';
+import { cgroupCpuLimit, cgroupMemoryLimitBytes } from '../../src/cli/configuration/cgroup-limits.ts';
 import { defaultStoreBytes } from '../../src/cli/configuration/store-size.ts';
+
+const readerOf =
+  (groups: string, files: Readonly<Record<string, string | undefined>>) =>
+  (file: string): string =>
+    file === '/proc/self/cgroup'
+      ? `${groups}\n`
+      : (files[file.replace('/sys/fs/cgroup/', '')]?.concat('\n') ?? '');
 
 const mebibyte = 2 ** 20;
 
@@ -44,9 +51,29 @@ test.each<{ what: string; groups: string; files: Record<string, string>; limit: 
     limit: 1000,
   },
 ])('the enforced memory limit with $what is $limit', ({ groups, files, limit }) => {
-  const read = (file: string): string =>
-    file === '/proc/self/cgroup'
-      ? `${groups}\n`
-      : (files[file.replace('/sys/fs/cgroup/', '')]?.concat('\n') ?? '');
-  expect(cgroupMemoryLimitBytes(read)).toBe(limit);
+  expect(cgroupMemoryLimitBytes(readerOf(groups, files))).toBe(limit);
+});
+
+test.each<{ what: string; groups: string; files: Record<string, string>; cores: number }>([
+  { what: 'no quota', groups: '0::/a', files: { 'a/cpu.max': 'max 100000' }, cores: Infinity },
+  { what: 'a container', groups: '0::/', files: { 'cpu.max': '150000 100000' }, cores: 1.5 },
+  {
+    what: 'a lower one on the parent',
+    groups: '0::/a/b',
+    files: { 'a/cpu.max': '100000 50000', 'a/b/cpu.max': '800000 100000' },
+    cores: 2,
+  },
+  {
+    what: 'cgroup v1',
+    groups: '4:cpuset:/c\n3:cpu,cpuacct:/a/b',
+    files: {
+      'cpu/a/cpu.cfs_quota_us': '300000',
+      'cpu/a/cpu.cfs_period_us': '100000',
+      'cpu/a/b/cpu.cfs_quota_us': '-1',
+      'cpu/a/b/cpu.cfs_period_us': '100000',
+    },
+    cores: 3,
+  },
+])('the CPU quota with $what is $cores', ({ groups, files, cores }) => {
+  expect(cgroupCpuLimit(readerOf(groups, files))).toBe(cores);
 });

@@ -189,7 +189,7 @@ describe('outside of protocol/keys', () => {
     // Paths of files, and names in the relay's state directory.
     'cli/cluster/host-files.ts': 1,
     'cli/cluster/tar.ts': 1,
-    'cli/configuration/memory-limit.ts': 1,
+    'cli/configuration/cgroup-limits.ts': 1,
     'cli/sync/directory-format.ts': 2,
     'orchestration/plans/check/catalog-order.ts': 2,
     'orchestration/plans/orders/file-work.ts': 2,

@@ -1,7 +1,9 @@
 /** Reads server.yaml: returns the checked configuration, or reports all problems at once. */
+import { availableParallelism } from 'node:os';
 import { dirname, resolve, sep } from 'node:path';
 import { defaultGatewayThreads, gatewayLimits } from '../../store/index.ts';
 import type { MemberSettings } from '../../store/index.ts';
+import { cgroupCpuLimit } from './cgroup-limits.ts';
 import type { ServerSettings } from './settings.ts';
 import { defaultStoreBytes } from './store-size.ts';
 import { serverSettings } from './settings.ts';
@@ -43,6 +45,9 @@ const heartbeatIntervalMsOf = ({
   heartbeat_interval: interval,
   election_timeout: timeout,
 }: ServerSettings): number => (interval === 'auto' ? Math.min(200, timeout / 5) : interval);
+
+const gatewayThreadsOf = ({ gateway: { workers } }: ServerSettings): number =>
+  workers === 'auto' ? defaultGatewayThreads(Math.min(availableParallelism(), cgroupCpuLimit())) : workers;
 
 /** Conflicts between settings that are each valid. */
 const contradictions = (settings: ServerSettings): SettingProblem[] => {
@@ -159,7 +164,7 @@ const toConfiguration = (
       settings.limits.memory_per_principal === 'auto'
         ? gatewayLimits.bytesPerPrincipalMax
         : settings.limits.memory_per_principal,
-    gatewayThreads: settings.gateway.workers === 'auto' ? defaultGatewayThreads() : settings.gateway.workers,
+    gatewayThreads: gatewayThreadsOf(settings),
   };
 };
 

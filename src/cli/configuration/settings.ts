@@ -282,7 +282,7 @@ export const serverSettings = v.object(
           workers: v.pipe(
             v.optional(integerOrAuto(0, 16), 'auto'),
             v.description(
-              'The number of threads that serve agents (TLS, parsing, policies). 0: use the main thread. auto: the number of cores minus one, at most 4.',
+              'The number of threads that serve agents (TLS, parsing, policies). 0: use the main thread. auto: the number of cores, or the CPU quota, minus two, and at most 4.',
             ),
           ),
         },

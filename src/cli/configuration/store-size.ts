@@ -1,7 +1,7 @@
 /** The default limit on the store's size. */
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
-import { cgroupMemoryLimitBytes } from './memory-limit.ts';
+import { cgroupMemoryLimitBytes } from './cgroup-limits.ts';
 
 const mebibyte = 1024 * 1024;
 /** For the process itself, its threads, the retained log and LevelDB's buffers. */

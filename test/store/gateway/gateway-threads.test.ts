@@ -7,8 +7,8 @@ import type { FakePort } from './harness.ts';
 import { done, immediate, scripted } from './scripted-threads.ts';
 
 describe('a server with gateways in threads', () => {
-  test('has one thread for each core but one, and at most four', () => {
-    expect([1, 2, 4, 5, 64].map(defaultGatewayThreads)).toEqual([0, 1, 3, 4, 4]);
+  test('has one thread for each core but two, and at most four', () => {
+    expect([0.5, 1, 2, 2.9, 3, 4, 6, 64].map(defaultGatewayThreads)).toEqual([0, 0, 0, 0, 1, 2, 4, 4]);
   });
 
   // Promise: quotas

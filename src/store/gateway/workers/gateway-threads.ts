@@ -4,7 +4,6 @@
  *
  * This code runs in the main thread, and has a `ThreadLink` to each gateway thread. All threads accept from one listening socket.
  */
-import { availableParallelism } from 'node:os';
 import type { Policies, RealmDocument } from '../../../protocol/scopes/index.ts';
 import type { AgentsMove, Gateway as DeliveryGateway, GatewayPort } from '../../server/index.ts';
 import type { CertificateAndKey, Listening } from '../sockets/listener.ts';
@@ -25,9 +24,12 @@ import type { GatewayWorker, ThreadLinkOwner } from './thread-link.ts';
  */
 const threadsMax = 4;
 
-/** One thread for each core except the main thread's. */
-export const defaultGatewayThreads = (cores = availableParallelism()): number =>
-  Math.max(0, Math.min(threadsMax, cores - 1));
+/**
+ * A thread adds two wake-ups to each request, and pays only if it has a core to itself. So two are left for the main thread, LevelDB
+ * and V8's helpers. `cores` may be a CPU quota, such as 2.5.
+ */
+export const defaultGatewayThreads = (cores: number): number =>
+  Math.max(0, Math.min(threadsMax, Math.floor(cores) - 2));
 
 /** Counted in the threads, and reported once a second. */
 export interface ThreadMetrics {
