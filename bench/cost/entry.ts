@@ -3,16 +3,14 @@
  * because the machine's speed changes within minutes.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
-import { loadProfile } from '../../src/client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
-import { FuturestoreClient } from '../load/futurestore-client.ts';
-import { value } from '../load/operations.ts';
+import type { FuturestoreClient } from '../load/futurestore-client.ts';
 import { processorSeconds } from '../machine.ts';
 import { median } from '../statistics.ts';
 import { bundledNode } from '../systems/bundled-node.ts';
 import { textTable } from '../tables.ts';
+import { startWriters, writeInTurn } from './single-writes.ts';
 
 interface Candidate {
   readonly build: string;
@@ -45,30 +43,17 @@ const countersOf = (cluster: ProcessCluster): readonly number[] => {
   ];
 };
 
-/** Writes through each server in turn. Returns the latencies. */
-const writeFor = async (
+const writeFor = (
   clients: readonly FuturestoreClient[],
   ms: number,
   prefix: string,
 ): Promise<readonly number[]> => {
-  const latenciesMs: number[] = [];
-  for (const endMs = performance.now() + ms; performance.now() < endMs;)
-    for (const client of clients) {
-      const startMs = performance.now();
-      await client.create(`${prefix}/${latenciesMs.length}`, value);
-      latenciesMs.push(performance.now() - startMs);
-    }
-  return latenciesMs;
+  const endMs = performance.now() + ms;
+  return writeInTurn(clients, prefix, () => performance.now() < endMs);
 };
 
 const start = async ({ build, cluster, clients }: Candidate): Promise<void> => {
-  for (const id of cluster.ids)
-    cluster.startServer(id, { command: resolve(build, 'dist/cli/futurestore.js') });
-  await cluster.ready();
-  const { ca, cert = '', key = '' } = loadProfile(cluster.path('admin.yaml'));
-  const endpoint = { store: 'futurestore', host: '127.0.0.1', ca, identity: { cert, key } } as const;
-  for (const id of cluster.ids)
-    clients.push(await FuturestoreClient.connect({ ...endpoint, port: cluster.port + id - 1 }));
+  clients.push(...(await startWriters(cluster, build)));
   await Promise.all(clients.map((client, index) => writeFor([client], warmUpMs, `warm/${index}`)));
 };
 

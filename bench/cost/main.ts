@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { Command, Option } from 'commander';
 import { median } from '../statistics.ts';
 import { boundLines } from './bounds.ts';
+import { countsTable } from './counts.ts';
 import { entryTable } from './entry.ts';
 import { hopLines } from './hops.ts';
 import { heapLines, profileLines } from './profile.ts';
@@ -26,6 +27,7 @@ interface Options {
   readonly bounds?: boolean;
   readonly hops?: boolean;
   readonly entry?: boolean;
+  readonly calls: string;
 }
 
 const program = new Command('npm run bench -- cost')
@@ -43,6 +45,7 @@ const program = new Command('npm run bench -- cost')
   .option('--bounds', 'only measure the unavoidable costs of TLS, codecs and syncs')
   .option('--hops', 'only follow single writes through servers in separate processes')
   .option('--entry', 'only count what a single write costs real servers')
+  .option('--calls <n>', 'with --entry, list the most called functions', '0')
   .parse();
 const options = program.opts<Options>();
 const [connections = 1, outstanding = 1] = options.shape.split('x').map(Number);
@@ -70,7 +73,8 @@ if (options.bounds) {
 
 const builds = program.args.length === 0 ? ['.'] : program.args;
 if (options.entry) {
-  console.log(await entryTable(builds, Number(options.rounds)));
+  console.log(await countsTable(builds, Number(options.calls)));
+  if (Number(options.rounds) > 0) console.log(await entryTable(builds, Number(options.rounds)));
   process.exit(0);
 }
 if (options.hops) {
