@@ -7,12 +7,12 @@ import type { Components } from './components.ts';
 export const isFromLeader = ({ kind }: Message): boolean =>
   kind === 'heartbeat_request' || kind === 'append_request';
 
-const isHeartbeat = ({ kind }: Message): boolean =>
-  kind === 'heartbeat_request' || kind === 'heartbeat_response';
+const isRoutine = ({ kind }: Message): boolean =>
+  kind === 'heartbeat_request' || kind === 'heartbeat_response' || kind === 'append_response';
 
 /**
- * Whether the batch ends a server's idle state. Heartbeats and status reports do not. Neither does a policy question, whose check
- * schedules an iteration when it has finished.
+ * Whether the batch certainly needs an iteration, and ends a server's idle state. Heartbeats, acknowledgements and status reports do not.
+ * Neither does a policy question, whose check schedules an iteration when it has finished.
  */
 export const bringsWork = (batch: PeerBatch): boolean =>
   batch.forward.length > 0 ||
@@ -22,7 +22,7 @@ export const bringsWork = (batch: PeerBatch): boolean =>
   batch.waitsQuestion !== undefined ||
   batch.waitsAnswer !== undefined ||
   batch.policyAnswer !== undefined ||
-  !batch.raft.every(isHeartbeat);
+  !batch.raft.every(isRoutine);
 
 /** Passes on the messages with which servers transfer leadership, move agents, list waits and check new policies. */
 export const dispatchOperatorMessages = (

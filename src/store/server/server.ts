@@ -247,10 +247,24 @@ export class Server {
     });
   }
 
-  /** Schedules an iteration, and makes an idle server tick at full pace again. */
-  #wakeAndScheduleIteration(): void {
+  /** Makes an idle server tick at full pace again. */
+  #wake(): void {
     this.#hasWorkedSinceTick = true;
     this.#ticks.wake();
+  }
+
+  #wakeAndScheduleIteration(): void {
+    this.#wake();
+    this.#scheduleIteration();
+  }
+
+  /** For input that often changes nothing, such as a heartbeat, a second acknowledgement, or the end of a follower's disk write. */
+  #scheduleIterationIfNeeded(): void {
+    if (this.#isIterationScheduled || this.#lifecycle === 'stopped') return;
+    if (!this.#hasWorkLeft() && !this.#parts.writer.canFlush) {
+      this.#pendingReady ??= this.#raft.ready();
+      if (this.#pendingReady === undefined) return;
+    }
     this.#scheduleIteration();
   }
 
@@ -469,14 +483,10 @@ export class Server {
   /** Schedules what a batch has made necessary. An idle server that got only heartbeats stays idle. */
   #scheduleAfterBatch(from: MemberId, batch: PeerBatch, nowMs: number): void {
     if (from === this.#raftState.leader && batch.raft.some(isFromLeader)) this.#heardLeaderMs = nowMs;
-    const mustSavePeerProgress = this.#parts.membership.hasPeerWrites;
-    if (bringsWork(batch) || mustSavePeerProgress) {
-      this.#wakeAndScheduleIteration();
-    } else {
-      // An iteration is needed only if Raft has output, such as the response to a heartbeat.
-      this.#pendingReady ??= this.#raft.ready();
-      if (this.#pendingReady !== undefined) this.#scheduleIteration();
-    }
+    // A tick saves what the peers have acknowledged.
+    if (this.#parts.membership.hasPeerWrites) this.#wake();
+    if (bringsWork(batch)) this.#wakeAndScheduleIteration();
+    else this.#scheduleIterationIfNeeded();
     const hasJustHeardLeader = this.#heardLeaderMs === nowMs;
     if (hasJustHeardLeader) this.#ticks.heardHeartbeat();
   }
@@ -627,7 +637,9 @@ export class Server {
     if (compactedTo && compactedTo.index >= this.#raft.status().firstIndex) {
       this.#raft.step({ kind: 'compact', index: compactedTo.index });
     }
-    this.#wakeAndScheduleIteration();
+    this.#wake();
+    if (installedSnapshot) this.#scheduleIteration();
+    else this.#scheduleIterationIfNeeded();
   }
 
   #roleChanged(soft: SoftState): void {

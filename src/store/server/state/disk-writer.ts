@@ -209,10 +209,13 @@ export class DiskWriter {
     for (const write of writes) this.#nextBatch.peerWrites.push(write);
   }
 
-  /** Starts the next write if none is under way, and raft waits for it or too much of the log was applied since the state was written. */
+  /** Whether the disk is free, and raft waits for the next write or too much of the log was applied since the state was written. */
+  get canFlush(): boolean {
+    return !this.#writing && (this.#nextBatch.urgent || this.#appliedBytes > appliedBytesMax);
+  }
+
   flush(): void {
-    if (this.#nextBatch.urgent || this.#appliedBytes > appliedBytesMax)
-      this.#startWrite(/* withState */ this.#stateStatus === 'due');
+    if (this.canFlush) this.#startWrite(/* withState */ this.#stateStatus === 'due');
   }
 
   /** Starts the next write if none is under way and there is anything to write. */
