@@ -21,6 +21,17 @@ const varintBytesMax = 10;
 const keptBufferBytesMax = 256 * 1024;
 
 export class PlainWriter extends Base {
+  /** Most numbers, and the tags of nearly all fields, take one byte. */
+  override uint32(value: number): this {
+    if (value >>> 0 > 127 || this.pos >= this.buf.length) {
+      super.uint32(value);
+    } else {
+      this.buf[this.pos] = value;
+      this.pos += 1;
+    }
+    return this;
+  }
+
   /** For whole numbers up to 2^53-1, which `numberToSend` has checked. */
   override uint64(value: number): this {
     let rest = value;

@@ -148,24 +148,21 @@ const batchToMessage = ({
   waitsAnswer,
   policyQuestion,
   policyAnswer,
-}: PeerBatch): FrameProperties => {
-  const message: FrameProperties = {
-    raft: raft.map(raftToProtobuf),
-    forward: [...forward],
-    forwardTerm: asWhole(forwardTerm),
-  };
-  if (clusterTimeMs !== undefined) message.clusterTimeMs = asWhole(clusterTimeMs);
-  if (wallTimeMs !== undefined) message.wallTimeMs = asWhole(wallTimeMs);
-  if (status !== undefined) message.status = statusToMessage(status);
-  if (transferTo !== undefined) message.transferTo = asMemberId(transferTo);
-  if (agentsOrder !== undefined) message.agentsOrder = orderToMessage(agentsOrder);
-  if (agentsOutcome !== undefined) message.agentsOutcome = outcomeToMessage(agentsOutcome);
-  if (waitsQuestion !== undefined) message.waitsQuestion = waitsQuestionToMessage(waitsQuestion);
-  if (waitsAnswer !== undefined) message.waitsAnswer = waitsAnswerToMessage(waitsAnswer);
-  if (policyQuestion !== undefined) message.policyQuestion = policyQuestionToMessage(policyQuestion);
-  if (policyAnswer !== undefined) message.policyAnswer = policyAnswerToMessage(policyAnswer);
-  return message;
-};
+}: PeerBatch): FrameProperties => ({
+  raft: raft.map(raftToProtobuf),
+  forward: [...forward],
+  forwardTerm: asWhole(forwardTerm),
+  clusterTimeMs: clusterTimeMs === undefined ? null : asWhole(clusterTimeMs),
+  wallTimeMs: wallTimeMs === undefined ? null : asWhole(wallTimeMs),
+  status: status ? statusToMessage(status) : null,
+  transferTo: transferTo === undefined ? null : asMemberId(transferTo),
+  agentsOrder: agentsOrder ? orderToMessage(agentsOrder) : null,
+  agentsOutcome: agentsOutcome ? outcomeToMessage(agentsOutcome) : null,
+  waitsQuestion: waitsQuestion ? waitsQuestionToMessage(waitsQuestion) : null,
+  waitsAnswer: waitsAnswer ? waitsAnswerToMessage(waitsAnswer) : null,
+  policyQuestion: policyQuestion ? policyQuestionToMessage(policyQuestion) : null,
+  policyAnswer: policyAnswer ? policyAnswerToMessage(policyAnswer) : null,
+});
 
 const helloToMessage = ({
   incarnation,

@@ -1,5 +1,6 @@
 /** What a server needs from outside besides disk and network. Tests and the simulation pass their own. */
 import { randomBytes } from 'node:crypto';
+import { performance } from 'node:perf_hooks';
 import type { Entry, SnapshotPoint } from '../raft/index.ts';
 import type { Applied, LogEntry } from '../state/index.ts';
 

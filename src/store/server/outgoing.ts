@@ -33,9 +33,23 @@ export class Outgoing {
 
   /** Returns false if there is no link to the peer. */
   #send(to: MemberId, content: Partial<PeerBatch>): boolean {
-    const { transport, time } = this.#options;
-    // `raft`, `forward` and `forwardTerm` are required fields, so they get empty defaults.
-    return transport.send(to, { raft: [], forward: [], forwardTerm: 0, ...time(), ...content });
+    const { clusterTimeMs, wallTimeMs } = this.#options.time();
+    // Every batch has every field, because each further shape of object would deoptimise the code that reads them.
+    return this.#options.transport.send(to, {
+      raft: content.raft ?? [],
+      forward: content.forward ?? [],
+      forwardTerm: content.forwardTerm ?? 0,
+      clusterTimeMs,
+      wallTimeMs,
+      status: content.status,
+      transferTo: content.transferTo,
+      agentsOrder: content.agentsOrder,
+      agentsOutcome: content.agentsOutcome,
+      waitsQuestion: content.waitsQuestion,
+      waitsAnswer: content.waitsAnswer,
+      policyQuestion: content.policyQuestion,
+      policyAnswer: content.policyAnswer,
+    });
   }
 
   /** Keeps one of raft's messages until the next `flush`. */
@@ -49,11 +63,8 @@ export class Outgoing {
     if (this.#messages.size === 0) return;
     const messagesByPeer = this.#messages;
     this.#messages = new Map();
-    const { transport, time, onUnreachable } = this.#options;
-    const { clusterTimeMs, wallTimeMs } = time();
     for (const [peer, raft] of messagesByPeer)
-      if (!transport.send(peer, { raft, forward: [], forwardTerm: 0, clusterTimeMs, wallTimeMs }))
-        onUnreachable(peer);
+      if (!this.#send(peer, { raft })) this.#options.onUnreachable(peer);
   }
 
   /** Sends commands to the leader. Returns false if no leader is known, or if there is no link to it. */
