@@ -2,6 +2,7 @@
 import { extname } from 'node:path';
 import process from 'node:process';
 import type { Logger } from 'pino';
+import { setV8Flags } from '../../lib/garbage/index.ts';
 import { whenAborted } from '../../lib/waiting/index.ts';
 import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -27,6 +28,7 @@ import { readServerConfiguration, readServerFiles } from './server-files.ts';
 import { ServerWarnings } from './server-warnings.ts';
 import {
   collectGarbageOfLoading,
+  disableIdleCollections,
   disableParallelScavenge,
   disablePretenuring,
   storeValuesInSharedBuffers,
@@ -119,6 +121,7 @@ const tuneMemoryManagement = (): void => {
   letHeapGrow();
   disablePretenuring();
   disableParallelScavenge();
+  disableIdleCollections();
   storeValuesInSharedBuffers();
   useSmallBufferPool();
 };
@@ -280,6 +283,8 @@ export const serve = async (
     await stopAll(0).catch(() => undefined);
     throw startError(error, configuration);
   }
+  // Only now, because optimising the code of the start would be wasted.
+  setV8Flags('serverEarlyOptimisation');
   logListening(configuration, logger);
   notifySystemd('--ready', notifySocket, logger);
   await whenAborted(

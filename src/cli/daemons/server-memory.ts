@@ -50,6 +50,14 @@ export const disableParallelScavenge = (): void => {
   setV8Flags('serverSerialScavenge');
 };
 
+/**
+ * V8 collects garbage when a process goes idle. No request is alive then, so it frees their hidden classes, and with them the optimised
+ * code of the whole write path. A server writes in bursts, so each would run slow code. The heap's peak is the same without those collections.
+ */
+export const disableIdleCollections = (): void => {
+  setV8Flags('serverNoIdleCollections');
+};
+
 /** Loading fewer keys leaves less than a megabyte of garbage, which is not worth a slower start. */
 const keysWorthCollecting = 10_000;
 

@@ -2,7 +2,8 @@
 import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
 
-const hasMaglev = Number.parseInt(process.versions.node, 10) >= 24;
+const nodeMajor = Number.parseInt(process.versions.node, 10);
+const hasMaglev = nodeMajor >= 24;
 const jitOff = ['--no-opt', '--no-maglev', '--no-sparkplug'];
 const jitOn = ['--opt', '--sparkplug', ...(hasMaglev ? ['--maglev'] : [])];
 
@@ -22,6 +23,16 @@ const flagsByPurpose = {
   serverNoPretenuring: ['--no-allocation-site-pretenuring'],
   /** Runs minor collections without helper threads. */
   serverSerialScavenge: ['--no-parallel-scavenge'],
+  /** No full collections while idle. Node.js 20 cannot turn them off at run time, but can postpone the first one. */
+  serverNoIdleCollections: [
+    nodeMajor >= 22 ? '--memory-reducer-gc-count=0' : '--gc-memory-reducer-start-delay-ms=2000000000',
+  ],
+  /** Optimises a function after about a third of the usual calls, and with Maglev, the faster compiler, after a seventh. */
+  serverEarlyOptimisation: [
+    nodeMajor >= 22 ? '--invocation-count-for-turbofan=1000' : '--interrupt-budget=22000',
+    '--invocation-count-for-maglev=60',
+    '--minimum-invocations-after-ic-update=100',
+  ],
 
   /** For commands that stream many small objects: the young generation stops growing, and the heap stays near its live size. */
   smallHeap: ['--semi-space-growth-factor=1', '--heap-growing-percent=50'],
