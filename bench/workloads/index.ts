@@ -14,13 +14,13 @@ import { matcherWorkload } from './matcher.ts';
 import { readWorkloads } from './read.ts';
 import { relayWorkload } from './relay.ts';
 import { replaceWorkload } from './replace.ts';
-import { sameJobWorkload } from './same-job.ts';
+import { sameJobWorkloads } from './same-job.ts';
 import { scopedWorkload } from './scoped.ts';
 import { settleWorkloads } from './settle.ts';
 import { sizingWorkloads } from './sizing.ts';
 
 export const workloads: readonly Workload[] = [
-  sameJobWorkload,
+  ...sameJobWorkloads,
   ...settleWorkloads,
   ...readWorkloads,
   awaitWorkload,

@@ -2,6 +2,7 @@
 import { createAuthority, type Credentials } from '../../src/lib/issuing/index.ts';
 import { AgentIssuer } from '../../test/agents/certificates.ts';
 import { planAgents } from '../../test/agents/plan.ts';
+import { sleep } from '../../test/support/process-cluster.ts';
 import { EtcdClient } from '../load/etcd-client.ts';
 import { FuturestoreClient } from '../load/futurestore-client.ts';
 import type { LoadResult } from '../load/load.ts';
@@ -17,6 +18,8 @@ import { loadFigures, withProcessors, type LoadGoals } from './settle.ts';
 interface Row {
   readonly name: string;
   readonly figures: readonly FigureDescription[];
+  /** The servers stand idle for this long before the row, instead of warming up with its load. */
+  readonly idleMs?: number;
   load(job: SameJob, seconds: number): Promise<LoadResult>;
 }
 
@@ -39,7 +42,7 @@ const fixedRateFigures = (goals: LoadGoals): readonly FigureDescription[] =>
   loadFigures(goals).filter(({ unit }) => unit !== '/s');
 
 /** The heavy loads come last, because they leave compactions behind. */
-const rows: readonly Row[] = [
+const busyRows: readonly Row[] = [
   closedLoop(1, 1, { p50: { ratioGoal: 1, headline: 'Same job, one write at a time: median' } }),
   {
     name: `${perSecond}/s`,
@@ -67,9 +70,21 @@ const rows: readonly Row[] = [
   }),
 ];
 
+/** A real server writes in bursts, and V8 may discard its optimised code between them. */
+const idleRows: readonly Row[] = [
+  closedLoop(1, 1, {}),
+  {
+    ...closedLoop(1, 1, { p50: { headline: 'Same job, after two idle minutes: median' } }),
+    name: 'the first second after two idle minutes',
+    idleMs: 120_000,
+    load: (job) => job.closedLoop({ connections: 1, outstanding: 1, seconds: 1 }),
+  },
+];
+
 const figureName = (row: Row, figure: string): string => `${row.name}: ${figure}`;
 
 const measure = async (
+  rows: readonly Row[],
   { pids }: RunningSystem,
   authority: Credentials,
   quick: boolean,
@@ -89,7 +104,8 @@ const measure = async (
     const measured: Record<string, number> = {};
     for (const row of rows) {
       // V8 compiles other code for each kind of load, which a server in service has long since done.
-      if (!quick) await row.load(job, 4);
+      if (row.idleMs !== undefined) await sleep(row.idleMs);
+      else if (!quick) await row.load(job, 4);
       writeAllToDisk();
       const result = await withProcessors(pids, () => row.load(job, quick ? 2 : 5));
       for (const [figure, number] of Object.entries(result)) measured[figureName(row, figure)] = number;
@@ -100,16 +116,16 @@ const measure = async (
   }
 };
 
-export const sameJobWorkload: SystemsWorkload = {
-  name: 'same-job',
-  about: `${agentCount} agents with a certificate and a scope each create keys that must not exist, and await them on another server (etcd: users, transactions and watches)`,
+const workloadOf = (name: string, about: string, rows: readonly Row[]): SystemsWorkload => ({
+  name,
+  about,
   freshServers: true,
   figures: rows.flatMap((row) => row.figures.map((one) => ({ ...one, name: figureName(row, one.name) }))),
   futurestore: async (system, { quick }) => {
     const authority = await createAuthority('agents', Date.now());
     await giveScopes(system.cluster, authority);
     const { loadEndpoints } = system;
-    return await measure(system, authority, quick, (server, identity) => {
+    return await measure(rows, system, authority, quick, (server, identity) => {
       const endpoint = loadEndpoints[server];
       if (endpoint === undefined) throw new Error(`there is no server at ${server}`);
       return FuturestoreClient.connect({ ...endpoint, identity });
@@ -122,7 +138,7 @@ export const sameJobWorkload: SystemsWorkload = {
     const authority = await createAuthority('agents', Date.now());
     const system = await startEtcdWithAgents(authority, agentCount);
     try {
-      return await measure(system, authority, quick, async (server, identity) => {
+      return await measure(rows, system, authority, quick, async (server, identity) => {
         const client = new EtcdClient(system.endpoints[server] ?? '', { ca: system.ca ?? '', ...identity });
         return {
           create: (key, value) => client.create(key, value),
@@ -134,4 +150,13 @@ export const sameJobWorkload: SystemsWorkload = {
       await system.stop();
     }
   },
-};
+});
+
+export const sameJobWorkloads: readonly SystemsWorkload[] = [
+  workloadOf(
+    'same-job',
+    `${agentCount} agents with a certificate and a scope each create keys that must not exist, and await them on another server (etcd: users, transactions and watches)`,
+    busyRows,
+  ),
+  { ...workloadOf('after-idle', 'the same job, before and after a pause', idleRows), rounds: 1 },
+];
