@@ -19,7 +19,7 @@ let loads = 0;
 
 const connectElsewhere = async (site: Site, victim: number, cleanup: Cleanup): Promise<Connection> => {
   for (;;) {
-    const connection = await site.connect('admin', cleanup);
+    const connection = await site.connectAdmin(cleanup);
     if ((await connection.server()) !== `server-${victim}`) return connection;
   }
 };
@@ -34,16 +34,9 @@ const populate = async (
   loads += 1;
   const relays = (group: string): Promise<Connection[]> =>
     Promise.all(ids.map((id) => site.startRelay(`relay${loads}-${group}${id}`, id, cleanup)));
-  const clients = async (group: string, length: number): Promise<Connection[]> => {
-    const connections: Connection[] = [];
-    for (let at = 0; at < length; at += 1) connections.push(await site.connect(`${group}${at}`, cleanup));
-    return connections;
-  };
   const [busyRelays, idleRelays] = [await relays('busy'), await relays('idle')];
-  const [busy, idle] = [
-    await clients('busy', Math.ceil(agents / 2)),
-    await clients('idle', Math.floor(agents / 2)),
-  ];
+  const clients = await site.connectFleet(agents, cleanup);
+  const [busy, idle] = [clients.slice(0, Math.ceil(agents / 2)), clients.slice(Math.ceil(agents / 2))];
   const load = new Load(`load${loads}`, await connectElsewhere(site, victim, cleanup));
   cleanup.add(() => load.close());
   const groups = {

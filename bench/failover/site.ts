@@ -6,8 +6,9 @@ import { json } from 'node:stream/consumers';
 import { parse, stringify } from 'yaml';
 import type { FuturesClient } from '../../src/cli/command/environment.ts';
 import { RelayClient } from '../../src/cli/command/relay-client.ts';
-import { connectWithProfile } from '../../src/client/index.ts';
-import { issueLeaf } from '../../src/lib/issuing/index.ts';
+import { connect, loadProfile, type Client, type ConnectOptions } from '../../src/client/index.ts';
+import { issueLeaf, type Credentials } from '../../src/lib/issuing/index.ts';
+import { prepareFleet } from '../../test/agents/fleet.ts';
 import type { Network } from '../../test/chaos/network.ts';
 import { haproxyConfiguration } from '../../test/support/haproxy.ts';
 import { command, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
@@ -42,7 +43,6 @@ export class Site {
   keepsFiles = false;
   readonly #options: SiteOptions;
   readonly #balancerPort: number;
-  readonly #issued = new Set(['admin']);
 
   private constructor(cluster: ProcessCluster, options: SiteOptions) {
     this.cluster = cluster;
@@ -108,33 +108,48 @@ export class Site {
     });
   }
 
-  /** The policies of `init` limit each certificate to its own keys and the shared ones. */
-  async #profile(name: string, servers: readonly number[]): Promise<string> {
+  /** The policies of `init` limit each of its certificates to its own keys and the shared ones. */
+  #authority(): Credentials {
+    return { certificate: this.#caFile('agents.pem'), privateKey: this.#caFile('agents.key') };
+  }
+
+  #caFile(name: string): string {
+    return readFileSync(this.cluster.path('ca', name), 'utf8');
+  }
+
+  async #relayProfile(name: string, id: number): Promise<string> {
     const { cluster } = this;
-    const [cert, key] = [`${name}.pem`, `${name}.key`];
-    if (!this.#issued.has(name)) {
-      const read = (file: string): string => readFileSync(cluster.path('ca', file), 'utf8');
-      const authority = { certificate: read('agents.pem'), privateKey: read('agents.key') };
-      const leaf = await issueLeaf(
-        authority,
-        { commonName: name, hosts: [], server: false, client: true },
-        Date.now(),
-      );
-      writeFileSync(cluster.path(cert), leaf.certificate);
-      writeFileSync(cluster.path(key), leaf.privateKey, { mode: 0o600 });
-      this.#issued.add(name);
-    }
-    const file = cluster.path(`${name}.yaml`);
-    writeFileSync(file, stringify({ endpoints: this.#endpoints(servers), ca: 'ca/servers.pem', cert, key }));
+    const [cert, key, file] = [`${name}.pem`, `${name}.key`, cluster.path(`${name}.yaml`)];
+    const subject = { commonName: name, hosts: [], server: false, client: true };
+    const leaf = await issueLeaf(this.#authority(), subject, Date.now());
+    writeFileSync(cluster.path(cert), leaf.certificate);
+    writeFileSync(cluster.path(key), leaf.privateKey, { mode: 0o600 });
+    writeFileSync(file, stringify({ endpoints: this.#endpoints([id]), ca: 'ca/servers.pem', cert, key }));
     return file;
   }
 
-  async connect(name: string, cleanup: Cleanup): Promise<Connection> {
+  /** Connects one agent after the other. */
+  async connectFleet(agents: number, cleanup: Cleanup): Promise<Connection[]> {
+    const [endpoints, ca, authority] = [this.#endpoints(ids), this.#caFile('servers.pem'), this.#authority()];
+    const connections: Connection[] = [];
+    for (const member of await prepareFleet({ first: 0, end: agents, endpoints, ca, authority }))
+      connections.push(
+        await this.#connected(member.plan.name, member.connect(this.#clientOptions()), cleanup),
+      );
+    return connections;
+  }
+
+  connectAdmin(cleanup: Cleanup): Promise<Connection> {
+    const client = connect({ ...loadProfile(this.cluster.path('admin.yaml')), ...this.#clientOptions() });
+    return this.#connected('admin', client, cleanup);
+  }
+
+  #clientOptions(): Partial<ConnectOptions> {
     const { sessionGraceMs } = this.#options;
-    const client = connectWithProfile(
-      await this.#profile(name, ids),
-      sessionGraceMs === undefined ? {} : { sessionGraceMs },
-    );
+    return { endpoints: this.#endpoints(ids), ...(sessionGraceMs !== undefined && { sessionGraceMs }) };
+  }
+
+  async #connected(name: string, client: Client, cleanup: Cleanup): Promise<Connection> {
     cleanup.add(() => client.close());
     const server = async (): Promise<string | undefined> =>
       client.state.kind === 'connected' ? client.state.server.serverName : undefined;
@@ -149,7 +164,7 @@ export class Site {
     const socket = `${base}.sock`;
     const args = [
       '--profile',
-      await this.#profile(name, [id]),
+      await this.#relayProfile(name, id),
       '--socket',
       socket,
       '--state',

@@ -3,22 +3,10 @@
  * subscription, and a pending future that is tied to its session. Parameters and results are plain data, for use across processes.
  */
 import { randomBytes } from 'node:crypto';
-import { connect, type Client } from '../../src/client/index.ts';
-import type { Credentials } from '../../src/lib/issuing/index.ts';
+import type { Client } from '../../src/client/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
-import { AgentIssuer } from '../../test/agents/certificates.ts';
-import { planAgents } from '../../test/agents/plan.ts';
+import { prepareFleet, type FleetMember, type FleetOptions } from '../../test/agents/fleet.ts';
 import { sleep } from '../../test/support/process-cluster.ts';
-
-export interface LibraryFleetOptions {
-  readonly endpoints: readonly string[];
-  readonly ca: string;
-  /** Issues the agents' certificates. */
-  readonly authority: Credentials;
-  /** The number of the first agent. */
-  readonly first: number;
-  readonly agents: number;
-}
 
 export interface Work {
   readonly latenciesMs: readonly number[];
@@ -46,31 +34,29 @@ const floodValueBytes = 1_000_000;
 const floodWritesInFlight = 16;
 
 export class LibraryFleet {
-  readonly #options: LibraryFleetOptions;
-  readonly #credentials = new Map<string, Credentials>();
+  static readonly url = import.meta.url;
+  readonly #options: FleetOptions;
+  #members: readonly FleetMember[] = [];
   readonly #agents: Agent[] = [];
   #round = 0;
   #isWorking = false;
 
-  constructor(options: LibraryFleetOptions) {
+  constructor(options: FleetOptions) {
     this.#options = options;
   }
 
   async prepare(): Promise<void> {
-    const { authority, first, agents } = this.#options;
-    const issuer = await AgentIssuer.of(authority);
-    for (const plan of planAgents(first, first + agents))
-      this.#credentials.set(plan.name, await issuer.issue(plan));
+    this.#members = await prepareFleet(this.#options);
   }
 
   /** Starts up to `count` new clients, which have no TLS tickets, `atOnce` at a time. Resolves when all have declared their futures. */
   async connect(atOnce: number, count: number): Promise<void> {
-    const { endpoints, ca, agents } = this.#options;
     this.#round += 1;
-    const remaining = [...this.#credentials].slice(0, count).values();
+    const remaining = this.#members.slice(0, count).values();
     const connectRemaining = async (): Promise<void> => {
-      for (const [name, { certificate: cert, privateKey: key }] of remaining) {
-        const client = connect({ endpoints, ca, cert, key });
+      for (const member of remaining) {
+        const { name } = member.plan;
+        const client = member.connect();
         const prefix = `nodes/${name}/out`;
         const tiedKey = `${prefix}/alive/${this.#round}`;
         this.#agents.push({ client, prefix, tiedKey });
@@ -78,7 +64,7 @@ export class LibraryFleet {
         await client.declare(tiedKey);
       }
     };
-    await Promise.all(Array.from({ length: Math.min(atOnce, agents) }, connectRemaining));
+    await Promise.all(Array.from({ length: Math.min(atOnce, this.#members.length) }, connectRemaining));
   }
 
   /** Every agent reads its tied future. Resolves when all have been served, with the number that were reported as lost. */

@@ -1,7 +1,7 @@
 /** The loads of the workload `same-job`. The same code drives both stores, in the benchmark's own process. */
 import process from 'node:process';
 import type { PlannedAgent } from '../../test/agents/plan.ts';
-import { failAfter } from './crowd.ts';
+import { failAfter } from './library-crowd.ts';
 import { scopeOf } from './fleet.ts';
 import type { LoadResult, LoadShape } from './load.ts';
 import { openLoop } from './open-loop.ts';

@@ -1,17 +1,15 @@
 /** Futurestore agents that subscribe to their own scopes. Parameters and results are plain data, for use across processes. */
-import { createSecureContext } from 'node:tls';
 import { textOf } from '../../src/client/index.ts';
-import { AgentIssuer } from '../../test/agents/certificates.ts';
-import { patternOf, planAgents } from '../../test/agents/plan.ts';
-import { LightClient } from '../../test/support/light-client.ts';
+import { prepareFleet, type FleetOptions } from '../../test/agents/fleet.ts';
+import type { LightClient } from '../../test/support/light-client.ts';
 import { sleep } from '../../test/support/process-cluster.ts';
-import { Turnstile } from '../../test/support/turnstile.ts';
-import type { FleetOptions } from './fleet.ts';
 import { ToldTimes } from './told-times.ts';
 
+const handshakesAtOnce = 32;
 const problemsMax = 10;
 
 export class SubscriberFleet {
+  static readonly url = import.meta.url;
   readonly #options: FleetOptions;
   readonly #agents: LightClient[] = [];
   #times = new ToldTimes(0);
@@ -22,38 +20,20 @@ export class SubscriberFleet {
   }
 
   async prepare(): Promise<void> {
-    const { agents, authority, ca, endpoints, handshakesAtOnce } = this.#options;
-    const issuer = await AgentIssuer.of(authority);
-    const ports = endpoints.map((endpoint) => Number(new URL(endpoint).port));
-    const turnstile = new Turnstile(handshakesAtOnce);
     const problem = (text: string): void => {
       if (this.#problems.length < problemsMax) this.#problems.push(text);
     };
-    for (const plan of planAgents(0, agents)) {
-      const { certificate: cert, privateKey: key } = await issuer.issue(plan);
-      // The published rates are for this curve. A system's openssl.cnf may prefer a slower one.
-      const context = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3', ecdhCurve: 'X25519' });
-      const { name, index } = plan;
-      const client = new LightClient(
-        {
-          name,
-          pattern: patternOf(plan),
-          context,
-          ports,
-          server: index % ports.length,
-          localAddress: '127.0.2.1',
-          turnstile,
+    for (const member of await prepareFleet(this.#options, handshakesAtOnce)) {
+      const { name } = member.plan;
+      const client = member.lightClient({
+        questions: () => [],
+        changed: (change) => {
+          if (change.kind === 'future') this.#times.take(textOf(change.future));
         },
-        {
-          questions: () => [],
-          changed: (change) => {
-            if (change.kind === 'future') this.#times.take(textOf(change.future));
-          },
-          subscriptionEnded: (code) => problem(`the subscription of ${name} ended with ${code}`),
-          closed: () => undefined,
-          problem: (text) => problem(`${name}: ${text}`),
-        },
-      );
+        subscriptionEnded: (code) => problem(`the subscription of ${name} ended with ${code}`),
+        closed: () => undefined,
+        problem: (text) => problem(`${name}: ${text}`),
+      });
       this.#agents.push(client);
     }
   }

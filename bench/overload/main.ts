@@ -8,7 +8,7 @@ import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { createAuthority } from '../../src/lib/issuing/index.ts';
 import { errorMessage } from '../../src/lib/values/index.ts';
 import { ProcessCluster, sleep } from '../../test/support/process-cluster.ts';
-import { Crowd, failAfter } from '../load/crowd.ts';
+import { failAfter, LibraryCrowd } from '../load/library-crowd.ts';
 import type { Work } from '../load/library-fleet.ts';
 import { highestTerm } from '../systems/futurestore.ts';
 import { giveScopes } from '../systems/scopes.ts';
@@ -35,9 +35,9 @@ const cluster = await ProcessCluster.create({
   env: serverMallocVariables,
   settings: { gateway: { workers: options.threads ? 1 : 0 } },
 });
-const flooder = new Crowd(cluster, authority, 0, 1);
-const ordinary = new Crowd(cluster, authority, 1, options.agents);
-const storm = new Crowd(cluster, authority, 1 + options.agents, options.storm);
+const flooder = new LibraryCrowd(cluster, authority, 0, 1);
+const ordinary = new LibraryCrowd(cluster, authority, 1, options.agents);
+const storm = new LibraryCrowd(cluster, authority, 1 + options.agents, options.storm);
 const crowds = [flooder, ordinary, storm];
 
 const check = (holds: boolean, text: string): void => {

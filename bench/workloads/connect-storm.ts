@@ -1,7 +1,7 @@
 /** Agents with the client library connect a few at a time, and then all at once. Then a follower is killed, and then all servers. */
 import { createAuthority } from '../../src/lib/issuing/index.ts';
 import type { ProcessCluster } from '../../test/support/process-cluster.ts';
-import { Crowd, failAfter } from '../load/crowd.ts';
+import { failAfter, LibraryCrowd } from '../load/library-crowd.ts';
 import { processorSeconds } from '../machine.ts';
 import { highestTerm } from '../systems/futurestore.ts';
 import { giveScopes } from '../systems/scopes.ts';
@@ -26,7 +26,7 @@ const warmUpAgents = 1_000;
 /** The agents' failed attempts take CPU time from the servers only because they share a machine. `cpuSeconds` leaves that out. */
 const timeConnecting = async (
   cluster: ProcessCluster,
-  crowd: Crowd,
+  crowd: LibraryCrowd,
   atOnce: number,
 ): Promise<Record<'seconds' | 'cpuSeconds', number>> => {
   const pids = cluster.ids.map((id) => cluster.processId(id));
@@ -35,7 +35,7 @@ const timeConnecting = async (
   return { seconds, cpuSeconds: processorSeconds(pids) - cpuSecondsBefore };
 };
 
-const measure = async (cluster: ProcessCluster, crowd: Crowd, agents: number): Promise<Measured> => {
+const measure = async (cluster: ProcessCluster, crowd: LibraryCrowd, agents: number): Promise<Measured> => {
   await crowd.call('prepare');
   await crowd.connect(pacedAtOnce, warmUpAgents);
   await crowd.call('disconnect');
@@ -69,7 +69,7 @@ const measure = async (cluster: ProcessCluster, crowd: Crowd, agents: number): P
 
 const withCrowd = async (cluster: ProcessCluster, agents: number): Promise<Measured> => {
   const authority = await createAuthority('agents', Date.now());
-  const crowd = new Crowd(cluster, authority, 0, agents);
+  const crowd = new LibraryCrowd(cluster, authority, 0, agents);
   try {
     await giveScopes(cluster, authority);
     return await Promise.race([measure(cluster, crowd, agents), failAfter(600_000 + 200 * agents)]);

@@ -1,16 +1,15 @@
 /** Finds the highest rate at which thousands of agents, each subscribed to its own scope, get their changes in time. */
 import process from 'node:process';
-import { fileURLToPath } from 'node:url';
-import { loadProfile, type Client } from '../../src/client/index.ts';
+import type { Client } from '../../src/client/index.ts';
 import { createAuthority } from '../../src/lib/issuing/index.ts';
+import { Crowd } from '../../test/agents/crowd.ts';
 import { planAgent } from '../../test/agents/plan.ts';
 import { machineMs } from '../../test/support/light-client.ts';
 import { sleep } from '../../test/support/process-cluster.ts';
-import { ProcessObject } from '../../test/support/process-object.ts';
 import { highestRate } from '../highest-rate.ts';
-import { changeKey, type FleetOptions } from '../load/fleet.ts';
+import { changeKey } from '../load/fleet.ts';
 import { openLoop } from '../load/open-loop.ts';
-import type { SubscriberFleet } from '../load/subscriber-fleet.ts';
+import { SubscriberFleet } from '../load/subscriber-fleet.ts';
 import { changeValue } from '../load/told-times.ts';
 import { processorSeconds, residentBytes } from '../machine.ts';
 import { percentile } from '../statistics.ts';
@@ -20,7 +19,8 @@ import type { Measured, SystemsWorkload } from '../workload.ts';
 interface Site {
   readonly agents: number;
   readonly pids: readonly number[];
-  readonly fleet: ProcessObject<SubscriberFleet, FleetOptions>;
+  /** Has a single process. */
+  readonly crowd: Crowd<SubscriberFleet>;
   /** Spread over the servers in turn, like the agents. */
   readonly writers: readonly Client[];
   /** How many changes were written so far. */
@@ -30,8 +30,6 @@ interface Site {
 const p99MsMax = 250;
 const firstRate = 500;
 const writerCount = 12;
-/** Limited, because a server gives up a handshake after five seconds. */
-const handshakesAtOnce = 32;
 /** The pause before memory is measured, and before each trial. */
 const settleMs = 2_000;
 /** Changes that have not arrived this long after the last write was acknowledged are lost. */
@@ -48,11 +46,11 @@ const figures = {
 
 /** Writes each change on another server than its agent's. Returns when all have arrived, so that no backlog reaches the next trial. */
 const trial = async (site: Site, perSecond: number, seconds: number): Promise<Measured> => {
-  const { agents, fleet, pids, writers } = site;
+  const { agents, crowd, pids, writers } = site;
   const count = perSecond * seconds;
-  await fleet.call('expect', count);
+  await crowd.call('expect', count);
   await sleep(settleMs);
-  const loadPids = [process.pid, fleet.processId];
+  const loadPids = [process.pid, ...crowd.processIds];
   const [serversBefore, loadBefore] = [processorSeconds(pids), processorSeconds(loadPids)];
   // Both clocks run at the same rate, and only start at different values.
   const offsetMs = machineMs() - performance.now();
@@ -64,11 +62,13 @@ const trial = async (site: Site, perSecond: number, seconds: number): Promise<Me
     return writer?.resolve(changeKey(agent, site.changes), value, { timeoutMs: 4 * patienceMs });
   });
   const endMs = performance.now() + patienceMs;
-  for (let told = await fleet.call('told'); told < count; told = await fleet.call('told')) {
+  for (;;) {
+    const [told = 0] = await crowd.call('told');
+    if (told >= count) break;
     if (performance.now() > endMs) throw new Error(`${count - told} changes were lost at ${perSecond}/s`);
     await sleep(100);
   }
-  const afterMs = await fleet.call('toldAfterMs');
+  const [afterMs = []] = await crowd.call('toldAfterMs');
   return {
     [figures.half]: percentile(afterMs, 0.5),
     [figures.most]: percentile(afterMs, 0.99),
@@ -78,11 +78,11 @@ const trial = async (site: Site, perSecond: number, seconds: number): Promise<Me
 };
 
 const measure = async (site: Site, trialSeconds: number): Promise<Measured> => {
-  const { agents, fleet, pids } = site;
-  await fleet.call('prepare');
+  const { agents, crowd, pids } = site;
+  await crowd.call('prepare');
   await sleep(settleMs);
   const bytesBefore = residentBytes(pids);
-  await fleet.call('connect');
+  await crowd.call('connect');
   await sleep(settleMs);
   const bytes = residentBytes(pids) - bytesBefore;
   // The warm-up, so that the servers' code is compiled.
@@ -113,7 +113,7 @@ export const scopedWorkload: SystemsWorkload = {
     { name: figures.load, unit: 'µs each', better: 'less' },
     { name: figures.memory, unit: 'KiB each', better: 'less' },
   ],
-  futurestore: async ({ cluster, endpoints, pids, profile }, { quick, agents = quick ? 500 : 5_000 }) => {
+  futurestore: async ({ cluster, pids }, { quick, agents = quick ? 500 : 5_000 }) => {
     const authority = await createAuthority('agents', Date.now());
     await giveScopes(cluster, authority);
     const writers = await Promise.all(
@@ -121,13 +121,11 @@ export const scopedWorkload: SystemsWorkload = {
         cluster.connect({ server: 1 + (index % pids.length) }),
       ),
     );
-    const worker = fileURLToPath(new URL('../load/subscriber-fleet-worker.js', import.meta.url));
-    const options = { agents, endpoints, ca: loadProfile(profile).ca, authority, handshakesAtOnce };
-    const fleet: Site['fleet'] = new ProcessObject('a process of agents', worker, [], options);
+    const crowd = new Crowd(SubscriberFleet, cluster, { authority, agents, agentsPerProcess: agents });
     try {
-      return await measure({ agents, pids, fleet, writers, changes: 0 }, quick ? 2 : 10);
+      return await measure({ agents, pids, crowd, writers, changes: 0 }, quick ? 2 : 10);
     } finally {
-      await fleet.close();
+      await crowd.close();
     }
   },
 };

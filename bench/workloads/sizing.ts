@@ -6,7 +6,7 @@ import { limits } from '../../src/protocol/index.ts';
 import { nodeRunKey, rerunSettingsKey } from '../../src/protocol/keys/index.ts';
 import { planAgents } from '../../test/agents/plan.ts';
 import { sleep } from '../../test/support/process-cluster.ts';
-import { Crowd, failAfter } from '../load/crowd.ts';
+import { failAfter, LibraryCrowd } from '../load/library-crowd.ts';
 import { scopeOf } from '../load/fleet.ts';
 import type { SiteLoad } from '../load/library-fleet.ts';
 import { value } from '../load/operations.ts';
@@ -92,7 +92,7 @@ const observe = async (system: RunningFuturestore, forMs: number): Promise<Measu
 
 const measure = async (
   system: RunningFuturestore,
-  crowd: Crowd,
+  crowd: LibraryCrowd,
   nodes: number,
   quick: boolean,
 ): Promise<Measured> => {
@@ -125,7 +125,7 @@ const sizingWorkload = (nodes: number): SystemsWorkload => ({
     const { cluster } = system;
     const authority = await createAuthority('agents', Date.now());
     await giveScopes(cluster, authority);
-    const crowd = new Crowd(cluster, authority, 0, nodes);
+    const crowd = new LibraryCrowd(cluster, authority, 0, nodes);
     const scrapes = setInterval(() => {
       for (const id of cluster.ids) void cluster.adminGet(id, '/metrics');
     }, scrapeIntervalMs);

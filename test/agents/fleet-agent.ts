@@ -9,7 +9,7 @@ export interface FleetAgent {
   readonly servedAtMs: number | undefined;
   /** It was told not to come back. */
   readonly shutOut: boolean;
-  /** Which server serves it, as an index of the ports; undefined: none, or not known. */
+  /** Which server serves it, as an index of the endpoints; undefined: none, or not known. */
   readonly server: number | undefined;
   start(): void;
   /** From now on it awaits the round's values. */

@@ -1,190 +1,55 @@
-/** The agents of one process, and what can be asked of all of them. All that goes in and out is plain data. */
-import process from 'node:process';
+/** A fleet: the agents of one process, each with a certificate of its own. Every test and benchmark with a fleet gets its clients here. */
 import { createSecureContext } from 'node:tls';
+import { connect, type Client, type ConnectOptions } from '../../src/client/index.ts';
 import type { Credentials } from '../../src/lib/issuing/index.ts';
-import { AgentIssuer } from './certificates.ts';
-import { expectationOf, splitKeys } from './expectation.ts';
-import type { Expectation } from './expectation.ts';
-import type { FleetAgent } from './fleet-agent.ts';
-import { askForForeign } from './foreign.ts';
-import type { ForeignReport } from './foreign.ts';
-import { LibraryAgent } from './library-agent.ts';
-import { LightAgent } from './light-agent.ts';
-import { planAgents, planSleepers, usesLibrary } from './plan.ts';
-import type { PolicyDocument } from './policy-model.ts';
-import { RoundJudge } from './round-judge.ts';
-import type { Expected, RoundReport, Verdict } from './round-judge.ts';
+import { LightClient, type LightClientEvents } from '../support/light-client.ts';
 import { Turnstile } from '../support/turnstile.ts';
+import { AgentIssuer } from './certificates.ts';
+import { patternOf, planAgents, type PlannedAgent } from './plan.ts';
 
 export interface FleetOptions {
-  /** Of the whole cluster. */
-  readonly agents: number;
-  /** Those of this process. */
+  /** The numbers of its agents, without `end`. */
   readonly first: number;
   readonly end: number;
-  /** The servers'. */
-  readonly ports: readonly number[];
-  readonly localAddress: string;
-  /** PEM: of the servers. */
+  readonly endpoints: readonly string[];
+  /** The servers' CA, in PEM. */
   readonly ca: string;
   /** Signs the agents' certificates. */
   readonly authority: Credentials;
+  /** The address from which light clients connect. */
+  readonly localAddress?: string;
 }
 
-export interface FleetProgress {
-  readonly processId: number;
-  readonly agents: number;
-  /** Of each server, by its place. */
-  readonly servedBy: readonly number[];
-  readonly served: number;
-  readonly shutOut: number;
-  /** Have got, in this round, all that they were to get by the policies at its beginning. */
-  readonly complete: number;
+export interface FleetMember {
+  readonly plan: PlannedAgent;
+  /** Starts a new client of the library, which has no TLS ticket yet. */
+  connect(options?: Partial<ConnectOptions>): Client;
+  /** Makes a client that costs far less, and subscribes to the agent's own keys once it is started. */
+  lightClient(events: LightClientEvents): LightClient;
 }
 
-/** Of one process. A server gives a handshake up after five seconds, also where its processor is not its own. */
-const handshakesAtOnce = 16;
-const problemsMax = 20;
-const nothing: Expectation = { pushed: new Set(), answered: new Set() };
-const probedEvery = 10;
-
-export class Fleet {
-  readonly #options: FleetOptions;
-  readonly #agents: FleetAgent[] = [];
-  readonly #expected = new Map<FleetAgent, Expected>();
-  #first: PolicyDocument | undefined;
-  #keys: readonly string[] = [];
-  #started = 0;
-
-  constructor(options: FleetOptions) {
-    this.#options = options;
+/** Issues the certificates. `handshakesAtOnce` limits the light clients, because a server gives up a handshake after five seconds. */
+export const prepareFleet = async (options: FleetOptions, handshakesAtOnce = 16): Promise<FleetMember[]> => {
+  const { first, end, endpoints, ca, authority, localAddress = '127.0.1.1' } = options;
+  const issuer = await AgentIssuer.of(authority);
+  const ports = endpoints.map((endpoint) => Number(new URL(endpoint).port));
+  const shared = { ports, localAddress, turnstile: new Turnstile(handshakesAtOnce) };
+  const members: FleetMember[] = [];
+  for (const plan of planAgents(first, end)) {
+    const { certificate: cert, privateKey: key } = await issuer.issue(plan);
+    members.push({
+      plan,
+      connect: (own) => connect({ endpoints, ca, cert, key, ...own }),
+      lightClient: (events) => {
+        // OpenSSL's default curve. A system's openssl.cnf may prefer another, which changes the time and memory that an agent costs.
+        const context = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3', ecdhCurve: 'X25519' });
+        const server = plan.index % ports.length;
+        return new LightClient(
+          { ...shared, name: plan.name, pattern: patternOf(plan), context, server },
+          events,
+        );
+      },
+    });
   }
-
-  /** Makes the agents and their certificates. */
-  async prepare(): Promise<void> {
-    const { first, end, authority, ca, ports, localAddress } = this.#options;
-    const issuer = await AgentIssuer.of(authority);
-    const turnstile = new Turnstile(handshakesAtOnce);
-    for (const plan of planAgents(first, end)) {
-      const credentials = await issuer.issue(plan);
-      if (usesLibrary(plan)) {
-        this.#agents.push(new LibraryAgent(plan, { ports, ca, credentials }));
-        continue;
-      }
-      const { certificate: cert, privateKey: key } = credentials;
-      // OpenSSL's default curve. A system's openssl.cnf may prefer another, which changes the time and memory that an agent costs.
-      const context = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3', ecdhCurve: 'X25519' });
-      this.#agents.push(new LightAgent(plan, context, { ports, localAddress, turnstile }));
-    }
-  }
-
-  /** What is to be received of these keys by this policy. */
-  async expect(document: PolicyDocument, keys: readonly string[]): Promise<void> {
-    this.#first = document;
-    this.#keys = keys;
-    const split = splitKeys(keys);
-    for (const agent of this.#agents) {
-      const before = expectationOf(document, agent.plan, split);
-      this.#expected.set(agent, { before, after: before });
-      // Thousands of agents and keys take seconds, and connections want to be served meanwhile.
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-  }
-
-  /** In the middle of this round the policies are going to become these. */
-  async narrow(document: PolicyDocument): Promise<void> {
-    const split = splitKeys(this.#keys);
-    for (const agent of this.#agents) {
-      const expected = this.#expected.get(agent);
-      if (expected !== undefined) expected.after = expectationOf(document, agent.plan, split);
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-  }
-
-  async beginRound(round: number): Promise<void> {
-    for (const agent of this.#agents) agent.beginRound(round);
-  }
-
-  /** Lets so many of them connect that this share has been started; gives how many these are. */
-  async start(share: number): Promise<number> {
-    const end = Math.round(this.#agents.length * share);
-    for (const agent of this.#agents.slice(this.#started, end)) agent.start();
-    this.#started = end;
-    return end;
-  }
-
-  async progress(): Promise<FleetProgress> {
-    const servedBy = this.#options.ports.map(() => 0);
-    let served = 0;
-    let shutOut = 0;
-    let complete = 0;
-    for (const agent of this.#agents) {
-      if (agent.shutOut) shutOut += 1;
-      if (agent.servedAtMs !== undefined) {
-        served += 1;
-        if (agent.server !== undefined) servedBy[agent.server] = (servedBy[agent.server] ?? 0) + 1;
-      }
-      const { before } = this.#expected.get(agent) ?? { before: nothing };
-      const { pushed, answered } = agent.record;
-      if (pushed.size >= before.pushed.size && answered.size >= before.answered.size) complete += 1;
-    }
-    return { processId: process.pid, agents: this.#agents.length, servedBy, served, shutOut, complete };
-  }
-
-  /** When those who came back since then were served again, by the machine's clock; sorted. */
-  async servedSince(sinceMs: number): Promise<readonly number[]> {
-    return this.#agents
-      .map(({ servedAtMs }) => servedAtMs ?? -Infinity)
-      .filter((atMs) => atMs > sinceMs)
-      .sort((a, b) => a - b);
-  }
-
-  async askForForeign(): Promise<ForeignReport> {
-    const document = this.#first;
-    if (document === undefined) throw new Error('the policies are not known yet');
-    let asked = 0;
-    const problems: string[] = [];
-    for (const agent of this.#agents) {
-      if (!(agent instanceof LightAgent) || agent.plan.index % probedEvery !== 0) continue;
-      const report = await askForForeign(agent, document, this.#options.agents);
-      asked += report.asked;
-      problems.push(...report.problems);
-    }
-    return { asked, problems: problems.slice(0, problemsMax) };
-  }
-
-  async sleep(): Promise<void> {
-    for (const agent of this.#sleepers()) agent.sleep();
-  }
-
-  async wake(): Promise<void> {
-    for (const agent of this.#sleepers()) agent.wake();
-  }
-
-  #sleepers(): LightAgent[] {
-    const planned = new Set(planSleepers(this.#options.agents).map(({ index }) => index));
-    return this.#agents.filter(
-      (agent): agent is LightAgent => agent instanceof LightAgent && planned.has(agent.plan.index),
-    );
-  }
-
-  async verify(report: RoundReport): Promise<Verdict> {
-    const judge = new RoundJudge(report, new Set(this.#sleepers()));
-    for (const agent of this.#agents) {
-      const expected = this.#expected.get(agent);
-      if (expected !== undefined) judge.look(agent, expected);
-    }
-    return {
-      cells: this.#agents.length * report.published.size,
-      received: judge.received,
-      withheld: judge.withheld,
-      receivedAsleep: judge.receivedAsleep,
-      closedAfterMs: judge.closedAfterMs.sort((a, b) => a - b),
-      problems: judge.problems.slice(0, problemsMax),
-    };
-  }
-
-  async stop(): Promise<void> {
-    for (const agent of this.#agents) agent.stop();
-  }
-}
+  return members;
+};

@@ -1,34 +1,29 @@
 /** An agent that uses the client library, as programs do. */
-import { connect, FuturestoreError } from '../../src/client/index.ts';
+import { FuturestoreError } from '../../src/client/index.ts';
 import type { Client, ClientState, Subscription } from '../../src/client/index.ts';
-import type { Credentials } from '../../src/lib/issuing/index.ts';
 import { machineMs } from '../support/light-client.ts';
 import { AgentRecord } from './agent-record.ts';
+import type { FleetMember } from './fleet.ts';
 import type { FleetAgent } from './fleet-agent.ts';
 import { patternOf, waitsOf } from './plan.ts';
 import type { PlannedAgent } from './plan.ts';
 
-export interface LibraryAgentOptions {
-  readonly ports: readonly number[];
-  /** PEM: of the servers. */
-  readonly ca: string;
-  readonly credentials: Credentials;
-}
-
 export class LibraryAgent implements FleetAgent {
   readonly plan: PlannedAgent;
   readonly record: AgentRecord;
-  readonly #options: LibraryAgentOptions;
+  readonly #member: FleetMember;
+  readonly #endpoints: readonly string[];
   #client: Client | undefined;
   #subscription: Subscription | undefined;
   #connected: { readonly server: number; readonly atMs: number } | undefined;
   #shutOut = false;
   #stopped = false;
 
-  constructor(plan: PlannedAgent, options: LibraryAgentOptions) {
-    this.plan = plan;
-    this.record = new AgentRecord(plan.name);
-    this.#options = options;
+  constructor(member: FleetMember, endpoints: readonly string[]) {
+    this.plan = member.plan;
+    this.record = new AgentRecord(member.plan.name);
+    this.#member = member;
+    this.#endpoints = endpoints;
   }
 
   get servedAtMs(): number | undefined {
@@ -45,12 +40,7 @@ export class LibraryAgent implements FleetAgent {
   }
 
   start(): void {
-    const { ports, ca, credentials } = this.#options;
-    const client = connect({
-      endpoints: ports.map((port) => `wss://127.0.0.1:${port}`),
-      ca,
-      cert: credentials.certificate,
-      key: credentials.privateKey,
+    const client = this.#member.connect({
       name: this.plan.name,
       connectTimeoutMs: 20_000,
       onStateChange: (state) => {
@@ -101,8 +91,7 @@ export class LibraryAgent implements FleetAgent {
     const before = this.#connected;
     this.#connected = undefined;
     if (state.kind === 'connected') {
-      const port = Number(new URL(state.endpoint).port);
-      this.#connected = { server: this.#options.ports.indexOf(port), atMs: machineMs() };
+      this.#connected = { server: this.#endpoints.indexOf(state.endpoint), atMs: machineMs() };
       return;
     }
     if (this.#stopped) return;

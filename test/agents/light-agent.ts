@@ -1,19 +1,11 @@
 /** An agent that costs little: three awaits beside its subscription. */
-import type { SecureContext } from 'node:tls';
 import type { AnswerBody, RequestBody } from '../../src/protocol/index.ts';
-import { LightClient } from '../support/light-client.ts';
-import type { PushedChange, Question } from '../support/light-client.ts';
-import type { Turnstile } from '../support/turnstile.ts';
+import type { LightClient, PushedChange, Question } from '../support/light-client.ts';
 import { AgentRecord } from './agent-record.ts';
+import type { FleetMember } from './fleet.ts';
 import type { FleetAgent } from './fleet-agent.ts';
-import { patternOf, waitsOf } from './plan.ts';
+import { waitsOf } from './plan.ts';
 import type { PlannedAgent } from './plan.ts';
-
-export interface LightAgentOptions {
-  readonly ports: readonly number[];
-  readonly localAddress: string;
-  readonly turnstile: Turnstile;
-}
 
 export class LightAgent implements FleetAgent {
   readonly plan: PlannedAgent;
@@ -21,29 +13,25 @@ export class LightAgent implements FleetAgent {
   readonly #client: LightClient;
   readonly #unanswered = new Set<string>();
 
-  constructor(plan: PlannedAgent, context: SecureContext, options: LightAgentOptions) {
-    this.plan = plan;
-    const record = new AgentRecord(plan.name);
+  constructor(member: FleetMember) {
+    this.plan = member.plan;
+    const record = new AgentRecord(member.plan.name);
     this.record = record;
-    const server = plan.index % options.ports.length;
-    this.#client = new LightClient(
-      { ...options, name: plan.name, pattern: patternOf(plan), context, server },
-      {
-        questions: () => this.#questions(),
-        changed: (change) => {
-          this.#changed(change);
-        },
-        subscriptionEnded: (code) => {
-          record.subscriptionEnd = code;
-        },
-        closed: (code) => {
-          record.ended(code);
-        },
-        problem: (text) => {
-          record.problem(text);
-        },
+    this.#client = member.lightClient({
+      questions: () => this.#questions(),
+      changed: (change) => {
+        this.#changed(change);
       },
-    );
+      subscriptionEnded: (code) => {
+        record.subscriptionEnd = code;
+      },
+      closed: (code) => {
+        record.ended(code);
+      },
+      problem: (text) => {
+        record.problem(text);
+      },
+    });
   }
 
   get servedAtMs(): number | undefined {

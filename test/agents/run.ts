@@ -6,16 +6,14 @@ import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { createAuthority } from '../../src/lib/issuing/index.ts';
 import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
-import { loadProfile } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
 import { applyPolicies } from '../support/apply-policies.ts';
 import { machineMs } from '../support/light-client.ts';
 import { ProcessCluster, sleep } from '../support/process-cluster.ts';
 import { waitedForProcessorMs } from '../support/processor-wait.ts';
+import { CheckedFleet, type FleetProgress } from './checked-fleet.ts';
+import { Crowd } from './crowd.ts';
 import { electionsIn, judgeElections } from './elections.ts';
-import type { FleetProgress } from './fleet.ts';
-import { openFleet } from './fleet-process.ts';
-import type { FleetHandle } from './fleet-process.ts';
 import { processorSeconds, residentKiB } from './memory.ts';
 import {
   bulkKeys,
@@ -86,7 +84,7 @@ const costOf = (before: ServerMemory, after: ServerMemory): number =>
 class AgentsRun {
   readonly #options: AgentsOptions;
   readonly #cluster: ProcessCluster;
-  readonly #fleets: readonly FleetHandle[];
+  readonly #crowd: Crowd<CheckedFleet>;
   readonly #policies: PolicyDocument;
   readonly #rows: (readonly [string, string])[] = [];
   readonly violations: string[] = [];
@@ -97,12 +95,12 @@ class AgentsRun {
   constructor(
     options: AgentsOptions,
     cluster: ProcessCluster,
-    fleets: readonly FleetHandle[],
+    crowd: Crowd<CheckedFleet>,
     policies: PolicyDocument,
   ) {
     this.#options = options;
     this.#cluster = cluster;
-    this.#fleets = fleets;
+    this.#crowd = crowd;
     this.#policies = policies;
   }
 
@@ -115,7 +113,7 @@ class AgentsRun {
     await this.#cluster.ready(this.#cluster.ids, phaseTimeoutMsMin);
     this.#clients = await Promise.all(Array.from({ length: publishers }, () => this.#cluster.connect()));
     await applyPolicies(this.#cluster, this.#policies, 'agents-first.yaml');
-    const preparedMs = await timed(() => this.#all((fleet) => fleet.call('prepare')));
+    const preparedMs = await timed(() => this.#crowd.call('prepare', this.#options.agents));
     await this.#expect(usualKeys(this.#options.agents));
     this.#row('certificates', `${count(this.#options.agents)} made in ${seconds(preparedMs)}`);
     await this.#connect();
@@ -130,16 +128,12 @@ class AgentsRun {
     this.#options.log(`${name.padEnd(16)} ${text}`);
   }
 
-  #all<T>(call: (fleet: FleetHandle) => Promise<T>): Promise<T[]> {
-    return Promise.all(this.#fleets.map(call));
-  }
-
   async #expect(keys: readonly string[]): Promise<void> {
-    await this.#all((fleet) => fleet.call('expect', this.#policies, keys));
+    await this.#crowd.call('expect', this.#policies, keys);
   }
 
-  async #progress(): Promise<Omit<FleetProgress, 'processId'>> {
-    const all = await this.#all((fleet) => fleet.call('progress'));
+  async #progress(): Promise<FleetProgress> {
+    const all = await this.#crowd.call('progress');
     const sum = (of: (one: FleetProgress) => number): number =>
       all.reduce((total, one) => total + of(one), 0);
     return {
@@ -151,7 +145,7 @@ class AgentsRun {
     };
   }
 
-  async #until(what: string, holds: (progress: Omit<FleetProgress, 'processId'>) => boolean): Promise<void> {
+  async #until(what: string, holds: (progress: FleetProgress) => boolean): Promise<void> {
     const timeoutMs = Math.max(phaseTimeoutMsMin, phaseTimeoutMsPerAgent * this.#options.agents);
     const endMs = performance.now() + timeoutMs;
     for (;;) {
@@ -168,12 +162,12 @@ class AgentsRun {
 
   async #beginRound(): Promise<void> {
     this.#round += 1;
-    await this.#all((fleet) => fleet.call('beginRound', this.#round));
+    await this.#crowd.call('beginRound', this.#round);
   }
 
   async #verify(phase: string, report: RoundReport): Promise<Verdict> {
     await sleep(surplusMs);
-    const all = await this.#all((fleet) => fleet.call('verify', report));
+    const all = await this.#crowd.call('verify', report);
     this.violations.push(...all.flatMap(({ problems }) => problems.map((problem) => `${phase}: ${problem}`)));
     const sum = (of: (one: Verdict) => number): number => all.reduce((total, one) => total + of(one), 0);
     return {
@@ -216,7 +210,7 @@ class AgentsRun {
   }
 
   async #start(share: number): Promise<void> {
-    const started = await this.#all((fleet) => fleet.call('start', share));
+    const started = await this.#crowd.call('start', share);
     const total = started.reduce((sum, one) => sum + one, 0);
     await this.#until('all are connected', ({ served }) => served === total);
   }
@@ -265,7 +259,7 @@ class AgentsRun {
       'values',
       `${count(publication.revisions.size)} published, ${count(verdict.received)} received in ${seconds(ms)}; ${count(verdict.cells)} cells compared`,
     );
-    const foreign = await this.#all((fleet) => fleet.call('askForForeign'));
+    const foreign = await this.#crowd.call('askForForeign');
     this.violations.push(...foreign.flatMap(({ problems }) => problems));
     const asked = foreign.reduce((sum, one) => sum + one.asked, 0);
     this.#row('foreign keys', `${count(asked)} requests, all refused without a hint`);
@@ -298,7 +292,7 @@ class AgentsRun {
     await this.#until('all are served again', ({ served, servedBy: now }) => {
       return served === agents && now[this.#cluster.ids.indexOf(id)] === 0;
     });
-    const since = await this.#all((fleet) => fleet.call('servedSince', killedAtMs));
+    const since = await this.#crowd.call('servedSince', killedAtMs);
     const back = since
       .flat()
       .map((atMs) => atMs - killedAtMs)
@@ -333,10 +327,10 @@ class AgentsRun {
     const keys = [...usualKeys(agents), ...bulkKeys(agents)];
     const narrowed = policiesNarrowed(this.#policies, agents);
     await this.#expect(keys);
-    await this.#all((fleet) => fleet.call('narrow', narrowed));
+    await this.#crowd.call('narrow', narrowed);
     // The bulk is of the last generation at once, so that its values are distinguished from those of rounds before.
     await this.#beginRound();
-    await this.#all((fleet) => fleet.call('sleep'));
+    await this.#crowd.call('sleep');
     const bulk = new Publication(this.#clients, bulkKeys(agents), this.#round, 0);
     await bulk.done;
     const usual = new Publication(this.#clients, usualKeys(agents), this.#round, roundMs);
@@ -357,7 +351,7 @@ class AgentsRun {
     });
     await applyPolicies(this.#cluster, narrowed, 'agents-narrowed.yaml');
     const narrowedAt = (await (this.#clients[0] as Client).access()).revision;
-    await this.#all((fleet) => fleet.call('wake'));
+    await this.#crowd.call('wake');
     await usual.done;
     await this.#until('the revoked are out', ({ shutOut, served }) => {
       return shutOut === leaving.length && served === agents - leaving.length;
@@ -395,10 +389,7 @@ class AgentsRun {
 
   /** Of servers and agents, for want of a processor: the longest. */
   #waitedMs(): number {
-    const pids = [
-      ...this.#serverIds().map((id) => this.#cluster.processId(id)),
-      ...this.#fleets.map(({ processId }) => processId),
-    ];
+    const pids = [...this.#serverIds().map((id) => this.#cluster.processId(id)), ...this.#crowd.processIds];
     return Math.max(...pids.map(waitedForProcessorMs));
   }
 }
@@ -419,24 +410,13 @@ export const runAgents = async (options: AgentsOptions): Promise<AgentsReport> =
   const { agents, processes } = options;
   const authority = await createAuthority('agents', Date.now());
   const cluster = await ProcessCluster.create();
-  const { ca } = loadProfile(cluster.path('admin.yaml'));
   const base = parse(readFileSync(cluster.path('policy.yaml'), 'utf8')) as PolicyDocument;
-  const each = Math.ceil(agents / processes);
-  const fleets = Array.from({ length: processes }, (_, index) =>
-    openFleet({
-      agents,
-      first: index * each,
-      end: Math.min(agents, (index + 1) * each),
-      ports: cluster.ids.map((id) => cluster.port + id - 1),
-      localAddress: `127.0.1.${index + 1}`,
-      ca,
-      authority,
-    }),
-  );
-  const made = new AgentsRun(options, cluster, fleets, policiesAtFirst(base, authority.certificate));
+  const agentsPerProcess = Math.ceil(agents / processes);
+  const crowd = new Crowd(CheckedFleet, cluster, { authority, agents, agentsPerProcess });
+  const made = new AgentsRun(options, cluster, crowd, policiesAtFirst(base, authority.certificate));
   let isSound = false;
   const end = (): void => {
-    for (const fleet of fleets) void fleet.close();
+    void crowd.close();
     void cluster.stop();
   };
   options.signal?.addEventListener('abort', end);
@@ -445,7 +425,7 @@ export const runAgents = async (options: AgentsOptions): Promise<AgentsReport> =
     isSound = made.violations.length === 0;
   } finally {
     options.signal?.removeEventListener('abort', end);
-    await Promise.all(fleets.map((fleet) => fleet.close()));
+    await crowd.close();
     if (isSound) await cluster.close();
     else await cluster.stop();
   }
