@@ -31,13 +31,14 @@ const patternProbes = (pattern: string): Probe[] => [
   },
 ];
 
-const writeProbe = (key: string): Probe => ({
+/** A session remembers a refusal, so a write with a used `sequence` would get the earlier answer. */
+const writeProbe = (key: string, sequence: number): Probe => ({
   verb: 'resolve',
   on: key,
   body: {
     kind: 'write',
-    sequence: 1,
-    answeredBelow: 1,
+    sequence,
+    answeredBelow: sequence,
     operations: [
       {
         kind: 'resolve',
@@ -83,8 +84,8 @@ export const askForForeign = async (
     ...['nodes/**', 'nodes/*/in/**', `nodes/${other}/**`, `nodes/${name}/**`, '**', 'shared/*'].flatMap(
       patternProbes,
     ),
-    writeProbe(`nodes/${name}/in/address`),
-    writeProbe(`nodes/${other}/out/x`),
+    writeProbe(`nodes/${name}/in/address`, 1),
+    writeProbe(`nodes/${other}/out/x`, 2),
   ];
   const problems: string[] = [];
   const told = new Map<string, string>();
