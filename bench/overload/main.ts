@@ -25,15 +25,16 @@ const options = new Command('npm run bench -- overload')
   .option('--storm <n>', 'agents in each storm', count, 2_000)
   .option('--memory <MiB>', "each server's memory limit", count, 1_024)
   .option('--slowest <ms>', "the longest that an ordinary agent's write and read may take", count, 10_000)
+  .option('--threads', 'run each gateway in a thread, even on two cores')
   .option('--no-threads', 'run the gateways on the main threads')
   .parse()
-  .opts<Record<'seconds' | 'agents' | 'storm' | 'memory' | 'slowest', number> & { threads: boolean }>();
+  .opts<Record<'seconds' | 'agents' | 'storm' | 'memory' | 'slowest', number> & { threads?: boolean }>();
 
 const prefix = memoryLimitPrefix(options.memory);
 const authority = await createAuthority('agents', Date.now());
 const cluster = await ProcessCluster.create({
   env: serverMallocVariables,
-  settings: { gateway: { workers: options.threads ? 1 : 0 } },
+  settings: { gateway: { workers: options.threads === undefined ? 'auto' : Number(options.threads) } },
 });
 const flooder = new LibraryCrowd(cluster, authority, 0, 1);
 const ordinary = new LibraryCrowd(cluster, authority, 1, options.agents);
