@@ -1,8 +1,8 @@
 // Changes that the bundler makes to the code. Each one fails the build if it doesn't apply.
 import { isBuiltin } from 'node:module';
-import { dirname, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 
-/** @import { Plugin } from 'rolldown' */
+/** @import { OutputChunk, Plugin } from 'rolldown' */
 
 /**
  * Modules find files by `import.meta.url`. It keeps the value that it would have if each module had its own file in dist/.
@@ -43,6 +43,31 @@ export const externalLevelDb = () => {
     buildEnd: (error) => {
       if (error === undefined && !isApplied)
         throw new Error('classic-level no longer loads ./binding: update scripts/bundle-plugins.mjs');
+    },
+  };
+};
+
+/**
+ * Points a script's `import()` of these bundles' entry points at their files, instead of bundling them again.
+ * @param {string} source The directory whose layout dist/ has.
+ * @param {readonly OutputChunk[]} chunks
+ * @returns {Plugin}
+ */
+export const bundledApart = (source, chunks) => {
+  const entries = chunks.filter(({ isEntry }) => isEntry);
+  const unused = new Set(entries);
+  return {
+    name: 'bundled-apart',
+    resolveDynamicImport: (name, importer = '') => {
+      const entry = entries.find(({ facadeModuleId }) => facadeModuleId === join(dirname(importer), name));
+      if (entry === undefined) return null;
+      unused.delete(entry);
+      return { id: relative(dirname(importer), join(source, entry.fileName)), external: 'absolute' };
+    },
+    buildEnd: (error) => {
+      const [missed] = unused;
+      if (error === undefined && missed !== undefined)
+        throw new Error(`nothing imports ${missed.facadeModuleId}: update scripts/bundle.mjs`);
     },
   };
 };

@@ -3,7 +3,13 @@
 import { dirname, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { bundlePages } from './bundle-pages.mjs';
-import { externalLevelDb, lazyBuiltins, moduleUrls, urlsInCommonJs } from './bundle-plugins.mjs';
+import {
+  bundledApart,
+  externalLevelDb,
+  lazyBuiltins,
+  moduleUrls,
+  urlsInCommonJs,
+} from './bundle-plugins.mjs';
 import { read, root } from './files.mjs';
 import { licenceFile, thirdPartyFiles } from './third-party.mjs';
 
@@ -21,6 +27,8 @@ const scripts = [
   'cli/daemons/orchestrator-thread',
   'cli/daemons/upkeep-thread',
 ];
+/** What the command imports for a simple read or write. */
+const fastPaths = ['cli/futures/quick-read', 'cli/futures/quick-write'];
 /** The process that executes an order. Running relays of older versions start it by this path, too. */
 const runner = 'relay/orders/runner';
 
@@ -66,19 +74,38 @@ const refuseImportedScripts = (chunks) => {
   }
 };
 
+// With the hash, a process that is running never loads a part of another version.
+const chunkFileNames = 'chunks/[name]-[hash].js';
+
+/**
+ * A fast path shares no chunks with the program, so it has a few files with only the functions that it calls.
+ * @param {string} name
+ */
+const fastPath = (name) =>
+  chunksOf(
+    { input: join(source, `${name}.ts`), plugins: [moduleUrls(source), lazyBuiltins], transform },
+    { entryFileNames: chunkFileNames, chunkFileNames },
+  );
+
 const commandAndLibrary = async () => {
+  const apart = (await Promise.all(fastPaths.map(fastPath))).flat();
   const entries = [...library, ...scripts];
   const chunks = await chunksOf(
     {
       input: Object.fromEntries(entries.map((entry) => [entry, join(source, `${entry}.ts`)])),
-      plugins: [moduleUrls(source), externalLevelDb(), lazyBuiltins, urlsInCommonJs],
+      plugins: [
+        bundledApart(source, apart),
+        moduleUrls(source),
+        externalLevelDb(),
+        lazyBuiltins,
+        urlsInCommonJs,
+      ],
       transform,
     },
-    // With the hash, a process that is running never loads a part of another version.
-    { chunkFileNames: 'chunks/[name]-[hash].js' },
+    { chunkFileNames },
   );
   refuseImportedScripts(chunks);
-  return chunks;
+  return [...chunks, ...apart];
 };
 
 /** Every order waits for this process to start. It shares no chunks and is CommonJS, which halves the time that Node.js needs for that. */

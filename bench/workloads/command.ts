@@ -13,7 +13,6 @@ import { clientOf, type RunningFuturestore } from '../systems/futurestore.ts';
 import type { Conditions, Measured, SystemsWorkload } from '../workload.ts';
 
 const key = 'nodes/web1/out/command';
-const runsInARow = 10;
 
 /** With this variable, Node.js 20 reads all public authorities before any program begins, which more than doubles its start. */
 const extraAuthorities = 'NODE_EXTRA_CA_CERTS';
@@ -25,25 +24,29 @@ const childrenMs = (): number => {
   return (user + system) * 10;
 };
 
-/** The processor time of one call: the mean of ten, and of three such rows the least. */
-const callMs = (
-  { quick }: Conditions,
-  program: string,
-  args: readonly string[],
-  variables: Readonly<Record<string, string>> = {},
-): number => {
-  const rows = Array.from({ length: quick ? 1 : 3 }, () => {
-    const before = childrenMs();
-    for (let call = 0; call < runsInARow; call += 1) {
-      const { status, stderr } = spawnSync(program, args, {
-        env: { ...process.env, [extraAuthorities]: undefined, ...variables },
-        encoding: 'utf8',
-      });
-      if (status !== 0) throw new Error(`${program} ${args.join(' ')} failed: ${stderr}`);
-    }
-    return (childrenMs() - before) / runsInARow;
+type Call = readonly [program: string, args: readonly string[], variables?: Readonly<Record<string, string>>];
+
+const onceMs = ([program, args, variables]: Call): number => {
+  const before = childrenMs();
+  const { status, stderr } = spawnSync(program, args, {
+    env: { ...process.env, [extraAuthorities]: undefined, ...variables },
+    encoding: 'utf8',
   });
-  return Math.min(...rows);
+  if (status !== 0) throw new Error(`${program} ${args.join(' ')} failed: ${stderr}`);
+  return childrenMs() - before;
+};
+
+/** The mean processor time of each call. The calls take turns, so that a change in the machine's speed affects all alike. */
+const callsMs = <Name extends string>(
+  { quick }: Conditions,
+  calls: Record<Name, Call>,
+): Record<Name, number> => {
+  const turns = quick ? 10 : 30;
+  const means: Record<string, number> = {};
+  for (let turn = 0; turn < turns; turn += 1)
+    for (const [name, call] of Object.entries<Call>(calls))
+      means[name] = (means[name] ?? 0) + onceMs(call) / turns;
+  return means;
 };
 
 /** From the start of its process until it answers. */
@@ -75,16 +78,21 @@ const futurestore = async (system: RunningFuturestore, conditions: Conditions): 
   const { node } = system.cluster;
   const relay = await MeasuredRelay.start(system.cluster);
   const direct = { FUTURESTORE_PROFILE: system.profile };
+  const relayed = { FUTURESTORE_SOCKET: relay.socket };
+  const write = [command, 'resolve', key, 'value', '--supersede'];
   try {
+    const calls = callsMs(conditions, {
+      'Node.js alone': [node, ['--eval', '0']],
+      'the version': [node, [command, '--version']],
+      completion: [node, [command, 'complete-words', '--', 'ge']],
+      get: [node, [command, 'get', key], direct],
+      'get through a relay': [node, [command, 'get', key], relayed],
+      'a write': [node, write, direct],
+      'a write through a relay': [node, write, relayed],
+    });
     return {
-      'Node.js alone': callMs(conditions, node, ['--eval', '0']),
-      'the version': callMs(conditions, node, [command, '--version']),
-      completion: callMs(conditions, node, [command, 'complete-words', '--', 'ge']),
-      get: callMs(conditions, node, [command, 'get', key], direct),
-      'get through a relay': callMs(conditions, node, [command, 'get', key], {
-        FUTURESTORE_SOCKET: relay.socket,
-      }),
-      'a write': callMs(conditions, node, [command, 'resolve', key, 'value', '--supersede'], direct),
+      ...calls,
+      'a write, of a get': (100 * calls['a write']) / calls.get,
       [start]: await serverStartMs(node),
     };
   } finally {
@@ -100,22 +108,26 @@ const etcd = async (system: RunningEtcd, conditions: Conditions): Promise<Measur
   const places = [`--endpoints=${system.endpoints.join(',')}`, ...(system.ca ? [`--cacert=${ca}`] : [])];
   const api = { ETCDCTL_API: '3' };
   try {
-    return await Promise.resolve({
-      'a write': callMs(conditions, 'etcdctl', [...places, 'put', key, 'value'], api),
-      'the version': callMs(conditions, 'etcdctl', ['version'], api),
-      get: callMs(conditions, 'etcdctl', [...places, 'get', key], api),
-    });
+    return await Promise.resolve(
+      callsMs(conditions, {
+        'a write': ['etcdctl', [...places, 'put', key, 'value'], api],
+        'the version': ['etcdctl', ['version'], api],
+        get: ['etcdctl', [...places, 'get', key], api],
+      }),
+    );
   } finally {
     rmSync(directory, { recursive: true });
   }
 };
 
 const consul = ({ places }: RunningConsul, conditions: Conditions): Promise<Measured> =>
-  Promise.resolve({
-    'a write': callMs(conditions, 'consul', ['kv', 'put', ...places, key, 'value']),
-    'the version': callMs(conditions, 'consul', ['version']),
-    get: callMs(conditions, 'consul', ['kv', 'get', ...places, key]),
-  });
+  Promise.resolve(
+    callsMs(conditions, {
+      'a write': ['consul', ['kv', 'put', ...places, key, 'value']],
+      'the version': ['consul', ['version']],
+      get: ['consul', ['kv', 'get', ...places, key]],
+    }),
+  );
 
 export const commandWorkload: SystemsWorkload = {
   name: 'command',
@@ -127,6 +139,8 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'get', unit: 'ms', better: 'less', limit: 130 },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
+    { name: 'a write through a relay', unit: 'ms', better: 'less' },
+    { name: 'a write, of a get', unit: '%', better: 'less', limit: 120 },
     { name: start, unit: 'ms', better: 'less' },
   ],
   futurestore,

@@ -1,7 +1,7 @@
 /** Assembles all commands, runs one, and converts every failure into an exit code and one line of text. */
 import { Command, CommanderError } from 'commander';
 import type { CommandEnvironment } from './command/environment.ts';
-import { describeError, EndedWith, exitCodes, UsageError } from './command/exit-codes.ts';
+import { EndedWith, exitCodes, reportError, UsageError } from './command/exit-codes.ts';
 import { helpGroups, overview } from './command/overview.ts';
 import { packageVersion } from './package-version.ts';
 
@@ -235,10 +235,6 @@ export const run = async (
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.done;
     if (error instanceof EndedWith) return error.exit;
-    const safeError =
-      takesSecret && error instanceof UsageError ? new UsageError(error.redactedMessage) : error;
-    const { line, exit } = describeError(safeError, isClient);
-    environment.stderr.write(`futurestore: ${line}\n`);
-    return exit;
+    return reportError(environment, error, { isClient, takesSecret });
   }
 };

@@ -90,6 +90,8 @@ export type {
 export { loadProfile, relayOfProfile, sectionOfProfile } from './profile.ts';
 export type { Profile, ProfileSection } from './profile.ts';
 export type { RequestOptions, WriteName, WriteOptions } from './requests.ts';
+/** @internal */
+export { learnServers } from './server-memory.ts';
 export type { SeenStore } from './rewinds.ts';
 export type { LastingSession } from './session.ts';
 export type { SealedResult } from './sealed/index.ts';

@@ -54,11 +54,12 @@ export class RequestSender {
     options: WriteOptions,
   ): Promise<R> {
     warnOfMisnamedOptions(options);
-    const { timeoutMs = this.#defaultTimeoutMs, signal, name } = options;
+    const { timeoutMs = this.#defaultTimeoutMs, signal, name, sentIn } = options;
     return this.#engine.request(content, convert, {
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(signal === undefined ? {} : { signal }),
       ...(name === undefined ? {} : { name }),
+      ...(sentIn === undefined ? {} : { sentIn }),
     });
   }
 

@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import process from 'node:process';
 import type { ClientLogger } from './base/index.ts';
-import type { LearnedServers, ServerMemory } from './connection/index.ts';
+import { KnownServers, type LearnedServers, type ServerMemory } from './connection/index.ts';
 import type { Profile } from './profile.ts';
 
 const isLearned = (data: unknown): data is LearnedServers =>
@@ -23,7 +23,7 @@ const isLearned = (data: unknown): data is LearnedServers =>
 /** The file is named after the profile's endpoints and CA, so a profile that is pointed at other servers starts afresh. */
 export function serverMemoryIn(
   directory: string,
-  { endpoints, ca }: Profile,
+  { endpoints, ca }: Pick<Profile, 'endpoints' | 'ca'>,
   logger: ClientLogger | undefined,
 ): ServerMemory {
   const checksum = createHash('sha256').update(JSON.stringify([endpoints.toSorted(), ca]));
@@ -52,4 +52,17 @@ export function serverMemoryIn(
       }
     },
   };
+}
+
+/** For a program that has connected to `endpoint` without a client: stores what a client would have learned from the welcome. */
+export function learnServers(
+  directory: string,
+  profile: Pick<Profile, 'endpoints' | 'ca'>,
+  endpoint: string,
+  welcome: LearnedServers,
+): void {
+  new KnownServers(profile.endpoints, serverMemoryIn(directory, profile, undefined)).learnFrom(
+    endpoint,
+    welcome,
+  );
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
-import { SocketError } from '../../src/cli/command/relay-client.ts';
+import { SocketError } from '../../src/cli/command/relay-http.ts';
 import { isRebootCommand } from '../../src/cli/turns/reboots.ts';
 import { resolveOperation } from '../../src/client/index.ts';
 import { FuturestoreError, type Future, type Operation } from '../../src/protocol/index.ts';

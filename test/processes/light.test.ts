@@ -1,5 +1,5 @@
 /** What people and nodes notice of Futurestore's size. These numbers do not depend on how busy the machine is. */
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MeasuredRelay } from '../support/measured-relay.ts';
@@ -17,8 +17,7 @@ const sourcesLoaded = async (
   name: string,
   use: (directory: string) => Promise<void>,
 ): Promise<readonly string[]> => {
-  const directory = cluster.path(`loaded-by-${name}`);
-  mkdirSync(directory);
+  const directory = mkdtempSync(cluster.path(`loaded-by-${name}-`));
   await use(directory);
   const urlsIn = (file: string): readonly string[] => {
     const { result } = JSON.parse(readFileSync(join(directory, file), 'utf8')) as {
@@ -57,10 +56,14 @@ test('a server loads neither the certificate library nor the dashboard', async (
   expect(matching(issuing, /@peculiar/)).not.toEqual([]);
 });
 
-test('a write loads only the client library, and a plain get not even that', async () => {
-  const write = await sourcesOf('resolve', 'a/key', 'value');
+test('a write loads only the client library, and a plain write or get not even that', async () => {
+  const write = await sourcesOf('declare', 'a/key', '--timeout', '1m');
   expect(write).toContain('src/cli/futures/write-commands.ts');
   expect(matching(write, /@peculiar|^src\/(store|relay|dashboard|orchestration)\//)).toEqual([]);
+  // If a busy server needs a second to answer, the library rightly takes over.
+  const heavySources = async (): Promise<readonly string[]> =>
+    matching(await sourcesOf('resolve', 'a/key', 'value', '--ttl', '1h'), /node_modules|^src\/client\//);
+  await expect.poll(heavySources).toEqual([]);
   const get = await sourcesOf('get', 'a/key');
   expect(get).toContain('src/cli/futures/quick-read.ts');
   expect(matching(get, /node_modules|^src\/client\//)).toEqual([]);

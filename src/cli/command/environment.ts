@@ -88,7 +88,11 @@ export interface FuturesClient {
     key: string,
     options: RequestOptions & { readonly as?: string; readonly ttlMs?: number },
   ): Promise<Claim>;
-  batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
+  /** `sentIn`: the session in which this write has already been sent to a server. */
+  batch(
+    operations: readonly Operation[],
+    options: RequestOptions & { readonly sentIn?: string },
+  ): Promise<WriteResult>;
   /** `sealedFor`: the readers who can decrypt the value, as node names or selectors such as role=web. */
   resolveSealed(
     operation: Resolve,

@@ -1,5 +1,6 @@
 /** Maps error codes to exit codes, and to advice for users of the command. */
 import type { ErrorCode, Rejection } from '../../protocol/index.ts';
+import type { CommandEnvironment } from './environment.ts';
 
 /** Public interface: scripts act on these. */
 export const exitCodes = {
@@ -139,4 +140,17 @@ export const describeError = (
   const { exit, advice } = exitsByCode[error.code];
   const omitsAdvice = advice === undefined || !withAdvice || 'hasAdvice' in error || 'expired' in error;
   return { line: oneLine(omitsAdvice ? error.message : `${error.message} (${advice})`), exit };
+};
+
+/** Prints why a command has failed, and returns the exit code. Client commands get advice, and input that may be secret is not quoted. */
+export const reportError = (
+  { stderr }: Pick<CommandEnvironment, 'stderr'>,
+  error: unknown,
+  { isClient, takesSecret }: { readonly isClient: boolean; readonly takesSecret: boolean },
+): ExitCode => {
+  const safeError =
+    takesSecret && error instanceof UsageError ? new UsageError(error.redactedMessage) : error;
+  const { line, exit } = describeError(safeError, isClient);
+  stderr.write(`futurestore: ${line}\n`);
+  return exit;
 };

@@ -1,4 +1,4 @@
-/** The locations of a client command's profile. It imports nothing else from the program, so `quick-read.ts` can use it. */
+/** The locations of a client command's profile. It imports nothing else from the program, so `quick-route.ts` can use it. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { CommandEnvironment } from './environment.ts';

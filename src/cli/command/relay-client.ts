@@ -1,10 +1,9 @@
 /** The client for commands that go through this machine's relay: HTTP with JSON over its Unix socket. */
 import { once } from 'node:events';
-import { request as httpRequest } from 'node:http';
-import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import type { Claim, Mirror, Stream, StreamRequest } from '../../client/index.ts';
-import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
 import type {
   ClusterStatus,
   Future,
@@ -19,13 +18,20 @@ import type {
 import type { SubscriptionEvent, FuturesClient } from './environment.ts';
 import { claimThroughRelay } from './relay-claim.ts';
 import type { JsonClaim } from './relay-claim.ts';
+import {
+  committedResult,
+  isHangUp,
+  openRequest,
+  requestJson,
+  slackMs,
+  SocketError,
+  writeToRelay,
+} from './relay-http.ts';
+import type { RelayRequest, WriteAnswer } from './relay-http.ts';
 import { errorFromJson, eventFromJson, futureFromJson, operationAsJson } from './relay-json.ts';
 import type { JsonError, JsonEvent, JsonFuture } from './relay-json.ts';
 import { mirrorThroughRelay } from './relay-mirror.ts';
 import { RelayStream } from './relay-stream.ts';
-
-/** How much longer than the request's own time limit the relay may take to answer. */
-const slackMs = 5_000;
 
 /** The response to GET /v1/status. */
 export interface RelayStatus {
@@ -38,17 +44,6 @@ export interface RelayStatus {
   readonly last_error?: JsonError;
 }
 
-interface RelayRequest {
-  readonly method: 'GET' | 'POST';
-  readonly path: string;
-  /** Sent as JSON, unless it is bytes. */
-  readonly body?: Readonly<Record<string, unknown>> | Uint8Array;
-  readonly timeoutMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
-  /** Whether this is a write. The relay queues writes, so one can take effect even if the connection is lost. */
-  readonly writes?: boolean;
-}
-
 interface AwaitManyOptions {
   readonly atLeast: number;
   readonly timeoutMs?: number;
@@ -57,48 +52,12 @@ interface AwaitManyOptions {
 
 type SealedResult = OperationResult & { readonly sealedFor: readonly string[] };
 
-/** The response to a write. It has no result if the servers did not answer in time, and the write is still in the relay's queue. */
-interface WriteAnswer<Result> {
-  readonly result?: Result;
-  readonly message?: string;
-}
-
 /** The response to a read. */
 interface ReadAnswer {
   readonly future?: JsonFuture;
   readonly futures?: readonly JsonFuture[];
   readonly from?: 'cache';
 }
-
-const committedResult = <Result>({ result, message }: WriteAnswer<Result>): Result => {
-  if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
-  return result;
-};
-
-/** The relay's socket cannot be used. `hasAdvice` stops the command from adding its usual advice about profiles and servers. */
-export class SocketError extends FuturestoreError {
-  readonly hasAdvice = true;
-}
-
-/** The relay has closed the connection: it was stopped or killed, or has too many connections. */
-const isHangUp = (error: unknown): boolean =>
-  error instanceof Error && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
-
-const socketErrorOf = (socket: string, error: NodeJS.ErrnoException, writes: boolean): FuturestoreError => {
-  const why = error.code ?? error.message;
-  if (writes && isHangUp(error)) {
-    const text =
-      `the relay at ${socket} closed the connection without responding (${why}), and the write may still be sent: ` +
-      'check that the relay is running, then read the key';
-    return new SocketError('UNAVAILABLE', text, { cause: error });
-  }
-  if (error.code === 'EACCES' || error.code === 'EPERM') {
-    const text = `permission denied for the relay at ${socket} (${why}): add this user to the socket's group (see --group in futurestore relay --help)`;
-    return new SocketError('PERMISSION_DENIED', text, { cause: error });
-  }
-  const text = `the relay at ${socket} cannot be reached (${why}): check that it is running, or use --profile to connect without it`;
-  return new SocketError('UNAVAILABLE', text, { cause: error });
-};
 
 export class RelayClient implements FuturesClient {
   readonly cachedKeys = new Set<string>();
@@ -227,10 +186,7 @@ export class RelayClient implements FuturesClient {
       throw new FuturestoreError('INVALID_ARGUMENT', 'the relay accepts only one operation at a time');
     // A tied future is rejected when its producer is gone. The lease ties it to this process instead of the longer-lived relay.
     const lease = operation.kind === 'declare' && operation.tied ? await this.#ownLease() : undefined;
-    const body = { ...operationAsJson(operation), lifeline: lease, timeout_ms: timeoutMs };
-    const path = `/v1/${operation.kind}`;
-    const answer = await this.#requestJson({ method: 'POST', path, body, timeoutMs, writes: true });
-    const result = committedResult(answer as WriteAnswer<OperationResult>);
+    const result = await writeToRelay(this.#socket, operation, timeoutMs, lease);
     return { revision: result.revision, results: [result] };
   }
 
@@ -423,54 +379,14 @@ export class RelayClient implements FuturesClient {
         : { kind: 'waiting', lastError: errorFromJson(status.last_error) };
   }
 
-  async #requestJson(call: RelayRequest): Promise<unknown> {
-    const chunks: Buffer[] = [];
-    for await (const chunk of await this.#open(call)) chunks.push(chunk as Buffer);
-    return JSON.parse(Buffer.concat(chunks).toString()) as unknown;
+  #requestJson(call: RelayRequest): Promise<unknown> {
+    return requestJson(this.#socket, call);
   }
 
-  /** The response, if its status is one of success. Throws the error that it contains otherwise. */
-  async #open(call: RelayRequest): Promise<IncomingMessage> {
-    const response = await this.#send(call);
-    const status = response.statusCode ?? 0;
-    if (status >= 200 && status < 300) return response;
-    const chunks: Buffer[] = [];
-    for await (const chunk of response) chunks.push(chunk as Buffer);
-    throw errorFromJson(failureIn(Buffer.concat(chunks).toString(), this.#socket, status));
-  }
-
-  #send({ method, path, body, timeoutMs, signal, writes = false }: RelayRequest): Promise<IncomingMessage> {
-    return new Promise((resolve, reject) => {
-      const payload = body === undefined || body instanceof Uint8Array ? body : JSON.stringify(body);
-      const request: ClientRequest = httpRequest({
-        socketPath: this.#socket,
-        method,
-        path,
-        agent: false,
-        headers: payload === undefined ? {} : headersFor(payload),
-        ...(signal !== undefined && { signal }),
-        ...(timeoutMs !== undefined && { timeout: Math.min(timeoutMs + slackMs, timerMsMax) }),
-      });
-      request.once('response', resolve);
-      request.once('timeout', () => {
-        const late = `the relay at ${this.#socket} did not respond within ${timeoutMs ?? 0} ms`;
-        request.destroy(new FuturestoreError('TIMED_OUT', late));
-      });
-      request.once('error', (error) => {
-        const isTimeoutOrAbort = error instanceof FuturestoreError || signal?.aborted === true;
-        reject(isTimeoutOrAbort ? error : socketErrorOf(this.#socket, error, writes));
-      });
-      request.end(payload);
-    });
+  #open(call: RelayRequest): Promise<IncomingMessage> {
+    return openRequest(this.#socket, call);
   }
 }
-
-const headersFor = (payload: string | Uint8Array): OutgoingHttpHeaders => ({
-  // The relay takes a request without a user agent for the first release's command, which does not understand 202 (write queued).
-  'user-agent': 'futurestore',
-  'content-type': typeof payload === 'string' ? 'application/json' : 'application/octet-stream',
-  'content-length': Buffer.byteLength(payload),
-});
 
 /** Whether the relay lacks the route. NOT_FOUND can also come from a node, but only the relay's message mentions the OpenAPI document. */
 const isUnknownRoute = (error: unknown): boolean =>
@@ -483,15 +399,4 @@ const queryOf = (parameters: Readonly<Record<string, string | number | boolean |
   for (const [name, value] of Object.entries(parameters))
     if (value !== undefined) query.append(name, String(value));
   return query.size === 0 ? '' : `?${query.toString()}`;
-};
-
-const failureIn = (text: string, socket: string, status: number): JsonError => {
-  try {
-    const { error } = JSON.parse(text) as { readonly error: JsonError };
-    if (typeof error.code === 'string') return error;
-  } catch {
-    // Not JSON: reported below.
-  }
-  const message = `the process listening on ${socket} is not a relay: it returned HTTP status ${status}`;
-  return { code: 'VERSION_NOT_SUPPORTED', message };
 };

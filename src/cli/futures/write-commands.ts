@@ -1,131 +1,28 @@
 /** The commands declare, resolve, reject, claim, delete and touch. */
 import type { Command } from 'commander';
 import type { Claim } from '../../client/index.ts';
-import { defaultContentType, limits, rejectionCodes, resolveTo } from '../../protocol/index.ts';
-import type { Operation, OperationResult, Preconditions } from '../../protocol/index.ts';
 import type { PatternOptions } from '../bulk/delete-pattern.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import {
   clientCommand,
   collectRepeated,
-  durationOption,
-  failure,
   optionalDuration,
   timeoutOf,
-  wholeNumber,
   withFuturesClient,
   writeJson,
 } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
-import { keyProblem } from '../../protocol/scopes/index.ts';
-import { asText, escapeForTerminal, writtenAsJson } from '../command/output.ts';
-import { standardInput } from '../command/standard-input.ts';
-
-interface WriteOptions extends ClientOptions {
-  readonly ifRevision?: string;
-}
-
-const preconditionsOf = (options: WriteOptions): Preconditions =>
-  options.ifRevision === undefined ? {} : { ifRevision: wholeNumber('--if-revision', options.ifRevision, 1) };
-
-type Result = OperationResult & { readonly sealedFor?: readonly string[] };
-
-const resultLine = (operation: Operation, result: Result): string => {
-  if (operation.kind === 'delete') {
-    return result.unchanged
-      ? `${operation.key} did not exist`
-      : `${operation.key} is deleted (revision ${result.revision})`;
-  }
-  const stateText = result.unchanged ? `was already ${result.state}` : `is ${result.state}`;
-  const readersText = result.sealedFor === undefined ? '' : `, sealed for ${result.sealedFor.join(', ')}`;
-  return `${operation.key} ${stateText} (generation ${result.generation}, revision ${result.revision})${escapeForTerminal(readersText)}`;
-};
-
-const write = async (
-  environment: CommandEnvironment,
-  options: ClientOptions,
-  operation: Operation,
-  sealedFor?: readonly string[],
-): Promise<void> => {
-  const timeoutMs = await timeoutOf(options);
-  await withFuturesClient(environment, options, async (client) => {
-    const result: Result | undefined =
-      sealedFor !== undefined && operation.kind === 'resolve'
-        ? await client.resolveSealed(operation, sealedFor, { timeoutMs })
-        : (await client.batch([operation], { timeoutMs })).results[0];
-    if (result === undefined)
-      throw new Error("the server's response to a write has no result: please report this bug");
-    if (options.json === true) await writeJson(environment, writtenAsJson(operation.key, result));
-    else environment.stdout.write(`${resultLine(operation, result)}\n`);
-  });
-};
-
-/** Node.js reads arguments as UTF-8, and puts this character in place of bytes that are not. */
-const replacementCharacter = '\ufffd';
-
-/** The argument, or with '-' all of standard input, byte for byte. */
-const readValue = async (environment: CommandEnvironment, argument: string): Promise<Uint8Array> => {
-  if (argument.includes(replacementCharacter)) {
-    const text = 'the value is not UTF-8 text: pipe it to standard input, and pass - as the value';
-    throw await failure('INVALID_ARGUMENT', text);
-  }
-  if (argument !== '-') return Buffer.from(argument);
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of standardInput(environment)) {
-    chunks.push(chunk);
-    length += chunk.byteLength;
-    if (length > limits.valueBytesMax) {
-      throw await failure(
-        'VALUE_TOO_LARGE',
-        `standard input exceeds the maximum value size of ${limits.valueBytesMax} bytes`,
-      );
-    }
-  }
-  return Buffer.concat(chunks);
-};
-
-interface DeclareOptions extends WriteOptions {
-  readonly deadline?: string;
-  readonly renew?: true;
-}
-
-const declare = async (
-  environment: CommandEnvironment,
-  key: string,
-  options: DeclareOptions,
-): Promise<void> =>
-  write(environment, options, {
-    kind: 'declare',
-    key,
-    preconditions: preconditionsOf(options),
-    renew: options.renew === true,
-    ...(await optionalDuration('deadlineMs', '--deadline', options.deadline)),
-    // A tied future would be rejected as soon as this command ends.
-    tied: false,
-  });
-
-interface SettleOptions extends WriteOptions {
-  readonly ttl?: string;
-  readonly supersede?: true;
-}
-
-interface ResolveOptions extends SettleOptions {
-  readonly sensitive?: true;
-  readonly contentType?: string;
-  readonly sealedFor?: readonly string[];
-}
-
-/**
- * Checks the key before the client library does, because the library's error message quotes the key. If the user has
- * swapped the two arguments, that text is the value, which may be secret.
- */
-const checkKey = async (key: string): Promise<void> => {
-  const problem = keyProblem(key);
-  if (problem !== undefined)
-    throw await failure('INVALID_KEY', `the first argument must be a key, but it ${problem}`);
-};
+import { escapeForTerminal } from '../command/output.ts';
+import {
+  declareOperation,
+  deleteOperation,
+  rejectOperation,
+  resolveOperation,
+  touchOperation,
+  write,
+} from './writes.ts';
+import type { DeclareOptions, RejectOptions, ResolveOptions, TouchOptions, WriteOptions } from './writes.ts';
 
 const resolve = async (
   environment: CommandEnvironment,
@@ -133,41 +30,10 @@ const resolve = async (
   argument: string,
   options: ResolveOptions,
 ): Promise<void> => {
-  await checkKey(key);
-  const ttl = await optionalDuration('ttlMs', '--ttl', options.ttl);
-  const preconditions = preconditionsOf(options);
-  const value = await readValue(environment, argument);
-  const contentType = asText(value) === undefined ? 'application/octet-stream' : defaultContentType;
-  const operation = resolveTo(key, value, {
-    preconditions,
-    contentType: options.contentType ?? contentType,
-    sensitive: options.sensitive === true,
-    ...ttl,
-    supersede: options.supersede === true,
-  });
+  const operation = await resolveOperation(environment, key, argument, options);
   // Even an empty --sealed-for goes to `resolveSealed`, which refuses it, so that the value is never written unencrypted.
-  const readers = options.sealedFor?.flatMap((names) => names.split(','));
-  await write(environment, options, operation, readers);
-};
-
-interface RejectOptions extends SettleOptions {
-  readonly message: string;
-  readonly code?: string;
-}
-
-const reject = async (
-  environment: CommandEnvironment,
-  key: string,
-  options: RejectOptions,
-): Promise<void> => {
-  await write(environment, options, {
-    kind: 'reject',
-    key,
-    preconditions: preconditionsOf(options),
-    rejection: { code: options.code ?? rejectionCodes.unspecified, message: options.message },
-    ...(await optionalDuration('ttlMs', '--ttl', options.ttl)),
-    supersede: options.supersede === true,
-  });
+  const sealedFor = options.sealedFor?.flatMap((names) => names.split(','));
+  await write(environment, options, operation, { sealedFor });
 };
 
 interface ClaimOptions extends ClientOptions {
@@ -213,7 +79,7 @@ const deleteKeys = async (
   if (key === undefined) throw misuse("missing required argument 'key'");
   if ((options.dryRun ?? options.yes ?? options.unchangedSince) !== undefined)
     throw misuse('--dry-run, --yes and --unchanged-since need --pattern');
-  return write(environment, options, { kind: 'delete', key, preconditions: preconditionsOf(options) });
+  return write(environment, options, deleteOperation(key, options));
 };
 
 const writeCommand = (program: Command, name: string): Command =>
@@ -230,7 +96,9 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .argument('<key>')
     .option('--deadline <duration>', 'reject the future if it has no value after this duration')
     .option('--renew', 'start a new generation if the current one is settled')
-    .action((key: string, options: DeclareOptions) => declare(environment, key, options));
+    .action(async (key: string, options: DeclareOptions) =>
+      write(environment, options, await declareOperation(key, options)),
+    );
   settleCommand(program, 'resolve')
     .description('set the value of a key')
     .argument('<key>')
@@ -253,7 +121,9 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .argument('<key>')
     .requiredOption('--message <text>', 'the reason')
     .option('--code <code>', 'an error code for programs: capital letters, digits and _ (default: REJECTED)')
-    .action((key: string, options: RejectOptions) => reject(environment, key, options));
+    .action(async (key: string, options: RejectOptions) =>
+      write(environment, options, await rejectOperation(key, options)),
+    );
   clientCommand(program, 'claim')
     .description('elect one of several clients: the first to claim the key wins')
     .argument('<key>')
@@ -283,12 +153,7 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .description('set how long a settled key stays fresh, counted from now')
     .argument('<key>')
     .requiredOption('--ttl <duration>', 'how long, such as 30s or 24h')
-    .action(async (key: string, options: WriteOptions & { readonly ttl: string }) =>
-      write(environment, options, {
-        kind: 'touch',
-        key,
-        preconditions: preconditionsOf(options),
-        ttlMs: await durationOption('--ttl', options.ttl),
-      }),
+    .action(async (key: string, options: TouchOptions) =>
+      write(environment, options, await touchOperation(key, options)),
     );
 };

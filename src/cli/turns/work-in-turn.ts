@@ -11,7 +11,7 @@ import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type { CommandEnvironment, FuturesClient } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
-import { SocketError } from '../command/relay-client.ts';
+import { SocketError } from '../command/relay-http.ts';
 import { notFoundExitCode, runCheck, PreforkedCommand, type ProcessExit, type Output } from './children.ts';
 import { isRebootCommand, watchForShutdown } from './reboots.ts';
 import { pause, retryTransient, turnAccess } from './turn-access.ts';

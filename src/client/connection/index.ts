@@ -11,6 +11,7 @@ export { Connection } from './connection.ts';
 export type { ConnectionOptions } from './connection.ts';
 export { DialPacer } from './dial-pacer.ts';
 export { endpointProblem } from './endpoints.ts';
+export { KnownServers } from './known-servers.ts';
 export type { LearnedServers, ServerMemory } from './known-servers.ts';
 export type { ClientIdentity, Link } from './link.ts';
 export { NodeSocket } from './node-socket.ts';

@@ -59,7 +59,7 @@ export class KnownServers {
     if (mismatch?.kind === 'second_cluster') this.#hasMetSecondCluster = true;
     if (mismatch !== undefined) return mismatch;
     if (welcome.foundingId !== undefined) this.#founding = welcome;
-    if (this.#memory !== undefined && this.endpoints.includes(endpoint)) this.#learnFrom(endpoint, welcome);
+    if (this.#memory !== undefined && this.endpoints.includes(endpoint)) this.learnFrom(endpoint, welcome);
     return undefined;
   }
 
@@ -80,7 +80,7 @@ export class KnownServers {
   }
 
   /** The client learns servers only if it has connected to an address that the cluster advertises. */
-  #learnFrom(endpoint: string, { clusterId, endpoints: advertisedEndpoints }: Welcome): void {
+  learnFrom(endpoint: string, { clusterId, endpoints: advertisedEndpoints }: LearnedServers): void {
     if (advertisedEndpoints.some((candidate) => isSameEndpoint(candidate, endpoint))) {
       this.#replaceLearned({ clusterId, endpoints: this.#learnableEndpoints(advertisedEndpoints) });
     } else if (!this.#isLearned(endpoint)) {

@@ -1,11 +1,12 @@
-/** Asks a server for the value of one key, with as little code as possible. See `quick-read.ts`. */
+/** Talks to one server with as little code as possible, for `quick-read.ts` and `quick-write.ts`. */
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
-import { connect, type SecureContextOptions } from 'node:tls';
+import { connect } from 'node:tls';
 import { packageVersion } from '../package-version.ts';
 import { quickAwaitTimeoutMs, httpBodyOf, sendAndReadAnswer, type ReadRequest } from './quick-read-relay.ts';
+import type { ServerRoute } from './quick-route.ts';
 
-/** Encodes a WebSocket text frame. The mask is zero: masking protects proxies, which cannot see inside TLS anyway. */
+/** Encodes a WebSocket text frame of less than 64 KiB. The mask is zero: masking protects proxies, which cannot see inside TLS anyway. */
 const frameOf = (text: string): Buffer => {
   const bytes = Buffer.from(text);
   // 0x81: a final text frame. 0xfe: masked, with a 16-bit length. Then two bytes for the length, and four for the mask.
@@ -45,43 +46,17 @@ const textsIn = (received: Buffer): readonly string[] => {
   return texts;
 };
 
-interface ServerFuture {
-  readonly state: string;
-  readonly value?: string;
-  readonly contentType: string;
-}
-
-interface ServerFrame {
-  readonly answers?: readonly {
-    readonly get?: { readonly future?: ServerFuture };
-    readonly await?: { readonly futures: readonly ServerFuture[] };
-  }[];
-}
-
-const sealedType = 'application/vnd.futurestore.sealed+json';
-
-const requestOf = ({ verb, key }: ReadRequest): object =>
-  verb === 'get'
-    ? { id: 1, get: { key } }
-    : { id: 1, timeoutMs: quickAwaitTimeoutMs, await: { alternatives: [{ keys: [key] }] } };
-
-/** Undefined until the answer has arrived. Throws if it has no value, or a sealed (encrypted) one, which needs the full program. */
-const valueIn = (frames: Buffer): Buffer | undefined => {
-  const [answer] = textsIn(frames).flatMap((text) => (JSON.parse(text) as ServerFrame).answers ?? []);
-  if (answer === undefined) return undefined;
-  const { state, value = '', contentType } = answer.get?.future ?? answer.await?.futures[0] ?? {};
-  if (state !== 'RESOLVED' || contentType === sealedType) throw new Error('no value');
-  return Buffer.from(value, 'base64');
-};
-
 const switchingProtocolsStatus = 101;
 
-/** Speaks WebSocket by hand, with the protocol's JSON encoding. Undefined on any failure, so that the full program takes over. */
-export const readFromServer = (
-  endpoint: string,
-  credentials: Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>,
-  request: ReadRequest,
-): Promise<Buffer | undefined> => {
+/**
+ * Speaks WebSocket by hand, with the protocol's JSON encoding. Sends `firstRequest`, and passes each of the server's frames to `onFrame`,
+ * which returns undefined to wait for more, and throws to give up. Undefined on any failure of the connection.
+ */
+export const talkToServer = <Result>(
+  { endpoint, credentials }: ServerRoute,
+  firstRequest: object,
+  onFrame: (frame: unknown, send: (request: object) => void) => Result | undefined,
+): Promise<Result | undefined> => {
   const { host, hostname, port } = new URL(endpoint);
   // A URL has brackets around an IPv6 address.
   const name = hostname.replace(/^\[|\]$/g, '');
@@ -107,16 +82,53 @@ export const readFromServer = (
     'Sec-WebSocket-Protocol: futurestore.v1.json',
     '\r\n',
   ].join('\r\n');
-  let isRequestSent = false;
-  // The callback gets all bytes received so far. It returns undefined to wait for more, and throws to give up.
+  const send = (request: object, hello?: object): void =>
+    void socket.write(frameOf(JSON.stringify({ hello, requests: [request] })));
+  let isHelloSent = false;
+  let handledFrames = 0;
+  // The callback gets all bytes received so far.
   return sendAndReadAnswer(socket, upgrade, (received) => {
     const frames = httpBodyOf(received, switchingProtocolsStatus);
     if (frames === undefined) return undefined;
-    if (!isRequestSent) {
-      const hello = { clientName: 'futurestore', clientVersion: packageVersion() };
-      socket.write(frameOf(JSON.stringify({ hello, requests: [requestOf(request)] })));
-      isRequestSent = true;
+    if (!isHelloSent) send(firstRequest, { clientName: 'futurestore', clientVersion: packageVersion() });
+    isHelloSent = true;
+    for (const text of textsIn(frames).slice(handledFrames)) {
+      handledFrames += 1;
+      const result = onFrame(JSON.parse(text), send);
+      if (result !== undefined) return result;
     }
-    return valueIn(frames);
+    return undefined;
   });
 };
+
+interface ServerFuture {
+  readonly state: string;
+  readonly value?: string;
+  readonly contentType: string;
+}
+
+interface ServerFrame {
+  readonly answers?: readonly {
+    readonly get?: { readonly future?: ServerFuture };
+    readonly await?: { readonly futures: readonly ServerFuture[] };
+  }[];
+}
+
+const sealedType = 'application/vnd.futurestore.sealed+json';
+
+const requestOf = ({ verb, key }: ReadRequest): object =>
+  verb === 'get'
+    ? { id: 1, get: { key } }
+    : { id: 1, timeoutMs: quickAwaitTimeoutMs, await: { alternatives: [{ keys: [key] }] } };
+
+/** Undefined until the answer has arrived. Throws if it has no value, or a sealed (encrypted) one, which needs the full program. */
+const valueIn = (frame: unknown): Buffer | undefined => {
+  const [answer] = (frame as ServerFrame).answers ?? [];
+  if (answer === undefined) return undefined;
+  const { state, value = '', contentType } = answer.get?.future ?? answer.await?.futures[0] ?? {};
+  if (state !== 'RESOLVED' || contentType === sealedType) throw new Error('no value');
+  return Buffer.from(value, 'base64');
+};
+
+export const readFromServer = (route: ServerRoute, request: ReadRequest): Promise<Buffer | undefined> =>
+  talkToServer(route, requestOf(request), valueIn);
