@@ -8,9 +8,15 @@ import { LibraryFleet } from './library-fleet.ts';
 const agentsPerProcess = 500;
 
 export class LibraryCrowd extends Crowd<LibraryFleet> {
-  /** `first` is the number of the first agent. */
-  constructor(cluster: ProcessCluster, authority: Credentials, first: number, agents: number) {
-    super(LibraryFleet, cluster, { authority, first, agents, agentsPerProcess });
+  /** `first` is the number of the first agent. `endpoints` replace the servers' own. */
+  constructor(
+    cluster: ProcessCluster,
+    authority: Credentials,
+    first: number,
+    agents: number,
+    endpoints?: readonly string[],
+  ) {
+    super(LibraryFleet, cluster, { authority, first, agents, agentsPerProcess, endpoints });
   }
 
   /** Connects all agents, or about `count` of them, about `atOnce` at a time. Returns how many seconds that took. */

@@ -14,6 +14,7 @@ import { matcherWorkload } from './matcher.ts';
 import { readWorkloads } from './read.ts';
 import { relayWorkload } from './relay.ts';
 import { replaceWorkload } from './replace.ts';
+import { returningWorkload } from './returning.ts';
 import { sameJobWorkloads } from './same-job.ts';
 import { scopedWorkload } from './scoped.ts';
 import { settleWorkloads } from './settle.ts';
@@ -33,6 +34,7 @@ export const workloads: readonly Workload[] = [
   ...sizingWorkloads,
   floodWorkload,
   connectStormWorkload,
+  returningWorkload,
   stormWorkload,
   failoverWorkload,
   restartWorkload,

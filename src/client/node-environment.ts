@@ -211,7 +211,10 @@ class NodeEnvironment implements ClientEnvironment {
   readonly #proxy: string | undefined;
   readonly #loadSeals: () => Promise<Seals>;
   #seals: Promise<Seals> | undefined;
-  /** The last TLS ticket of each endpoint. A resumed handshake costs the server half as much. */
+  /**
+   * The last TLS ticket of each endpoint. It must not be offered to another one: a resumed handshake has no certificate, so nothing would
+   * show that the server may use that address.
+   */
   readonly #tickets = new Map<string, Buffer>();
   /** The context under which `#tickets` were issued. */
   #ticketsContext: SecureContext | undefined;

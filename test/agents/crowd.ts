@@ -19,6 +19,8 @@ export interface CrowdOptions {
   readonly first?: number;
   readonly agents: number;
   readonly agentsPerProcess: number;
+  /** Default: those of the servers. */
+  readonly endpoints?: readonly string[] | undefined;
 }
 
 interface FleetHandle {
@@ -48,7 +50,8 @@ export class Crowd<Fleet extends object> {
 
   constructor(kind: FleetKind<Fleet>, cluster: ProcessCluster, options: CrowdOptions) {
     const { authority, first: firstOfAll = 0, agents, agentsPerProcess } = options;
-    const { endpoints, ca } = loadProfile(cluster.path('admin.yaml'));
+    const { endpoints: ofServers, ca } = loadProfile(cluster.path('admin.yaml'));
+    const endpoints = options.endpoints ?? ofServers;
     for (let first = firstOfAll; first < firstOfAll + agents; first += agentsPerProcess) {
       const end = Math.min(first + agentsPerProcess, firstOfAll + agents);
       // One address has only 28,000 ports.

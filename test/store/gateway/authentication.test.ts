@@ -338,6 +338,15 @@ describe('a resumed TLS session', () => {
     expect(await (await resumed(rig, ticket)).closed).toBe(1006);
   });
 
+  test('is refused if its certificate has expired in the meantime', async () => {
+    const rig = await start({});
+    const ticket = await ticketOf(rig);
+    rig.clock.wallAheadMs =
+      Date.parse(new X509Certificate(rig.world.web1.cert).validTo) + 3_600_000 - Date.now();
+    const taken = await resumed(rig, ticket);
+    expect([taken.reused, await taken.closed]).toEqual([true, 4501]);
+  });
+
   test('is refused if its certificate was revoked in the meantime', async () => {
     const { puppet, web1 } = await theWorld();
     const revoked = [new X509Certificate(web1.cert).serialNumber];

@@ -64,8 +64,8 @@ const bufferedChunksMax = 8 * 1024;
 const fragmentsMax = 4 * 1024;
 
 /**
- * How long a TLS session can be resumed. When a server dies, its agents come to the others all at once, from
- * connections that may be hours old. Resuming halves the cost of a handshake. The identity is judged anew each time.
+ * How long a TLS session can be resumed. After a restart, or behind a load balancer, agents return to the same address all at once,
+ * from connections that may be hours old. The identity is judged anew each time.
  */
 const ticketLifetimeSeconds = 24 * 3600;
 
