@@ -134,6 +134,9 @@ const statusToMessage = ({
   }),
 });
 
+type NullableFields<Fields> = { [Name in keyof Fields]: Fields[Name] | null };
+
+/** The encoder skips null. Omitting a field instead would give the object another shape, and deoptimise the encoder. */
 const batchToMessage = ({
   raft,
   forward,
@@ -148,7 +151,7 @@ const batchToMessage = ({
   waitsAnswer,
   policyQuestion,
   policyAnswer,
-}: PeerBatch): FrameProperties => ({
+}: PeerBatch): NullableFields<FrameProperties> => ({
   raft: raft.map(raftToProtobuf),
   forward: [...forward],
   forwardTerm: asWhole(forwardTerm),
@@ -196,7 +199,7 @@ const frameToMessage = (frame: PeerFrame): FrameProperties => {
     case 'hello':
       return { hello: helloToMessage(frame.hello) };
     case 'batch':
-      return batchToMessage(frame.batch);
+      return batchToMessage(frame.batch) as FrameProperties;
     case 'chunk': {
       const { term, point, part } = frame.stream;
       return { chunk: { term, point: snapshotPointToMessage(point), ...part } };

@@ -218,6 +218,7 @@ const serverOn = async (
       start: () => Promise.resolve(),
       setMembers: () => undefined,
       send: () => false,
+      resetLinks: () => undefined,
       sendSnapshot: () => Promise.reject(new Error('nobody needs a snapshot')),
       sendStream: () => false,
       closeStreams: () => undefined,
