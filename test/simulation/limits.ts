@@ -65,9 +65,9 @@ export const countRefusals = (
     if (command.kind !== 'write' || result?.kind !== 'failed') continue;
     const { code, message } = result.failure;
     if (command.refusal !== undefined) happenings.add(`refusal logged: ${command.refusal.code}`);
-    else if (code === 'QUOTA_EXCEEDED' && command.limits !== undefined)
-      happenings.add(
-        message.includes('size limit') ? 'refused by the size limit' : 'refused by a quota of the file',
-      );
+    else if (code === 'QUOTA_EXCEEDED') {
+      const quota = command.limits?.quotas === undefined ? 'an applied quota' : 'a quota of the file';
+      happenings.add(`refused by ${message.includes('size limit') ? 'the size limit' : quota}`);
+    }
   }
 };

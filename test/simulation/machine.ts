@@ -346,8 +346,14 @@ export class Machine {
   get #logger(): Logger {
     return {
       ...silentLogger,
-      warn: (_fields, message) => {
-        if (message.includes('too slow to lead')) this.#world.counts.add('slow leader hands over');
+      warn: (fields, message) => {
+        const { counts, plan } = this.#world;
+        if (message.includes('failed to send a snapshot')) counts.add('snapshot not delivered');
+        if (message.includes('too few others to lead')) counts.add('handover: too few connections');
+        if (!message.includes('too slow to lead')) return;
+        const { diskBusyMs = 0, lateMs = 0 }: { diskBusyMs?: number; lateMs?: number } = fields;
+        const isDisk = diskBusyMs - lateMs > plan.electionTimeoutMs / 4;
+        counts.add(`handover: ${isDisk ? 'slow disk' : 'paused process'}`);
       },
     };
   }

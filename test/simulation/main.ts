@@ -5,12 +5,16 @@ import { fileURLToPath } from 'node:url';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { writeHistory } from '../history/index.ts';
 import { fleetThemes } from './fleet/themes.ts';
-import { flagsOf, planOf, type Mode } from './modes.ts';
+import { nameOfCase, planOf, type Case, type Mode } from './modes.ts';
+import { storeMutations } from './mutations/list.ts';
 import type { Plan } from './plan.ts';
 import { run, type RunResult } from './run.ts';
 import { benchPlan } from './scenario.ts';
 import { shrink } from './shrink.ts';
-import { Totals, type Statistics } from './statistics.ts';
+import { rareBranches, reachProblem, reachText } from './slice/branches.ts';
+import { readSlice, sliceFile, writeSlice } from './slice/cases.ts';
+import { casesForMutations, findSlice } from './slice/find.ts';
+import { Counts, countsOf, Totals, type Statistics } from './statistics.ts';
 
 interface Options extends Mode {
   readonly seed: number;
@@ -21,13 +25,14 @@ interface Options extends Mode {
   readonly plan?: string;
   readonly shrink: number;
   readonly counters?: boolean;
+  readonly slice?: boolean;
+  readonly findSlice?: boolean;
   readonly bench?: boolean;
   readonly worker?: boolean;
 }
 
 /** What a worker process reports about one seed. */
-interface Report {
-  readonly seed: number;
+interface Report extends Case {
   readonly statistics: Statistics;
   readonly failure: RunResult['failure'];
 }
@@ -35,6 +40,8 @@ interface Report {
 const shownLines = 60;
 const progressEveryMs = 5000;
 const traceBufferCharacters = 1024 * 1024;
+
+const otherChoices = ['seed', 'seeds', 'plan', 'relays', 'theme', 'liveness', 'readers', 'trace', 'history'];
 
 const whole =
   (least: number) =>
@@ -74,6 +81,17 @@ const optionsOf = (argv: readonly string[]): Options =>
         '--readers',
         'runs only the programs that subscribe, mirror, claim and use a relay',
       ).conflicts(['relays', 'theme', 'liveness']),
+    )
+    .addOption(
+      new Option('--slice', `runs the seeds in ${sliceFile}, which must reach every rare branch`).conflicts(
+        otherChoices,
+      ),
+    )
+    .addOption(
+      new Option('--find-slice', 'chooses these seeds again, in one process').conflicts([
+        ...otherChoices,
+        'slice',
+      ]),
     )
     .option('--counters', 'prints how often each fault, operation and event occurred')
     .option('--bench', 'measures the speed, with five servers under load and no faults')
@@ -124,14 +142,12 @@ const concerning = ({ trace, failure }: RunResult): readonly string[] => {
   return lines.slice(-shownLines);
 };
 
-const tellOfFailure = async (plan: Plan, result: RunResult, options: Options): Promise<void> => {
-  const rerunsMax = options.shrink;
+const tellOfFailure = async (plan: Plan, mode: Mode, result: RunResult, rerunsMax: number): Promise<void> => {
   const { failure, seed } = result;
   if (failure === undefined) return;
   console.log(`\nSEED ${seed} FAILED after ${(failure.atMs / 1000).toFixed(3)} s: ${failure.check}`);
   console.log(`  ${failure.problem}`);
-  const flags = [...flagsOf(options), '--seed', seed].join(' ');
-  console.log(`  reproduce it: npm run simulate -- ${flags} --trace trace-${seed}.txt`);
+  console.log(`  reproduce it: npm run simulate -- ${nameOfCase({ seed, mode })} --trace trace-${seed}.txt`);
   if (rerunsMax === 0) return;
   const shrunk = await shrink(run, plan, result, rerunsMax);
   const file = `plan-${seed}.json`;
@@ -148,11 +164,18 @@ const tellOfFailure = async (plan: Plan, result: RunResult, options: Options): P
   for (const line of concerning(shrunk.result)) console.log(`  ${line}`);
 };
 
-const work = (options: Options): void => {
-  process.on('message', (seed: number) => {
-    run(planOf(seed, options)).then(
+const casesOf = (options: Options): readonly Case[] => {
+  if (options.slice === true) return readSlice();
+  if (options.findSlice === true) return casesForMutations(storeMutations);
+  const length = options.plan === undefined ? options.seeds : 1;
+  return Array.from({ length }, (_, at) => ({ seed: options.seed + at, mode: options }));
+};
+
+const work = (): void => {
+  process.on('message', ({ seed, mode }: Case) => {
+    run(planOf(seed, mode)).then(
       ({ statistics, failure }) => {
-        const report: Report = { seed, statistics, failure };
+        const report: Report = { seed, mode, statistics, failure };
         process.send?.(report);
       },
       (error: unknown) => {
@@ -164,26 +187,24 @@ const work = (options: Options): void => {
 };
 
 /** Hands out seeds to processes, and calls `done` with each report as it arrives. */
-const runInProcesses = (options: Options, done: (report: Report) => void): Promise<void> =>
+const runInProcesses = (
+  cases: readonly Case[],
+  jobs: number,
+  done: (report: Report) => void,
+): Promise<void> =>
   new Promise((resolve, reject) => {
-    const { seed, seeds, jobs } = options;
-    let next = seed;
-    let left = seeds;
-    const end = seed + seeds;
-    for (let job = 0; job < Math.min(jobs, seeds); job += 1) {
-      const child = fork(fileURLToPath(import.meta.url), ['--worker', ...flagsOf(options)], {
+    let next = 0;
+    let left = cases.length;
+    for (let job = 0; job < Math.min(jobs, cases.length); job += 1) {
+      const child = fork(fileURLToPath(import.meta.url), ['--worker'], {
         execArgv: process.execArgv,
       });
-      let current: number | undefined;
+      let current: Case | undefined;
       const give = (): void => {
-        if (next >= end) {
-          current = undefined;
-          child.disconnect();
-          return;
-        }
-        current = next;
+        current = cases[next];
         next += 1;
-        child.send(current);
+        if (current === undefined) child.disconnect();
+        else child.send(current);
       };
       child.on('message', (report: Report) => {
         left -= 1;
@@ -193,7 +214,7 @@ const runInProcesses = (options: Options, done: (report: Report) => void): Promi
       });
       child.on('exit', (code) => {
         if (current !== undefined)
-          reject(new Error(`the process that ran seed ${current} ended with ${code}`));
+          reject(new Error(`the process that ran ${nameOfCase(current)} ended with ${code}`));
       });
       give();
     }
@@ -224,56 +245,73 @@ const bench = async (): Promise<void> => {
 const main = async (): Promise<void> => {
   const options = optionsOf(process.argv.slice(2));
   if (options.worker === true) {
-    work(options);
+    work();
     return;
   }
   if (options.bench === true) {
     await bench();
     return;
   }
-  const startedMs = performance.now();
-  const totals = new Totals();
-  const failed: number[] = [];
-  const single = options.plan !== undefined || options.seeds === 1;
+  const cases = casesOf(options);
+  const single = cases.length === 1;
   if (!single && (options.trace !== undefined || options.history !== undefined)) {
     console.error('--trace and --history work for one seed only: leave out --seeds');
     process.exitCode = 2;
     return;
   }
+  const startedMs = performance.now();
+  const totals = new Totals();
+  const failed: Case[] = [];
+  let reach = new Counts();
   let shownAtMs = startedMs;
-  const count = ({ seed, statistics, failure }: Report): void => {
-    totals.add(seed, statistics);
-    if (failure !== undefined) failed.push(seed);
+  const count = ({ statistics, failure, ...one }: Report): void => {
+    totals.add(one.seed, statistics);
+    reach.merge(countsOf(statistics).toObject());
+    if (failure !== undefined) failed.push(one);
     if (single || performance.now() - shownAtMs < progressEveryMs) return;
     shownAtMs = performance.now();
-    console.log(`${totals.seeds} of ${options.seeds} seeds run, ${failed.length} failed`);
+    const all = options.findSlice === true ? '' : ` of ${cases.length}`;
+    console.log(`${totals.seeds}${all} seeds run, ${failed.length} failed`);
   };
-  if (!single) console.log(`running seeds ${options.seed} to ${options.seed + options.seeds - 1}`);
-  if (single || options.jobs === 1) {
-    for (let seed = options.seed; seed < options.seed + (single ? 1 : options.seeds); seed += 1) {
-      const plan =
-        options.plan === undefined
-          ? planOf(seed, options)
-          : (JSON.parse(readFileSync(options.plan, 'utf8')) as Plan);
-      const result = await runOne(plan, options);
-      count(result);
-      await tellOfFailure(plan, result, options);
-    }
+  const runHere = async (one: Case): Promise<Counts> => {
+    const plan =
+      options.plan === undefined
+        ? planOf(one.seed, one.mode)
+        : (JSON.parse(readFileSync(options.plan, 'utf8')) as Plan);
+    const result = await runOne(plan, options);
+    count({ ...one, statistics: result.statistics, failure: result.failure });
+    await tellOfFailure(plan, one.mode, result, options.shrink);
+    return countsOf(result.statistics);
+  };
+  const isSlice = options.slice === true || options.findSlice === true;
+  if (!single && !isSlice)
+    console.log(`running seeds ${options.seed} to ${options.seed + options.seeds - 1}`);
+  if (options.findSlice === true) {
+    const found = await findSlice(cases, rareBranches, runHere);
+    reach = found.counts;
+    writeSlice(found.cases);
+    console.log(`${sliceFile} now has ${found.cases.length} seeds`);
+  } else if (single || options.jobs === 1) {
+    for (const one of cases) await runHere(one);
   } else {
-    await runInProcesses(options, (report) => {
+    await runInProcesses(cases, options.jobs, (report) => {
       count(report);
       const { seed, failure } = report;
       if (failure === undefined) return;
       console.log(`seed ${seed} failed (${failure.check}); details follow at the end`);
     });
-    for (const seed of failed) {
-      const plan = planOf(seed, options);
-      await tellOfFailure(plan, await run(plan), options);
+    for (const { seed, mode } of failed) {
+      const plan = planOf(seed, mode);
+      await tellOfFailure(plan, mode, await run(plan), options.shrink);
     }
   }
   console.log(`\n${totals.rulesText}`);
   if (options.counters === true) console.log(totals.table(performance.now() - startedMs));
-  const { ok, text } = totals.verdict(failed);
+  if (isSlice) console.log(`\n${reachText(reach)}`);
+  const { ok, text } = totals.verdict(
+    failed.map(({ seed }) => seed),
+    isSlice ? reachProblem(reach, options.findSlice === true) : undefined,
+  );
   console.log(`\n${text}`);
   if (!ok) process.exitCode = 1;
 };

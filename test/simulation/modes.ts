@@ -26,3 +26,12 @@ export const flagsOf = ({ liveness, readers, relays, theme }: Mode): readonly st
   ...(relays === true ? ['--relays'] : []),
   ...(theme === undefined ? [] : ['--theme', theme]),
 ];
+
+/** One run. */
+export interface Case {
+  readonly seed: number;
+  readonly mode: Mode;
+}
+
+/** The options of `npm run simulate` that repeat it. */
+export const nameOfCase = ({ seed, mode }: Case): string => [...flagsOf(mode), '--seed', seed].join(' ');

@@ -63,6 +63,13 @@ export const withSequel = (first: Statistics, sequel: Statistics): Statistics =>
   rules: sumOfRules(first.rules, sequel.rules),
 });
 
+/** Faults, operations and happenings together. */
+export const countsOf = ({ faults, operations, happenings }: Statistics): Counts => {
+  const counts = new Counts();
+  for (const part of [faults, operations, happenings]) counts.merge(part);
+  return counts;
+};
+
 /** The sums over many runs. */
 export class Totals {
   seeds = 0;
@@ -103,11 +110,13 @@ export class Totals {
     return countsText(this.#rules).join('\n');
   }
 
-  /** The last line of the output. */
-  verdict(failed: readonly number[]): { readonly ok: boolean; readonly text: string } {
+  /** The last line of the output. `otherProblem` fails a run in which every seed has passed. */
+  verdict(failed: readonly number[], otherProblem?: string): { readonly ok: boolean; readonly text: string } {
     const seeds = `${this.seeds} ${this.seeds === 1 ? 'seed' : 'seeds'}`;
     const problem =
-      failed.length > 0 ? `${failed.length} of ${seeds} failed: ${failed.join(', ')}` : this.undecided;
+      failed.length > 0
+        ? `${failed.length} of ${seeds} failed: ${failed.join(', ')}`
+        : (this.undecided ?? otherProblem);
     if (problem !== undefined) return { ok: false, text: `FAILED: ${problem}` };
     const minutes = (this.simulatedMs / 60_000).toFixed(1);
     const seconds = (this.processorMs / 1000).toFixed(1);

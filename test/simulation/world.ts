@@ -32,6 +32,7 @@ import { Dependents } from './dependents.ts';
 import { Faults } from './faults.ts';
 import { Fleet } from './fleet/fleet.ts';
 import { startRestoredServer } from './fleet/restore.ts';
+import { GracePauses } from './grace-pauses.ts';
 import { countRefusals } from './limits.ts';
 import { Machine, textOf, type AnswerJudge, type MachineMember, type MachineWorld } from './machine.ts';
 import { Operator } from './operator.ts';
@@ -87,6 +88,7 @@ export class World {
   readonly consensus = new ConsensusChecks();
   readonly state = new StateChecks();
   readonly clusterTime = new ClusterTimeChecks();
+  readonly #gracePauses = new GracePauses(this.happenings);
   readonly #answers = new Map<string, string>();
   readonly #machines: Machine[] = [];
   readonly #machineById = new Map<number, Machine>();
@@ -437,7 +439,8 @@ export class World {
   }
 
   /** A server takes cluster time from its leader, or from any peer while it knows no leader. */
-  #received(to: number, from: number, { raft, clusterTimeMs }: PeerBatch): void {
+  #received(to: number, from: number, { raft, clusterTimeMs, status }: PeerBatch): void {
+    if (status !== undefined) this.#gracePauses.heard(status);
     for (const message of raft) this.judge(() => this.consensus.received(message));
     if (clusterTimeMs === undefined) return;
     const server = this.#machineById.get(to)?.process?.server;

@@ -1,6 +1,7 @@
 /** Tests of modules that `npm run test:slow` runs instead of `npm test`, because they take more than about three seconds. */
 export const slowFiles: readonly string[] = [
   '{ci,watchdog}',
+  'scripts/verify',
   'bench/bundled-node',
   'cli/{acl-commands,cert-commands,dev,json-option,member-commands,packaging,read-commands}',
   'cli/{restored-access,server-warnings,snapshot-commands,taken-settings,turn-commands,versions}',
@@ -34,7 +35,8 @@ export const slowFiles: readonly string[] = [
   'relay/{attached-programs,cache,command,copied-directory,files,followed-output,leases,node-facts}',
   'relay/{offline-node,order-start,orders,processes,programs,puppet-tasks,queue,reboot,requests}',
   'relay/{expired-writes,outage,runner-processes,signed-plans,silent-servers,streams,turns}',
-  'simulation/**/*',
+  'simulation/{elsewhere,faults,outsiders,races,rest,runs,turn-takers}',
+  'simulation/{fleet/fleet,mutations/trial-process}',
   'store/disk/{contract,crashes,damage,encrypted-file,level-engine,level-faults,level-rows,power-failures}',
   'store/disk/{snapshot-file,torn-tails}',
   'store/feed/model',

@@ -46,3 +46,6 @@ export const mutations: readonly Mutation[] = [
   ...streamMutations,
   ...readerMutations,
 ];
+
+/** Those in the servers and the client library. */
+export const storeMutations = mutations.filter(({ file }) => /^(store|client)\//.test(file));

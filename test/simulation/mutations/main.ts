@@ -2,16 +2,23 @@
  * npm run mutate: tests the simulation. Each known bug is put into a copy of the code, and the simulation has to find it
  * within a number of seeds. Exits with 1 if it misses one, or if the code fails without any bug.
  */
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Command } from 'commander';
-import { mutations } from './list.ts';
+import { Command, Option } from 'commander';
+import { Random } from '../random.ts';
+import { readSlice } from '../slice/cases.ts';
+import { isFound, tryAsVerify, type Verdict } from './as-verify.ts';
+import { mutations, storeMutations } from './list.ts';
 import type { Mutation } from './mutation.ts';
+import { QuickTests } from './quick-tests.ts';
 import { seedsFor } from './seeds.ts';
-import { Workshop, type Trial } from './workshop.ts';
+import { Workshop } from './workshop.ts';
 
 /** Seeds per mutation with --short, which runs for every change. */
 const shortSeeds = 40;
+/** With --verify. */
+const foundShareMin = 0.9;
 
 interface Shard {
   /** From 1. */
@@ -27,10 +34,13 @@ interface Options {
   readonly shard?: Shard;
   readonly short: boolean;
   readonly problems: boolean;
+  readonly verify: boolean;
+  readonly sample?: number;
+  readonly record?: string;
 }
 
-interface Outcome extends Trial {
-  readonly mutation: Mutation;
+interface Outcome extends Verdict {
+  readonly mutation: Pick<Mutation, 'name' | 'rule'>;
   readonly seconds: number;
 }
 
@@ -49,30 +59,52 @@ const shardOf = (text: string): Shard => {
   return { number, count };
 };
 
-const rowOf = ({ mutation, failure, seeds, seconds }: Outcome): string => {
-  const result = failure === undefined ? `SURVIVED ${seeds}` : `${seeds}`;
-  const check = failure === undefined ? '-' : `seed ${failure.seed}: ${failure.check}`;
+const rowOf = (outcome: Outcome): string => {
+  const { mutation, failure, test, seeds, seconds } = outcome;
+  const result = isFound(outcome) ? `${seeds}` : `SURVIVED ${seeds}`;
+  const check = failure === undefined ? (test ?? '-') : `seed ${failure.seed}: ${failure.check}`;
   return `${mutation.name.padEnd(34)} ${result.padStart(13)} ${seconds.toFixed(0).padStart(6)} s  ${check.padEnd(36)} ${mutation.rule}`;
 };
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
+const recorded = (file: string | undefined): Outcome[] =>
+  file === undefined || !existsSync(file)
+    ? []
+    : readFileSync(file, 'utf8')
+        .split('\n')
+        .slice(0, -1)
+        .map((line) => JSON.parse(line) as Outcome);
+
 const tryAll = async (chosen: readonly Mutation[], options: Options, seeds: number): Promise<Outcome[]> => {
-  const waiting = [...chosen];
-  const outcomes: Outcome[] = [];
+  const outcomes = recorded(options.record).filter(({ mutation }) =>
+    chosen.some(({ name }) => name === mutation.name),
+  );
+  const waiting = chosen.filter(({ name }) => !outcomes.some(({ mutation }) => mutation.name === name));
+  for (const outcome of outcomes) print(rowOf(outcome));
   const work = async (): Promise<void> => {
     const workshop = new Workshop(root);
+    let tests: QuickTests | undefined;
     try {
       for (let mutation = waiting.shift(); mutation !== undefined; mutation = waiting.shift()) {
         const startedMs = performance.now();
-        const trial = await workshop.try(mutation, seedsFor(mutation, seeds, options.first));
-        const outcome = { ...trial, mutation, seconds: (performance.now() - startedMs) / 1000 };
+        const trial = options.verify
+          ? await tryAsVerify(mutation, readSlice(), workshop, () => (tests ??= new QuickTests(root)))
+          : await workshop.try(mutation, seedsFor(mutation, seeds, options.first));
+        const { name, rule } = mutation;
+        const outcome = {
+          ...trial,
+          mutation: { name, rule },
+          seconds: (performance.now() - startedMs) / 1000,
+        };
+        if (options.record !== undefined) appendFileSync(options.record, `${JSON.stringify(outcome)}\n`);
         outcomes.push(outcome);
         print(rowOf(outcome));
         if (options.problems && trial.failure !== undefined) print(`    ${trial.failure.problem}`);
       }
     } finally {
       workshop.close();
+      tests?.close();
     }
   };
   await Promise.all(Array.from({ length: options.jobs }, work));
@@ -83,23 +115,31 @@ const main = async (options: Options): Promise<void> => {
   const seeds = options.seeds ?? (options.short ? shortSeeds : 500);
   const names = options.only?.split(',');
   const { number, count } = options.shard ?? { number: 1, count: 1 };
-  const chosen = mutations.filter(
+  const all = options.verify ? storeMutations : mutations;
+  const { sample } = options;
+  // A larger sample starts with the smaller one.
+  const sampled = sample === undefined ? all : new Random(1, 'sample').shuffled(all).slice(0, sample);
+  const chosen = sampled.filter(
     ({ name, quick }, index) =>
       index % count === number - 1 && (names?.includes(name) ?? true) && (!options.short || quick === true),
   );
   const unknown = names?.filter((name) => !chosen.some((mutation) => mutation.name === name)) ?? [];
   if (unknown.length > 0)
     throw new Error(`there is no ${options.short ? 'quick ' : ''}mutation ${unknown.join(', ')}`);
-  print(`${chosen.length} mutations, at most ${seeds} seeds for each`);
+  const means = options.verify ? 'with the slice and npm test' : `at most ${seeds} seeds for each`;
+  print(`${chosen.length} of ${all.length} mutations, ${means}`);
   print(
     `${'mutation'.padEnd(34)} ${'found after'.padStart(13)} ${'took'.padStart(8)}  ${'by'.padEnd(36)} rule`,
   );
   const outcomes = await tryAll(chosen, options, seeds);
-  const survivors = outcomes.filter(({ failure }) => failure === undefined);
-  print(`${outcomes.length - survivors.length} of ${outcomes.length} found`);
+  const survivors = outcomes.filter((outcome) => !isFound(outcome));
+  const found = outcomes.length - survivors.length;
+  const byTests = outcomes.filter(({ test }) => test !== undefined).length;
+  const shares = options.verify ? `: ${found - byTests} by the slice, and ${byTests} more by npm test` : '';
+  print(`${found} of ${outcomes.length} found${shares}`);
   if (survivors.length > 0) {
     print(`survived: ${survivors.map(({ mutation }) => mutation.name).join(', ')}`);
-    process.exitCode = 1;
+    if (!options.verify || found < foundShareMin * outcomes.length) process.exitCode = 1;
   }
   const unsound = new Set(outcomes.flatMap((outcome) => outcome.unsound));
   if (unsound.size > 0) {
@@ -121,6 +161,16 @@ const program = new Command('mutate')
   .option('--shard <number/count>', 'only this share of the mutations, such as 1/3', shardOf)
   .option('--short', 'only mutations that are found quickly', false)
   .option('--problems', 'print the problem that revealed each mutation', false)
+  .addOption(
+    new Option(
+      '--verify',
+      "try the store's mutations with the slice and npm test, which must find nine in ten",
+    )
+      .default(false)
+      .conflicts(['seeds', 'first', 'short']),
+  )
+  .option('--sample <number>', 'only this many mutations, in a fixed random order', wholeNumber)
+  .option('--record <file>', 'append each result to this file, and reuse the results that it has')
   .action(main);
 
 await program.parseAsync();

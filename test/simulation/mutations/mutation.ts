@@ -34,6 +34,12 @@ export interface Mutation {
   readonly needs?: readonly Feature[];
   /** Found within a few seeds, so --short tries it too. */
   readonly quick?: true;
-  /** A seed that has found it, where the first few do not. It is tried first, which only saves time. */
+  /** A seed that has found it, where the first few do not. It is tried first, and joins the slice. */
   readonly likelySeed?: number;
 }
+
+/** `text` is the content of the mutation's file. */
+export const mutatedText = ({ name, file, find, replace }: Mutation, text: string): string => {
+  if (!text.includes(find)) throw new Error(`${name}: "${find}" is not in ${file} any more`);
+  return text.replace(find, () => replace);
+};

@@ -25,20 +25,29 @@ export const modeOf = ({ liveness, readers, relays }: Mutation): Mode => ({
   theme: relays === true ? undefined : relays,
 });
 
-const isSuitable = (mutation: Mutation, seed: number): boolean => {
-  const { relays, needs = [] } = mutation;
-  const plan = planOf(seed, modeOf(mutation));
+export const isSuitable = (mode: Mode, needs: readonly Feature[], seed: number): boolean => {
+  const plan = planOf(seed, mode);
   // Nodes make a run several times slower, and rarely help to find a bug in the store.
-  if (relays === undefined && plan.fleet !== undefined) return false;
+  if (mode.relays !== true && plan.fleet !== undefined) return false;
   return needs.every((feature) => hasFeature(plan, feature));
+};
+
+export const suitableSeeds = (
+  mode: Mode,
+  needs: readonly Feature[],
+  count: number,
+  first = 1,
+  suits?: (plan: Plan) => boolean,
+): readonly number[] => {
+  const seeds: number[] = [];
+  for (let seed = first; seeds.length < count && seed < first + seedsSearchedMax; seed += 1)
+    if (isSuitable(mode, needs, seed) && (suits?.(planOf(seed, mode)) ?? true)) seeds.push(seed);
+  return seeds;
 };
 
 /** Up to `count` suitable seeds from `first` on. Without `first`, the mutation's likely seed leads the list. */
 export const seedsFor = (mutation: Mutation, count: number, first?: number): readonly number[] => {
-  const seeds = new Set<number>();
-  if (first === undefined && mutation.likelySeed !== undefined) seeds.add(mutation.likelySeed);
-  const start = first ?? 1;
-  for (let seed = start; seeds.size < count && seed < start + seedsSearchedMax; seed += 1)
-    if (isSuitable(mutation, seed)) seeds.add(seed);
-  return [...seeds];
+  const { likelySeed, needs = [] } = mutation;
+  const likely = first === undefined && likelySeed !== undefined ? [likelySeed] : [];
+  return [...new Set([...likely, ...suitableSeeds(modeOf(mutation), needs, count, first)])].slice(0, count);
 };

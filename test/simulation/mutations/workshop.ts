@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { transformSync } from 'rolldown/utils';
 import { flagsOf } from '../modes.ts';
-import type { Mutation } from './mutation.ts';
+import { mutatedText, type Mutation } from './mutation.ts';
 import { modeOf } from './seeds.ts';
 import { runTrial, type Seeds } from './trial-process.ts';
 
@@ -38,11 +38,11 @@ export class Workshop {
   }
 
   /** Runs seeds with the mutation until one fails that does not fail without it. */
-  async try(mutation: Mutation, seeds: readonly number[]): Promise<Trial> {
+  async try(mutation: Mutation, seeds: readonly number[], mode = modeOf(mutation)): Promise<Trial> {
     const restore = this.#mutate(mutation);
     try {
       const unsound: number[] = [];
-      const flags = flagsOf(modeOf(mutation));
+      const flags = flagsOf(mode);
       let done = 0;
       while (done < seeds.length) {
         const { failure, seeds: begun } = await this.#run(this.#built, seeds.slice(done), flags);
@@ -71,11 +71,10 @@ export class Workshop {
   }
 
   /** Builds only the mutated file, and checks no types. Returns a function that restores the file. */
-  #mutate({ name, file, find, replace }: Mutation): () => void {
+  #mutate(mutation: Mutation): () => void {
+    const { name, file } = mutation;
     const text = readFileSync(join(this.#root, 'src', file), 'utf8');
-    const at = text.indexOf(find);
-    if (at === -1) throw new Error(`${name}: "${find}" is not in ${file} any more`);
-    const { code, errors } = transformSync(file, text.slice(0, at) + replace + text.slice(at + find.length), {
+    const { code, errors } = transformSync(file, mutatedText(mutation, text), {
       target: 'es2023',
       typescript: { rewriteImportExtensions: 'rewrite' },
     });
