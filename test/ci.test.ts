@@ -4,6 +4,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync
 import { dirname, join, resolve } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { temporaryDirectory } from './cli/support/command.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
@@ -23,6 +24,26 @@ test('the long parts name only tests that exist', () => {
   const files = execFileSync('bash', ['-c', script], { encoding: 'utf8' }).trim().split(/\s+/);
   expect(files.length).toBeGreaterThan(20);
   expect(files.filter((file) => !existsSync(file))).toEqual([]);
+});
+
+test('the long parts name only code that exists', () => {
+  const script = '. .ci/long-parts; echo "${long_paths[*]}"';
+  const paths = new Set(execFileSync('bash', ['-c', script], { encoding: 'utf8' }).trim().split(/\s+/));
+  const { stderr, status } = spawnSync('git', ['ls-files', '--error-unmatch', '--', ...paths], {
+    encoding: 'utf8',
+  });
+  expect({ stderr, status }).toEqual({ stderr: '', status: 0 });
+});
+
+test('the nightly workflow has a job for each long part', () => {
+  const workflow = readFileSync('.github/workflows/nightly.yml', 'utf8');
+  const { jobs } = parse(workflow) as { jobs: { list: { steps: { run?: string }[] } } };
+  const output = join(directory.path, 'output');
+  const script = jobs.list.steps.map(({ run }) => run ?? '').join('\n');
+  execFileSync('bash', ['-e', '-c', script], { env: { ...process.env, GITHUB_OUTPUT: output } });
+  const { stderr } = spawnSync('bash', ['.ci/run', '--unknown'], { encoding: 'utf8' });
+  const parts = /^parts: (.*)/m.exec(stderr)?.[1]?.split(' ');
+  expect(readFileSync(output, 'utf8')).toBe(`parts=${JSON.stringify(parts)}\n`);
 });
 
 describe('the long part', () => {
@@ -70,6 +91,20 @@ describe('the long part', () => {
     expect(execFileSync('bash', ['-c', script, 'bash', part], { encoding: 'utf8' })).toContain(
       `/${name}.test.ts`,
     );
+  });
+
+  // `searches` has Raft's random tests, and `failover` real clients of failing servers.
+  test.each([
+    ['src/store/raft/election.ts', ['simulation', 'searches']],
+    ['src/client/connection/silence-watch.ts', ['simulation', 'failover']],
+    ['src/client/session-recovery.ts', ['simulation']],
+    ['src/client/engine.ts', ['simulation']],
+  ])('for %s is one of %j', (file, parts) => {
+    expect(existsSync(file)).toBe(true);
+    commit('12', file, 1);
+    const { stdout } = list('HEAD~1');
+    expect(stdout).toContain(`: ${parts.map((part) => `${part}:1`).join(' ')}\n`);
+    expect(parts).toContain(/selects the long part (\S+)/.exec(stdout)?.[1]);
   });
 
   test('is selected even if no part has a change', () => {

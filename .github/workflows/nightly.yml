@@ -1,0 +1,48 @@
+# Checked with actionlint, but never run on GitHub so far.
+name: Nightly
+
+on:
+  schedule:
+    - cron: '17 1 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        shell: bash
+        run: |
+          . .ci/long-parts
+          names=$(printf '"%s",' "${long_parts[@]}")
+          echo "parts=[${names%,}]" >>"$GITHUB_OUTPUT"
+
+  part:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list.outputs.parts) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # The same machine as in ci.yml.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+      volumes: [/tmp]
+    env:
+      PART: ${{ matrix.part }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Draws a fresh seed, and prints the command that repeats the run.
+      - run: .ci/run --long "$PART"
