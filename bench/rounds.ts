@@ -5,10 +5,7 @@ import type { Conditions, SystemsWorkload, Workload } from './workload.ts';
 /** Many requests in flight soon get the code for requests compiled, but not the code that runs once in a server's turn. */
 const manyAtOnce: LoadShape = { connections: 100, outstanding: 10, seconds: 6 };
 
-/**
- * Single requests do that. V8 needs about 3,000 of them: of its optimisations during 5,300 writes, 87 % were done after
- * 2,900, and the processor time of a write no longer fell. A quick run leaves this part out.
- */
+/** Single requests do that, within about 3,000 of them. A quick run leaves this part out. */
 const oneByOne: LoadShape = { connections: 1, outstanding: 1, seconds: 15 };
 
 /** What each system does before the measured rounds: rounds with these loads, or with the workload's own. */

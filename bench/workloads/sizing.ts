@@ -96,7 +96,7 @@ const measure = async (
   nodes: number,
   quick: boolean,
 ): Promise<Measured> => {
-  // V8 returns the memory of the set-up within 100 s.
+  // The first 100 s still have the work and the garbage of the set-up.
   const [settlingMs, measuredMs] = quick ? [5_000, 15_000] : [100_000, 72_000];
   await fill(await system.cluster.connect(), nodes);
   await crowd.call('prepare');
