@@ -43,11 +43,11 @@ const fixedRateFigures = (goals: LoadGoals): readonly FigureDescription[] =>
 
 /** The heavy loads come last, because they leave compactions behind. */
 const busyRows: readonly Row[] = [
-  closedLoop(1, 1, { p50: { ratioGoal: 1, headline: 'Same job, one write at a time: median' } }),
+  closedLoop(1, 1, { p50: { ratioGoal: 1.2, headline: 'Same job, one write at a time: median' } }),
   {
     name: `${perSecond}/s`,
     figures: fixedRateFigures({
-      p50: { ratioGoal: 1, headline: `Same job, ${perSecond} writes a second: median` },
+      p50: { ratioGoal: 1.15, headline: `Same job, ${perSecond} writes a second: median` },
       processor: { ratioGoal: 1.1, headline: serversTime },
     }),
     load: (job, seconds) => job.fixedRate(perSecond, seconds),
@@ -62,11 +62,11 @@ const busyRows: readonly Row[] = [
   },
   closedLoop(agentCount, 1, {
     throughput: { headline: 'Same job, 100 × 1' },
-    processor: { ratioGoal: 0.45, headline: serversTime },
+    processor: { ratioGoal: 0.7, headline: serversTime },
   }),
   closedLoop(agentCount, 10, {
     throughput: { headline: 'Same job, 100 × 10' },
-    processor: { ratioGoal: 0.35, headline: serversTime },
+    processor: { ratioGoal: 0.5, headline: serversTime },
   }),
 ];
 

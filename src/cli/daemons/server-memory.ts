@@ -52,7 +52,7 @@ export const disableParallelScavenge = (): void => {
 
 /**
  * V8 collects garbage when a process goes idle. No request is alive then, so it frees their hidden classes, and with them the optimised
- * code of the whole write path. A server writes in bursts, so each would run slow code. The heap's peak is the same without those collections.
+ * code of the whole write path. A server writes in bursts, so each would run slow code. Without those collections, an idle server keeps its memory.
  */
 export const disableIdleCollections = (): void => {
   setV8Flags('serverNoIdleCollections');
