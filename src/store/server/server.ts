@@ -6,24 +6,16 @@
  * life of a server's process.
  */
 import assert from 'node:assert/strict';
-import type {
-  PeerBatch,
-  PeerEvents,
-  PeerLogStatus,
-  PeerPresence,
-  PeerRefusal,
-  PeerTransport,
-  SnapshotStreamPart,
-} from '../peers/index.ts';
+import type { PeerBatch, PeerLogStatus, PeerPresence, PeerRefusal, PeerTransport } from '../peers/index.ts';
 import type { MemberId, Raft, Ready, SoftState } from '../raft/index.ts';
 import type { Storage } from '../disk/index.ts';
 import type { Store } from '../state/index.ts';
 import { Components, type Loop } from './components.ts';
-import { statusIntervalMs } from './health/limits.ts';
+import { linkEventsOf } from './link-events.ts';
 import type { Written } from './state/disk-writer.ts';
-import { CatchUpLog } from './progress-log.ts';
 import type { ServerOptions, ServerParts, ServerStatus } from './options.ts';
 import { bringsWork, dispatchOperatorMessages, isFromLeader } from './peer-batches.ts';
+import { PeriodicWork } from './periodic-work.ts';
 import type { Gateway, GatewayPort } from './port.ts';
 import { Ticks, type Pace } from './ticks.ts';
 
@@ -59,6 +51,7 @@ export class Server {
   readonly #raft: Raft;
   readonly #incarnation: number;
   readonly #parts: Components;
+  readonly #periodicWork: PeriodicWork;
 
   /** Raft's soft state (role, term and leader), as far as this server has acted on it. */
   #raftState: SoftState;
@@ -71,18 +64,13 @@ export class Server {
   #heardLeaderMs = -Infinity;
   /** When a tick last did all periodic work, and not only heartbeats. */
   #lastFullTickMs = -Infinity;
-  #statusSentMs = -Infinity;
   /** Output that was taken from Raft between iterations. The next iteration processes it. */
   #pendingReady: Ready | undefined;
-  /** `onData` has been called, which reports once that the store is no longer empty. */
-  #hasReportedData = false;
   /** A received snapshot is staged on disk, and raft has not decided yet whether to install it. */
   #hasUndecidedSnapshot = false;
-  readonly #catchUpLog: CatchUpLog;
 
   constructor(options: ServerOptions, serverParts: ServerParts) {
     this.#options = options;
-    this.#catchUpLog = new CatchUpLog(options);
     this.#storage = serverParts.storage;
     this.#transport = serverParts.transport;
     this.#raft = serverParts.raft;
@@ -90,6 +78,7 @@ export class Server {
     const { role, term, leader } = this.#raft.status();
     this.#raftState = { role, term, leader };
     this.#parts = new Components(options, serverParts, this.#loopCallbacks());
+    this.#periodicWork = new PeriodicWork(options, this.#raft, this.#parts);
     this.#ticks = new Ticks({
       ...options,
       choosePace: () => this.#chooseTickPace(),
@@ -125,7 +114,10 @@ export class Server {
     if (this.#lifecycle !== 'running') return;
     commands.submit({ kind: 'server_started', member, incarnation, diskId });
     founding.decide();
-    await this.#transport.start(this.#peerEvents());
+    await this.#transport.start({
+      ...linkEventsOf(this.#parts, this.#loopCallbacks(), this.#options.environment),
+      received: (from, theirs, batch) => this.#guard(() => this.#onPeerBatch(from, theirs, batch)),
+    });
     // A single server need not wait for an election timeout.
     if (membership.isAlone) this.#raft.step({ kind: 'campaign' });
     this.#ticks.start();
@@ -322,138 +314,14 @@ export class Server {
     // A membership change depends on which members have answered recently. It comes before Raft's ticks, which can reset that record.
     if (this.#raftState.role === 'leader' && !isHeartbeatOnly) membership.proposeNextChange();
     this.#tickRaft(ticks);
-    if (!isHeartbeatOnly) this.#fullTick(nowMs, lateMs);
+    if (!isHeartbeatOnly) {
+      this.#lastFullTickMs = nowMs;
+      this.#periodicWork.run(nowMs, lateMs, this.#raftState);
+    }
     this.#scheduleIteration();
   }
 
-  /** Runs each component's periodic work. */
-  #fullTick(nowMs: number, lateMs: number): void {
-    const parts = this.#parts;
-    this.#lastFullTickMs = nowMs;
-    this.#queuePeriodicWrites();
-    this.#reportFirstData();
-    parts.writer.tick();
-    // Retry the reads and commands that Raft or a link did not accept.
-    parts.reads.unpause();
-    parts.commands.unpause();
-    const timing = { lateMs, diskBusyMs: parts.writer.busyMs(nowMs), lastSyncMs: parts.writer.lastSyncMs };
-    const hasHealthChanged = parts.health.tick(nowMs, timing);
-    parts.leadership.tick(nowMs, timing);
-    // A peer may be silent for seconds while it installs a snapshot, so only a closed link ends the wait for it.
-    parts.compaction.tick(this.#raft, (peer) => parts.membership.versionOf(peer) !== undefined);
-    parts.drain.tick(nowMs);
-    parts.agentsRequests.tick(nowMs);
-    parts.waitsRequests.tick(nowMs);
-    parts.policyChecks.tick();
-    const hasLeader = this.#raftState.leader !== undefined;
-    parts.snapshotViews.tick(nowMs, hasLeader);
-    parts.membership.tick(nowMs);
-    parts.founding.tick(nowMs);
-    parts.clusterVersion.tick();
-    if (this.#raftState.role === 'leader') this.#tickAsLeader(nowMs);
-    const areCommandsOverdue = parts.state.takeResendDue(nowMs);
-    // A stalled server would not see the results either, and would fill the log with repetitions.
-    if (areCommandsOverdue && parts.health.stall === undefined) parts.commands.sendAgain();
-    parts.gateways.tick();
-    parts.supersededConnections.tick(nowMs);
-    if (hasHealthChanged || nowMs - this.#statusSentMs >= statusIntervalMs) this.#reportStatus(nowMs);
-  }
-
-  #queuePeriodicWrites(): void {
-    const { writer, membership, state } = this.#parts;
-    // Save what the peers have acknowledged, to detect one that returns with an older disk.
-    writer.addPeerWrites(membership.takePeerWrites());
-    // The records of expired futures are rewritten over several disk writes. These must continue even if no entries are applied.
-    const appliedBytes = 0;
-    if (state.store.hasDeferredWrites) writer.stateChanged(appliedBytes);
-  }
-
-  #reportFirstData(): void {
-    if (this.#hasReportedData || this.#parts.state.store.revision === 0) return;
-    this.#hasReportedData = true;
-    this.#options.onData?.();
-  }
-
-  #tickAsLeader(nowMs: number): void {
-    const { housekeeping, graceClock, state } = this.#parts;
-    if (this.#parts.clock.isGuess) this.#correctClock(nowMs);
-    if (this.#parts.canTakeAgentsBack()) graceClock.run(this.#parts.clusterMs());
-    housekeeping.reportLostServers(state.store, nowMs);
-    housekeeping.renewTicketKeys(state.store.ticketKeys, this.#parts.clusterMs());
-    if (state.caughtUp) this.#parts.growth.tick();
-  }
-
-  /** After a restart of all servers, cluster time may be a guess from clocks that disagreed. Moves it forward if most clocks are ahead. */
-  #correctClock(nowMs: number): void {
-    const { clock, peerStatuses, membership, commands } = this.#parts;
-    const memberCount = membership.otherMemberIds.length + 1;
-    const byMs = Math.round(clock.correctGuess(peerStatuses.clocksAheadMs(nowMs), memberCount));
-    if (byMs === 0) return;
-    // Every log entry carries cluster time, so an empty expiry serves to replicate the correction.
-    commands.submit({ kind: 'expire', futures: [], sessions: [] });
-    this.#options.logger.warn(
-      { byMs },
-      'moving cluster time forward: a clock was wrong when the cluster started',
-    );
-  }
-
-  /** Logs this server's progress if it is catching up, and sends its status to the peers. */
-  #reportStatus(nowMs: number): void {
-    const { peerStatuses, outgoing, membership, description } = this.#parts;
-    const { commit, applied } = this.#raft.status();
-    this.#statusSentMs = nowMs;
-    this.#parts.sizeLimit.refresh();
-    const entriesBehind = Math.max(peerStatuses.commitMax, commit) - applied;
-    this.#catchUpLog.tick(entriesBehind);
-    this.#parts.policyAgreement.logChange();
-    this.#parts.founding.logUnreached();
-    outgoing.sendStatus(membership.otherMemberIds, description.statusForPeers());
-  }
-
   // ---- input from peers ----
-
-  #peerEvents(): PeerEvents {
-    const { membership, founding, commands, snapshots, outgoing, description, streams } = this.#parts;
-    return {
-      received: (from, incarnation, batch) => this.#guard(() => this.#onPeerBatch(from, incarnation, batch)),
-      connected: (peer, version) =>
-        this.#guard(() => {
-          membership.connected(peer, version);
-          founding.connected(peer, version);
-          // Send the status at once, because the peer may have been restarted and has to learn cluster time before it can be elected.
-          outgoing.sendStatus([peer], description.statusForPeers());
-          if (peer === this.#raftState.leader) {
-            commands.sendAgain();
-            this.#wakeAndScheduleIteration();
-          }
-        }),
-      refused: (peer, refusal) =>
-        this.#guard(() => {
-          founding.refused(peer, refusal);
-          membership.refused(refusal);
-        }),
-      disconnected: (peer) => {
-        membership.disconnected(peer);
-        this.#guard(() => founding.disconnected(peer));
-        this.#guard(() => streams.peerLost(peer));
-        // Commands in transit may be lost. Queue them again now, so that newer commands cannot overtake them on the next link.
-        if (peer === this.#raftState.leader) commands.sendAgain();
-        this.#stepRaft({ kind: 'unreachable', peer });
-      },
-      ended: (peer) => this.#stepRaft({ kind: 'process_ended', peer }),
-      transferring: (peer, direction) => {
-        const nowMs = this.#options.environment.monotonicMs();
-        if (direction === 'in') this.#parts.health.receiving(peer, nowMs);
-        this.#parts.health.transferring();
-        this.#parts.state.postponeResend(nowMs);
-        commands.linkBusy();
-        this.#stepRaft({ kind: 'transferring', peer, direction });
-      },
-      snapshotPart: (from: MemberId, stream: SnapshotStreamPart) => snapshots.receive(from, stream),
-      streamPacket: (from, packet) => this.#guard(() => streams.fromPeer(from, packet)),
-      streamsLost: (peer) => this.#guard(() => streams.peerLost(peer)),
-    };
-  }
 
   #onPeerBatch(from: MemberId, incarnation: number, batch: PeerBatch): void {
     const { graceClock, membership, founding, peerStatuses, clock, commands } = this.#parts;

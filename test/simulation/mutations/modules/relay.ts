@@ -44,7 +44,7 @@ export const relayMutations: readonly Mutation[] = [
   {
     name: 'wrong-boot-clock-never-corrected',
     rule: 'No node starts after the window because a clock was wrong when the cluster started.',
-    file: 'store/server/server.ts',
+    file: 'store/server/periodic-work.ts',
     find: 'if (this.#parts.clock.isGuess) this.#correctClock(nowMs);',
     replace: '',
     relays: true,

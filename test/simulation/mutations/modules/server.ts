@@ -142,9 +142,9 @@ export const serverMutations: readonly Mutation[] = [
   {
     name: 'sender-counts-as-behind',
     rule: 'A follower stays ready while its acknowledgements wait behind a large message of its own.',
-    file: 'store/server/server.ts',
-    find: 'this.#parts.health.transferring();',
-    replace: "if (direction === 'in') this.#parts.health.transferring();",
+    file: 'store/server/link-events.ts',
+    find: 'parts.health.transferring();',
+    replace: "if (direction === 'in') parts.health.transferring();",
     liveness: true,
     needs: ['flood'],
     likelySeed: 1019999241,
