@@ -1,4 +1,4 @@
-/** A fleet: the agents of one process, each with a certificate of its own. Every test and benchmark with a fleet gets its clients here. */
+/** A fleet: the agents of one process, each with a certificate of its own, and a client of the library or a light one. */
 import { createSecureContext } from 'node:tls';
 import { connect, type Client, type ConnectOptions } from '../../src/client/index.ts';
 import type { Credentials } from '../../src/lib/issuing/index.ts';
