@@ -18,16 +18,9 @@ import { FuturestoreError, levelSubprotocol, limits, protobufCodec } from '../pr
 import { Client } from './client.ts';
 import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
-import {
-  DialPacer,
-  endpointProblem,
-  hostOf,
-  NodeSocket,
-  openTunnel,
-  proxyProblem,
-} from './connection/index.ts';
+import { DialPacer, endpointProblem, hostOf, openTunnel, proxyProblem } from './connection/index.ts';
 import type { ClientEnvironment, ClientSocket, SocketHandlers } from './base/index.ts';
-import type { HandshakeProgress } from './connection/index.ts';
+import { NodeSocket, type HandshakeProgress } from './node-socket.ts';
 import { loadProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
 import type { Seals } from './sealed/index.ts';

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { NodeSocket } from '../../src/client/connection/node-socket.ts';
+import { NodeSocket } from '../../src/client/node-socket.ts';
 
 async function connected() {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });

@@ -3,7 +3,7 @@
  *
  * Owns the sockets and the list of known servers. It knows nothing about sessions or subscriptions, which outlive a connection. May call
  * protocol and client/base. The decisions are pure functions in connection-state.ts and dialing.ts, and `Connection` carries them out.
- * Only node-socket.ts and proxy.ts use the network, so the simulation runs the rest on its own sockets.
+ * Only proxy.ts uses the network, so the simulation runs the rest on its own sockets.
  */
 export { fullJitter, reconnectBackoff, requestBackoff } from './backoff.ts';
 export type { ConnectionState } from './connection-state.ts';
@@ -14,8 +14,6 @@ export { endpointProblem } from './endpoints.ts';
 export { KnownServers } from './known-servers.ts';
 export type { LearnedServers, ServerMemory } from './known-servers.ts';
 export type { ClientIdentity, Link } from './link.ts';
-export { NodeSocket } from './node-socket.ts';
-export type { HandshakeProgress } from './node-socket.ts';
 export { hostOf, openTunnel, proxyProblem, requestRoute, shownProxy } from './proxy.ts';
 export { TokenRenewal } from './token-renewal.ts';
 export { tokenProblem } from './tokens.ts';

@@ -1,8 +1,8 @@
 /** Adapts a WebSocket of the `ws` package to the client's socket interface, and classifies why a connection failed. */
 import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
-import { retryAfterMsOfField } from '../../protocol/index.ts';
-import type { ClientSocket, SocketFailure, SocketHandlers } from '../base/index.ts';
+import { retryAfterMsOfField } from '../protocol/index.ts';
+import type { ClientSocket, SocketFailure, SocketHandlers } from './base/index.ts';
 
 /** How long the server may take to answer a close frame. */
 const closeTimeoutMs = 1_000;
