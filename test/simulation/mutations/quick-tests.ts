@@ -20,6 +20,8 @@ import { mutatedText, type Mutation } from './mutation.ts';
 /** These compare the source with a text, so they notice a mutation without noticing its bug. */
 const readersOfSource = ['test/simulation/mutations/list.test.ts', 'test/bench/hops.test.ts'];
 
+const vitestProgram = 'node_modules/vitest/vitest.mjs';
+
 interface Results {
   readonly testResults: readonly {
     readonly name: string;
@@ -30,8 +32,8 @@ interface Results {
 
 export class QuickTests {
   readonly #directory = realpathSync(mkdtempSync(join(tmpdir(), 'futurestore-mutate-tests-')));
-  /** Includes the tests that have failed without a mutation. */
-  readonly #excluded = [...readersOfSource];
+  /** The test files to run. Vitest's --exclude would not do, because a project that has its own `exclude` ignores it. */
+  readonly #files: Set<string>;
 
   constructor(root: string) {
     const listing = ['ls-files', '-z', '--cached', '--others', '--exclude-standard'];
@@ -43,6 +45,12 @@ export class QuickTests {
     mkdirSync(join(this.#directory, 'node_modules'));
     for (const name of readdirSync(join(root, 'node_modules')).filter((one) => !one.startsWith('.')))
       symlinkSync(join(root, 'node_modules', name), join(this.#directory, 'node_modules', name));
+    const list = [vitestProgram, 'list', '--project=modules', '--filesOnly', '--json'];
+    const listed = execFileSync(process.execPath, list, { cwd: this.#directory, encoding: 'utf8' });
+    const tests = (JSON.parse(listed) as { file: string }[]).map(({ file }) =>
+      relative(this.#directory, file),
+    );
+    this.#files = new Set(tests.filter((file) => !readersOfSource.includes(file)));
   }
 
   /** A test file below `directory` that fails with the mutation, and passes without it. */
@@ -55,7 +63,7 @@ export class QuickTests {
       if (failed === undefined || (await this.#firstFailure(failed)) === undefined) return failed;
       if (failed === directory)
         throw new Error(`the tests in ${directory} fail without a mutation: run npm test`);
-      this.#excluded.push(failed);
+      this.#files.delete(failed);
     }
   }
 
@@ -65,24 +73,16 @@ export class QuickTests {
 
   /** The file that failed, or `filter` if the failure belongs to no file. */
   async #firstFailure(filter: string): Promise<string | undefined> {
+    const files = [...this.#files].filter((file) => file.startsWith(filter));
+    if (files.length === 0) return undefined;
     const output = join(this.#directory, 'results.json');
     rmSync(output, { force: true });
-    const options = [
-      '--project=modules',
-      '--bail=1',
-      '--passWithNoTests',
-      '--reporter=json',
-      `--outputFile=${output}`,
-    ];
-    const excluded = this.#excluded.map((file) => `--exclude=${file}`);
-    const vitest = spawn(
-      process.execPath,
-      ['node_modules/vitest/vitest.mjs', 'run', filter, ...options, ...excluded],
-      {
-        cwd: this.#directory,
-        stdio: 'ignore',
-      },
-    );
+    const options = ['--project=modules', '--bail=1', '--reporter=json', `--outputFile=${output}`];
+    const paths = files.map((file) => join(this.#directory, file));
+    const vitest = spawn(process.execPath, [vitestProgram, 'run', ...paths, ...options], {
+      cwd: this.#directory,
+      stdio: 'ignore',
+    });
     const [code] = await once(vitest, 'exit');
     if (code === 0) return undefined;
     if (!existsSync(output)) throw new Error(`Vitest gave no results for ${filter}: run npm test`);
