@@ -17,7 +17,7 @@ const slice: Case[] = [...[8, 9].map((seed) => ({ seed, mode: {} })), { seed: 5,
 test.each([
   ['--seed 9', ['--seed 9']],
   ['test/store/raft/', ['--seed 9', 'test/store/raft/']],
-  ['nothing', ['--seed 9', 'test/store/raft/', '--seed 8', '--liveness --seed 5', 'test/']],
+  ['nothing', ['--seed 9', 'test/store/raft/', '--seed 8']],
 ])('a mutation that %s finds is tried with %j', async (finder, expected) => {
   const tried: string[] = [];
   const finds = (name: string): boolean => tried.push(name) > 0 && name === finder;

@@ -1,6 +1,9 @@
-/** Tries a mutation with what `npm run verify` runs for every change: the slice and `npm test`. */
+/**
+ * Tries a mutation with a part of what `npm run verify` always runs: the slice's seeds in the mutation's mode, and the quick tests of its
+ * module. So the result is a lower bound. The rest would take nine more minutes of processor time for each survivor.
+ */
 import type { Case } from '../modes.ts';
-import { kindOf, kinds, modeOfKind, seedsOfKind } from '../slice/cases.ts';
+import { kindOf, modeOfKind, seedsOfKind } from '../slice/cases.ts';
 import type { Mutation } from './mutation.ts';
 import type { QuickTests } from './quick-tests.ts';
 import { isSuitable, modeOf } from './seeds.ts';
@@ -21,18 +24,17 @@ export const tryAsVerify = async (
   tests: () => Pick<QuickTests, 'catcherOf'>,
 ): Promise<Verdict> => {
   const { likelySeed, needs = [], file } = mutation;
-  const ownKind = kindOf(modeOf(mutation));
-  const own = seedsOfKind(slice, ownKind);
+  const kind = kindOf(modeOf(mutation));
+  const mode = modeOfKind(kind);
+  const own = seedsOfKind(slice, kind);
   const likely = [
     ...own.filter((seed) => seed === likelySeed),
-    ...own.filter((seed) => seed !== likelySeed && isSuitable(modeOfKind(ownKind), needs, seed)),
+    ...own.filter((seed) => seed !== likelySeed && isSuitable(mode, needs, seed)),
   ];
   const stages = [
-    { kind: ownKind, seeds: likely },
+    { seeds: likely },
     { directory: `test/${/^(?:store\/)?\w+/.exec(file)?.[0]}/` },
-    { kind: ownKind, seeds: own.filter((seed) => !likely.includes(seed)) },
-    ...kinds.filter((kind) => kind !== ownKind).map((kind) => ({ kind, seeds: seedsOfKind(slice, kind) })),
-    { directory: 'test/' },
+    { seeds: own.filter((seed) => !likely.includes(seed)) },
   ];
   let verdict: Verdict = { seeds: 0, unsound: [] };
   for (const stage of stages) {
@@ -40,7 +42,7 @@ export const tryAsVerify = async (
       const test = await tests().catcherOf(mutation, stage.directory);
       if (test !== undefined) return { ...verdict, test };
     } else {
-      const { seeds, failure, unsound } = await workshop.try(mutation, stage.seeds, modeOfKind(stage.kind));
+      const { seeds, failure, unsound } = await workshop.try(mutation, stage.seeds, mode);
       verdict = { seeds: verdict.seeds + seeds, failure, unsound: [...verdict.unsound, ...unsound] };
       if (failure !== undefined) break;
     }

@@ -126,7 +126,9 @@ const main = async (options: Options): Promise<void> => {
   const unknown = names?.filter((name) => !chosen.some((mutation) => mutation.name === name)) ?? [];
   if (unknown.length > 0)
     throw new Error(`there is no ${options.short ? 'quick ' : ''}mutation ${unknown.join(', ')}`);
-  const means = options.verify ? 'with the slice and npm test' : `at most ${seeds} seeds for each`;
+  const means = options.verify
+    ? "with the slice's seeds of their mode, and their module's part of npm test"
+    : `at most ${seeds} seeds for each`;
   print(`${chosen.length} of ${all.length} mutations, ${means}`);
   print(
     `${'mutation'.padEnd(34)} ${'found after'.padStart(13)} ${'took'.padStart(8)}  ${'by'.padEnd(36)} rule`,
