@@ -46,7 +46,7 @@ export const healthMutations: readonly Mutation[] = [
     replace: 'false',
     liveness: true,
     needs: ['all_disks_slow', 'frozen'],
-    likelySeed: 125,
+    likelySeed: 1155,
   },
   {
     name: 'log-compacted-during-snapshot',

@@ -147,7 +147,7 @@ export const serverMutations: readonly Mutation[] = [
     replace: "if (direction === 'in') parts.health.transferring();",
     liveness: true,
     needs: ['flood'],
-    likelySeed: 1019999241,
+    likelySeed: 333,
   },
   {
     name: 'hoarder-takes-all',
