@@ -18,7 +18,7 @@ import { join, relative } from 'node:path';
 import { mutatedText, type Mutation } from './mutation.ts';
 
 /** These compare the source with a text, so they notice a mutation without noticing its bug. */
-const readersOfSource = ['test/simulation/mutations/list.test.ts', 'test/bench/hops.test.ts'];
+const readersOfSource = new Set(['test/simulation/mutations/list.test.ts', 'test/bench/hops.test.ts']);
 
 const vitestProgram = 'node_modules/vitest/vitest.mjs';
 
@@ -50,7 +50,7 @@ export class QuickTests {
     const tests = (JSON.parse(listed) as { file: string }[]).map(({ file }) =>
       relative(this.#directory, file),
     );
-    this.#files = new Set(tests.filter((file) => !readersOfSource.includes(file)));
+    this.#files = new Set(tests.filter((file) => !readersOfSource.has(file)));
   }
 
   /** A test file below `directory` that fails with the mutation, and passes without it. */
