@@ -74,5 +74,7 @@ export const fetchWith =
 /** An error's message followed by those of its causes, which have the details of a failed connection. */
 export const messageWithCauses = (error: unknown): string => {
   if (!(error instanceof Error)) return 'unknown error';
-  return error.cause instanceof Error ? `${error.message}: ${messageWithCauses(error.cause)}` : error.message;
+  return error.cause instanceof Error
+    ? `${error.message}: ${messageWithCauses(error.cause)}`
+    : errorMessage(error);
 };

@@ -1,8 +1,12 @@
 /** Small helpers for plain JavaScript values. They use nothing from Node, so pure modules and the web page can import them. */
 
 /** The message of anything that was thrown. */
-export const errorMessage = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error);
+export const errorMessage = (error: unknown): string => {
+  // If all addresses of a name fail, Node.js gives only the inner errors a message.
+  if (error instanceof AggregateError && error.message === '')
+    return error.errors.map(errorMessage).join(', ');
+  return error instanceof Error ? error.message : String(error);
+};
 
 /** The `code` of anything that was thrown, if it has one. */
 export const codeOf = (error: unknown): unknown =>

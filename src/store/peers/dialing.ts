@@ -1,5 +1,5 @@
 /** How this server opens a link to a peer, for messages, a snapshot or streams. */
-import { connect as connectTcp } from 'node:net';
+import { connect as connectTcp, type Socket } from 'node:net';
 import { connect } from 'node:tls';
 import type { TLSSocket } from 'node:tls';
 import { sharedLookup } from '../../lib/network/index.ts';
@@ -12,19 +12,44 @@ import { agreedVersion, peerProtocolVersion, peerProtocolVersionLeast } from './
 
 export type LinkPurpose = 'messages' | 'snapshot' | 'streams';
 
+export interface DialEvents {
+  /** TCP is connected, and the TLS handshake has started. */
+  readonly opened: (socket: TLSSocket) => void;
+  readonly failed: (error: Error) => void;
+  /** The last event of every attempt. */
+  readonly closed: (withError: boolean) => void;
+}
+
 export interface Dialed {
-  readonly socket: TLSSocket;
-  /** Closes the socket, and discards what the kernel has not sent yet. After `destroy`, the kernel would go on sending. */
+  /** Ends the attempt or the connection. An error is reported to `failed`. */
+  readonly destroy: (error?: Error) => void;
+  /** Closes an open connection, and discards what the kernel has not sent yet. After `destroy`, the kernel would continue to send. */
   readonly reset: () => void;
 }
 
-/**
- * Connects to the peer. Once its certificate is verified, sends the hello: the frame that identifies this server, its process and its disk.
- * Throws CONFIGURATION_INVALID if the peer's address is not host:port.
- */
-export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpose): Dialed => {
+/** Connects to the peer. Throws CONFIGURATION_INVALID if its address is not host:port. */
+export const dial = (
+  options: LinkOptions,
+  peer: PeerAddress,
+  purpose: LinkPurpose,
+  events: DialEvents,
+): Dialed => {
   const { host, port } = parseAddress(peer.address);
-  const tcp = connectTcp({ host, port, lookup: sharedLookup }).setNoDelay(true).setKeepAlive(true, 10_000);
+  // Only a plain socket can be reset, so TLS does not open its own.
+  const tcp = connectTcp({ host, port, lookup: sharedLookup });
+  let outermost: Socket = tcp.on('error', events.failed).on('close', events.closed);
+  // Node.js replaces the socket's handle for each address that it tries. TLS that started earlier would use a freed one, and crash.
+  tcp.once('connect', () => {
+    const socket = startTls(tcp.setNoDelay(true).setKeepAlive(true, 10_000), options, peer, purpose);
+    tcp.off('error', events.failed).off('close', events.closed);
+    outermost = socket.on('error', events.failed).on('close', events.closed);
+    events.opened(socket);
+  });
+  return { destroy: (error) => void outermost.destroy(error), reset: () => void tcp.resetAndDestroy() };
+};
+
+/** Once the peer's certificate is verified, sends the hello: the frame that identifies this server, its process and its disk. */
+const startTls = (tcp: Socket, options: LinkOptions, peer: PeerAddress, purpose: LinkPurpose): TLSSocket => {
   const socket = connect({
     ...tlsOptions(options),
     socket: tcp,
@@ -62,7 +87,7 @@ export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpo
     };
     socket.write(encodeFrame({ kind: 'hello', hello: { ...hello, status: status() } }));
   });
-  return { socket, reset: () => void tcp.resetAndDestroy() };
+  return socket;
 };
 
 /**

@@ -3,10 +3,10 @@
  * refusal or empty frames: the first accepts the hello, and later ones answer pings or report that data is arriving.
  */
 import type { TLSSocket } from 'node:tls';
-import { errorMessage } from '../../lib/values/index.ts';
+import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { batchForVersion } from './batch-for-version.ts';
 import { dial, isConnectionRefused } from './dialing.ts';
-import type { LinkPurpose } from './dialing.ts';
+import type { Dialed, LinkPurpose } from './dialing.ts';
 import { FrameAssembler, helloBytesMax } from './framing.ts';
 import { silentLogger } from './options.ts';
 import type { PeerTimes, LinkOptions } from './options.ts';
@@ -35,8 +35,9 @@ export class OutgoingLink {
   readonly #purpose: LinkPurpose;
   /** Whether the peer has an open link to this server. */
   readonly #hasIncomingLink: () => boolean;
+  /** Undefined while waiting. */
+  #dialed: Dialed | undefined;
   #socket: TLSSocket | undefined;
-  #resetSocket: (() => void) | undefined;
   #protocolVersion = peerProtocolVersion;
   #up = false;
   #upSinceMs = 0;
@@ -94,7 +95,7 @@ export class OutgoingLink {
 
   /** Connects at once instead of waiting for the backoff, because the peer has just shown that it is there. */
   reconnectNow(): void {
-    if (this.#closed || this.#socket !== undefined) return;
+    if (this.#closed || this.#dialed !== undefined) return;
     clearTimeout(this.#connectTimer);
     this.#attempts = 0;
     this.#connect();
@@ -137,7 +138,7 @@ export class OutgoingLink {
   reset(): void {
     if (!this.#up) return;
     this.#logFailure('the connection is too slow for the messages of a leader');
-    this.#resetSocket?.();
+    this.#dialed?.reset();
   }
 
   /** Ends the link for good, without reporting `disconnected`. */
@@ -150,25 +151,34 @@ export class OutgoingLink {
   remove(): void {
     this.#closed = true;
     clearTimeout(this.#connectTimer);
-    this.#socket?.destroy();
+    this.#dialed?.destroy();
   }
 
   #connect(): void {
     this.#attempts += 1;
-    let socket: TLSSocket;
     try {
-      ({ socket, reset: this.#resetSocket } = dial(this.#options, this.#peer, this.#purpose));
+      this.#dialed = dial(this.#options, this.#peer, this.#purpose, {
+        opened: (socket) => this.#onSocketOpened(socket),
+        failed: (error) => {
+          this.#logFailure(withDateAdvice(errorMessage(error), codeOf(error)));
+          if (isConnectionRefused(error)) this.#onConnectionRefused();
+        },
+        closed: (withError) => this.#onSocketClosed(withError),
+      });
     } catch (error) {
       this.#logFailure(errorMessage(error));
       this.#connectLater(this.#backoffMs());
       return;
     }
+    this.#connectTimer = setTimeout(() => {
+      this.#dialed?.destroy(new Error(`no answer within ${this.#times.helloMax} ms`));
+    }, this.#times.helloMax);
+  }
+
+  #onSocketOpened(socket: TLSSocket): void {
     this.#socket = socket;
     this.#corked = false;
     const frames = new FrameAssembler(helloBytesMax);
-    this.#connectTimer = setTimeout(() => {
-      socket.destroy(new Error(`no answer within ${this.#times.helloMax} ms`));
-    }, this.#times.helloMax);
     socket.on('data', (chunk: Buffer) => {
       try {
         frames.push(chunk);
@@ -180,12 +190,7 @@ export class OutgoingLink {
         socket.destroy(error);
       }
     });
-    socket.on('error', (error) => {
-      this.#logFailure(withDateAdvice(error.message, 'code' in error ? error.code : undefined));
-      if (isConnectionRefused(error)) this.#onConnectionRefused();
-    });
     socket.on('end', () => socket.destroy());
-    socket.on('close', (withError) => this.#onSocketClosed(withError));
   }
 
   #received(bytes: Buffer, socket: TLSSocket): void {
@@ -272,6 +277,7 @@ export class OutgoingLink {
     clearInterval(this.#pingTimer);
     const wasUp = this.#up;
     const wasVerified = this.#socket?.authorized === true;
+    this.#dialed = undefined;
     this.#socket = undefined;
     this.#up = false;
     // Reconnect quickly only if the link has lasted. Otherwise back off: two servers may be closing each other's links in a loop.

@@ -1,8 +1,9 @@
+import assert from 'node:assert';
 import type { TLSSocket } from 'node:tls';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Term } from '../raft/index.ts';
-import { dial } from './dialing.ts';
+import { dial, type Dialed } from './dialing.ts';
 import { FrameAssembler, helloBytesMax } from './framing.ts';
 import type { PeerTimes, LinkOptions } from './options.ts';
 import { decodeFrame, encodeFrame } from './peer-codec.ts';
@@ -22,7 +23,8 @@ export class SnapshotSender {
   readonly peer: PeerAddress;
   readonly #source: SnapshotSource;
   readonly #term: Term;
-  readonly #socket: TLSSocket;
+  readonly #dialed: Dialed;
+  #socket: TLSSocket | undefined;
   #stallTimer: NodeJS.Timeout;
   #isHelloAccepted = false;
   #sentAll = false;
@@ -35,10 +37,18 @@ export class SnapshotSender {
     this.peer = peer;
     this.#source = source;
     this.#term = term;
-    this.#socket = dial(options, peer, 'snapshot').socket;
+    this.#dialed = dial(options, peer, 'snapshot', {
+      opened: (socket) => this.#onSocketOpened(socket, times),
+      failed: (error) => this.fail(errorMessage(error), error),
+      closed: () => this.fail('the connection was closed'),
+    });
     this.#stallTimer = this.#stallAfter(times.helloMax);
+  }
+
+  #onSocketOpened(socket: TLSSocket, times: PeerTimes): void {
+    this.#socket = socket;
     const frames = new FrameAssembler(helloBytesMax);
-    this.#socket.on('data', (chunk: Buffer) => {
+    socket.on('data', (chunk: Buffer) => {
       try {
         frames.push(chunk);
         for (let frame = frames.next(); frame !== undefined; frame = frames.next())
@@ -47,29 +57,29 @@ export class SnapshotSender {
         this.fail(errorMessage(error), error);
       }
     });
-    this.#socket.on('drain', () => this.#madeProgress());
-    this.#socket.on('error', (error) => this.fail(error.message, error));
-    this.#socket.on('close', () => this.fail('the connection was closed'));
+    socket.on('drain', () => this.#madeProgress());
   }
 
   /** Resolves when the receiver has taken the whole snapshot. */
   async run(): Promise<void> {
     try {
       await this.#waitUntil(() => this.#isHelloAccepted);
+      const socket = this.#socket;
+      assert(socket !== undefined, 'the hello was accepted without a socket');
       while (!this.#sentAll) {
         const part = await this.#source.next();
         if (this.#failure !== undefined) throw this.#failure;
         if (part === undefined) throw failure(this.peer, 'the snapshot ended without a last part');
         this.#sentAll = part.last;
-        this.#socket.write(
+        socket.write(
           encodeFrame({ kind: 'chunk', stream: { term: this.#term, point: this.#source.point, part } }),
         );
-        await this.#waitUntil(() => !this.#socket.writableNeedDrain);
+        await this.#waitUntil(() => !socket.writableNeedDrain);
       }
       await this.#waitUntil(() => this.#isConfirmed);
     } finally {
       clearTimeout(this.#stallTimer);
-      this.#socket.destroy();
+      this.#dialed.destroy();
     }
   }
 
@@ -77,7 +87,7 @@ export class SnapshotSender {
   fail(reason: string, cause?: unknown): void {
     if (this.#isConfirmed) return;
     this.#failure ??= failure(this.peer, reason, cause);
-    this.#socket.destroy();
+    this.#dialed.destroy();
     this.#wake?.();
   }
 
