@@ -40,7 +40,7 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/http': ['lib/values'],
   'lib/issuing': ['lib/certificates', 'lib/values'],
   'lib/leveldb': [],
-  'lib/network': ['lib/values'],
+  'lib/network': [],
   'lib/signals': [],
   'lib/text': [],
   'lib/values': [],

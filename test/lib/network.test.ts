@@ -47,14 +47,14 @@ describe('name lookups', () => {
     expect([await attempt(6000), await attempt(6000)]).toEqual(['192.0.2.2', '192.0.2.3']);
   });
 
-  test('keep the last address while no name server answers, but not once the name is gone', async () => {
+  test('keep the last address until another is found, however the resolver reports an outage', async () => {
     const { nameServer, attempt } = setUp();
     const results: unknown[] = [];
-    for (const answer of ['192.0.2.1', 'EAI_AGAIN', 'ENOTFOUND', 'EAI_AGAIN']) {
+    for (const answer of ['ENOTFOUND', '192.0.2.1', 'EAI_AGAIN', 'ENOTFOUND', 'EAI_FAIL', '192.0.2.2']) {
       nameServer.answer = answer;
       results.push(await attempt(10));
     }
-    expect(results).toEqual(['192.0.2.1', '192.0.2.1', 'ENOTFOUND', 'EAI_AGAIN']);
+    expect(results).toEqual(['ENOTFOUND', '192.0.2.1', '192.0.2.1', '192.0.2.1', '192.0.2.1', '192.0.2.2']);
   });
 });
 

@@ -2,14 +2,13 @@
  * Name lookups for connections that are attempted again and again. While the first name server is down, glibc takes 5 s for each lookup,
  * which cannot be cancelled, and Node.js runs only two at a time.
  *
- * So all attempts share the one lookup of a name that is in progress, and use the name's previous addresses if it is slow. These may be
- * outdated, which TLS then notices. The lookup's result serves the next attempt.
+ * So all attempts share the one lookup of a name that is in progress, and use the name's previous addresses if it is slow or fails. These
+ * may be outdated, which TLS then notices. The lookup's result serves the next attempt.
  */
 import type { LookupAddress, LookupOptions } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 import { callbackify } from 'node:util';
-import { codeOf } from '../values/index.ts';
 
 /** A working name server answers well within this time. */
 const slowAfterMs = 300;
@@ -39,8 +38,7 @@ class Name {
     try {
       this.#previous = await this.#resolve();
     } catch (error) {
-      // EAI_AGAIN means that no name server has answered. After any other error, the name has no addresses.
-      if (codeOf(error) !== 'EAI_AGAIN') this.#previous = undefined;
+      // No error proves that the name is gone: if a source follows `dns` in nsswitch.conf, glibc reports an outage as an unknown name.
       if (this.#previous === undefined) throw error;
     }
     return this.#previous;
