@@ -123,8 +123,6 @@ const shunning: PeerRefusal = {
   removed: false,
 };
 
-const protocolVersion = peerProtocolVersion;
-
 /** Accepts or refuses a link as the real code does: first by id, name and certificate, then by the disk and the run. */
 const admission = ({ from, to }: Link, sender: Endpoint, receiver: Endpoint): PeerRefusal | undefined => {
   if (to !== receiver.id) return { reason: `this is member ${receiver.id}, not ${to}`, removed: false };
@@ -172,6 +170,7 @@ export class PeerNetwork {
   readonly #loses: (message: Message) => boolean;
   /** Called for each batch, just before the receiver gets it. */
   readonly #onReceived: (to: number, from: number, batch: PeerBatch) => void;
+  readonly #version: number;
   readonly #onRefused: (member: number, by: number, why: PeerRefusal) => void;
 
   constructor(options: {
@@ -181,11 +180,14 @@ export class PeerNetwork {
     readonly counts: Counts;
     readonly conditions: NetworkConditions;
     readonly encodes: boolean;
+    /** The protocol version of all links. */
+    readonly version?: number | undefined;
     readonly onSent: (message: Message) => void;
     readonly loses: (message: Message) => boolean;
     readonly onReceived: (to: number, from: number, batch: PeerBatch) => void;
     readonly onRefused: (member: number, by: number, why: PeerRefusal) => void;
   }) {
+    this.#version = options.version ?? peerProtocolVersion;
     this.#onRefused = options.onRefused;
     this.#onSent = options.onSent;
     this.#loses = options.loses;
@@ -447,7 +449,7 @@ export class PeerNetwork {
     link.lastArrivalMs = 0;
     link.busyUntilMs = 0;
     this.#time.after(this.#latencyMs(), sender.life, 'input', () => {
-      if (link.up?.sender === sender) sender.events.connected(asMemberId(link.to), protocolVersion);
+      if (link.up?.sender === sender) sender.events.connected(asMemberId(link.to), this.#version);
     });
     // The receiver knows that the sender is up, so it dials back at once.
     this.#dial(this.#link(link.to, link.from));

@@ -253,7 +253,6 @@ export class Components {
       ownLimitBytes: this.#options.storeBytesMax ?? Infinity,
       peerLimitsBytes: () =>
         this.membership.otherMemberIds.map((id) => this.peerStatuses.storeBytesMaxOf(id)),
-      isEnforced: () => this.clusterVersion.canLogDecide,
       store: () => this.state.store,
       logger: this.#options.logger,
     });

@@ -158,8 +158,8 @@ describe('older servers', () => {
   });
 
   test('get no command that they cannot read, also while they are down, until they are upgraded', async () => {
-    const { cluster, follower, third, web, outcome, forwarded } = await start({
-      storeBytesMax: () => 800_000,
+    const { cluster, third, web, outcome, forwarded } = await start({
+      storeBytesMax: () => 1_000_000,
     });
     const restartWith = async (version: number): Promise<void> => {
       await cluster.stop(third);
@@ -173,12 +173,12 @@ describe('older servers', () => {
     expect(await outcome(web, web.write([put('k', old, true)], 1))).toBe('ok');
     expect(await outcome(web, web.write([put('k', 'plain')], 2))).toBe('INVALID_ARGUMENT');
     expect(await outcome(web, sendDenied(web, put('j', 'x'), 3))).toBe(denial.code);
+    expect(await outcome(web, web.write([put('more', old)], 4))).toBe('QUOTA_EXCEEDED');
     expect(forwarded.every(isReadable)).toBe(true);
-    await cluster.time.run(2000);
-    expect(cluster.status(follower).warnings).toContainEqual(expect.stringContaining('cannot enforce until'));
 
     await cluster.start(third);
     await restartWith(logDecidesSince);
-    expect(await outcome(web, web.write([put('more', old)], 4))).toBe('QUOTA_EXCEEDED');
+    expect(await outcome(web, web.write([put('more', old)], 5))).toBe('QUOTA_EXCEEDED');
+    expect(forwarded.at(-1)).toMatchObject({ sequence: 5, limits: { storeBytes: 1_000_000 } });
   });
 });

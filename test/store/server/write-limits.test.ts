@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../src/protocol/index.ts';
 import { canonicalJson, compilePolicies, type PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { logDecidesSince } from '../../../src/store/peers/index.ts';
 import { resolveOperation, ServerCluster, type Agent } from './support/server-cluster.ts';
 
 const limit = 4 * 2 ** 20;
@@ -34,8 +35,13 @@ const outcomes = async (
   return results;
 };
 
-const start = async (storeBytesMax: (id: number) => number = () => limit) => {
-  const cluster = await ServerCluster.start({ servers: 3, storeBytesMax });
+const clusters = [
+  { peers: 'current', peerVersion: logDecidesSince },
+  { peers: 'older', peerVersion: logDecidesSince - 1 },
+];
+
+const start = async (peerVersion: number, storeBytesMax: (id: number) => number = () => limit) => {
+  const cluster = await ServerCluster.start({ servers: 3, peerVersion, storeBytesMax });
   await cluster.time.run(2000);
   const [at = 0] = cluster.followers;
   const [web, db] = [await cluster.node(at, 'web1'), await cluster.node(at, 'db1')];
@@ -43,9 +49,9 @@ const start = async (storeBytesMax: (id: number) => number = () => limit) => {
 };
 
 // Promise: bounded-store
-describe('the size limit', () => {
+describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) => {
   test('stops one principal at 80 %, and then the next largest, while small ones are served', async () => {
-    const { cluster, at, web, db, fullness } = await start();
+    const { cluster, at, web, db, fullness } = await start(peerVersion);
     expect(await outcomes(cluster, web, ...values('web', 100))).toContain(refused);
     expect(fullness()).toBeGreaterThan(0.78);
     expect(fullness()).toBeLessThan(0.81);
@@ -62,7 +68,7 @@ describe('the size limit', () => {
   });
 
   test('leaves room for others if a principal floods all servers at once', async () => {
-    const { cluster, db, fullness } = await start();
+    const { cluster, db, fullness } = await start(peerVersion);
     const programs: Agent[] = [];
     for (const id of cluster.ids) programs.push(await cluster.node(id, 'web1'));
     for (const agent of programs)
@@ -72,8 +78,27 @@ describe('the size limit', () => {
     expect(await outcomes(cluster, db, put('db', 50_000))).toEqual(['ok']);
   });
 
+  test('holds if many principals write to all servers at once', async () => {
+    const { cluster, fullness } = await start(peerVersion);
+    const nodes: Agent[] = [];
+    for (let number = 0; number < 150; number += 1)
+      nodes.push(await cluster.node(1 + (number % 3), `n${number}`));
+    for (const [number, agent] of nodes.entries()) agent.write([put(`n/${number}`, 50_000)]);
+    await cluster.time.run(2000);
+    expect(fullness()).toBeGreaterThan(0.95);
+    expect(fullness()).toBeLessThan(1.08);
+  });
+
+  test('lets only one of the writes in flight use the room that each would free', async () => {
+    const { cluster, web, fullness } = await start(peerVersion);
+    await outcomes(cluster, web, ...values('web', 100));
+    for (const value of values('more', 50, 49_000)) web.write([put('web/0', 1), value]);
+    await cluster.time.run(2000);
+    expect(fullness()).toBeLessThan(0.81);
+  });
+
   test('counts keys without values, and values of declared futures', async () => {
-    const { cluster, web, fullness } = await start();
+    const { cluster, web, fullness } = await start(peerVersion);
     for (let batch = 0; batch < 20; batch += 1)
       web.write(Array.from({ length: 256 }, (_, index) => declare(`web/${batch}/${index}`)));
     await cluster.time.run(500);
@@ -84,16 +109,8 @@ describe('the size limit', () => {
     ]);
   });
 
-  test("counts a value for its writer, also in another principal's future", async () => {
-    const { cluster, web, db, fullness } = await start();
-    const jobs = values('jobs', 200);
-    await cluster.answer(db, db.write(jobs.map(({ key }) => declare(key))));
-    expect(await outcomes(cluster, web, ...jobs)).toContain(refused);
-    expect(fullness()).toBeLessThan(0.85);
-  });
-
   test('holds while a member is down, also on a server that has restarted since', async () => {
-    const { cluster, at, fullness } = await start();
+    const { cluster, at, fullness } = await start(peerVersion);
     cluster.crash(cluster.followers[1] ?? 0);
     await cluster.stop(at);
     await cluster.start(at);
@@ -101,28 +118,8 @@ describe('the size limit', () => {
     expect(fullness()).toBeLessThan(0.81);
   });
 
-  test('is not reached by expired keys, of which a node record stays', async () => {
-    const { cluster, web } = await start(() => limit / 4);
-    const brief = (key: string): Operation => resolveOperation(key, 'done', { ttlMs: 500 });
-    const stateOf = async (key: string) => {
-      const answer = await cluster.answer(web, web.send({ kind: 'get', key, stale: false }));
-      return answer.kind === 'got' ? answer.future?.state : answer.kind;
-    };
-    await outcomes(cluster, web, brief('nodes/db1/relay'), put('lasting', 1));
-    for (let round = 0; round < 16; round += 1) {
-      const jobs = Array.from({ length: 250 }, (_, index) => brief(`jobs/${round}/${index}`));
-      expect((await cluster.answer(web, web.write(jobs))).kind).toBe('written');
-      await cluster.time.run(200);
-      if (round === 3) expect(await stateOf('jobs/0/0')).toBe('expired');
-    }
-    expect(await stateOf('jobs/0/0')).toBeUndefined();
-    expect(await stateOf('nodes/db1/relay')).toBe('expired');
-    expect(await stateOf('lasting')).toBe('resolved');
-    await cluster.converged();
-  });
-
   test('lets the node that it refuses take orders, and nothing more', async () => {
-    const { cluster, web, db } = await start();
+    const { cluster, web, db } = await start(peerVersion);
     await outcomes(cluster, web, ...values('web', 100), ...values('small', 200, 1));
     await outcomes(
       cluster,
@@ -146,12 +143,12 @@ describe('the size limit', () => {
     expect(
       await cluster.answer(web, web.write([put('nodes/web1/relay', 1), put('more', 50_000)])),
     ).toMatchObject({
-      failure: { code: refused, operation: 1 },
+      failure: { code: refused, ...(peerVersion === logDecidesSince && { operation: 1 }) },
     });
   });
 
   test('warns before it refuses, names the largest holders, and stops warning', async () => {
-    const { cluster, at, web, db } = await start();
+    const { cluster, at, web, db } = await start(peerVersion);
     await outcomes(cluster, db, put('db', 1000));
     expect(await outcomes(cluster, web, ...values('web', 59))).not.toContain(refused);
     await cluster.time.run(2000);
@@ -164,7 +161,7 @@ describe('the size limit', () => {
   });
 
   test('is the lowest of all servers', async () => {
-    const { cluster, fullness } = await start((id) => id * limit);
+    const { cluster, fullness } = await start(peerVersion, (id) => id * limit);
     expect(await outcomes(cluster, await cluster.node(3, 'web1'), ...values('web', 100))).toContain(refused);
     await cluster.converged();
     expect(fullness()).toBeLessThan(0.81);
@@ -172,7 +169,7 @@ describe('the size limit', () => {
 
   test('lets a larger store open, be read, be overwritten and shrink', async () => {
     let bytesMax = 10 * limit;
-    const { cluster, at, web: before, fullness } = await start(() => bytesMax);
+    const { cluster, at, web: before, fullness } = await start(peerVersion, () => bytesMax);
     await outcomes(cluster, before, ...values('web', 5, 1_000_000), declare('web/pending'));
     const fullnessBefore = fullness();
     bytesMax = limit;
@@ -200,7 +197,7 @@ describe('the size limit', () => {
 
   // Promise: idempotent-retries
   test('does not refuse the retry of a committed write, even on a server that is behind', async () => {
-    const { cluster, at, web } = await start();
+    const { cluster, at, web } = await start(peerVersion);
     const leader = cluster.leader ?? 0;
     await outcomes(cluster, web, ...values('web', 100));
     let isBehind = true;
@@ -216,23 +213,55 @@ describe('the size limit', () => {
   });
 });
 
+// Promise: bounded-store
+describe('the size limit once all servers are upgraded', () => {
+  test("counts a value for its writer, also in another principal's future", async () => {
+    const { cluster, web, db, fullness } = await start(logDecidesSince);
+    const jobs = values('jobs', 200);
+    await cluster.answer(db, db.write(jobs.map(({ key }) => declare(key))));
+    expect(await outcomes(cluster, web, ...jobs)).toContain(refused);
+    expect(fullness()).toBeLessThan(0.85);
+  });
+
+  test('is not reached by expired keys, of which a node record stays', async () => {
+    const { cluster, web } = await start(logDecidesSince, () => limit / 4);
+    const brief = (key: string): Operation => resolveOperation(key, 'done', { ttlMs: 500 });
+    const stateOf = async (key: string) => {
+      const answer = await cluster.answer(web, web.send({ kind: 'get', key, stale: false }));
+      return answer.kind === 'got' ? answer.future?.state : answer.kind;
+    };
+    await outcomes(cluster, web, brief('nodes/db1/relay'), put('lasting', 1));
+    for (let round = 0; round < 16; round += 1) {
+      const jobs = Array.from({ length: 250 }, (_, index) => brief(`jobs/${round}/${index}`));
+      expect((await cluster.answer(web, web.write(jobs))).kind).toBe('written');
+      await cluster.time.run(200);
+      if (round === 3) expect(await stateOf('jobs/0/0')).toBe('expired');
+    }
+    expect(await stateOf('jobs/0/0')).toBeUndefined();
+    expect(await stateOf('nodes/db1/relay')).toBe('expired');
+    expect(await stateOf('lasting')).toBe('resolved');
+    await cluster.converged();
+  });
+});
+
 const policiesWith = (quotas: object): PolicyDocument => ({
   realms: { agents: { tls: { issuer: 'PEM', identity: 'cn' } } },
   policies: { all: [{ allow: ['*'], on: '**' }, { limit: quotas }] },
   bindings: [{ realm: 'agents', policies: ['all'] }],
 });
 
-const startWithQuotas = async (quotas: object) => {
+const startWithQuotas = async (peerVersion: number, quotas: object) => {
   const policies = compilePolicies(policiesWith(quotas));
   const cluster = await ServerCluster.start({
     servers: 3,
+    peerVersion,
     fileLimits: (principal) => policies.scopeFor(principal).limits,
   });
   return { cluster, web: await cluster.node(1, 'web1') };
 };
 
 // Promise: quotas
-describe('quotas in the policy file', () => {
+describe.each(clusters)('quotas in the policy file with $peers peers', ({ peerVersion }) => {
   test.each([
     [{ keys: 2 }, [put('a', 1), put('a', 2), put('b', 1), put('c', 1), remove('a'), put('c', 1)]],
     [
@@ -241,19 +270,34 @@ describe('quotas in the policy file', () => {
     ],
     [{ pending: 2 }, [declare('a'), declare('a'), declare('b'), declare('c'), put('a', 1), declare('c')]],
   ])('%j counts writes that are still in flight', async (quotas, operations) => {
-    const { cluster, web } = await startWithQuotas(quotas);
+    const { cluster, web } = await startWithQuotas(peerVersion, quotas);
     expect(await outcomes(cluster, web, ...operations)).toEqual(['ok', 'ok', 'ok', refused, 'ok', 'ok']);
   });
 
-  test('a refusal names its operation', async () => {
-    const { cluster, web } = await startWithQuotas({ keys: 1 });
-    expect(await cluster.answer(web, web.write([put('a', 1), put('b', 1)]))).toMatchObject({
-      failure: { code: refused, operation: 1 },
+  test('a refusal names its operation only if it is final', async () => {
+    const { cluster, web } = await startWithQuotas(peerVersion, { keys: 1 });
+    expect(await cluster.answer(web, web.write([put('a', 1), put('b', 1)]))).toEqual({
+      kind: 'failed',
+      failure: {
+        code: refused,
+        message: expect.any(String),
+        ...(peerVersion === logDecidesSince && { operation: 1 }),
+      },
     });
   });
 
+  test("count the writes of all of a principal's connections", async () => {
+    const { cluster } = await startWithQuotas(peerVersion, { keys: 3 });
+    const programs: Agent[] = [];
+    for (let count = 0; count < 10; count += 1) programs.push(await cluster.node(1, 'web1'));
+    const keysBefore = cluster.status(1).keys;
+    for (const agent of programs) agent.write([put(`web/${agent.connection}`, 5000)]);
+    await cluster.time.run(2000);
+    expect(cluster.status(1).keys - keysBefore).toBe(3);
+  });
+
   test('a follower that lags refuses nothing that an acknowledged write has made room for', async () => {
-    const { cluster } = await startWithQuotas({ keys: 1 });
+    const { cluster } = await startWithQuotas(peerVersion, { keys: 1 });
     const [leader = 0, follower = 0] = [cluster.leader, ...cluster.followers];
     const [one, other] = [await cluster.node(leader, 'web1'), await cluster.node(follower, 'web1')];
     await outcomes(cluster, other, put('a', 1));
@@ -263,7 +307,7 @@ describe('quotas in the policy file', () => {
   });
 
   test('a deletion that fails makes no room', async () => {
-    const { cluster, web } = await startWithQuotas({ keys: 1 });
+    const { cluster, web } = await startWithQuotas(peerVersion, { keys: 1 });
     expect(await outcomes(cluster, web, put('a', 1), remove('a', { ifRevision: 99 }), put('b', 1))).toEqual([
       'ok',
       'PRECONDITION_FAILED',
@@ -272,7 +316,7 @@ describe('quotas in the policy file', () => {
   });
 
   test('hold for each principal on all servers, until policies are applied', async () => {
-    const { cluster, web } = await startWithQuotas({ keys: 1 });
+    const { cluster, web } = await startWithQuotas(peerVersion, { keys: 1 });
     await outcomes(cluster, web, put('a', 1));
     expect(await outcomes(cluster, await cluster.node(2, 'web1'), put('b', 1))).toEqual([refused]);
     expect(await outcomes(cluster, await cluster.node(2, 'db1'), put('c', 1))).toEqual(['ok']);

@@ -4,7 +4,7 @@
  * - The size limit and the policy file's quotas are this server's settings. They go into the command, so all servers decide alike.
  * - A write that the gateway denies, or that would expose a secret, goes to the log as its refusal alone. Its values reach no disk.
  *
- * Older servers cannot read such commands. While one is a member, those limits wait, and a refusal is answered at once.
+ * Older servers cannot read such commands. While one is a member, this server checks the limits itself, and answers a refusal at once.
  */
 import type { Failure } from '../../../protocol/index.ts';
 import { isNeededForOrders } from '../../../protocol/keys/index.ts';
@@ -44,8 +44,8 @@ export interface WritesOwner {
 }
 
 /**
- * A write that seems to expose a secret. That is judged again once the state has all writes before it: those of its session, and those that
- * were acknowledged anywhere. The session's later requests wait behind it.
+ * A write that seems to expose a secret, or may exceed a limit that the log cannot check. It is judged once the state has all writes before
+ * it: those of its session, and those that were acknowledged anywhere. The session's later requests wait behind it.
  */
 interface Suspect {
   readonly inFlight: InFlight;
@@ -58,6 +58,8 @@ export class Writes {
   readonly #options: WritesOptions;
   readonly #owner: WritesOwner;
   readonly #suspectsBySession = new Map<string, Suspect>();
+  /** The principals of suspects that wait for a check of their limits. Their other writes must not overtake those for ever. */
+  readonly #waitingPrincipals = new Set<string>();
   /** Null if the subject has none. */
   readonly #fileQuotas = new WeakMap<Subject, Quotas | null>();
 
@@ -74,8 +76,10 @@ export class Writes {
   }
 
   add(inFlight: InFlight, request: Write): void {
+    const limits = this.#limitsFor(inFlight, request);
     if (request.refusal !== undefined) this.#refuse(inFlight, request, request.refusal);
-    else if (this.#protectionFailure(request) === undefined) this.#submit(inFlight, request);
+    else if (this.#protectionFailure(request) === undefined && !this.#needsLimitCheck(request, limits))
+      this.#submit(inFlight, request, limits);
     else {
       this.#suspectsBySession.set(request.session, {
         inFlight,
@@ -97,17 +101,50 @@ export class Writes {
   /** Judges the suspects that need not wait any longer. Call it at the end of each iteration. */
   advance(): void {
     if (this.#suspectsBySession.size === 0) return;
-    for (const [session, suspect] of this.#suspectsBySession) {
-      const { inFlight, write } = suspect;
+    this.#waitingPrincipals.clear();
+    const released: InFlight[][] = [];
+    const writers = this.#options.commands.pendingWriters();
+    for (const [session, { inFlight, write, isStateCurrent, behind }] of this.#suspectsBySession) {
       if (!inFlight.isFinished) {
-        if (!suspect.isStateCurrent || this.#options.commands.hasPendingWrite(session)) continue;
-        const failure = this.#protectionFailure(write);
-        if (failure === undefined) this.#submit(inFlight, write);
-        else this.#refuse(inFlight, write, failure);
+        if (!isStateCurrent || writers.sessions.has(session)) continue;
+        if (!this.#judge(inFlight, write, writers.principals)) continue;
       }
       this.#suspectsBySession.delete(session);
-      for (const next of suspect.behind) if (!next.isFinished) this.#owner.dispatch(next);
+      released.push(behind);
     }
+    for (const next of released.flat()) if (!next.isFinished) this.#owner.dispatch(next);
+  }
+
+  /** Submits or refuses a suspect, or returns false if it must wait longer. `writing` has the principals with unapplied writes. */
+  #judge(inFlight: InFlight, write: Write, writing: Set<string>): boolean {
+    const { store, clusterMs, sizeLimit, commands } = this.#options;
+    const limits = this.#limitsFor(inFlight, write);
+    let failure = this.#protectionFailure(write);
+    if (failure === undefined && limits !== undefined && this.#needsLimitCheck(write, limits)) {
+      // The check sees only the applied state.
+      if (writing.has(write.principal) || !sizeLimit.isNegligible(commands.growthBytesMax)) {
+        this.#waitingPrincipals.add(write.principal);
+        return false;
+      }
+      failure = store().limitFailure(write, limits, clusterMs());
+    }
+    if (failure === undefined) {
+      this.#submit(inFlight, write, limits);
+      writing.add(write.principal);
+    } else this.#refuse(inFlight, write, failure);
+    return true;
+  }
+
+  /** False if the log checks the limits, or if the write fits them whatever this server's unapplied writes do. */
+  #needsLimitCheck({ principal, operations }: Write, limits: WriteLimits | undefined): boolean {
+    const { store, clusterVersion, sizeLimit, commands } = this.#options;
+    if (limits === undefined || clusterVersion.canLogDecide) return false;
+    const bytes = commands.growthBytesMax + growthBytesMaxOf(operations);
+    return (
+      this.#waitingPrincipals.has(principal) ||
+      !sizeLimit.isNegligible(bytes) ||
+      !store().hasRoomForAny(principal, limits, bytes)
+    );
   }
 
   /**
@@ -132,7 +169,7 @@ export class Writes {
     else this.#owner.answerLater(inFlight, this.answerOfRefused(write, { kind: 'failed', failure: refusal }));
   }
 
-  #submit(inFlight: InFlight, write: Write): void {
+  #submit(inFlight: InFlight, write: Write, limits: WriteLimits | undefined): void {
     const { session, principal, sequence, answeredBelow, operations, author } = write;
     const { access } = this.#options;
     let command: WriteCommand = { kind: 'write', session, principal, sequence, answeredBelow, operations };
@@ -141,19 +178,17 @@ export class Writes {
     if (authorship !== undefined) command = { ...command, authorship };
     const events = access.writeEvents(principal, operations);
     if (events !== undefined) command = { ...command, events };
-    const limits = this.#limitsFor(inFlight, write);
-    if (limits !== undefined) command = { ...command, limits };
+    if (limits !== undefined && this.#options.clusterVersion.canLogDecide) command = { ...command, limits };
     this.#owner.submitCommand(command, inFlight);
   }
 
-  /** Undefined if no limit can refuse the write. It then stays readable for older servers, so that the cluster can be rolled back. */
+  /** Undefined if no limit can refuse the write. */
   #limitsFor(inFlight: InFlight, write: Write): WriteLimits | undefined {
     // The servers' own records have other limits.
     if (write.principal.startsWith('system:')) return undefined;
     const storeBytes = this.#sizeLimitFor(write);
     const quotas = this.#fileQuotasOf(this.#owner.subjectOf(inFlight));
-    if ((storeBytes === undefined && quotas === undefined) || !this.#options.clusterVersion.canLogDecide)
-      return undefined;
+    if (storeBytes === undefined && quotas === undefined) return undefined;
     return { ...(storeBytes !== undefined && { storeBytes }), ...(quotas !== undefined && { quotas }) };
   }
 

@@ -7,6 +7,8 @@ import type { Logger } from '../environment.ts';
 const nearShare = 0.5;
 /** A server does not see the unapplied writes of the others, so it counts its own for this many servers. */
 const serversMax = 8;
+/** A server that checks writes itself ignores its unapplied ones up to this share. */
+const negligibleShare = 1 / 64;
 const warningShare = 0.7;
 const namedHolders = 3;
 
@@ -14,8 +16,6 @@ export interface SizeLimitOptions {
   readonly ownLimitBytes: number;
   /** Every server stores everything, so the lowest limit applies. */
   readonly peerLimitsBytes: () => readonly number[];
-  /** False while a member may be too old to read writes with limits. */
-  readonly isEnforced: () => boolean;
   readonly store: () => Store;
   readonly logger: Logger;
 }
@@ -45,12 +45,9 @@ export class SizeLimit {
       ({ principal, bytes }) => `${principal} (${amountOfBytes(bytes)})`,
     );
     const { sizeBytes } = this.#options.store().usage;
-    const effect = this.#options.isEnforced()
-      ? 'and refuses its largest holders from 80 %'
-      : 'which this server cannot enforce until it has seen every member run 0.4.0 or later. The largest holders are';
     return [
       `the store has reached ${amountOfBytes(sizeBytes)} of its size limit of ${amountOfBytes(this.#limitBytes)}, ` +
-        `${effect}: ${holders.join(', ')}. Find large keys with futurestore sizes, ` +
+        `and refuses its largest holders from 80 %: ${holders.join(', ')}. Find large keys with futurestore sizes, ` +
         'and remove them with futurestore delete --pattern, or raise limits.store_size on all servers.',
     ];
   }
@@ -64,6 +61,10 @@ export class SizeLimit {
     this.#largestHolders =
       usage.sizeBytes >= warningShare * this.#limitBytes ? usage.largest(namedHolders) : [];
     if (!hasWarned) for (const warning of this.warnings) logger.warn({}, warning);
+  }
+
+  isNegligible(unappliedBytes: number): boolean {
+    return unappliedBytes <= negligibleShare * this.#limitBytes;
   }
 
   /** `unappliedBytes` is the most that this server's unapplied writes can add. */

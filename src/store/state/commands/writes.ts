@@ -22,6 +22,14 @@ interface StagedKey {
   changed: boolean;
 }
 
+interface StagedBatch {
+  readonly kind: 'staged';
+  readonly stagedKeys: ReadonlyMap<string, StagedKey>;
+  readonly results: readonly OperationResult[];
+}
+
+type Refusal = Extract<Answer, { readonly kind: 'failed' }>;
+
 /**
  * Appends the changes to `changes`. The answer has their revision, or `lastRevision` if nothing changed.
  *
@@ -63,9 +71,26 @@ const writeBatch = (
   lastRevision: number,
   changes: Change[],
 ): Answer => {
+  const batch = stageBatch(table, generationFloor, operations, context);
+  if (batch.kind === 'failed') return batch;
+  let revision = lastRevision;
+  for (const [key, staged] of batch.stagedKeys) {
+    if (!staged.changed) continue;
+    commit(table, key, staged.record, staged.state, context, changes);
+    revision = context.revision;
+  }
+  return { kind: 'written', result: { revision, results: batch.results } };
+};
+
+/** Computes what a write would do, and changes nothing. */
+export const stageBatch = (
+  table: FutureTable,
+  generationFloor: number,
+  operations: readonly Operation[],
+  context: CheckedContext,
+): StagedBatch | Refusal => {
   const stagedKeys = new Map<string, StagedKey>();
   const results: OperationResult[] = [];
-  let revision = lastRevision;
   let growthBytes = 0;
   let lastGrowing = 0;
   for (const [number, operation] of operations.entries()) {
@@ -87,15 +112,12 @@ const writeBatch = (
       if (addedBytes > 0) lastGrowing = number;
       staged.state = outcome.slot;
       staged.changed = true;
-      revision = context.revision;
     }
   }
   // Only the sum counts, so a batch may replace keys in any order.
   const sizeFailure = context.size?.(growthBytes);
   if (sizeFailure) return refused(sizeFailure, lastGrowing);
-  for (const [key, staged] of stagedKeys)
-    if (staged.changed) commit(table, key, staged.record, staged.state, context, changes);
-  return { kind: 'written', result: { revision, results } };
+  return { kind: 'staged', stagedKeys, results };
 };
 
 const absentKeyState = (generationFloor: number): KeyState => ({
@@ -107,7 +129,7 @@ const absentKeyState = (generationFloor: number): KeyState => ({
 });
 
 /** `operation` is the index of the operation that failed. */
-const refused = ({ code, message }: Failure, operation: number): Answer => ({
+const refused = ({ code, message }: Failure, operation: number): Refusal => ({
   kind: 'failed',
   failure: { code, message, operation },
 });

@@ -41,12 +41,15 @@ const sizeOf = (keys: number, pending: number, storedBytes: number): number =>
 export const sizeOfFuture = (future: Future | undefined): number =>
   sizeOf(keysOf(future), pendingOf(future), storedBytesOf(future));
 
+/** The most that an operation adds besides its value. */
+export const operationBytesMax = sizeOf(1, 1, 0);
+
 /** The most that the operations can add to the store's size. */
 export const growthBytesMaxOf = (operations: readonly Operation[]): number => {
   let bytes = 0;
   for (const operation of operations) {
     const hasContent = operation.kind === 'resolve' || operation.kind === 'reject';
-    bytes += sizeOf(1, 1, hasContent ? storedBytesOf(operation) : 0);
+    bytes += operationBytesMax + (hasContent ? storedBytesOf(operation) : 0);
   }
   return bytes;
 };

@@ -188,6 +188,8 @@ export const describeMember = (id: number, name = `server-${id}`): MemberDescrip
 });
 
 export interface ServerClusterOptions {
+  /** The protocol version that each server sees its peers speak. */
+  readonly peerVersion?: number;
   readonly servers: number;
   readonly seed?: number;
   readonly logRetainBytes?: number;
@@ -225,6 +227,8 @@ export class ServerCluster {
 
   static async start(options: ServerClusterOptions): Promise<ServerCluster> {
     const cluster = new ServerCluster(options);
+    if (options.peerVersion !== undefined)
+      for (const id of cluster.ids) cluster.network.versions.set(id, options.peerVersion);
     for (const id of cluster.ids) await cluster.start(id);
     await cluster.time.until('there is a leader', () => cluster.leader !== undefined);
     return cluster;
