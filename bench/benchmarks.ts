@@ -24,6 +24,12 @@ export const benchmarks: readonly Benchmark[] = [
   },
   { name: 'bolt', about: 'a Bolt task through a relay, and over SSH', run: () => import('./bolt/main.ts') },
   {
+    name: 'calls',
+    about:
+      'the CPU time of a call of the command or the library, in this build and others ([--quick] [BUILD…])',
+    run: () => import('./calls.ts'),
+  },
+  {
     name: 'console',
     about: 'a console with a large site, while people watch and nodes finish runs',
     run: () => import('./console/main.ts'),

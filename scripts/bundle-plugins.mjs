@@ -1,5 +1,5 @@
 // Changes that the bundler makes to the code. Each one fails the build if it doesn't apply.
-import { isBuiltin } from 'node:module';
+import { createRequire, isBuiltin } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 
 /** @import { OutputChunk, Plugin } from 'rolldown' */
@@ -115,4 +115,41 @@ export const urlsInCommonJs = {
       'import.meta.url',
       '(import.meta.url ?? globalThis.process.getBuiltinModule("node:url").pathToFileURL(__filename))',
     ),
+};
+
+/**
+ * Both changes shorten the start of every client.
+ * - The ES modules of `yaml` can be merged and pruned, unlike its CommonJS files. They read `!!binary` as a Uint8Array.
+ * - protobufjs gets no `long`, which `protocol/protobuf.ts` would switch off anyway.
+ * @type {Plugin}
+ */
+export const lighterPackages = {
+  name: 'lighter-packages',
+  resolveId: {
+    filter: { id: /^yaml$/ },
+    handler: () =>
+      join(dirname(createRequire(import.meta.url).resolve('yaml/package.json')), 'browser/index.js'),
+  },
+  load: { filter: { id: /\/node_modules\/long\// }, handler: () => 'module.exports = undefined;' },
+};
+
+/**
+ * Escapes all characters beyond ASCII. A single one makes Node.js decode the whole file slowly, into twice the memory.
+ * @type {Plugin}
+ */
+export const asciiOnly = {
+  name: 'ascii-only',
+  generateBundle: (_, files) => {
+    for (const file of Object.values(files)) {
+      if (file.type !== 'chunk') continue;
+      if (/(?:\\|String\.raw`[^`]*)[\u0080-\uffff]/.test(file.code))
+        throw new Error(
+          `${file.fileName} has a character that cannot be escaped: update scripts/bundle-plugins.mjs`,
+        );
+      file.code = file.code.replaceAll(
+        /[\u0080-\uffff]/g,
+        (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+      );
+    }
+  },
 };

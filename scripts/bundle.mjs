@@ -4,9 +4,11 @@ import { dirname, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { bundlePages } from './bundle-pages.mjs';
 import {
+  asciiOnly,
   bundledApart,
   externalLevelDb,
   lazyBuiltins,
+  lighterPackages,
   moduleUrls,
   urlsInCommonJs,
 } from './bundle-plugins.mjs';
@@ -27,7 +29,7 @@ const scripts = [
   'cli/daemons/orchestrator-thread',
   'cli/daemons/upkeep-thread',
 ];
-/** What the command imports for a simple read or write. */
+/** What the command imports for a simple read or write through a relay. */
 const fastPaths = ['cli/futures/quick-read', 'cli/futures/quick-write'];
 /** The process that executes an order. Running relays of older versions start it by this path, too. */
 const runner = 'relay/orders/runner';
@@ -87,6 +89,12 @@ const fastPath = (name) =>
     { entryFileNames: chunkFileNames, chunkFileNames },
   );
 
+/** Every call loads these small modules, and each file costs it a millisecond. */
+const startGroup = {
+  name: 'start',
+  test: /\/src\/(lib\/garbage\/(compiler|v8-flags)|cli\/(package-version|command\/profile-places))\.ts$/,
+};
+
 const commandAndLibrary = async () => {
   const apart = (await Promise.all(fastPaths.map(fastPath))).flat();
   const entries = [...library, ...scripts];
@@ -98,11 +106,12 @@ const commandAndLibrary = async () => {
         moduleUrls(source),
         externalLevelDb(),
         lazyBuiltins,
+        lighterPackages,
         urlsInCommonJs,
       ],
       transform,
     },
-    { chunkFileNames },
+    { chunkFileNames, codeSplitting: { groups: [startGroup] } },
   );
   refuseImportedScripts(chunks);
   return [...chunks, ...apart];
@@ -115,9 +124,26 @@ const orderRunner = () =>
     { format: 'cjs', strict: true, chunkFileNames: `${dirname(runner)}/[name]-[hash].js` },
   );
 
+/** One CommonJS file, because only for a script can V8 save the code that a call has compiled (`cached-script.ts`). */
+const futuresScript = () =>
+  chunksOf(
+    {
+      input: join(source, 'cli/futures/script.ts'),
+      plugins: [moduleUrls(source), lighterPackages, asciiOnly],
+      transform,
+    },
+    {
+      format: 'cjs',
+      strict: true,
+      codeSplitting: false,
+      dynamicImportInCjs: false,
+      entryFileNames: 'cli/futures.cjs',
+    },
+  );
+
 /** @returns {Promise<OutputFile[]>} */
 const bundlePrograms = async () => {
-  const chunks = [...(await commandAndLibrary()), ...(await orderRunner())];
+  const chunks = [...(await commandAndLibrary()), ...(await futuresScript()), ...(await orderRunner())];
   return [
     ...chunks.map(/** @returns {OutputFile} */ ({ fileName, code }) => [join('dist', fileName), code]),
     [join('dist', dirname(runner), 'package.json'), '{ "type": "commonjs" }\n'],
@@ -163,7 +189,7 @@ export const bundleClient = async () => {
     {
       input: { [entry]: join(source, `${entry}.ts`) },
       external: clientDependencies,
-      plugins: [lazyBuiltins, urlsInCommonJs],
+      plugins: [lazyBuiltins, lighterPackages, urlsInCommonJs],
       transform,
     },
     { chunkFileNames: 'chunks/[name]-[hash].js' },

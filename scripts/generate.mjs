@@ -1,9 +1,18 @@
 // Generates code from proto/ into src/protocol/generated/ (never edited, never committed):
 //   messages.js     the binary form of all messages, by protobufjs
+//   agent.js        the part of it that is from agent.proto, which is all that a client loads
 //   json-fields.js  the fields of the agents' messages, which json-mapping.ts reads and writes as JSON
 // It does nothing unless a .proto file is newer than these.
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,7 +21,7 @@ import { root } from './files.mjs';
 
 const protoDirectory = join(root, 'proto');
 const generated = join(root, 'src', 'protocol', 'generated');
-const names = ['messages', 'json-fields'].flatMap((name) => [`${name}.js`, `${name}.d.ts`]);
+const names = ['messages', 'agent', 'json-fields'].flatMap((name) => [`${name}.js`, `${name}.d.ts`]);
 
 const sources = readdirSync(protoDirectory)
   .filter((name) => name.endsWith('.proto'))
@@ -51,7 +60,24 @@ function generateMessages() {
     stdio: 'inherit',
   });
   renameSync(temporary.replace(/\.js$/, '.d.ts'), join(generated, 'messages.d.ts'));
-  renameSync(temporary, join(generated, 'messages.js'));
+  splitMessages(readFileSync(temporary, 'utf8'));
+}
+
+/**
+ * Moves the package `agent` to a module of its own. protobufjs can only generate a file together with all its imports.
+ * @param {string} code
+ */
+function splitMessages(code) {
+  const [header] = /^[^]*?(?=^export const futurestore )/m.exec(code) ?? [];
+  const [agent] = /(?<=^ {4}futurestore\.agent = )[^]*?^ {4}\}\)\(\)/m.exec(code) ?? [];
+  if (header === undefined || agent === undefined)
+    throw new Error('the output of protobufjs has an unknown form: update scripts/generate.mjs');
+  write('agent.js', `${header}export const agent = ${agent.replaceAll('$root.futurestore.', '')};\n`);
+  write(
+    'agent.d.ts',
+    `import type { futurestore } from './messages.js';\n\nexport declare const agent: typeof futurestore.agent;\n`,
+  );
+  write('messages.js', `import { agent } from './agent.js';\n${code.replace(agent, 'agent')}`);
 }
 
 function generateJsonFields() {

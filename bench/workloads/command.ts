@@ -24,7 +24,11 @@ const childrenMs = (): number => {
   return (user + system) * 10;
 };
 
-type Call = readonly [program: string, args: readonly string[], variables?: Readonly<Record<string, string>>];
+export type Call = readonly [
+  program: string,
+  args: readonly string[],
+  variables?: Readonly<Record<string, string>>,
+];
 
 const onceMs = ([program, args, variables]: Call): number => {
   const before = childrenMs();
@@ -37,12 +41,14 @@ const onceMs = ([program, args, variables]: Call): number => {
 };
 
 /** The mean processor time of each call. The calls take turns, so that a change in the machine's speed affects all alike. */
-const callsMs = <Name extends string>(
-  { quick }: Conditions,
+export const callsMs = <Name extends string>(
+  { quick }: Pick<Conditions, 'quick'>,
   calls: Record<Name, Call>,
 ): Record<Name, number> => {
   const turns = quick ? 10 : 30;
   const means: Record<string, number> = {};
+  // The first call fills the caches.
+  for (const call of Object.values<Call>(calls)) onceMs(call);
   for (let turn = 0; turn < turns; turn += 1)
     for (const [name, call] of Object.entries<Call>(calls))
       means[name] = (means[name] ?? 0) + onceMs(call) / turns;
@@ -136,7 +142,7 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'Node.js alone', unit: 'ms', better: 'less' },
     { name: 'the version', unit: 'ms', better: 'less', limit: 95 },
     { name: 'completion', unit: 'ms', better: 'less', limit: 95 },
-    { name: 'get', unit: 'ms', better: 'less', limit: 130 },
+    { name: 'get', unit: 'ms', better: 'less' },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
     { name: 'a write through a relay', unit: 'ms', better: 'less' },

@@ -208,7 +208,6 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const bytes = contentBytes(content);
     this.#checkAcceptable(bytes, content, options.signal);
     const pending = new PendingRequest(content, bytes, options, this.#environment.now(), this, convert);
-    if (options.sentIn !== undefined) this.#outbox.adopt(pending, options.sentIn);
     this.#pending.add(pending);
     this.#armDeadline(pending);
     this.#enqueue(pending);

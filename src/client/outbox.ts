@@ -89,14 +89,6 @@ export class Outbox {
     this.#queueOf(pending).push(pending);
   }
 
-  /** Treats the write as if this client had sent it, as the first of that session, over a link that was then lost. */
-  adopt(pending: Pending, session: string): void {
-    this.#session.adopt(session);
-    this.#tryAssignSequence(pending);
-    pending.sent = true;
-    pending.answerLost = true;
-  }
-
   /** Queues a control request, and returns its id. */
   control(body: RequestBody): number {
     const id = this.takeId();

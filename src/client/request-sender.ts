@@ -54,12 +54,11 @@ export class RequestSender {
     options: WriteOptions,
   ): Promise<R> {
     warnOfMisnamedOptions(options);
-    const { timeoutMs = this.#defaultTimeoutMs, signal, name, sentIn } = options;
+    const { timeoutMs = this.#defaultTimeoutMs, signal, name } = options;
     return this.#engine.request(content, convert, {
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(signal === undefined ? {} : { signal }),
       ...(name === undefined ? {} : { name }),
-      ...(sentIn === undefined ? {} : { sentIn }),
     });
   }
 

@@ -41,12 +41,6 @@ export interface WriteOptions extends RequestOptions {
    * - STALE_REQUEST: another write had this name or a later one. The client then opens a new session.
    */
   readonly name?: WriteName;
-  /**
-   * Takes over a write that was sent without this client, and got no answer. It had the number 1 in the session with this id, whose
-   * creation was requested once and confirmed. The client resumes that session, so this must be its first write.
-   * @internal
-   */
-  readonly sentIn?: string;
 }
 
 export type Phase =

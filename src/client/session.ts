@@ -63,14 +63,8 @@ export class Session {
   constructor(graceMs: number, newId: () => string, resumedId?: string) {
     this.#graceMs = graceMs;
     this.#newId = newId;
-    if (resumedId !== undefined) this.adopt(resumedId);
-  }
-
-  /** Takes over a session that was opened without this client, to be resumed. */
-  adopt(id: string): void {
-    const isUnused = this.#state.kind === 'absent' && this.#nextSequence === 1;
-    assert(isUnused, 'a client that has had a session cannot take over another');
-    this.#state = { kind: 'detached', identity: { id, confirmed: true, createRequests: 0 } };
+    if (resumedId !== undefined)
+      this.#state = { kind: 'detached', identity: { id: resumedId, confirmed: true, createRequests: 0 } };
   }
 
   get state(): SessionState {

@@ -17,7 +17,8 @@ import type {
   Preconditions,
   WriteResult,
 } from './futures.ts';
-import { messages } from './messages.ts';
+import { agent } from './agent-messages.ts';
+import type { messages } from './messages.ts';
 
 export type OperationMessage = messages.agent.Operation.$Properties;
 export type FutureMessage = messages.agent.Future.$Properties;
@@ -64,7 +65,7 @@ export function malformed(field: string, problem: string): FuturestoreError {
 // ---- states ----
 
 export function stateToMessage(state: FutureState): StateMessage {
-  const { FutureState: states } = messages.agent;
+  const { FutureState: states } = agent;
   switch (state) {
     case 'pending':
       return states.PENDING;
@@ -81,7 +82,7 @@ export function stateToMessage(state: FutureState): StateMessage {
 
 /** Throws PROTOCOL_ERROR if the state is unknown or missing. */
 export function stateFromMessage(state: number | null | undefined, field: string): FutureState {
-  const { FutureState: states } = messages.agent;
+  const { FutureState: states } = agent;
   switch (state) {
     case states.PENDING:
       return 'pending';

@@ -8,7 +8,7 @@ import { malformed } from './future-messages.ts';
 import { jsonFields } from './generated/json-fields.js';
 import type { JsonField, MessageName } from './generated/json-fields.js';
 import type { JsonObject, JsonValue } from './json-text.ts';
-import { messages } from './messages.ts';
+import { agent } from './agent-messages.ts';
 import { loneSurrogate, quotedForError } from './request-checks.ts';
 
 interface NamedField extends JsonField {
@@ -36,7 +36,7 @@ const fieldsByMessage: ReadonlyMap<string, ReadonlyMap<string, NamedField>> = ne
 const base64Pattern = /^[A-Za-z0-9+/_-]*={0,2}$/;
 const uint32Max = 0xffff_ffff;
 const states: ReadonlyMap<string, number> = new Map(
-  Object.entries(messages.agent.FutureState).flatMap(([name, state]) =>
+  Object.entries(agent.FutureState).flatMap(([name, state]) =>
     typeof state === 'number' ? [[name, state]] : [],
   ),
 );

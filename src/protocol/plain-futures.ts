@@ -5,12 +5,12 @@
 import { copyBytes } from './bytes.ts';
 import { defaultContentType } from './futures.ts';
 import type { Future, FutureState, Rejection } from './futures.ts';
-import { messages } from './messages.ts';
+import { agent } from './agent-messages.ts';
 import { delimitedTag, notPlain, outOfBounds, readFieldEnd, varintTag } from './plain-fields.ts';
 import { checkedFuture } from './server-frames.ts';
 import type { StrictReader } from './strict-reader.ts';
 
-const { FutureState: states } = messages.agent;
+const { FutureState: states } = agent;
 
 /** By the state's number in the protobuf enum. */
 export const stateNames: Readonly<Record<number, FutureState>> = {

@@ -18,7 +18,7 @@ import {
 } from './future-messages.ts';
 import { defaultContentType, limits } from './futures.ts';
 import type { Change, Future, Operation, Preconditions, WriteResult } from './futures.ts';
-import { messages } from './messages.ts';
+import { agent } from './agent-messages.ts';
 import type { PlainWriter } from './plain-writer.ts';
 import { requestIdToSend } from './server-frames.ts';
 import type { StrictReader } from './strict-reader.ts';
@@ -81,7 +81,7 @@ const isConditional = ({ ifRevision, ifGeneration, ifAbsent }: Preconditions): b
 /** agent.Operation */
 export function writeOperation(writer: PlainWriter, operation: Operation): void {
   if (operation.kind !== 'resolve' || isConditional(operation.preconditions)) {
-    messages.agent.Operation.encode(operationToMessage(operation), writer);
+    agent.Operation.encode(operationToMessage(operation), writer);
     return;
   }
   const { key, value, contentType, sensitive, ttlMs, supersede } = operation;
@@ -218,7 +218,7 @@ export function readOperation(reader: StrictReader, length: number): Operation {
   const plain = tryReadResolveOperation(reader, reader.pos + length);
   if (plain !== undefined) return plain;
   reader.rewind(pos, partsLeft);
-  return operationFromMessage(messages.agent.Operation.decode(reader.reader, length));
+  return operationFromMessage(agent.Operation.decode(reader.reader, length));
 }
 
 /**

@@ -36,7 +36,7 @@ import {
 } from './future-messages.ts';
 import { limits } from './futures.ts';
 import type { Change } from './futures.ts';
-import { messages } from './messages.ts';
+import { agent } from './agent-messages.ts';
 import { readWriteRequest, writeAnswerToWrite, writeFutureChange } from './plain-messages.ts';
 import {
   readGetRequest,
@@ -64,8 +64,6 @@ import {
 } from './stream-messages.ts';
 import type { StreamPacket } from './stream-packets.ts';
 import { partsPerFrameMax, StrictReader } from './strict-reader.ts';
-
-const { agent } = messages;
 
 // A tag is the field's number in agent.proto, shifted by three, plus its wire type.
 const varintTag = (field: number): number => field << 3;

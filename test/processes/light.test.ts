@@ -1,5 +1,5 @@
 /** What people and nodes notice of Futurestore's size. These numbers do not depend on how busy the machine is. */
-import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MeasuredRelay } from '../support/measured-relay.ts';
@@ -56,17 +56,26 @@ test('a server loads neither the certificate library nor the dashboard', async (
   expect(matching(issuing, /@peculiar/)).not.toEqual([]);
 });
 
-test('a write loads only the client library, and a plain write or get not even that', async () => {
-  const write = await sourcesOf('declare', 'a/key', '--timeout', '1m');
-  expect(write).toContain('src/cli/futures/write-commands.ts');
-  expect(matching(write, /@peculiar|^src\/(store|relay|dashboard|orchestration)\//)).toEqual([]);
-  // If a busy server needs a second to answer, the library rightly takes over.
-  const heavySources = async (): Promise<readonly string[]> =>
-    matching(await sourcesOf('resolve', 'a/key', 'value', '--ttl', '1h'), /node_modules|^src\/client\//);
-  await expect.poll(heavySources).toEqual([]);
-  const get = await sourcesOf('get', 'a/key');
-  expect(get).toContain('src/cli/futures/quick-read.ts');
-  expect(matching(get, /node_modules|^src\/client\//)).toEqual([]);
+test.each([
+  ['resolve', 'a/key', 'value'],
+  ['list', 'a/*'],
+])('%s loads the client library, but nothing of the servers', async (verb, ...args) => {
+  const sources = await sourcesOf(verb, ...args);
+  expect(sources).toContain('src/client/engine.ts');
+  expect(matching(sources, /@peculiar|^src\/(store|relay|dashboard)\/|generated\/messages/)).toEqual([]);
+});
+
+test('a call keeps its compiled code for the next one', async () => {
+  const cache = mkdtempSync(cluster.path('cache-'));
+  const env = { XDG_CACHE_HOME: cache, FUTURESTORE_PROFILE: cluster.path('admin.yaml') };
+  const savedAfterCall = async (): Promise<readonly number[]> => {
+    expect(await run(['resolve', 'a/cached', 'value'], { env })).toMatchObject({ code: 0 });
+    const files = matching(readdirSync(join(cache, 'futurestore')), /\.code$/);
+    return files.map((file) => statSync(join(cache, 'futurestore', file)).mtimeMs);
+  };
+  const saved = await savedAfterCall();
+  expect(saved).toHaveLength(1);
+  expect(await savedAfterCall()).toEqual(saved);
 });
 
 test('--help loads no command', async () => {
@@ -109,6 +118,20 @@ describe('a relay at rest, after orders and thousands of requests', () => {
     };
     await expect.poll(inTwoSeconds).toBeLessThan(10);
   });
+
+  test.each([[['resolve', 'nodes/web1/out/light', 'value']], [['get', 'nodes/web1/out/light']]])(
+    'serves a command that loads no library: %j',
+    async (words) => {
+      const call = async (directory: string): Promise<void> => {
+        const env = { NODE_V8_COVERAGE: directory, FUTURESTORE_SOCKET: relay.socket };
+        expect(await run(words, { env })).toMatchObject({ code: 0 });
+      };
+      // If a busy relay needs a second to answer, the full program rightly takes over.
+      await expect
+        .poll(async () => matching(await sourcesLoaded('call', call), /node_modules|^src\/client\//))
+        .toEqual([]);
+    },
+  );
 
   // Last, because it takes memory and wakes the relay up.
   test('loads what its metrics need when they are asked for', async () => {

@@ -1,4 +1,4 @@
-/** `futurestore get KEY` and `await KEY` answer without the client library where it can, and the same as with it. */
+/** `futurestore get KEY` and `await KEY` ask a relay without the client library where they can, and print the same as with it. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { buffer, text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { quickRead } from '../../src/cli/futures/quick-read.ts';
-import { loadProfile } from '../../src/client/index.ts';
+import { quickRoute } from '../../src/cli/futures/quick-route.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 const values: Readonly<Record<string, string | Uint8Array>> = {
@@ -16,7 +16,6 @@ const values: Readonly<Record<string, string | Uint8Array>> = {
   empty: '',
   lines: 'one\r\n\r\ntwo\nü\n',
   bytes: Uint8Array.of(0, 255, 10, 13, 128),
-  // Each length of a WebSocket frame has its own form.
   long: 'x'.repeat(40_000),
   largest: new Uint8Array(1024 * 1024).fill(7),
 };
@@ -54,12 +53,9 @@ const printed = async (
 ): Promise<Buffer | undefined> => {
   const written: Uint8Array[] = [];
   const stdout = { write: (data: string | Uint8Array) => written.push(Buffer.from(data)) };
-  const isDone = await quickRead(commandLine, {
-    stdout,
-    stderr: { write: () => true },
-    variables,
-    workingDirectory: cluster.path(),
-  });
+  const socket = quickRoute(commandLine, { variables, workingDirectory: cluster.path() });
+  const isDone =
+    socket !== undefined && (await quickRead(commandLine, socket, { stdout, stderr: { write: () => true } }));
   if (!isDone) expect(written).toEqual([]);
   return isDone ? Buffer.concat(written) : undefined;
 };
@@ -77,33 +73,25 @@ const printedAtLast = async (
   return found;
 };
 
-describe.each([
-  ['get', 'the servers'],
-  ['get', 'a relay'],
-  ['await', 'the servers'],
-  ['await', 'a relay'],
-])('a quick %s from %s', (verb, from) => {
-  const profile = (): string => (from === 'a relay' ? relayed : cluster.path('admin.yaml'));
-
+describe.each(['get', 'await'])('a quick %s', (verb) => {
   test.each(Object.entries(values))('prints the value: %s', async (name, value) => {
     // A busy relay needs over a second for the largest value in every attempt, and the quick read then rightly gives up.
     const neverIdle = vi.spyOn(Socket.prototype, 'setTimeout').mockReturnThis();
     onTestFinished(() => neverIdle.mockRestore());
-    const found = await printedAtLast([verb, `quick/${name}`, '--profile', profile()]);
+    const found = await printedAtLast([verb, `quick/${name}`, '--profile', relayed]);
     expect(found?.equals(Buffer.from(value))).toBe(true);
   });
 
   test.each(['missing', 'pending', 'rejected', 'sealed'])('leaves %s to the program', async (name) => {
-    expect(await printed([verb, `quick/${name}`, '--profile', profile()])).toBeUndefined();
+    expect(await printed([verb, `quick/${name}`, '--profile', relayed])).toBeUndefined();
   });
 });
 
 describe('a quick read', () => {
-  test('finds the cluster as the program does', async () => {
-    const file = cluster.path('admin.yaml');
+  test('finds the relay as the program does', async () => {
     const expected = Buffer.from(values['text'] ?? '');
-    expect(await printedAtLast(['get', '--profile', file, 'quick/text'])).toEqual(expected);
-    expect(await printedAtLast(['get', 'quick/text'], { FUTURESTORE_PROFILE: 'admin.yaml' })).toEqual(
+    expect(await printedAtLast(['get', '--profile', relayed, 'quick/text'])).toEqual(expected);
+    expect(await printedAtLast(['get', 'quick/text'], { FUTURESTORE_PROFILE: 'relayed.yaml' })).toEqual(
       expected,
     );
     expect(await printedAtLast(['get', 'quick/text'], { FUTURESTORE_SOCKET: 'relay.sock' })).toEqual(
@@ -112,19 +100,13 @@ describe('a quick read', () => {
   });
 
   test('leaves other options, and profiles that need more, to the program', async () => {
-    const file = cluster.path('admin.yaml');
     for (const more of [['--json'], ['quick/empty'], ['--timeout', '5s'], ['--profile']])
-      expect(await printed(['get', 'quick/text', '--profile', file, ...more])).toBeUndefined();
-    const own = readFileSync(file, 'utf8');
-    const { endpoints } = loadProfile(file);
+      expect(await printed(['get', 'quick/text', '--profile', relayed, ...more])).toBeUndefined();
     const others = {
-      'unknown setting': `${own}colour: blue\n`,
-      'a file twice': `${own}ca: other.pem\n`,
-      'no such file': own.replace('admin.key', 'none.key'),
-      'nobody listens': own.replaceAll(/wss:.*/g, 'wss://127.0.0.1:1'),
-      'another certificate authority': own.replace('ca/servers.pem', 'ca/agents.pem'),
+      'no relay': readFileSync(cluster.path('admin.yaml'), 'utf8'),
+      'a relay twice': 'relay: relay.sock\nrelay: relay.sock\n',
+      'nobody listens': 'relay: none.sock\n',
     };
-    expect(endpoints).toHaveLength(1);
     for (const [name, text] of Object.entries(others)) {
       writeFileSync(cluster.path('other.yaml'), text);
       expect([name, await printed(['get', 'quick/text', '--profile', cluster.path('other.yaml')])]).toEqual([

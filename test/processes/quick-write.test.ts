@@ -1,13 +1,8 @@
-/** Simple writes need neither the client library nor the parser. They behave as with them, also when a server fails. */
+/** Simple writes through a relay need neither the client library nor the parser, and behave as with them. */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { WebSocket, WebSocketServer } from 'ws';
-import { parse } from 'yaml';
-import { loadProfile, textOf, type Client } from '../../src/client/index.ts';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Client } from '../../src/client/index.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;
@@ -53,7 +48,6 @@ const steps: readonly Step[] = [
   ['resolve KEY//secret other', 2],
   ['resolve --supersede KEY - --json', 0, 'one\r\n\0two\n'],
   ['resolve KEY -', 0, 'one\r\n\0two\n'],
-  ['resolve KEY - --supersede', 0, 'x'.repeat(32 * 1024)],
   ['resolve KEY - --supersede', 0, 'y'.repeat(100_000)],
   ['resolve KEY - --supersede', 0, ''],
   ['touch KEY --ttl 3h', 0],
@@ -100,122 +94,25 @@ test.each([
   ['touch a --ttl', 'argument missing'],
   ['delete a --ttl 1h', "unknown option '--ttl'"],
 ])('leaves a wrong command line to the full program: %s', async (line, problem) => {
-  const env = { FUTURESTORE_PROFILE: cluster.path('admin.yaml') };
+  const env = { FUTURESTORE_PROFILE: cluster.path('relayed.yaml') };
   expect(await run(line.split(' '), { env })).toMatchObject({
     code: 2,
     stderr: expect.stringContaining(problem) as string,
   });
 });
 
-/** Gets the server's side of the connection. Unless it returns 'stay silent', the connection is then lost. */
-type Fault = (server: WebSocket) => Promise<'stay silent' | void> | void;
-
-/**
- * A profile whose address passes the fast path's connection to server 1, until a message contains `trigger`. That message is lost.
- * The client library's connections go to server 2.
- */
-const faultyProfile = async (trigger: RegExp, fault: Fault = () => undefined) => {
-  const { agents } = parse(readFileSync(cluster.configuration(1), 'utf8')) as {
-    agents: { cert: string; key: string };
-  };
-  const [cert, key] = [agents.cert, agents.key].map((file) => readFileSync(cluster.serverPath(1, file)));
-  const front = createServer({ cert, key }).listen(0, '127.0.0.1');
-  const admin = loadProfile(cluster.path('admin.yaml'));
-  const seen: string[] = [];
-  const sockets: WebSocket[] = [];
-  new WebSocketServer({ server: front }).on('connection', (agent) => {
-    const isQuick = agent.protocol.endsWith('json');
-    const credentials = { ca: admin.ca, cert: admin.cert, key: admin.key };
-    const server = new WebSocket(endpointOf(isQuick ? 1 : 2), agent.protocol, credentials);
-    sockets.push(agent, server);
-    agent.pause();
-    server.on('open', () => agent.resume());
-    let hasFailed = false;
-    const fail = async (): Promise<void> => {
-      hasFailed = true;
-      if ((await fault(server)) !== 'stay silent') agent.terminate();
-    };
-    for (const [from, to] of [
-      [agent, server],
-      [server, agent],
-    ] as const) {
-      from.on('error', () => undefined).on('close', () => to.terminate());
-      from.on('message', (data: Buffer, binary) => {
-        if (hasFailed) return;
-        if (isQuick) seen.push(data.toString());
-        if (isQuick && trigger.test(data.toString())) void fail();
-        else to.send(data, { binary });
-      });
-    }
-  });
-  await once(front, 'listening');
-  onTestFinished(() => {
-    for (const socket of sockets) socket.terminate();
-    front.close();
-  });
-  return { file: profileWith(`wss://127.0.0.1:${(front.address() as AddressInfo).port}`), seen };
-};
-
-describe('a quick write whose server fails', () => {
-  const writeAnswer = /"answers".*"write"/;
-
-  const writeWith = async (key: string, trigger: RegExp, fault?: Fault) => {
-    const { file, seen } = await faultyProfile(trigger, fault);
-    const ran = await run(['resolve', key, '-', '--supersede', '--profile', file], { input: 'mine' });
-    expect(seen.at(-1)).toMatch(trigger);
-    const future = await client.get(key);
-    return { ...ran, value: future && textOf(future) };
-  };
-
-  const written = (key: string) => ({
-    code: 0,
-    stdout: expect.stringMatching(`^${key} is resolved \\(generation \\d+, revision \\d+\\)\n$`) as string,
-    stderr: '',
-  });
-
-  test.each(['openSession', 'sessionOpened', 'operations', 'closeSession'])(
-    'is applied if the message with %s is lost',
-    async (word) => {
-      const key = `lost/${word}`;
-      expect(await writeWith(key, new RegExp(word))).toEqual({ ...written(key), value: 'mine' });
-    },
-  );
-
-  test.each(['lost', 'silent'])(
-    'is not applied again after a later write: the connection is %s',
-    async (how) => {
-      const key = `once/${how}`;
-      const ran = await writeWith(key, writeAnswer, async () => {
-        await client.resolve(key, 'later', { supersede: true });
-        return how === 'silent' ? 'stay silent' : undefined;
-      });
-      expect(ran).toEqual({ ...written(key), value: 'later' });
-    },
-  );
-
-  test('reports an unknown outcome if its session is gone', async () => {
-    const ran = await writeWith('once/gone', writeAnswer, async (server) => {
-      await client.resolve('once/gone', 'later', { supersede: true });
-      server.send(JSON.stringify({ requests: [{ id: 9, closeSession: {} }] }));
-      await once(server, 'message');
-    });
-    expect(ran).toEqual({
-      code: 1,
-      stdout: '',
-      stderr: expect.stringContaining('it is unknown whether the write took effect') as string,
-      value: 'later',
-    });
-  });
-});
-
-test('a quick write closes its session', async () => {
-  const { file, seen } = await faultyProfile(/never/);
-  expect(await run(['resolve', 'closed', 'yes', '--profile', file])).toMatchObject({ code: 0 });
-  expect(seen.at(-1)).toContain('sessionClosed');
-});
+test.each(['resolve a b --ttl 1m', 'resolve a b --ttl=1m', 'get ready'])(
+  'a profile that lacks the heading of its endpoints is refused: %s',
+  async (line) => {
+    const file = cluster.path('damaged.yaml');
+    writeFileSync(file, readFileSync(cluster.path('admin.yaml'), 'utf8').replace('endpoints:\n', ''));
+    const { stdout, stderr } = await run([...line.split(' '), '--profile', file]);
+    expect([stdout, stderr]).toEqual(['', expect.stringContaining('not valid YAML')]);
+  },
+);
 
 // Last, because it kills a server.
-test('a quick write learns the other servers, so that the next write can fail over', async () => {
+test('a write learns the other servers, so that the next write can fail over', async () => {
   const env = { FUTURESTORE_PROFILE: profileWith(endpointOf(3)), XDG_CACHE_HOME: cluster.path('cache') };
   mkdirSync(env.XDG_CACHE_HOME);
   expect(await run(['resolve', 'learned/before', 'yes'], { env })).toMatchObject({ code: 0 });

@@ -308,9 +308,7 @@ test('get and await report that a value came from the cache, and print the same 
     expect(await command('relay', [verb, 'nodes/a'])).toEqual({ code: 0, stdout: 'one', stderr });
     expect(JSON.parse((await command('relay', [verb, 'nodes/a', '--json'])).stdout)).toMatchObject(json);
     const written = { stdout: '', stderr: '' };
-    await quickRead([verb, 'nodes/a'], {
-      variables: { FUTURESTORE_SOCKET: relay.socket },
-      workingDirectory: site.directory,
+    await quickRead([verb, 'nodes/a'], relay.socket, {
       stdout: { write: (data) => (written.stdout += String(data)) },
       stderr: { write: (data) => (written.stderr += String(data)) },
     });

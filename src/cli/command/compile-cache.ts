@@ -5,6 +5,8 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 
+type Variables = Readonly<Record<string, string | undefined>>;
+
 /** Missing from Node.js 20 and its type definitions. */
 const { enableCompileCache } = module as { readonly enableCompileCache?: (directory: string) => unknown };
 
@@ -19,19 +21,24 @@ const daemonCommands: ReadonlySet<string> = new Set([
 ]);
 
 /** Cached code is executed, so it must not come from another user's home directory, which `sudo` can leave in HOME. */
-const isOwnedByUser = (directory: string): boolean => statSync(directory).uid === process.getuid?.();
+export const compileCacheDirectory = (variables: Variables): string | undefined => {
+  if (variables['NODE_DISABLE_COMPILE_CACHE']) return undefined;
+  try {
+    const directory = variables['XDG_CACHE_HOME'] || join(homedir(), '.cache');
+    return statSync(directory).uid === process.getuid?.() ? join(directory, 'futurestore') : undefined;
+  } catch {
+    // The directory does not exist. The command works without the cache.
+    return undefined;
+  }
+};
 
 /** Only tests pass `enable`. */
 export const useCompileCache = (
   command: string | undefined,
-  variables: Readonly<Record<string, string | undefined>>,
+  variables: Variables,
   enable = enableCompileCache,
 ): void => {
   if (enable === undefined || command === undefined || daemonCommands.has(command)) return;
-  const directory = variables['XDG_CACHE_HOME'] || join(homedir(), '.cache');
-  try {
-    if (isOwnedByUser(directory)) enable(join(directory, 'futurestore'));
-  } catch {
-    // The directory does not exist. The command works without the cache.
-  }
+  const directory = compileCacheDirectory(variables);
+  if (directory !== undefined) enable(directory);
 };

@@ -88,11 +88,7 @@ export interface FuturesClient {
     key: string,
     options: RequestOptions & { readonly as?: string; readonly ttlMs?: number },
   ): Promise<Claim>;
-  /** `sentIn`: the session in which this write has already been sent to a server. */
-  batch(
-    operations: readonly Operation[],
-    options: RequestOptions & { readonly sentIn?: string },
-  ): Promise<WriteResult>;
+  batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
   /** `sealedFor`: the readers who can decrypt the value, as node names or selectors such as role=web. */
   resolveSealed(
     operation: Resolve,

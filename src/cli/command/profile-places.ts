@@ -11,7 +11,7 @@ export const relayProfilePath = '/etc/futurestore/relay.yaml';
 /** Names the relay's socket for commands about futures. */
 export const socketVariable = 'FUTURESTORE_SOCKET';
 
-type ProfileEnvironment = Pick<CommandEnvironment, 'variables' | 'workingDirectory'>;
+export type ProfileEnvironment = Pick<CommandEnvironment, 'variables' | 'workingDirectory'>;
 
 /** The administrator's profile in the cluster's directory, which is below the working directory. */
 export const administratorsProfile = ({ workingDirectory }: ProfileEnvironment): string =>

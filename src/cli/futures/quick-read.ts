@@ -1,58 +1,71 @@
 /**
- * A fast path for `futurestore get KEY` and `await KEY`, which scripts call repeatedly. Loading the program and the client
- * library takes several times as long as the request, so this needs neither. Anything unusual falls back to them: other
- * options, a profile with more settings, a key without a value, or a server that does not respond.
+ * A fast path for `futurestore get KEY` and `await KEY` through a relay, which scripts call repeatedly. Anything
+ * unusual is left to the full program: other options, a key without a value, or a relay that does not respond.
  */
+import { createConnection } from 'node:net';
 import { cacheNotice } from '../command/cache-notice.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { readFromRelay, type QuickAnswer, type ReadRequest } from './quick-read-relay.ts';
-import { quickRoute, type ProfileEnvironment } from './quick-route.ts';
 
-interface QuickRequest extends ReadRequest {
-  readonly profile: string | undefined;
-}
-
+const socketTimeoutMs = 1_000;
+/** The fast path only serves values that already exist. The full program does any longer wait. */
+const awaitTimeoutMs = 200;
 const plainKey = /^\w[\w./-]*$/;
 
-/** Parses `get KEY` or `await KEY`, with an optional `--profile FILE`. Undefined for any other command line. */
-const parseCommandLine = (commandLine: readonly string[]): QuickRequest | undefined => {
-  const [verb, ...words] = commandLine;
-  if (verb !== 'get' && verb !== 'await') return undefined;
-  let profile: string | undefined;
-  const optionIndex = words.indexOf('--profile');
-  if (optionIndex >= 0) {
-    profile = words[optionIndex + 1];
-    if (profile === undefined) return undefined;
-    words.splice(optionIndex, 2);
-  }
-  const [key = ''] = words;
-  return words.length === 1 && plainKey.test(key) ? { verb, key, profile } : undefined;
+interface RelayFuture {
+  readonly state: string;
+  readonly value?: string;
+  readonly valueBase64?: string;
+  readonly sealedProblem?: string;
+}
+
+interface RelayAnswer {
+  readonly future?: RelayFuture;
+  readonly futures?: readonly RelayFuture[];
+  readonly from?: 'cache';
+}
+
+/** Undefined unless the arguments are one key, and optionally `--profile FILE`. */
+const keyOf = (words: readonly string[]): string | undefined => {
+  const optionIndex = words.slice(0, -1).indexOf('--profile');
+  const [key = '', ...more] = optionIndex < 0 ? words : words.toSpliced(optionIndex, 2);
+  return more.length === 0 && plainKey.test(key) ? key : undefined;
 };
 
-const fetchValue = async (
-  { profile, ...readRequest }: QuickRequest,
-  environment: ProfileEnvironment,
-): Promise<QuickAnswer | undefined> => {
-  const route = quickRoute(profile, environment);
-  if (route === undefined) return undefined;
-  if (route.kind === 'relay') return readFromRelay(route.socket, readRequest);
-  const value = await (await import('./quick-server.ts')).readFromServer(route, readRequest);
-  return value && { value };
+const requestOf = (verb: string, key: string): string => {
+  const headers = 'Host: relay\r\nConnection: close\r\n';
+  if (verb === 'get') return `GET /v1/futures/${encodeURIComponent(key)} HTTP/1.1\r\n${headers}\r\n`;
+  const body = JSON.stringify({ keys: [key], timeout_ms: awaitTimeoutMs });
+  const contentHeaders = `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n`;
+  return `POST /v1/await HTTP/1.1\r\n${headers}${contentHeaders}\r\n${body}`;
+};
+
+/** Rejects unless the relay answers with status 200 and complete JSON. */
+const ask = async (path: string, request: string): Promise<RelayAnswer> => {
+  const chunks: Buffer[] = [];
+  const socket = createConnection(path);
+  await new Promise<void>((resolve, reject) => {
+    socket.setTimeout(socketTimeoutMs, resolve).on('end', resolve).on('error', reject);
+    socket.on('data', (chunk) => chunks.push(chunk)).write(request);
+  }).finally(() => socket.destroy());
+  const response = Buffer.concat(chunks).toString();
+  if (!response.startsWith('HTTP/1.1 200 ')) throw new Error('another status');
+  return JSON.parse(response.slice(response.indexOf('\r\n\r\n'))) as RelayAnswer;
 };
 
 /** Prints the value. Returns false, having printed nothing, if the full program must handle the command. */
 export const quickRead = async (
-  commandLine: readonly string[],
-  environment: ProfileEnvironment & Pick<CommandEnvironment, 'stdout' | 'stderr'>,
+  [verb = '', ...words]: readonly string[],
+  socket: string,
+  environment: Pick<CommandEnvironment, 'stdout' | 'stderr'>,
 ): Promise<boolean> => {
-  const request = parseCommandLine(commandLine);
-  if (request === undefined) return false;
+  const key = keyOf(words);
+  if (key === undefined) return false;
   // Errors are left to the full program, which repeats the request.
-  const answer = await fetchValue(request, environment).catch(() => undefined);
-  if (answer === undefined) return false;
-  const { stdout, stderr } = environment;
-  if (answer.isFromCache === true) stderr.write(`futurestore: ${cacheNotice([request.key])}\n`);
-  stdout.write(answer.value);
-  if (stdout.isTTY === true) stdout.write('\n');
+  const answer = await ask(socket, requestOf(verb, key)).catch(() => undefined);
+  const { state, value, valueBase64 = '', sealedProblem } = answer?.future ?? answer?.futures?.[0] ?? {};
+  if (state !== 'resolved' || sealedProblem !== undefined) return false;
+  if (answer?.from === 'cache') environment.stderr.write(`futurestore: ${cacheNotice([key])}\n`);
+  environment.stdout.write(value ?? Buffer.from(valueBase64, 'base64'));
+  if (environment.stdout.isTTY === true) environment.stdout.write('\n');
   return true;
 };

@@ -1,15 +1,12 @@
 /**
- * A fast path for `declare`, `resolve`, `reject`, `delete` and `touch`, which scripts call repeatedly. Like `quick-read.ts`, it loads
- * neither the parser of the command line nor the client library. Other options and profiles are left to the full program.
- *
- * A write cannot simply be repeated, so once this path has begun one, it never falls back to the full program. If the server gives no
- * final answer, the client library takes the write over, in the same session.
+ * A fast path for `declare`, `resolve`, `reject`, `delete` and `touch` through a relay. It loads neither the parser of
+ * the command line nor the client library. Other options are left to the full program.
  */
-import type { Operation, OperationResult } from '../../protocol/index.ts';
+import type { Operation } from '../../protocol/index.ts';
 import { timeoutOf } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { exitCodes, reportError } from '../command/exit-codes.ts';
-import { quickRoute, type QuickRoute } from './quick-route.ts';
+import { writeToRelay } from '../command/relay-http.ts';
 import {
   declareOperation,
   deleteOperation,
@@ -17,7 +14,6 @@ import {
   rejectOperation,
   resolveOperation,
   touchOperation,
-  write,
 } from './writes.ts';
 import type { DeclareOptions, RejectOptions, ResolveOptions, TouchOptions } from './writes.ts';
 
@@ -98,37 +94,19 @@ const parse = (
   return isComplete ? { words, options: options as Options } : undefined;
 };
 
-const send = async (
-  environment: CommandEnvironment,
-  route: QuickRoute,
-  operation: Operation,
-  options: Options,
-): Promise<void> => {
-  const print = (result: OperationResult): Promise<void> =>
-    printWritten(environment, options, operation, result);
-  if (route.kind === 'relay') {
-    const { writeToRelay } = await import('../command/relay-http.ts');
-    return print(await writeToRelay(route.socket, operation, await timeoutOf(options)));
-  }
-  const { writeToServer } = await import('./quick-write-server.ts');
-  const outcome = await writeToServer(route, operation);
-  if (outcome.kind === 'refused') throw outcome.error;
-  if (outcome.kind === 'written') return print(outcome.result);
-  return write(environment, options, operation, { sentIn: outcome.sentIn });
-};
-
 /** Returns the exit code. Undefined, having read and printed nothing, if the full program must handle the command. */
 export const quickWrite = async (
   [name = '', ...commandLine]: readonly string[],
+  socket: string,
   environment: CommandEnvironment,
 ): Promise<number | undefined> => {
   const verb = Object.hasOwn(verbs, name) ? verbs[name] : undefined;
   const parsed = verb && parse(verb, commandLine);
-  const route = parsed && quickRoute(parsed.options.profile, environment);
-  if (verb === undefined || parsed === undefined || route === undefined) return undefined;
+  if (verb === undefined || parsed === undefined) return undefined;
   try {
     const operation = await verb.operation(parsed.words, parsed.options, environment);
-    await send(environment, route, operation, parsed.options);
+    const result = await writeToRelay(socket, operation, await timeoutOf(parsed.options));
+    await printWritten(environment, parsed.options, operation, result);
     return exitCodes.done;
   } catch (error) {
     return reportError(environment, error, {

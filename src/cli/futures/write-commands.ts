@@ -33,7 +33,7 @@ const resolve = async (
   const operation = await resolveOperation(environment, key, argument, options);
   // Even an empty --sealed-for goes to `resolveSealed`, which refuses it, so that the value is never written unencrypted.
   const sealedFor = options.sealedFor?.flatMap((names) => names.split(','));
-  await write(environment, options, operation, { sealedFor });
+  await write(environment, options, operation, sealedFor);
 };
 
 interface ClaimOptions extends ClientOptions {

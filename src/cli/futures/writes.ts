@@ -46,26 +46,19 @@ export const printWritten = async (
   else environment.stdout.write(`${resultLine(operation, result)}\n`);
 };
 
-interface WriteDetails {
-  readonly sealedFor?: readonly string[] | undefined;
-  /** The session in which the fast path has already sent the write. */
-  readonly sentIn?: string | undefined;
-}
-
 /** Writes with the client library or through the relay, and prints the result. */
 export const write = async (
   environment: CommandEnvironment,
   options: ClientOptions,
   operation: Operation,
-  { sealedFor, sentIn }: WriteDetails = {},
+  sealedFor?: readonly string[],
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   await withFuturesClient(environment, options, async (client) => {
     const result: Result | undefined =
       sealedFor !== undefined && operation.kind === 'resolve'
         ? await client.resolveSealed(operation, sealedFor, { timeoutMs })
-        : (await client.batch([operation], { timeoutMs, ...(sentIn !== undefined && { sentIn }) }))
-            .results[0];
+        : (await client.batch([operation], { timeoutMs })).results[0];
     if (result === undefined)
       throw new Error("the server's response to a write has no result: please report this bug");
     await printWritten(environment, options, operation, result);

@@ -1,0 +1,68 @@
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import process from 'node:process';
+import { pathToFileURL } from 'node:url';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { runCached } from '../../src/cli/command/cached-script.ts';
+
+let bundle: string;
+let cache: string;
+
+const install = (exitCode: number): void =>
+  fs.writeFileSync(bundle, `exports.run = async () => ${exitCode};`);
+const call = (): Promise<number> =>
+  runCached(pathToFileURL(bundle), cache, (exports) => (exports as { run(): Promise<number> }).run());
+
+const replacesCache = async (): Promise<boolean> => {
+  fs.utimesSync(cache, 0, 0);
+  expect(await call()).toBe(0);
+  return fs.statSync(cache).mtimeMs > 0;
+};
+
+beforeEach(async () => {
+  const directory = fs.mkdtempSync(join(tmpdir(), 'cached-script-'));
+  [bundle, cache] = [join(directory, 'bundle.cjs'), join(directory, 'cache', 'code')];
+  install(0);
+  await call();
+  return () => fs.rmSync(directory, { recursive: true });
+});
+
+test('a second call keeps the saved code, which only its owner can access', async () => {
+  expect(await replacesCache()).toBe(false);
+  expect(fs.statSync(cache).mode & 0o077).toBe(0);
+});
+
+test('after an upgrade the new code runs, even if it has the same length', async () => {
+  install(7);
+  expect(await call()).toBe(7);
+});
+
+test.each([
+  ['empty', () => fs.truncateSync(cache)],
+  ['half-written', () => fs.truncateSync(cache, 100)],
+  ['damaged', () => fs.writeFileSync(cache, fs.readFileSync(cache).fill(255, 100, 110))],
+  ['writable by others', () => fs.chmodSync(cache, 0o666)],
+])('saved code that is %s is replaced', async (_, spoil) => {
+  spoil();
+  expect([await replacesCache(), await replacesCache()]).toEqual([true, false]);
+});
+
+test("another user's code is not used", async () => {
+  const user = vi
+    .spyOn(process as { getuid(): number }, 'getuid')
+    .mockReturnValue(fs.statSync(cache).uid + 1);
+  onTestFinished(() => user.mockRestore());
+  expect(await replacesCache()).toBe(true);
+});
+
+test('a failed call saves nothing', async () => {
+  fs.rmSync(cache);
+  install(2);
+  expect([await call(), fs.existsSync(cache)]).toEqual([2, false]);
+});
+
+test('a call works if nothing can be saved', async () => {
+  cache = join(bundle, 'below-a-file');
+  expect(await call()).toBe(0);
+});
