@@ -203,7 +203,8 @@ const impure: readonly (readonly [string, RegExp])[] = [
   ['await', /\bawait\b(?!'|\()/],
   ['async', /\basync\b/],
   ['a promise', /\bnew Promise\b|\bPromise\./],
-  ['a clock', /\bDate\b|\bperformance\b/],
+  // Formatting a given time in UTC depends on neither the clock nor the time zone.
+  ['a clock', /\bDate\b(?!\(\w+\)\.toISOString\()|\bperformance\b/],
   ['randomness', /\bMath\.random\b|\brandomBytes\b|\brandomUUID\b|\bgetRandomValues\b/],
   ['a timer', /\bset(Timeout|Interval|Immediate)\b|\bqueueMicrotask\b|\bnextTick\b/],
   ['the process', /\bprocess\./],
@@ -351,6 +352,9 @@ describe('the modules', () => {
       impure.filter(([, pattern]) => pattern.test(codeOf(code))).map(([what]) => what);
     expect(seen('const x = await y;')).toEqual(['await']);
     expect(seen('setTimeout(f, Date.now());')).toEqual(['a clock', 'a timer']);
+    expect(seen('new Date().toISOString()')).toEqual(['a clock']);
+    expect(seen('new Date(ms).getHours()')).toEqual(['a clock']);
+    expect(seen('new Date(ms).toISOString()')).toEqual([]);
     expect(seen('return new Promise(() => Math.random());')).toEqual(['a promise', 'randomness']);
     expect(seen("// await\nconst kind = 'await';")).toEqual([]);
   });

@@ -44,7 +44,10 @@ export interface ClientOptions {
   readonly logger?: ClientLogger;
   /** A session that outlives this process. Absent: the client makes one of its own, and closes it at the end. */
   readonly session?: LastingSession;
-  /** `seen` of an earlier client whose data the program still has. `rewinds` then also counts a rewind between the two clients. */
+  /**
+   * If the program keeps data that an earlier client has read, pass that client's `seen`. If the cluster has been
+   * restored to an older state since then, this client counts that in `rewinds`, so the program can discard the data.
+   */
   readonly seen?: SeenStore | undefined;
   /** Called at every change of `state`. */
   readonly onStateChange?: (state: ClientState) => void;

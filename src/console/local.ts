@@ -1,7 +1,8 @@
 /** `futurestore dashboard`: the console for one user of this machine, who has a profile instead of a login. */
 import { resolve } from 'node:path';
 import { FuturestoreError, connectWithProfile } from '../client/index.ts';
-import { shellQuote, startServer, type DashboardServer } from '../dashboard/index.ts';
+import { shellWord } from '../lib/values/index.ts';
+import { startServer, type DashboardServer } from '../dashboard/index.ts';
 import { HttpError } from './http/problems.ts';
 import { bearerOf } from './http/requests.ts';
 import { Router } from './http/router.ts';
@@ -44,7 +45,7 @@ export const openDashboard = async (options: DashboardOptions): Promise<Dashboar
   const commandOptions = ['--profile', profile];
   if (tokenFile !== undefined) commandOptions.push('--token-file', resolve(tokenFile));
   const restartCommand = (port: number): string =>
-    ['futurestore', 'dashboard', ...commandOptions, '--port', String(port)].map(shellQuote).join(' ');
+    ['futurestore', 'dashboard', ...commandOptions, '--port', String(port)].map(shellWord).join(' ');
   const person = persistentPerson(commandOptions, (onStateChange) =>
     connectWithProfile(profile, {
       name: 'futurestore-dashboard',

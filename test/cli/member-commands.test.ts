@@ -52,7 +52,7 @@ describe('member list', () => {
         'ID  NAME      STANDING  WANTED   REACHABLE  LAG  PEERS           AGENTS',
         '1   server-1  voter     voter    yes        0    127.0.0.1:7431  wss://127.0.0.1:7421',
         '2   server-2  leaving   removed  no         12   127.0.0.1:7432  wss://127.0.0.1:7422',
-        'server-1 is not receiving messages from server-2; other servers may be',
+        'server-1 is not receiving messages from server-2; the table shows only its view',
         '',
       ].join('\n'),
     );

@@ -46,11 +46,7 @@ const commands: readonly (readonly [string, number, string])[] = [
   ['declare cmd/port --deadline 1h', 0, 'cmd/port is pending (generation 1, revision '],
   ['resolve cmd/url http://web1:8080 --ttl 1h', 0, 'cmd/url is resolved (generation 1, revision '],
   ['resolve cmd/url http://web1:8080', 0, 'cmd/url was already resolved (generation 1, revision '],
-  [
-    'resolve cmd/url http://web1:9090',
-    7,
-    'futurestore: cmd/url is resolved in generation 1: supersede opens the next',
-  ],
+  ['resolve cmd/url http://web1:9090', 7, 'futurestore: cmd/url is resolved in generation 1'],
   ['resolve cmd/url http://web1:9090 --supersede', 0, 'cmd/url is resolved (generation 2, revision '],
   ['await cmd/url --timeout 30s', 0, 'http://web1:9090'],
   ['get cmd/url', 0, 'http://web1:9090'],

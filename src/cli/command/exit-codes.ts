@@ -49,7 +49,7 @@ export const exitsByCode: Readonly<Record<ErrorCode, ErrorExit>> = {
   NOT_FOUND: exitWith(exitCodes.noValue),
   NO_VALUE: exitWith(exitCodes.noValue),
   SEALED: exitWith(exitCodes.notPermitted),
-  ALREADY_SETTLED: exitWith(exitCodes.conflict, 'replace the value with --supersede'),
+  ALREADY_SETTLED: exitWith(exitCodes.conflict, 'to replace its value, add --supersede'),
   PRECONDITION_FAILED: exitWith(exitCodes.conflict),
   FUTURE_REJECTED: exitWith(exitCodes.rejected),
   CIRCULAR_WAIT: exitWith(exitCodes.rejected, 'change one of the dependencies, or correct the key'),
@@ -139,7 +139,12 @@ export const describeError = (
   if (!hasCode(error)) return { line: oneLine(error.message), exit: exitCodes.other };
   const { exit, advice } = exitsByCode[error.code];
   const omitsAdvice = advice === undefined || !withAdvice || 'hasAdvice' in error || 'expired' in error;
-  return { line: oneLine(omitsAdvice ? error.message : `${error.message} (${advice})`), exit };
+  if (omitsAdvice) return { line: oneLine(error.message), exit };
+  // The advice replaces the servers' hint. That text cannot change, because sessions store it in the replicated state.
+  return {
+    line: oneLine(`${error.message.replace(/: supersede opens the next one$/, '')} (${advice})`),
+    exit,
+  };
 };
 
 /** Prints why a command has failed, and returns the exit code. Client commands get advice, and input that may be secret is not quoted. */

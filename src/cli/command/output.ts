@@ -92,9 +92,7 @@ export const valueAsLine = ({ value = new Uint8Array() }: Future): string => {
   return breaksLine.test(line) ? escapeForTerminal(text) : line;
 };
 
-/** For a command that people copy: quoted if anything in the text could mean something else to a shell. */
-export const shellWord = (text: string): string =>
-  /^[A-Za-z0-9_./:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+export { shellWord } from '../../lib/values/index.ts';
 
 const units: readonly (readonly [string, number])[] = [
   ['d', 24 * 3600 * 1000],
@@ -305,6 +303,6 @@ export const writeMembers = (
     .map(({ name }) => escapeForTerminal(name));
   if (unreachableNames.length > 0 && answeredBy !== undefined)
     output.write(
-      `${escapeForTerminal(answeredBy)} is not receiving messages from ${unreachableNames.join(', ')}; other servers may be\n`,
+      `${escapeForTerminal(answeredBy)} is not receiving messages from ${unreachableNames.join(', ')}; the table shows only its view\n`,
     );
 };

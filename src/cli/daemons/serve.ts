@@ -295,10 +295,11 @@ export const serve = async (
   const graceMs = fatalErrors.outdatedDataError === undefined ? configuration.stopGraceMs : 0;
   logger.info({ graceMs }, 'stopping');
   notifySystemd('STOPPING=1', notifySocket, logger);
-  const stopTimer = setTimeout(
-    () => fatalErrors.handle(new Error('shutdown timed out')),
-    graceMs + stopTimeoutMs,
-  );
+  const timeoutMs = graceMs + stopTimeoutMs;
+  const stopTimer = setTimeout(() => {
+    logger.fatal({ timeoutMs }, 'shutdown timed out: the server is exiting, and loses no acknowledged write');
+    process.exit(1);
+  }, timeoutMs);
   await stopAll(graceMs);
   clearTimeout(stopTimer);
   if (fatalErrors.outdatedDataError !== undefined) throw fatalErrors.outdatedDataError;

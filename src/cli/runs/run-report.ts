@@ -1,6 +1,13 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
-import { isProgram, isSigned, runTitle, streamsOf } from '../../orchestration/plans/index.ts';
+import {
+  isAdHoc as isAdHocPlan,
+  isProgram,
+  isSigned,
+  rerunWaitPlanName,
+  runTitle,
+  streamsOf,
+} from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanRun, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
@@ -116,6 +123,8 @@ const writeFinishedRun = (
     return;
   }
   output.write(`${headline}\n`);
+  // The table of a successful `reruns wait` would only repeat the headline.
+  if (result.outcome === 'ok' && run.plan.name === rerunWaitPlanName && isAdHocPlan(run.plan)) return;
   output.write('\n');
   writeSummary(output, result);
   if (nodeOutput.length > 0) {

@@ -115,7 +115,3 @@ export interface RecentEvent {
   readonly text: string;
   readonly more?: Link;
 }
-
-/** Quotes a shell argument if necessary. */
-export const shellQuote = (text: string): string =>
-  /^[A-Za-z0-9_./:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;

@@ -21,3 +21,7 @@ export const isObject = (value: unknown): value is Readonly<Record<string, unkno
 
 /** A shared empty byte array. */
 export const noBytes = new Uint8Array(0);
+
+/** For a command that people copy: quoted if anything in the text could mean something else to a shell. */
+export const shellWord = (text: string): string =>
+  /^[A-Za-z0-9_./:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;

@@ -7,7 +7,7 @@ export interface Listing {
   readonly rows: ReadonlyMap<string, Row>;
   /** Present if all nodes were listed: the deactivated and expired ones, the most recent first. */
   readonly inactive?: readonly string[];
-  /** Of their rows, which also change, such as when a node is deactivated again. */
+  /** A checksum of the inactive nodes' rows. It shows changes that the names do not, such as a second deactivation. */
   readonly inactiveChecksum?: string;
   /** No node has left unnoticed. */
   readonly isCounted: boolean;

@@ -6,6 +6,12 @@
  *
  * The main loop polls PuppetDB, queues the affected questions, and asks them. A changed answer is stored only after one more poll, which
  * shows from which Puppet runs its rows come. Writes are conditional, so two services can run side by side.
+ *
+ * - A lane is the queue for one reason to ask (question-queue.ts). Lanes take turns, so the questions in `doubtful`,
+ *   for which a change merely cannot be ruled out, do not starve those that have probably changed.
+ * - A trial is a Puppet run that was not meant for production, such as a no-op run (`trialOf`).
+ * - A mark on a source says that its rows come from a trial, or from a run that is not known to have succeeded. A mark
+ *   can hold reruns back. So when its node runs or reports again, the answer is stored again, even with the same rows.
  */
 import type { Client } from '../../client/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
@@ -343,7 +349,7 @@ export class QuestionService {
       records.get(rerunEnvironmentsKey),
     ];
     const storedText = storedNodes && Buffer.from(storedNodes.value).toString();
-    // Another service has seen something else. Only a full listing shows which of the two is right.
+    // A second service has stored a record of the nodes that differs from ours. Only a full listing shows which is right.
     const isDisputed =
       storedNodes?.revision !== this.#nodesRecord.revision && storedText !== this.#nodesRecord.text;
     const thoroughness = isDisputed ? 'all' : waiting.length > 0 ? 'count' : 'usual';

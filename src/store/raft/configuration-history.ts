@@ -20,7 +20,7 @@ const configurationUpTo = (log: Log, base: Configuration, index: LogIndex): Conf
 
 /**
  * The configuration of the last applied entry. A server that waits to be added has not applied any. It uses the first
- * configuration in its log, committed or not, as every member does in the paper (Raft §4.1): the quorum that commits
+ * configuration in its log, committed or not, as every member does in standard Raft (dissertation §4.1): the quorum that commits
  * that entry may need this server, and it may have to win an election if its log is the longest.
  */
 export const presentConfiguration = (log: Log, base: Configuration): Configuration => {

@@ -1,5 +1,5 @@
 /**
- * The members of the cluster, which of them vote, and which configuration may follow which (Raft §4).
+ * The members of the cluster, which of them vote, and which configuration may follow which (dissertation §4).
  *
  * A learner receives the log, but does not vote. In a joint configuration, `voters` has the new voters and `votersOutgoing` the old ones.
  * `learnersNext` has the old voters that become learners afterwards, and with `autoLeave` the leader ends the joint phase by itself.
@@ -44,7 +44,7 @@ export const isJoint = (configuration: Configuration): boolean => configuration.
 
 /**
  * The first configuration on the way to these members. If one voter is added or removed, every old majority overlaps
- * every new one, so this is already the last step (Raft §4.1). If more voters change, majorities may not overlap, so the
+ * every new one, so this is already the last step (dissertation §4.1). If more voters change, majorities may not overlap, so the
  * change goes through a joint configuration, in which both majorities have to agree (§4.3).
  */
 export const configurationTowards = (

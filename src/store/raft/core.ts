@@ -40,10 +40,7 @@ export interface Leadership {
   readonly checkedRounds: number[];
   heartbeatElapsed: number;
   transfer: Transfer | undefined;
-  /**
-   * After applying a configuration, the leader appends an empty entry, the seal. A member that writes the seal to disk also records that
-   * the configuration is committed. Undefined until the current configuration's seal is appended.
-   */
+  /** Undefined until the current configuration's seal (membership.ts) is appended. */
   sealIndex: LogIndex | undefined;
 }
 
@@ -189,7 +186,7 @@ export class Core {
     this.outbox.post(message, Math.max(sequence, this.outbox.writeSequenceOfHardState(this.term, this.vote)));
   }
 
-  /** Random, so that members seldom campaign at the same time (Raft §9.3). */
+  /** Random, so that members seldom campaign at the same time (Raft paper §9.3). */
   #drawTimeout(): number {
     const { electionTicks } = this.settings;
     return electionTicks + Math.floor(this.#random() * electionTicks);

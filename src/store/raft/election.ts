@@ -1,5 +1,5 @@
 /**
- * Elections (Raft §5.2, §5.4.1) with pre-vote and check-quorum (§9.6, §6.4).
+ * Elections (Raft paper §5.2, §5.4.1) with pre-vote and check-quorum (dissertation §9.6, §6.2).
  *
  * A pre-vote changes neither terms nor votes. A member that heard from the leader within the last election timeout
  * supports no campaign, unless the leader itself asked for that campaign. A leader that has not heard from a quorum for an
@@ -21,9 +21,7 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } fro
 import { isAnsweredInTime } from './slow-links.ts';
 import { isVoter, membersOf } from './configuration.ts';
 import { asTerm } from './types.ts';
-import type { MemberId, Message } from './types.ts';
-
-type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
+import type { MemberId, Message, MessageOf } from './types.ts';
 
 export const hearsLeader = (core: Core): boolean =>
   core.leader !== undefined && core.electionElapsed < core.settings.electionTicks;
@@ -58,7 +56,7 @@ const leavesElectionToOthers = ({ reluctant, timeoutsWithoutCampaign }: Core): b
 /**
  * Whether this non-voter may be the only member that can win an election. It is a learner, or a leader that crashed right
  * after it removed itself. It may have entries that the voters lack, and so refuse them its vote, while voters that do not
- * know the new configuration yet still need that vote (Raft §4.2.2). Then no voter could ever win. So this member leads
+ * know the new configuration yet still need that vote (dissertation §4.2.2). Then no voter could ever win. So this member leads
  * until the voters have its entries, and then hands over (membership.ts).
  */
 const isLastResort = ({ timeoutsWithoutCampaign, configuration, log }: Core): boolean =>

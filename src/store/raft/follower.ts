@@ -1,5 +1,5 @@
 /**
- * The follower's side of replication (Raft §5.3, §7).
+ * The follower's side of replication (Raft paper §5.3, §7).
  *
  * `core` is this member's Raft state. Each handler first calls `follow`, which accepts the sender as leader.
  */
@@ -8,9 +8,7 @@ import type { Core } from './core.ts';
 import { adoptFirstConfiguration } from './configuration-history.ts';
 import { follow, switchConfiguration } from './roles.ts';
 import { asLogIndex } from './types.ts';
-import type { Entry, LogIndex, MemberId, Message } from './types.ts';
-
-type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
+import type { Entry, LogIndex, MemberId, MessageOf } from './types.ts';
 
 const hasAcknowledged = (core: Core, index: LogIndex): boolean =>
   core.acknowledgedTerm === core.term && core.acknowledgedIndex >= index;

@@ -1,8 +1,6 @@
 /**
  * Heartbeats keep followers from campaigning, and tell them the commit index. They also confirm reads: each batch of reads starts a
  * numbered round, heartbeats carry the latest number, and followers echo it.
- *
- * For each peer, `match` is the last log index that it is known to have, and 'replicate' is the normal state in which appends flow freely.
  */
 
 import { violated } from './assert.ts';

@@ -2,6 +2,9 @@
  * Consensus: Raft as a pure, synchronous core. It elects a leader, replicates one log, and confirms that reads are up
  * to date.
  *
+ * The design closely follows etcd-io/raft. docs/internals/consensus.md lists the differences, and links the paper and
+ * the dissertation whose sections the comments cite.
+ *
  * Owns the in-memory log, terms, votes, follower progress and elections. It performs no I/O: `Ready` lists what to
  * write and send. It calls no other module, and has no clock, promises or randomness of its own.
  *

@@ -147,7 +147,7 @@ export class Log {
     return this.termAt(index) === term;
   }
 
-  /** Whether a log that ends with this entry has everything that this log may have committed (Raft §5.4.1). */
+  /** Whether a log that ends with this entry has everything that this log may have committed (Raft paper §5.4.1). */
   isUpToDate(lastIndex: LogIndex, lastTerm: Term): boolean {
     if (lastTerm !== this.lastTerm) return lastTerm > this.lastTerm;
     return lastIndex >= this.last;

@@ -1,12 +1,13 @@
 /**
- * Membership changes (Raft §4). The leader takes a change through these steps:
+ * Membership changes (dissertation §4). The leader takes a change through these steps:
  *
  * 1. `changeConfiguration` appends the new configuration. If several voters change, that is a joint configuration, which needs a majority
  *    of both the old and the new voters.
  * 2. `appliedTo` puts the configuration into effect on each member, when its entry is applied there.
  * 3. After a joint configuration, `continueChange` appends the final one. After the final one, it appends an empty entry, the seal.
- * 4. Once the seal is committed, a majority has recorded on disk that the configuration is committed. The change is then settled: no
- *    election needs the removed members any more. If the leader is one of them, it steps down in `handOverIfRemoved`.
+ * 4. The seal's message also carries the commit index. So once the seal is committed, a majority has recorded on disk
+ *    that the configuration is committed. The change is then settled: no election needs the removed members any more.
+ *    If the leader is one of them, it steps down in `handOverIfRemoved`.
  *
  * In the Raft paper, a configuration takes effect as soon as it is appended. Here a member can still use an older one. That is safe,
  * because with successive configurations A, B and C, no candidate that uses A can win once C is committed:

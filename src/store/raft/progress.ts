@@ -5,6 +5,7 @@
  * - `replicate`: the leader knows, and sends appends without waiting for answers, as far as the window allows.
  * - `snapshot`: the peer needs entries that are compacted. It gets no appends until a snapshot has been streamed.
  *
+ * `match` is the last entry that the peer is known to have, and `next` the next one to send.
  * Invariant: match < next, in every state.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Linearizable reads without a log entry (Raft §6.4).
+ * Linearizable reads without a log entry (dissertation §6.4).
  *
  * The leader gathers the reads of one iteration, notes its commit index, and sends heartbeats with a new round number. Once a
  * quorum has answered this round or a later one, the leader knows that it still led after the reads had arrived. So no newer

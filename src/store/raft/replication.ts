@@ -1,13 +1,10 @@
 /**
- * The leader's side of replication (Raft §5.3): sending appends within each peer's window, and the rule for committing.
+ * The leader's side of replication (Raft paper §5.3): sending appends within each peer's window, and the rule for committing.
  *
  * Inputs only record what has changed. `replicate` then sends, once at the end of an iteration. So the proposals of an iteration share
  * messages, and a new commit index travels with the next entries, or alone if there are none.
  *
- * A peer's `match` is the last entry that it is known to have, and `next` the next one to send. It is in one of three states:
- * - `probe`: it gets one append at a time, until the leader finds where the logs agree. `probeSent` pauses it until it answers.
- * - `replicate`: appends are pipelined, up to its window of unanswered messages (`inflights`).
- * - `snapshot`: it needs compacted entries, and gets a snapshot instead.
+ * progress.ts explains the states of a peer.
  */
 
 import { violated } from './assert.ts';
@@ -17,9 +14,7 @@ import { reachedByQuorum } from './quorum.ts';
 import { appendAsLeader } from './roles.ts';
 import { askTransferTarget } from './transfer.ts';
 import { asLogIndex } from './types.ts';
-import type { DropReason, Entry, LogIndex, MemberId, Message, Proposal } from './types.ts';
-
-type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
+import type { DropReason, Entry, LogIndex, MemberId, MessageOf, Proposal } from './types.ts';
 
 const noEntries: readonly Entry[] = [];
 
@@ -48,7 +43,7 @@ export const propose = (core: Core, proposals: readonly Proposal[]): void => {
 
 /**
  * Commits what a quorum has on disk; the leader's own log counts only as far as it is on disk, too. Entries of earlier terms
- * are only committed together with an entry of the leader's own term (Raft §5.4.2).
+ * are only committed together with an entry of the leader's own term (Raft paper §5.4.2).
  */
 export const advanceCommit = (core: Core): void => {
   if (core.leadership === undefined) return;

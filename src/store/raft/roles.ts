@@ -16,10 +16,7 @@ export const appendAsLeader = (core: Core, kind: Entry['kind'], payload: Uint8Ar
   core.log.append({ term: core.term, index: asLogIndex(core.log.last + 1), kind, payload });
 };
 
-/**
- * Appends the seal: an empty entry after an election or a change of members. The message that carries it also carries the commit index.
- * So once the seal is committed, a majority has recorded on disk that the current configuration is committed.
- */
+/** After an election or a change of members. membership.ts explains the seal. */
 export const appendSeal = (core: Core): void => {
   appendAsLeader(core, 'empty', emptyPayload);
   if (core.leadership !== undefined) core.leadership.sealIndex = core.log.last;
@@ -96,7 +93,7 @@ const newProgress = (core: Core, id: MemberId): Progress => {
   return new Progress(id, asLogIndex(core.log.last + 1), window);
 };
 
-/** The new leader appends an empty entry. Committing it also commits the entries of earlier terms (Raft §5.4.2, §8). */
+/** The new leader appends an empty entry. Committing it also commits the entries of earlier terms (Raft paper §5.4.2, §8). */
 export const becomeLeader = (core: Core): void => {
   if (core.vote !== core.id || core.role === 'follower' || core.role === 'leader')
     violated(`a ${core.role} that is not standing would become leader of term ${core.term}`);

@@ -1,10 +1,8 @@
 /**
- * Whether the last membership change is settled: a quorum has durably recorded that it is committed, so removed members are no longer
- * needed.
+ * Whether the last membership change is settled (step 4 in membership.ts).
  *
- * After applying a configuration, the leader appends an empty entry, the seal. The change is settled once the seal is committed. Heartbeats
- * then carry `settledTo`, the index up to which all configurations are settled. That stays true across elections, so a follower learns it
- * even after a snapshot or a compaction.
+ * Heartbeats carry `settledTo`, the index up to which all configurations are settled. That stays true across elections,
+ * so a follower learns it even after a snapshot or a compaction.
  */
 import { isJoint } from './configuration.ts';
 import type { Core } from './core.ts';

@@ -4,7 +4,9 @@
  * One large message can take longer than an election timeout, and heartbeats or their answers are behind it. So the progress of that message
  * counts in their place. This only postpones elections: it confirms no entry and no read.
  *
- * Without such a message, answers that trickle in ever later would keep a leader in office that serves nobody. So they must be recent.
+ * A link can also be too slow for ordinary traffic. Its queue then grows, and each answer arrives later than the last.
+ * Check-quorum still sees answers, although clients time out. So the leader also steps down unless a quorum has
+ * answered the heartbeats that it sent two election timeouts ago.
  */
 
 import type { Core, Leadership } from './core.ts';

@@ -1,5 +1,5 @@
 /**
- * Handing leadership over (Raft §3.10). Meanwhile the leader refuses proposals and reads. It gives up after an election
+ * Handing leadership over (dissertation §3.10). Meanwhile the leader refuses proposals and reads. It gives up after an election
  * timeout.
  */
 

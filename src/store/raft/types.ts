@@ -33,7 +33,7 @@ export interface Entry {
   readonly payload: Uint8Array;
 }
 
-/** Has to be on disk before any message that depends on it leaves (Raft §5). */
+/** Has to be on disk before any message that depends on it leaves (Raft paper §5). */
 export interface HardState {
   readonly term: Term;
   /** The member that got this member's vote in `term`. */
@@ -64,6 +64,8 @@ export interface SnapshotPoint {
 
 /** `term` is the sender's present term, even in a pre-vote, which is about `campaignTerm`. */
 export type Message = { readonly from: MemberId; readonly to: MemberId; readonly term: Term } & MessageBody;
+
+export type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
 
 export type MessageBody =
   | {

@@ -1,5 +1,5 @@
 /**
- * Follows the committed configurations. Every quorum of one must overlap every quorum of the next (Raft §4.3), and a removed
+ * Follows the committed configurations. Every quorum of one must overlap every quorum of the next (dissertation §4.3), and a removed
  * member must not come back under the same id.
  */
 import {

@@ -338,7 +338,7 @@ export class ConsensusChecks {
     return term < durable.term ? Math.min(matchIndex, durable.last) : matchIndex;
   }
 
-  /** What a message says about its sender must be on the sender's disk before the message leaves (Raft §5). */
+  /** What a message says about its sender must be on the sender's disk before the message leaves (Raft paper §5). */
   #checkDurable(message: Message, { term, vote, last }: Durable): void {
     const what = `member ${message.from} sent a ${message.kind} of term ${message.term}`;
     if (message.term > term) violated('durable terms', `${what}, but its disk has term ${term}`);
@@ -357,7 +357,7 @@ export class ConsensusChecks {
     }
   }
 
-  /** A read must see everything that was committed when it was requested (Raft §8). */
+  /** A read must see everything that was committed when it was requested (Raft paper §8). */
   #checkRead(leader: number, asker: number, context: number, index: number): void {
     const committed = this.#readsFrom.get(`${asker}/${context}`);
     if (committed === undefined || index >= committed) return;
@@ -368,7 +368,7 @@ export class ConsensusChecks {
   }
 
   /**
-   * A member that hears the leader must not support a campaign (Raft §9.6). The answer may have waited for the disk, so the
+   * A member that hears the leader must not support a campaign (dissertation §9.6). The answer may have waited for the disk, so the
    * member is only at fault if it has heard the leader since before the request.
    */
   #checkLoyalty(from: number, to: number, campaignTerm: number, log: MemberLog): void {
@@ -410,7 +410,7 @@ export class ConsensusChecks {
     );
   }
 
-  /** A leader only counts copies of entries of its own term. Earlier entries are committed with these (Raft §5.4.2). */
+  /** A leader only counts copies of entries of its own term. Earlier entries are committed with these (Raft paper §5.4.2). */
   #checkCommitRule(before: InvariantView | undefined, view: InvariantView, log: MemberLog): void {
     const leads = view.role === 'leader' && before?.role === 'leader' && before.term === view.term;
     if (!leads) log.committedByItself = 0;
@@ -504,7 +504,7 @@ export class ConsensusChecks {
     this.#leaders.set(view.term, view.id);
     if (other === undefined) this.#appliedWhenElected.set(view.term, view.applied);
     this.#checkVotes(view);
-    // The leader must have all entries committed in earlier terms (Raft §5.4). Checking the last of them is enough.
+    // The leader must have all entries committed in earlier terms (Raft paper §5.4). Checking the last of them is enough.
     const last = this.#commits.findLast((commit) => commit.term < view.term);
     if (last === undefined) return;
     const expected = this.#committed.get(last.index);
@@ -518,7 +518,7 @@ export class ConsensusChecks {
     }
   }
 
-  /** A leader needs the votes of a majority, and in a joint configuration of both halves (Raft §5.2, §4.3). */
+  /** A leader needs the votes of a majority, and in a joint configuration of both halves (Raft paper §5.2, §6). */
   #checkVotes({ id, term, configuration }: InvariantView): void {
     const hasVoted = (voter: number): boolean => {
       if (voter === id) return !this.#lost.has(id);

@@ -1,5 +1,5 @@
 /**
- * Checks that a leader answers a follower's read only after a heartbeat round that started later than the request (Raft §8). Clients would
+ * Checks that a leader answers a follower's read only after a heartbeat round that started later than the request (Raft paper §8). Clients would
  * notice a violation only if the leader were deposed in that same moment, which is too rare to rely on.
  */
 import type { Configuration, Message } from '../../../src/store/raft/index.ts';

@@ -1,7 +1,8 @@
 /** Action buttons and their confirmation dialog, which explains the effect and shows the equivalent command. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { shellQuote, type Action } from '../../models/index.ts';
+import { shellWord } from '../../../lib/values/index.ts';
+import type { Action } from '../../models/index.ts';
 import { initialText, withInput } from '../state/action-input.ts';
 import type { ActionResult } from '../state/live.ts';
 import { usePage } from './context.ts';
@@ -38,7 +39,7 @@ export const Actions = ({ actions, highlightsFirst = false }: ActionsProps): JSX
 /** The equivalent command, including the text that the user has typed. */
 const commandOf = ({ command, text }: Action, typed: string): string | undefined => {
   if (command === undefined || text === undefined) return command;
-  const lastArgument = typed === '' ? text.label.toUpperCase() : shellQuote(typed);
+  const lastArgument = typed === '' ? text.label.toUpperCase() : shellWord(typed);
   return [command, text.option, lastArgument].filter((part) => part !== undefined).join(' ');
 };
 

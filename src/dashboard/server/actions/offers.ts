@@ -10,7 +10,8 @@ import { nodeRecordKey, planRunKey } from '../../../orchestration/plans/index.ts
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import { connectionKey } from '../../../orchestration/waits/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
-import { shellQuote, type Action, type PendingApproval } from '../../models/index.ts';
+import { shellWord } from '../../../lib/values/index.ts';
+import type { Action, PendingApproval } from '../../models/index.ts';
 import type { NodeFacts } from '../facts/facts.ts';
 import { clusterNameKey, noteKey, recordKey } from '../history/records.ts';
 import type { PlansSnapshot, RunState } from '../views/plans-snapshot.ts';
@@ -56,7 +57,7 @@ export interface ActionOffers {
 /** `connectionOptions`: options such as --profile, which are appended to each command. */
 export const offersFor = (rights: Rights, connectionOptions: readonly string[] = []): ActionOffers => {
   const command = (...words: readonly string[]): string =>
-    ['futurestore', ...words, ...connectionOptions].map(shellQuote).join(' ');
+    ['futurestore', ...words, ...connectionOptions].map(shellWord).join(' ');
   const viewer: Viewer = { rights, command };
   return {
     revoked: rights.revoked,

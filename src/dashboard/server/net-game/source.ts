@@ -1,6 +1,7 @@
 /** Provides a token game, the interactive simulation of a Petri net, to the page. All tabs show the same game. */
 import type { Net } from '../../../orchestration/nets/index.ts';
-import { shellQuote, type GameMove, type NetGameView, type Topic } from '../../models/index.ts';
+import { shellWord } from '../../../lib/values/index.ts';
+import type { GameMove, NetGameView, Topic } from '../../models/index.ts';
 import type { TopicSubscription, ViewResult, Source } from '../source.ts';
 import { Game, type GameOptions } from './game.ts';
 import { shapesOf } from './shapes.ts';
@@ -70,7 +71,7 @@ export class NetGameSource implements Source {
       kind: 'net-game',
       ...this.#fixedFields,
       ...this.#game.state(),
-      command: words.map(shellQuote).join(' '),
+      command: words.map(shellWord).join(' '),
     };
   }
 }

@@ -32,6 +32,10 @@ const settingsText = ({ runAs, envVars = {} }: ProgramSettings, isDetailed: bool
 const rerunWaitText = ({ producers, consumers }: RerunWaitWork): string =>
   `wait until ${consumers === undefined ? 'all consumers' : nodeNamesText(new Set(consumers))} ${consumers?.length === 1 ? 'has' : 'have'} applied the state of ${nodeNamesText(new Set(producers))}`;
 
+/** A noun phrase, because "started" or "succeeded" follows a title. */
+export const rerunWaitTitle = ({ producers, consumers }: RerunWaitWork): string =>
+  `the wait for ${consumers === undefined ? 'all consumers' : nodeNamesText(new Set(consumers))} to catch up with ${nodeNamesText(new Set(producers))}`;
+
 /** With `isDetailed`, includes all parameters, as an approver needs them. */
 export const workText = (work: Step['work'] | Work, isDetailed = false): string => {
   switch (work.kind) {

@@ -6,7 +6,7 @@
  */
 import { shortened } from '../engine/words.ts';
 import { lastPathSegment } from '../orders/file-work.ts';
-import { workText } from '../orders/work-text.ts';
+import { rerunWaitTitle } from '../orders/work-text.ts';
 import type { Plan, Step } from '../plan.ts';
 import { autoRerunPlanName, rerunWaitPlanName } from './auto-rerun.ts';
 
@@ -103,7 +103,7 @@ export const runTitle = (plan: Plan): string => {
     return `rerun of ${nodesText(plan)}: ${reason}`;
   }
   const work = plan.steps[0]?.work;
-  if (work?.kind === 'reruns') return shortened(workText(work), rerunReasonLengthMax);
+  if (work?.kind === 'reruns') return shortened(rerunWaitTitle(work), rerunReasonLengthMax);
   return `${whatOf(plan)} on ${whereOf(plan)}`;
 };
 

@@ -1,5 +1,5 @@
 /**
- * Linearizable reads by ReadIndex (Raft thesis §6.4). All reads of one iteration share one request for a read index, which a token
+ * Linearizable reads by ReadIndex (dissertation §6.4). All reads of one iteration share one request for a read index, which a token
  * identifies. Raft either confirms it with an index, or drops it, for example without a leader. The reads are answered from the local
  * state as soon as that has applied the index.
  */

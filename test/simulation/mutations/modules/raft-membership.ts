@@ -13,7 +13,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
   },
   {
     name: 'joint-commit-by-one-half',
-    rule: 'In a joint configuration both halves need a majority to commit (Raft §4.3).',
+    rule: 'In a joint configuration both halves need a majority to commit (dissertation §4.3).',
     file: 'store/raft/quorum.ts',
     find: 'reachedByMajority(configuration.votersOutgoing, valueOf),',
     replace: 'Infinity,',
@@ -22,7 +22,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
   },
   {
     name: 'joint-election-by-one-half',
-    rule: 'In a joint configuration a leader needs a majority of both halves (Raft §4.3).',
+    rule: 'In a joint configuration a leader needs a majority of both halves (dissertation §4.3).',
     file: 'store/raft/quorum.ts',
     find: 'const outgoing = majorityResult(configuration.votersOutgoing, voteOf);',
     replace: 'const outgoing = incoming;',

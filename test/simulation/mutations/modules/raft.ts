@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.ts';
 export const raftMutations: readonly Mutation[] = [
   {
     name: 'acknowledge-before-durable',
-    rule: 'An append is acknowledged only when its entries are on disk (Raft §5.3).',
+    rule: 'An append is acknowledged only when its entries are on disk (Raft paper §5.3).',
     file: 'store/raft/log.ts',
     find: 'if (index <= this.#durable) return 0;',
     replace: 'if (index <= this.last) return 0;',
@@ -12,7 +12,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'vote-before-durable',
-    rule: 'A vote is sent only when it is on disk (Raft §5.2).',
+    rule: 'A vote is sent only when it is on disk (Raft paper §5.2).',
     file: 'store/raft/outbox.ts',
     find: 'return this.#hardStateSequence > this.#persisted ? this.#hardStateSequence : 0;',
     replace: 'return 0;',
@@ -27,7 +27,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'two-votes-in-a-term',
-    rule: 'A member votes once in a term (Raft §5.2).',
+    rule: 'A member votes once in a term (Raft paper §5.2).',
     file: 'store/raft/election.ts',
     find: 'const free = core.vote === message.from || (core.vote === undefined && core.leader === undefined);',
     replace: 'const free = core.leader === undefined;',
@@ -36,7 +36,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'vote-for-a-shorter-log',
-    rule: 'A member does not vote for a candidate whose log is shorter than its own (Raft §5.4.1).',
+    rule: 'A member does not vote for a candidate whose log is shorter than its own (Raft paper §5.4.1).',
     file: 'store/raft/log.ts',
     find: 'return lastIndex >= this.last;',
     replace: 'return true;',
@@ -44,7 +44,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'vote-for-an-older-term',
-    rule: 'A member does not vote for a candidate whose last entry has an older term than its own (Raft §5.4.1).',
+    rule: 'A member does not vote for a candidate whose last entry has an older term than its own (Raft paper §5.4.1).',
     file: 'store/raft/log.ts',
     find: 'if (lastTerm !== this.lastTerm) return lastTerm > this.lastTerm;',
     replace: 'if (lastTerm !== this.lastTerm) return lastIndex >= this.last;',
@@ -60,7 +60,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'commit-an-older-term',
-    rule: 'A leader counts copies of entries of its own term only (Raft §5.4.2).',
+    rule: 'A leader counts copies of entries of its own term only (Raft paper §5.4.2).',
     file: 'store/raft/replication.ts',
     find: 'if (index > core.log.commit && core.log.termAt(index) === core.term)',
     replace: 'if (index > core.log.commit)',
@@ -85,7 +85,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'forget-pre-vote',
-    rule: 'A candidate first asks whether it could win (Raft §9.6).',
+    rule: 'A candidate first asks whether it could win (dissertation §9.6).',
     file: 'store/raft/election.ts',
     find: 'becomePreCandidate(core);\n',
     replace: 'return campaignForReal(core, false);\n',
@@ -101,14 +101,14 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'read-before-own-commit',
-    rule: 'A leader answers reads only after it has committed an entry of its own term (Raft §8).',
+    rule: 'A leader answers reads only after it has committed an entry of its own term (Raft paper §8).',
     file: 'store/raft/read-index.ts',
     find: 'if (log.termAt(log.commit) !== core.term) return;',
     replace: '',
   },
   {
     name: 'read-without-quorum',
-    rule: 'A read is answered only when a quorum has confirmed the leader (Raft §8).',
+    rule: 'A read is answered only when a quorum has confirmed the leader (Raft paper §8).',
     file: 'store/raft/read-index.ts',
     find: 'if (round.number > confirmed) break;',
     replace: '',
@@ -144,7 +144,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'believe-stale-terms',
-    rule: 'A message of an older term is answered with the present term, and otherwise ignored (Raft §5.1).',
+    rule: 'A message of an older term is answered with the present term, and otherwise ignored (Raft paper §5.1).',
     file: 'store/raft/raft.ts',
     find: "else if (message.term < core.term && message.kind !== 'pre_vote_response')",
     replace: "else if (message.term < core.term && message.kind === 'vote_request')",
@@ -153,7 +153,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'truncate-a-matching-suffix',
-    rule: 'An append that arrives late does not cut off entries that match (Raft §5.3).',
+    rule: 'An append that arrives late does not cut off entries that match (Raft paper §5.3).',
     file: 'store/raft/follower.ts',
     find: 'if (log.matches(entry.index, entry.term)) continue;',
     replace: 'if (log.matches(entry.index, entry.term) && entry.index <= log.commit) continue;',
@@ -162,7 +162,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'append-without-match',
-    rule: 'A follower accepts entries only after an entry that both logs have (Raft §5.3).',
+    rule: 'A follower accepts entries only after an entry that both logs have (Raft paper §5.3).',
     file: 'store/raft/follower.ts',
     find: 'if (known === 0 && !log.matches(message.previousIndex, message.previousTerm)) {',
     replace: 'if (known === 0 && message.previousIndex > log.last) {',
@@ -204,7 +204,7 @@ export const raftMutations: readonly Mutation[] = [
   },
   {
     name: 'no-empty-entry',
-    rule: 'A new leader appends an entry of its own, which commits the entries of earlier terms (Raft §8).',
+    rule: 'A new leader appends an entry of its own, which commits the entries of earlier terms (Raft paper §8).',
     file: 'store/raft/roles.ts',
     find: "appendAsLeader(core, 'empty', emptyPayload);",
     replace: '',
