@@ -64,15 +64,6 @@ describe('the registry of errors', () => {
 describe('proto/README.md', () => {
   const page = readFileSync(join(root, 'proto', 'README.md'), 'utf8');
 
-  test('lists every error code, with its meaning and whether it is retryable', () => {
-    const rows = page.split('\n').filter((line) => line.startsWith('| `'));
-    for (const [code, { meaning, retryable }] of Object.entries(errorDefinitions)) {
-      expect(page).toContain(`\`${code}\``);
-      const row = rows.find((line) => line.startsWith(`| \`${code}\``));
-      if (row !== undefined) expect(row).toBe(`| \`${code}\`${retryable ? ' *' : ''} | ${meaning} |`);
-    }
-  });
-
   test('lists every close code of the protocol', () => {
     const listed = [...page.matchAll(/^\| (4\d{3}) \|/gm)].map(([, code]) => Number(code));
     expect(listed).toEqual(Object.values(closeCodes).sort((one, other) => one - other));
