@@ -92,7 +92,7 @@ const fastPath = (name) =>
 /** Every call loads these small modules, and each file costs it a millisecond. */
 const startGroup = {
   name: 'start',
-  test: /\/src\/(lib\/garbage\/(compiler|v8-flags)|cli\/(package-version|command\/profile-places))\.ts$/,
+  test: /\/src\/(lib\/garbage\/(compiler|v8-flags)|cli\/(package-version|command\/(profile-places|servers-directory)))\.ts$/,
 };
 
 const commandAndLibrary = async () => {

@@ -4,9 +4,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as pause } from 'node:timers/promises';
 import { stopCompiler } from '../lib/garbage/index.ts';
-import { compileCacheDirectory, useCompileCache } from './command/compile-cache.ts';
+import { useCompileCache } from './command/compile-cache.ts';
 import type { OutlinedCommand } from './command/completion/outline.ts';
 import type { CommandEnvironment } from './command/environment.ts';
+import { cacheDirectory } from './command/servers-directory.ts';
 import { quickRoute } from './futures/quick-route.ts';
 import type * as futuresScript from './futures/script.ts';
 import { packageVersion } from './package-version.ts';
@@ -148,7 +149,7 @@ const runReadOrWrite = async (): Promise<number> => {
   if (exitCode !== undefined) return exitCode;
   // Each kind of call runs other functions, so it has its own cache.
   const name = `${isRead ? 'read' : 'write'}-${socket === undefined ? 'servers' : 'relay'}-${process.version}`;
-  const directory = compileCacheDirectory(process.env);
+  const directory = process.env['NODE_DISABLE_COMPILE_CACHE'] ? undefined : cacheDirectory();
   const { runCached } = await import('./command/cached-script.ts');
   return runCached(script, directory && `${directory}/${name}.code`, (exports) =>
     (exports as typeof futuresScript).run(commandLine, environment),

@@ -5,8 +5,6 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 
-type Variables = Readonly<Record<string, string | undefined>>;
-
 /** Missing from Node.js 20 and its type definitions. */
 const { enableCompileCache } = module as { readonly enableCompileCache?: (directory: string) => unknown };
 
@@ -21,24 +19,19 @@ const daemonCommands: ReadonlySet<string> = new Set([
 ]);
 
 /** Cached code is executed, so it must not come from another user's home directory, which `sudo` can leave in HOME. */
-export const compileCacheDirectory = (variables: Variables): string | undefined => {
-  if (variables['NODE_DISABLE_COMPILE_CACHE']) return undefined;
-  try {
-    const directory = variables['XDG_CACHE_HOME'] || join(homedir(), '.cache');
-    return statSync(directory).uid === process.getuid?.() ? join(directory, 'futurestore') : undefined;
-  } catch {
-    // The directory does not exist. The command works without the cache.
-    return undefined;
-  }
-};
+const isOwnedByUser = (directory: string): boolean => statSync(directory).uid === process.getuid?.();
 
 /** Only tests pass `enable`. */
 export const useCompileCache = (
   command: string | undefined,
-  variables: Variables,
+  variables: Readonly<Record<string, string | undefined>>,
   enable = enableCompileCache,
 ): void => {
   if (enable === undefined || command === undefined || daemonCommands.has(command)) return;
-  const directory = compileCacheDirectory(variables);
-  if (directory !== undefined) enable(directory);
+  const directory = variables['XDG_CACHE_HOME'] || join(homedir(), '.cache');
+  try {
+    if (isOwnedByUser(directory)) enable(join(directory, 'futurestore'));
+  } catch {
+    // The directory does not exist. The command works without the cache.
+  }
 };

@@ -1,17 +1,22 @@
-/** The directory in which the command remembers servers that its profiles do not list. */
+/** The directory in which the command remembers servers that its profiles do not list, and its compiled code. */
 import { statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 
-/** Options for `connectWithProfile`. Empty if the directory belongs to another user, as when `sudo` keeps the caller's HOME. */
-export const rememberedServers = (): { readonly rememberServersIn?: string } => {
+/** Undefined if it belongs to another user, as when `sudo` keeps the caller's HOME. It need not exist yet. */
+export const cacheDirectory = (): string | undefined => {
   try {
     const cacheHome = process.env['XDG_CACHE_HOME'] || undefined;
-    const owner = statSync(cacheHome ?? homedir()).uid;
-    if (owner !== process.getuid?.()) return {};
-    return { rememberServersIn: join(cacheHome ?? join(homedir(), '.cache'), 'futurestore') };
+    const isOwn = statSync(cacheHome ?? homedir()).uid === process.getuid?.();
+    return isOwn ? join(cacheHome ?? join(homedir(), '.cache'), 'futurestore') : undefined;
   } catch {
-    return {};
+    return undefined;
   }
+};
+
+/** Options for `connectWithProfile`. */
+export const rememberedServers = (): { readonly rememberServersIn?: string } => {
+  const rememberServersIn = cacheDirectory();
+  return rememberServersIn === undefined ? {} : { rememberServersIn };
 };
