@@ -507,7 +507,7 @@ describe('status', () => {
   });
 
   test.each([
-    [['leader', 'follower', 'unreachable'], /^$/],
+    [['leader', 'follower', 'unreachable'], /^rollback/],
     [['follower', 'candidate', 'unreachable'], /^No leader: server-2 cannot serve/],
     [['unreachable', 'candidate', 'unreachable'], /^No majority: server-2 reaches 1 of 3 servers/],
     [['learner', 'candidate', 'unreachable'], /^No majority: server-2 reaches 1 of 2 servers/],
@@ -531,6 +531,7 @@ describe('status', () => {
   test('--json prints the whole answer', async () => {
     expect(JSON.parse((await runCommand(['status', '--json'], { client })).stdout)).toEqual({
       ...status,
+      rollback: 'snapshot',
       members: status.members.map((one) => ({ ...one, warnings: [] })),
     });
   });
@@ -539,10 +540,9 @@ describe('status', () => {
     const warned = { ...member(2, 'leader'), warnings: ['the clock is wrong', 'a certificate\nends'] };
     const given = { client: { status: () => Promise.resolve({ ...status, members: [warned] }) } };
     const { stdout } = await runCommand(['status'], given);
-    expect(stdout.split('\n').slice(3)).toEqual([
+    expect(stdout.split('\n').slice(3, -2)).toEqual([
       'server-2: the clock is wrong',
       'server-2: a certificate\\nends',
-      '',
     ]);
   });
 
@@ -556,14 +556,30 @@ describe('status', () => {
       return (await runCommand(['status', ...options], given)).stdout;
     };
     const mixed = ['9.1.10+ga', '9.1.9+gb', ''];
-    expect((await printed(mixed)).split('\n').slice(5)).toEqual([
+    expect((await printed(mixed)).split('\n').slice(5, -2)).toEqual([
       'server-2: version 9.1.9+gb is behind 9.1.10+ga',
-      '',
     ]);
     const { members } = JSON.parse(await printed(mixed, '--json')) as { members: { behind?: true }[] };
     expect(members.map(({ behind }) => behind)).toEqual([undefined, true, undefined]);
     expect(await printed(['0.1.0'])).toContain("server-1: version 0.1.0 is behind this command's ");
   });
+
+  test.each([
+    [['0.3.9', '0.1.0', '0.4.1'], 'restart', 'as long as server-1 or server-2 is not upgraded'],
+    [['0.4.0+1', '0.3.2400+ga', '0.4.1'], 'restart', 'server-2 is the last'],
+    [['0.4.1', '0.3.9', ''], 'restart', 'server-2 is the last'],
+    [['0.4.0+1', '0.4.0-rc.1', '0.10.0'], 'snapshot', ': only through a snapshot'],
+    [['0.4.1', '0.4.1', '0.3.9'], 'unknown', 'if server-3 still runs it'],
+    [['0.4.1', '0.4.1', ''], 'unknown', 'if server-3 still runs it'],
+  ])(
+    'says how to roll back from %j, of which the third is unreachable',
+    async (versions, rollback, words) => {
+      const members = status.members.map((one, at) => ({ ...one, version: versions[at] ?? '' }));
+      const given = { client: { status: () => Promise.resolve({ ...status, members }) } };
+      expect((await runCommand(['status'], given)).stdout).toContain(words);
+      expect(JSON.parse((await runCommand(['status', '--json'], given)).stdout)).toMatchObject({ rollback });
+    },
+  );
 
   test('says so if a member was never heard', async () => {
     const silent = { ...member(1, 'unreachable'), heardMsAgo: undefined };

@@ -1,14 +1,15 @@
 /**
  * An operator without Puppet follows the guides, on machines with real systemd, dpkg and npm. The scripts run as printed, except that a loop
  * may get other hosts, and that `ssh` enters a machine's namespaces. The workstation has this build; the hosts start with the previous release.
+ * Each host name has two addresses, and the servers refuse connections to the first.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, expect, test, type TestContext } from 'vitest';
+import { afterAll, afterEach, expect, test, type TestContext } from 'vitest';
 import { npmArchive } from '../../scripts/packaging/archives.ts';
 import type { builtVersion, packageParts } from '../../scripts/packaging/contents.ts';
 import { debOf } from '../../scripts/packaging/deb.ts';
@@ -27,11 +28,12 @@ let workstation: Machine;
 let previous: OtherBuild | undefined;
 let registry: string;
 
-afterAll(async () => {
+afterEach(async () => {
   await machines?.close();
   previous?.close();
-  rmSync(directory, { recursive: true, force: true });
+  hosts.clear();
 });
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** The block of code that contains this text. */
 const printed = (page: string, text: string): string => {
@@ -42,7 +44,7 @@ const printed = (page: string, text: string): string => {
 };
 
 const loopingOver = (script: string, values: string): string =>
-  script.replace(/^(for \w+ in )[^;]+/m, `$1${values}`);
+  script.replace(/^( *for \w+ in )[^;]+/m, `$1${values}`);
 
 const enter = ({ pid }: Machine): string =>
   `nsenter --target ${pid} --all --root --wdns=/root env -i HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin`;
@@ -79,8 +81,28 @@ const release = async (root: string): Promise<string> => {
   // The machines reach no registry.
   const places = ['--prefix', join(directory, version), '--cache', join(directory, 'cache')];
   const options = ['--global', '--ignore-scripts', '--no-audit', '--prefer-offline', ...places];
-  await execute('npm', ['install', ...options, workstation.path(`/root/${name}`)]);
+  if (!existsSync(join(directory, version)))
+    await execute('npm', ['install', ...options, workstation.path(`/root/${name}`)]);
   return version;
+};
+
+/** Returns the versions of both releases. */
+const startWorkstation = async (context: TestContext) => {
+  const built = await buildOf(previousRelease);
+  if (typeof built === 'string') context.skip(built);
+  previous = built;
+  registry = (await execute('npm', ['config', 'get', 'registry'])).stdout.trim();
+  const names = ['admin', 'fs1', 'fs2', 'fs3', 'fs4', 'web1'];
+  machines = await Machines.start(
+    names.map((name) => `${name}.example.com`),
+    { isDualStack: true },
+  );
+  workstation = await machines.add('admin.example.com');
+  const earlier = await release(dirname(built.module));
+  const current = await release(resolve('.'));
+  await workstation.ask(`dpkg --install futurestore_${current}_amd64.deb`);
+  expect(await workstation.ask('getent ahosts fs1.example.com')).toMatch(/^2001:db8::2 [^]*\n10\.77\.0\.2 /);
+  return { earlier, current };
 };
 
 const boot = async (name: string, installer: 'npm' | 'dpkg'): Promise<void> => {
@@ -131,16 +153,7 @@ test.skipIf(missing !== undefined)(
   'three hosts, a replacement, a fourth server, a node, an upgrade, a rollback and a restore',
   { timeout: 1_500_000 },
   async (context: TestContext) => {
-    const built = await buildOf(previousRelease);
-    if (typeof built === 'string') context.skip(built);
-    previous = built;
-    registry = (await execute('npm', ['config', 'get', 'registry'])).stdout.trim();
-    const names = ['admin', 'fs1', 'fs2', 'fs3', 'fs4', 'web1'];
-    machines = await Machines.start(names.map((name) => `${name}.example.com`));
-    workstation = await machines.add('admin.example.com');
-    const earlier = await release(dirname(built.module));
-    const current = await release(resolve('.'));
-    await workstation.ask(`dpkg --install futurestore_${current}_amd64.deb`);
+    const { earlier, current } = await startWorkstation(context);
     const throughRelay = (command: string): Promise<string> =>
       follow(
         `ssh root@web1.example.com FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock futurestore ${command}`,
@@ -219,5 +232,97 @@ test.skipIf(missing !== undefined)(
     expect(await follow('futurestore await nodes/web1/out/after --profile restored/admin.yaml')).toBe(
       'restore',
     );
+  },
+);
+
+/** Returns a check that each agent still writes, and that its mirror gets all of its acknowledged writes. */
+const startAgents = async (version: string): Promise<() => Promise<void>> => {
+  cpSync(join(directory, version, 'lib', 'node_modules'), workstation.path('/root/node_modules'), {
+    recursive: true,
+  });
+  cpSync('test/support/mirroring-agents.mjs', workstation.path('/root/agents.mjs'));
+  await follow('for name in app1 app2 app3; do futurestore cert $name --dir cluster; done');
+  await workstation.ask(`systemd-run --same-dir ${process.execPath} agents.mjs app1 app2 app3`);
+  const file = workstation.path('/root/agents.json');
+  await expect.poll(() => existsSync(file)).toBe(true);
+  const reports = () =>
+    JSON.parse(readFileSync(file, 'utf8')) as {
+      acknowledged: number;
+      mirrored: number;
+      problems: string[];
+    }[];
+  return async () => {
+    const before = reports();
+    const isStuck = (mirrored: number, at: number): boolean =>
+      mirrored <= (before[at]?.acknowledged ?? 0) + 5;
+    await expect.poll(() => reports().filter(({ mirrored }, at) => isStuck(mirrored, at))).toEqual([]);
+  };
+};
+
+test.skipIf(missing !== undefined)(
+  'agents lose no write in an upgrade and in both kinds of rollback, and a server can be replaced after each',
+  { timeout: 1_500_000 },
+  async (context: TestContext) => {
+    const { earlier, current } = await startWorkstation(context);
+    await boot('fs1', 'npm');
+    for (const name of ['fs2', 'fs3']) await boot(name, 'dpkg');
+    await follow(printed('deployment', 'futurestore init'));
+    await follow(earlierNpmInstallation, earlier);
+    await install('dpkg', earlier, 'fs2', 'fs3');
+    await follow(loopingOver(printed('deployment', 'host-files server-'), '2 3'));
+    const agentsContinue = await startAgents(current);
+    await agentsContinue();
+
+    const withNpm = loopingOver(printed('maintenance', 'npm install'), '1');
+    const withPackages = loopingOver(printed('maintenance', 'dpkg'), '2 3');
+    /** Among servers of this release, the refusal becomes a log entry that the earlier one cannot read. */
+    const denyWrite = async (): Promise<void> => {
+      await follow('for n in 1 3; do futurestore drain server-$n --wait; done');
+      const denied = await workstation.run(
+        'futurestore resolve nodes/app2/x y --profile cluster/agents/app1.yaml',
+      );
+      expect(denied.code, denied.output).toBe(5);
+      await follow('for n in 1 3; do futurestore drain server-$n --end; done');
+    };
+    const replaceServer = async (): Promise<void> => {
+      await follow('ssh root@fs3.example.com systemctl stop futurestore-server');
+      await eventually(voters).toBe('1:server-1 2:server-2');
+      await follow(printed('members', 'member replace'));
+      await follow(printed('members', 'host-files server-3'));
+      await eventually(voters).toMatch(/^1:server-1 2:server-2 [45]:server-3$/);
+      // Only a server that has replayed the whole log can lead.
+      await follow('futurestore transfer-leader server-3');
+      await agentsContinue();
+      await eventually(versions).toEqual([earlier, earlier, earlier]);
+    };
+
+    expect(await follow(withPackages, current)).not.toContain('is the last');
+    await denyWrite();
+    await agentsContinue();
+    expect(await follow('futurestore status')).toContain('rollback to 0.3: by restarting');
+    await follow(withPackages, earlier);
+    await replaceServer();
+
+    await follow(withPackages, current);
+    expect(await follow(withNpm, current)).toMatch(
+      /^rollback .* server-1 is the last .* only through a snapshot/,
+    );
+    await eventually(versions).toEqual([current, current, current]);
+    await denyWrite();
+    await agentsContinue();
+    expect(await follow('futurestore status')).toContain('rollback to 0.3: only through a snapshot');
+
+    await follow(printed('upgrade', '--keep-numbers'));
+    await install('npm', current, 'fs1');
+    await follow(loopingOver(printed('upgrade', 'earlier.tgz'), '1'), earlier);
+    await install('dpkg', earlier, 'fs2', 'fs3');
+    // The Puppet module restores with the earlier release's command.
+    await follow(
+      `ssh root@fs2.example.com 'cat > saved && futurestore snapshot restore saved trial' < rollback.snapshot`,
+    );
+    await follow(printed('backup', '--with-data'));
+    await follow('mv cluster before && mv restored cluster');
+    await agentsContinue();
+    await replaceServer();
   },
 );

@@ -1,3 +1,4 @@
+import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import process from 'node:process';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -163,6 +164,27 @@ describe.each(revisions)('a cluster of this build and %s', (revision) => {
     await mixed.bringBackBySnapshot(2);
     for (const id of mixed.processes.ids) await mixed.restart(id);
     await mixed.finish();
+  });
+
+  // Promise: bounded-store
+  test('the first upgraded server enforces its size limit', async ({ skip }) => {
+    if (typeof found === 'string') {
+      skip(found);
+      return;
+    }
+    cluster = await ProcessCluster.create({ servers: 2, command: found.command });
+    appendFileSync(cluster.configuration(1), 'limits: { store_size: 8MiB }\n');
+    cluster.startServer(1);
+    cluster.startServer(2, { command: found.command });
+    await cluster.ready();
+    const client = await cluster.connect({ server: 1 });
+    const writes = Array.from({ length: 10 }, (_, at) =>
+      client.resolve(`fill/${at}`, new Uint8Array(2 ** 20)),
+    );
+    const refused = (await Promise.allSettled(writes)).filter(({ status }) => status === 'rejected');
+    expect(refused).toMatchObject(Array.from({ length: 4 }, () => ({ reason: { code: 'QUOTA_EXCEEDED' } })));
+    // This needs the older server, which must have read all entries.
+    await (await cluster.connect({ server: 2 })).delete('fill/0');
   });
 
   // Promise: mixed-versions

@@ -13,7 +13,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { createServer, connect, type Server } from 'node:net';
+import { createServer, connect, isIPv6, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
 import { promisify } from 'node:util';
@@ -137,27 +137,35 @@ export class Machines {
   readonly #directory: string;
   readonly #switch: ChildProcess;
   readonly #names: readonly string[];
+  readonly #isDualStack: boolean;
   readonly #machines = new Map<string, Machine>();
   readonly #forwarders: Forwarder[] = [];
 
-  private constructor(directory: string, center: ChildProcess, names: readonly string[]) {
+  private constructor(
+    directory: string,
+    center: ChildProcess,
+    names: readonly string[],
+    isDualStack: boolean,
+  ) {
+    this.#isDualStack = isDualStack;
     this.#directory = directory;
     this.#switch = center;
     this.#names = names;
   }
 
-  /** `names`: all that there will be. Each knows the addresses of the others. */
-  static async start(names: readonly string[]): Promise<Machines> {
+  /** `names`: all that there will be. Each knows the addresses of the others: with `isDualStack`, IPv6 first and then IPv4. */
+  static async start(names: readonly string[], { isDualStack = false } = {}): Promise<Machines> {
     const directory = mkdtempSync(join(tmpdir(), 'futurestore-machines-'));
     const setUp =
       'ip link add center type bridge && ip link set center up && echo ready && exec sleep infinity';
     const center = spawn('unshare', ['--net', 'sh', '-c', setUp], { stdio: ['ignore', 'pipe', 'inherit'] });
     await once(center.stdout, 'data');
-    return new Machines(directory, center, names);
+    return new Machines(directory, center, names, isDualStack);
   }
 
-  #address(name: string): string {
-    return `10.77.0.${this.#names.indexOf(name) + 1}`;
+  #addresses(name: string): readonly string[] {
+    const number = this.#names.indexOf(name) + 1;
+    return [...(this.#isDualStack ? [`2001:db8::${number}`] : []), `10.77.0.${number}`];
   }
 
   /** Starts a machine again that has gone down, with its disk as it was. */
@@ -200,12 +208,21 @@ export class Machines {
     const own = (...args: string[]) =>
       execute('nsenter', ['--target', String(machine.pid), '--net', 'ip', ...args]);
     await own('link', 'set', 'lo', 'up');
-    await own('address', 'add', `${this.#address(name)}/24`, 'dev', 'eth0');
+    for (const address of this.#addresses(name))
+      await own(
+        'address',
+        'add',
+        'dev',
+        'eth0',
+        ...(isIPv6(address) ? [`${address}/64`, 'nodad'] : [`${address}/24`]),
+      );
     await own('link', 'set', 'eth0', 'up');
     await eventually(`${name} runs`, async () =>
       (await machine.run('systemctl is-system-running')).output.includes('running'),
     );
-    const hosts = this.#names.map((one) => `${this.#address(one)} ${one} ${one.split('.')[0]}\n`).join('');
+    const hosts = this.#names
+      .flatMap((one) => this.#addresses(one).map((address) => `${address} ${one} ${one.split('.')[0]}\n`))
+      .join('');
     machine.write('/etc/hosts', `127.0.0.1 localhost\n${hosts}`);
     return machine;
   }

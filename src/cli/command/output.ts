@@ -9,6 +9,7 @@ import type {
   OperationResult,
 } from '../../protocol/index.ts';
 import type { OutputStream } from './environment.ts';
+import { rollbackOf } from './rollback.ts';
 import { expectedServerVersion, isBehind } from './version-order.ts';
 
 export { amountOfBytes, escapeForTerminal } from '../../lib/text/index.ts';
@@ -229,6 +230,7 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: 
     for (const warning of warnings)
       output.write(`${escapeForTerminal(name)}: ${escapeForTerminal(warning)}\n`);
   writeOutdatedVersions(output, status);
+  output.write(`rollback to 0.3: ${escapeForTerminal(rollbackOf(status.members).advice)}\n`);
 };
 
 const writeStatusTable = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {

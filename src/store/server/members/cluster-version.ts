@@ -2,7 +2,7 @@
  * Knows whether all members can read the newer commands of the log, also while one of them is down.
  *
  * Links tell the versions of the members that run. For the others, the replicated state keeps the lowest version that the members had when
- * they were last seen. Older servers ignore that record, so it does not prevent a rollback.
+ * they were last seen. Older servers ignore that record.
  */
 import { logDecidesSince, peerProtocolVersion } from '../../peers/index.ts';
 import type { Store } from '../../state/index.ts';

@@ -174,7 +174,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'failure = store().limitFailure(write, limits, clusterMs());',
     replace: '',
     liveness: true,
-    needs: ['hoarding'],
+    needs: ['hoarding', 'peerVersion'],
   },
   {
     name: 'writes-pass-a-suspect',
