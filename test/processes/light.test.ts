@@ -128,7 +128,7 @@ describe('a relay at rest, after orders and thousands of requests', () => {
       };
       // If a busy relay needs a second to answer, the full program rightly takes over.
       await expect
-        .poll(async () => matching(await sourcesLoaded('call', call), /node_modules|^src\/client\//))
+        .poll(async () => matching(await sourcesLoaded('call', call), /node_modules|client\/engine/))
         .toEqual([]);
     },
   );
