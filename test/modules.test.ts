@@ -263,7 +263,8 @@ describe('the modules', () => {
 
   test('are described in ARCHITECTURE.md, with the same imports', () => {
     const page = readFileSync(join(source, '..', 'ARCHITECTURE.md'), 'utf8');
-    const described = [...page.matchAll(/^\| `([\w/]+)`(?: \(pure\))? \|([^|]*)\|$/gm)].map(
+    const table = page.slice(page.indexOf('## Modules'));
+    const described = [...table.matchAll(/^\| `([\w/]+)`(?: \(pure\))? \|([^|]*)\|$/gm)].map(
       ([, module = '', modules = '']) => [module, modules.trim()],
     );
     // Outside of protocol, the page says only of the modules that import nothing at all that they don't import protocol.
