@@ -4,7 +4,8 @@
  *
  * Each suspension interrupts the server's catch-up, and the next one has a later target. With strict limits, a reader that is slower than
  * the writers would never catch up. So the limits are lifted until it has, once an interrupted catch-up has reached its first target, or
- * has been reset. The buffer then holds at most the keys that have changed meanwhile, or after a reset the whole state.
+ * has been reset. The buffer then holds at most the keys that have changed meanwhile, or after a reset the whole state. The limits are
+ * also lifted while the buffer `isStarved`.
  */
 import type { Push } from '../protocol/index.ts';
 import type { ChangeBuffer } from './change-buffer.ts';
@@ -39,8 +40,8 @@ export class Backpressure {
     this.#firstTarget = undefined;
   }
 
-  mustSuspend({ size, bytes }: ChangeBuffer): boolean {
-    if (this.#mode === 'unlimited') return false;
+  mustSuspend({ size, bytes, isStarved }: ChangeBuffer): boolean {
+    if (this.#mode === 'unlimited' || isStarved) return false;
     return size > bufferedChangesMax || bytes > bufferedBytesMax;
   }
 

@@ -10,7 +10,8 @@
  */
 import { strict as assert } from 'node:assert';
 import { Queue, TransientMap } from '../lib/collections/index.ts';
-import { withLatestExpiry, type Change, type Future, type Position } from '../protocol/index.ts';
+import type { Change, Future, Position } from '../protocol/index.ts';
+import { LapsedValues } from './lapsed-values.ts';
 
 export type SubscriptionEvent =
   | { readonly kind: 'future'; readonly key: string; readonly revision: number; readonly future: Future }
@@ -43,18 +44,15 @@ const bytesOf = (change: Change): number =>
   2 * change.key.length +
   (change.kind === 'future' ? (change.future.value?.length ?? 0) : 0);
 
-const asExpired = ({ value: _value, rejection: _rejection, ...rest }: Future): Future => ({
-  ...rest,
-  state: 'expired',
-});
-
 export class ChangeBuffer {
   readonly #now: () => number;
   /** The sealed batches before `#last`, none of them empty. */
   readonly #earlier = new Queue<Batch>();
   #last = new Batch();
-  /** The batch before `#last`, while it is in `#earlier`. */
-  #secondLast: Batch | undefined;
+  readonly #marksEveryState: boolean;
+  #lapsed: LapsedValues;
+  /** The reader's only `caught_up` was skipped, because a key was missing. */
+  #isCaughtUpPostponed = false;
   /** Changes beyond `#receivedPosition`. The rest of their revision has yet to arrive, and a reconnect would repeat them. */
   #incomplete: Change[] = [];
   #size = 0;
@@ -69,10 +67,12 @@ export class ChangeBuffer {
   /** The reader has taken everything up to here, and nothing after it. */
   #readerPosition: Position | undefined;
 
-  constructor(start: Position | undefined, now: () => number) {
+  constructor(start: Position | undefined, now: () => number, marksEveryState: boolean) {
     this.#receivedPosition = start;
     this.#readerPosition = start;
     this.#now = now;
+    this.#marksEveryState = marksEveryState;
+    this.#lapsed = this.#newLapsedValues();
   }
 
   /** How many changes the reader can take. */
@@ -88,6 +88,21 @@ export class ChangeBuffer {
   /** The reader has taken everything. */
   get isEmpty(): boolean {
     return this.#firstBatch.isEmpty && !this.#isResetPending;
+  }
+
+  /** The reader has skipped a key, and has not taken its next change yet. */
+  get hasSkippedKeys(): boolean {
+    return this.#lapsed.hasSkippedKeys;
+  }
+
+  /** The reader keeps skipping keys, and can get them only if their latest changes are received. */
+  get isStarved(): boolean {
+    return this.#lapsed.hasSkippedKeys && this.#lapsed.isSubstituting;
+  }
+
+  /** `markCaughtUp` must be called again, when the received changes are a complete state. */
+  get isCaughtUpPostponed(): boolean {
+    return this.#isCaughtUpPostponed;
   }
 
   /** Where the server should continue. */
@@ -119,7 +134,8 @@ export class ChangeBuffer {
         return;
       case 'reset':
         this.#earlier.clear();
-        this.#secondLast = undefined;
+        this.#lapsed = this.#newLapsedValues();
+        this.#isCaughtUpPostponed = false;
         this.#last = new Batch();
         this.#size = 0;
         this.#bytes = 0;
@@ -155,7 +171,6 @@ export class ChangeBuffer {
   #append(change: Change): void {
     if (this.#last.isSealed) {
       this.#earlier.push(this.#last);
-      this.#secondLast = this.#last;
       this.#last = new Batch();
     }
     const { changes } = this.#last;
@@ -163,6 +178,7 @@ export class ChangeBuffer {
     // Removed first, so that `set` puts the key at the end: changes are in the order of revisions.
     if (previous !== undefined) this.#remove(this.#last, previous);
     changes.set(change.key, change);
+    this.#lapsed.buffered(change);
     this.#size += 1;
     this.#bytes += bytesOf(change);
   }
@@ -175,6 +191,7 @@ export class ChangeBuffer {
 
   /** Schedules a `caught_up` event for when the reader has taken the changes that are buffered now. */
   markCaughtUp(): void {
+    this.#isCaughtUpPostponed = false;
     this.#last.isSealed = true;
     this.#last.caughtUpAt = this.#receivedPosition;
   }
@@ -187,38 +204,36 @@ export class ChangeBuffer {
       assert(this.#readerPosition !== undefined, 'a subscription that was reset has a position');
       return { kind: 'reset', position: this.#readerPosition };
     }
-    const batch = this.#firstBatch;
-    const event = this.#takeFrom(batch);
-    if (event === undefined) return undefined;
-    // An empty last batch is used again, so that a reader that keeps up causes no new ones.
-    batch.isSealed = !batch.isEmpty;
-    if (batch.isEmpty && this.#earlier.shift() === this.#secondLast) this.#secondLast = undefined;
-    this.#updateReaderPosition();
+    let event: SubscriptionEvent | undefined;
+    while (event === undefined && !this.#firstBatch.isEmpty) {
+      const batch = this.#firstBatch;
+      event = this.#takeFrom(batch);
+      // An empty last batch is used again, so that a reader that keeps up causes no new ones.
+      batch.isSealed = !batch.isEmpty;
+      if (batch.isEmpty) {
+        this.#earlier.shift();
+        this.#lapsed.batchEnded();
+      }
+      this.#updateReaderPosition();
+    }
     return event;
   }
 
+  /** Undefined if the batch's next event is skipped. */
   #takeFrom(batch: Batch): SubscriptionEvent | undefined {
     const { first: change, caughtUpAt } = batch;
-    if (change === undefined) {
-      batch.caughtUpAt = undefined;
-      return caughtUpAt && { kind: 'caught_up', position: caughtUpAt };
+    if (change !== undefined) {
+      this.#remove(batch, change);
+      return this.#lapsed.take(change);
     }
-    this.#remove(batch, change);
-    const { key, revision } = change;
-    if (change.kind === 'deleted') return { kind: 'deleted', key, revision };
-    return { kind: 'future', key, revision, future: this.#shown(change.future) };
+    batch.caughtUpAt = undefined;
+    if (!this.#lapsed.hasSkippedKeys) return caughtUpAt && { kind: 'caught_up', position: caughtUpAt };
+    this.#isCaughtUpPostponed = !this.#marksEveryState;
+    return undefined;
   }
 
-  /** A value whose TTL has ended while it waited for the reader is shown as expired, unless a later change has renewed it. */
-  #shown(future: Future): Future {
-    if (!this.#hasExpired(future)) return future;
-    const later = this.#last.changes.get(future.key) ?? this.#secondLast?.changes.get(future.key);
-    const renewed = withLatestExpiry(future, later?.kind === 'future' ? later.future : undefined);
-    return this.#hasExpired(renewed) ? asExpired(future) : renewed;
-  }
-
-  #hasExpired({ expiresAtMs }: Future): boolean {
-    return expiresAtMs !== undefined && expiresAtMs <= this.#now() + this.#clusterTimeOffsetMs;
+  #newLapsedValues(): LapsedValues {
+    return new LapsedValues(() => this.#now() + this.#clusterTimeOffsetMs, this.#marksEveryState);
   }
 
   /** Moves `#readerPosition` to just before the oldest buffered change, or to `#receivedPosition` if there is none. */

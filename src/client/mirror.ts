@@ -4,7 +4,7 @@
  * The mirror reads a subscription as fast as changes arrive, and stages them. They are committed together when the subscription reports that
  * they add up to the exact state of one revision. Until then, as during a reset or an outage, the mirror keeps its last state.
  */
-import { timerMsMax, type Future, type Position } from '../protocol/index.ts';
+import { skippingPassesMax, timerMsMax, type Future, type Position } from '../protocol/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { MirrorClock } from './mirror-clock.ts';
@@ -53,6 +53,10 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   readonly #staged = new Map<string, Future | undefined>();
   /** Whether the staged changes are a whole state, which replaces the committed one. */
   #isStagingWholeState = true;
+  /** The keys of the staged whole state whose TTL ended while it arrived, until their next change. */
+  readonly #lapsedKeys = new Set<string>();
+  /** How often the staged whole state has been checked for such keys. */
+  #lapseChecks = 0;
   /** The values at `#position`, including those that have expired since. */
   readonly #committed = new Map<string, Future>();
   #position: Position | undefined;
@@ -150,12 +154,25 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
     try {
       for await (const event of this.#subscription) {
         if (event.kind !== 'caught_up') this.#stage(event);
-        else if (!this.#isStagingWholeState || (await this.#readClock())) this.#commit(event.position);
+        else if (!this.#isStagingWholeState || (await this.#isWholeStateReady()))
+          this.#commit(event.position);
       }
     } finally {
       this.#hasEnded = true;
       this.#wake?.();
     }
+  }
+
+  /** A slow transfer can outlast the TTLs of live keys. Their next changes show whether they have expired, so the state waits for these. */
+  async #isWholeStateReady(): Promise<boolean> {
+    if (this.#lapseChecks === 0 && !(await this.#readClock())) return false;
+    if (this.#lapsedKeys.size === 0 && this.#lapseChecks < skippingPassesMax) {
+      this.#lapseChecks += 1;
+      const { nowMs } = this.#clock;
+      for (const [key, future] of this.#staged)
+        if ((future?.expiresAtMs ?? Infinity) <= nowMs) this.#lapsedKeys.add(key);
+    }
+    return this.#lapsedKeys.size === 0;
   }
 
   /** A new state may be of another cluster, so it waits for that cluster's time. False if the mirror has ended meanwhile. */
@@ -173,7 +190,10 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
     if (event.kind === 'reset') {
       this.#staged.clear();
       this.#isStagingWholeState = true;
+      this.#lapsedKeys.clear();
+      this.#lapseChecks = 0;
     } else {
+      this.#lapsedKeys.delete(event.key);
       const hasValue = event.kind === 'future' && event.future.state === 'resolved';
       this.#staged.set(event.key, hasValue ? event.future : undefined);
     }

@@ -87,7 +87,11 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#owner = owner;
     this.#signal = signal;
     this.#watcher = watcher;
-    this.#buffer = new ChangeBuffer(start.kind === 'after' ? start.position : undefined, () => owner.now());
+    this.#buffer = new ChangeBuffer(
+      start.kind === 'after' ? start.position : undefined,
+      () => owner.now(),
+      watcher !== undefined,
+    );
     listenForAbort(signal, this);
   }
 
@@ -104,7 +108,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
    * catches up, and while the reader is behind.
    */
   get isCurrent(): boolean {
-    return this.#phase.kind === 'live' && this.#buffer.isEmpty;
+    return this.#phase.kind === 'live' && this.#buffer.isEmpty && !this.#buffer.hasSkippedKeys;
   }
 
   // ---- called by the owner
@@ -166,7 +170,8 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     const isOnTarget = push.catchingUpTo === undefined && push.ended === undefined;
     // An older server does not say when it is catching up, so only its heartbeats prove a state.
     const isExact = isOnTarget && serverLevel >= catchingUpLevel;
-    if (push.caughtUp || isExact) this.#becomeLive(phase.request);
+    const hasAllKeys = push.caughtUp || isExact || push.catchingUpTo === push.revision;
+    if (hasAllKeys) this.#becomeLive(phase.request);
     else if (!isOnTarget) this.#catchUp(phase.request, push);
     this.#setExact(isExact);
     this.#answerNextCalls();
@@ -272,6 +277,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   #answerNextCalls(): void {
     let answeredCount = 0;
     for (;;) {
+      if (this.#buffer.isCaughtUpPostponed && this.#phase.kind === 'live') this.#buffer.markCaughtUp();
       const nextCall = this.#nextCalls[answeredCount];
       if (nextCall === undefined) break;
       const event = this.#hasReaderLeft ? undefined : this.#buffer.shift();

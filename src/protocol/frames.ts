@@ -372,7 +372,7 @@ export interface Push {
   readonly caughtUp: boolean;
   /**
    * Level 13. The server is in the middle of sending the state of this later revision. After a push without it, the client has exactly the
-   * state of `revision`.
+   * state of `revision`. If it equals `revision`, the client has all keys of that state, but some with a later value.
    */
   readonly catchingUpTo?: number;
   /** Why the subscription is over. */

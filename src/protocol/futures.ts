@@ -196,3 +196,10 @@ export const withLatestExpiry = (version: Future, latest: Future | undefined): F
   latest.state === version.state
     ? { ...version, expiresAtMs: latest.expiresAtMs }
     : version;
+
+/**
+ * A slow reader skips a replaced value whose TTL has ended, and gets the new one in its next pass. A reader that stays more than a TTL
+ * behind would never get the key that way. So after this many such passes in a row, the new value is sent in place of the old one.
+ * @internal
+ */
+export const skippingPassesMax = 2;

@@ -128,6 +128,24 @@ describe('a mirror', () => {
     expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 (outdated)');
   });
 
+  test('does not start without a live key whose TTL ended during the transfer', async () => {
+    const rig = new Rig();
+    void rig.consume();
+    await rig.accept();
+    await rig.push(1, [rig.expiring('k/lease', 1, 1000)], { catchingUpTo: 2 });
+    await rig.world.advance(2000);
+    await rig.push(2, [change('k/cert', 2)], { caughtUp: true });
+    await rig.push(3, [rig.expiring('k/lease', 3, 1000)]);
+    expect(rig.states).toEqual(['@3 k/cert=v2 k/lease=v3']);
+  });
+
+  test('shows no state that has some values of a later revision', async () => {
+    const rig = new Rig();
+    await rig.accept();
+    await rig.push(1, pair(1), { caughtUp: true, catchingUpTo: 1 });
+    expect(rig.mirror.state).toBeUndefined();
+  });
+
   // Promise: synced-files
   test('without local expiry, keeps a value until the servers report its expiry', async () => {
     const rig = await following({ localExpiry: false });

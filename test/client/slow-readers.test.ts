@@ -87,7 +87,7 @@ describe('a reader that is slower than the writers', () => {
   });
 
   // Promise: no-expired-values
-  test('gets a value whose TTL ended in the buffer as expired, unless it was renewed', async () => {
+  test('gets the renewal or the expiry of a value whose TTL ended in the buffer', async () => {
     const { world, server, subscription, id } = await subscribed();
     const brief = { changedAtMs: 5000, expiresAtMs: 6000 };
     const changes = [changed('k/renewed', 1, brief), changed('k/ended', 1, brief)];
@@ -96,10 +96,52 @@ describe('a reader that is slower than the writers', () => {
     const renewal = changed('k/renewed', 2, { changedAtMs: 5500, expiresAtMs: 9000 });
     server.connection.push({ subscription: id, changes: [renewal], revision: 2 });
     await world.advance(600);
+    const { value: _value, ...rest } = futureOf('k/ended', 3);
+    const future: Future = { ...rest, ...brief, changedAtMs: 6100, state: 'expired' };
+    const expiry: Change = { kind: 'future', key: 'k/ended', revision: 3, future };
+    server.connection.push({ subscription: id, changes: [expiry], revision: 3 });
     expect(await take(subscription)).toMatchObject({ future: { state: 'resolved', expiresAtMs: 9000 } });
     const ended = await take(subscription);
     expect(ended).toMatchObject({ key: 'k/ended', future: { state: 'expired' } });
     expect(ended).not.toHaveProperty('future.value');
+  });
+
+  // Promise: subscriptions-without-gaps
+  test.each(['before', 'after'])(
+    'gets caught_up only with the replacement of a lapsed value, which arrives %s it reads',
+    async (when) => {
+      const { world, server, subscription, id } = await subscribed();
+      const first = changed('k/a', 1, { changedAtMs: 5000, expiresAtMs: 6000 });
+      server.connection.push({ subscription: id, changes: [first], revision: 1, caughtUp: true });
+      await world.advance(2000);
+      const early = when === 'after' ? take(subscription) : undefined;
+      const second = changed('k/a', 2, { generation: 2, changedAtMs: 7000, expiresAtMs: 8000 });
+      server.connection.push({ subscription: id, changes: [second], revision: 2 });
+      expect(await (early ?? take(subscription))).toMatchObject({
+        future: { state: 'resolved', generation: 2 },
+      });
+      expect(await take(subscription)).toMatchObject({ kind: 'caught_up', position: { revision: 2 } });
+    },
+  );
+
+  // Promise: subscriptions-without-gaps
+  test('gets caught_up and every live key although it stays more than a TTL behind', async () => {
+    const { world, server, subscription, id } = await subscribed();
+    const keys = Array.from({ length: 10 }, (_, index) => `k/${index}`);
+    const seen = new Set<string>();
+    for (let revision = 1; ; revision += 1) {
+      const times = { generation: revision, changedAtMs: world.now(), expiresAtMs: world.now() + 3000 };
+      const changes = keys.map((key) => changed(key, revision, times));
+      server.connection.push({ subscription: id, changes, revision, caughtUp: revision === 1 });
+      const event = await take(subscription);
+      if (event?.kind !== 'future') break;
+      expect(event.future.state).toBe('resolved');
+      expect(event.future.expiresAtMs).toBeGreaterThan(world.now());
+      expect(revision).toBeLessThan(50);
+      seen.add(event.key);
+      await world.advance(1000);
+    }
+    expect(seen.size).toBe(keys.length);
   });
 });
 

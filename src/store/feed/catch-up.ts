@@ -4,9 +4,12 @@
  *
  * A subscription reads in passes. A pass reads the state as of the revision at which the pass began, so it ends however fast keys change,
  * and the client then has exactly that state. If the source has moved on, another pass follows. Otherwise the subscription becomes live.
+ *
+ * A pass cannot send a replaced value whose TTL has ended, and must not report its key as expired. It skips the key, and leaves the exact
+ * state and `caughtUp` to the next pass. See `skippingPassesMax` for a reader whose passes all take that long.
  */
 import assert from 'node:assert/strict';
-import type { SharedChange } from '../../protocol/index.ts';
+import { skippingPassesMax, type SharedChange } from '../../protocol/index.ts';
 import type { Pattern } from '../../protocol/scopes/index.ts';
 import { readChanges } from './changes-page.ts';
 import type { Encodings } from './encodings.ts';
@@ -61,11 +64,14 @@ export class CatchUp {
     const bytes = flowControl.outstanding - unsentBytesBefore;
     // The budget is charged one unit for this call, and one for each change.
     work.spend(1 + toSend.length, bytes);
-    const caughtUp = endsPass && !progress.hasReportedCaughtUp;
-    const mustReportEnd = caughtUp || (endsPass && progress.hasReportedPass);
+    const isExact = endsPass && target >= progress.exactFrom;
+    const hasAllKeys = isExact || (endsPass && progress.inexactPasses >= skippingPassesMax);
+    if (endsPass) progress.inexactPasses = isExact ? 0 : progress.inexactPasses + 1;
+    const caughtUp = hasAllKeys && !progress.hasReportedCaughtUp;
+    const mustReportEnd = caughtUp || (hasAllKeys && progress.hasReportedPass);
     if (toSend.length === 0 && !mustReportEnd) return;
     progress.hasReportedCaughtUp ||= caughtUp;
-    progress.hasReportedPass = !endsPass;
+    progress.hasReportedPass = !isExact;
     const push: FeedEvent = {
       kind: 'push',
       gateway: connection.gateway,
@@ -76,7 +82,8 @@ export class CatchUp {
       caughtUp,
       bytes,
     };
-    work.events.push(endsPass ? push : { ...push, catchingUpTo: target });
+    const catchingUpTo = endsPass && !hasAllKeys ? progress.exactFrom : target;
+    work.events.push(isExact ? push : { ...push, catchingUpTo });
   }
 
   /** Reads the changes after the cursor. The page is complete up to its revision `upTo`. */
@@ -130,6 +137,10 @@ export class CatchUp {
       // A client that started without data at revision `base` never saw the keys that were deleted before that.
       if (change.kind === 'deleted' && change.revision <= progress.base) continue;
       const freshFuture = change.kind === 'future' ? shownAt(change.future, source, work.nowMs) : undefined;
+      if (freshFuture !== undefined && freshFuture.revision > change.revision) {
+        progress.exactFrom = Math.max(progress.exactFrom, freshFuture.revision);
+        if (progress.inexactPasses < skippingPassesMax) continue;
+      }
       const shared = this.#encodings.of(change, freshFuture);
       toSend.push(shared);
       revisionBytes += shared.encoded.length;

@@ -64,13 +64,14 @@ export class Encodings {
 
   /**
    * Whether the cached encoding is still valid. Within a revision, the visible future changes only when its TTL ends. It then has another
-   * state, or the expiry of a renewal.
+   * state or the expiry of a renewal, or it is a later version.
    */
   #isCurrent(cached: SharedChange, revision: number, visibleFuture: Future): boolean {
     return (
       cached.change.kind === 'future' &&
       cached.change.future.state === visibleFuture.state &&
       cached.change.future.expiresAtMs === visibleFuture.expiresAtMs &&
+      cached.change.future.revision === visibleFuture.revision &&
       cached.change.revision === revision
     );
   }

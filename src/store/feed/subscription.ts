@@ -86,6 +86,10 @@ export interface CatchUpProgress {
   readonly base: number;
   /** The state that the present pass reads. Undefined between passes. */
   pin: Pin | undefined;
+  /** The client has no exact state before this revision, because a replaced value's TTL ended before it was sent. */
+  exactFrom: number;
+  /** How many passes in a row have ended before `exactFrom`. */
+  inexactPasses: number;
   /** Whether the client has been notified of a pass in progress, and must therefore be notified when it finishes. */
   hasReportedPass: boolean;
   /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
@@ -100,6 +104,8 @@ export interface CatchUpProgress {
 const startCatchUp = (base: number, hasReportedCaughtUp: boolean): CatchUpProgress => ({
   base,
   pin: undefined,
+  exactFrom: 0,
+  inexactPasses: 0,
   hasReportedPass: false,
   hasReportedCaughtUp,
   patterns: undefined,

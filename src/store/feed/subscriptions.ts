@@ -200,7 +200,7 @@ export class Subscriptions {
       subscription.pending = undefined;
       assert(admitted !== undefined && admitted.length > 0, 'nothing was admitted that could be flushed');
       const revision = admittedUpTo(subscription, this.#live.revision);
-      const bytes = this.#dropExpiredValues(admitted, connection, work, source);
+      const { bytes, exactFrom } = this.#dropExpiredValues(admitted, connection, work, source);
       // The push and each of its changes cost one unit of the budget.
       work.spend(1 + admitted.length, bytes);
       work.events.push({
@@ -213,31 +213,42 @@ export class Subscriptions {
         // Only the push that completes a subscription's first scan sets this flag.
         caughtUp: false,
         bytes,
+        ...(exactFrom > revision && { catchingUpTo: exactFrom }),
       });
     }
     flow.flushing.splice(0, flushed);
   }
 
-  /** Removes, in place, the values that have expired since they were admitted. Returns the new size of all changes. */
+  /**
+   * Removes, in place, the values that have expired since they were admitted. Returns the new size of all changes. A value that has been
+   * replaced is skipped, so the client has no exact state before the revision `exactFrom`.
+   */
   #dropExpiredValues(
     admitted: SharedChange[],
     connection: Connection,
     work: Work,
     source: FeedSource,
-  ): number {
+  ): { readonly bytes: number; readonly exactFrom: number } {
+    let exactFrom = 0;
     let bytes = 0;
     let admittedBytes = 0;
     let at = 0;
     for (const shared of admitted) {
       admittedBytes += shared.encoded.length;
       const current = this.#withoutExpiredValue(shared, source, work.nowMs);
+      const { change } = current;
+      if (change.kind === 'future' && change.future.revision > change.revision) {
+        exactFrom = Math.max(exactFrom, change.future.revision);
+        continue;
+      }
       admitted[at] = current;
       bytes += current.encoded.length;
       at += 1;
     }
+    admitted.length = at;
     // The connection's window was charged with the original size.
     if (bytes !== admittedBytes) this.#scheduler.release(connection, admittedBytes - bytes);
-    return bytes;
+    return { bytes, exactFrom };
   }
 
   #withoutExpiredValue(shared: SharedChange, source: FeedSource, nowMs: number): SharedChange {

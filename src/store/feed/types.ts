@@ -84,9 +84,9 @@ export type FeedEventBody =
       readonly changes: readonly SharedChange[];
       /** All matching changes up to this position have been sent. The client can resume here. */
       readonly revision: number;
-      /** True once, in the push that ends the first pass. */
+      /** True once, in the push that ends the first pass that has skipped no key. */
       readonly caughtUp: boolean;
-      /** The revision at which the pass ends, if this push does not end it. */
+      /** Set unless the client now has an exact state. See `Push.catchingUpTo`. */
       readonly catchingUpTo?: number;
       /** The size of the encoded changes. The server passes it to `Feed.delivered` once they are sent, which makes room for more. */
       readonly bytes: number;

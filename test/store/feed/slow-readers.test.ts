@@ -16,6 +16,7 @@ class Site {
   readonly copy = new Map<string, Future>();
   caughtUpWith: Map<string, Future> | undefined;
   exactStates = 0;
+  readonly shownAsExpired = new Set<string>();
   #lastRevision = 0;
   #unreportedBytes = 0;
 
@@ -48,6 +49,9 @@ class Site {
           this.#lastRevision = change.revision;
           if (change.kind === 'deleted') this.copy.delete(change.key);
           else this.copy.set(change.key, change.future);
+          const { state, expiresAtMs = Infinity } = this.copy.get(change.key) ?? {};
+          if (state === 'expired') this.shownAsExpired.add(change.key);
+          else expect(expiresAtMs).toBeGreaterThan(this.cluster.nowMs);
         }
         if (event.catchingUpTo === undefined) this.#expectStateOf(event.revision);
         if (event.caughtUp) this.caughtUpWith = new Map(this.copy);
@@ -89,10 +93,14 @@ describe('a reader that is slower than the writers', () => {
   });
 
   // Promise: no-expired-values
-  test('gets a replaced value as expired only if it was not renewed', () => {
+  test('gets a value as expired only if it was neither renewed nor replaced', () => {
     const site = new Site();
     for (const key of keys) site.write(set(key, 'first'));
-    site.write(set('k/renewed', 'first', 1000), set('k/replaced', 'first', 1000));
+    site.write(
+      set('k/renewed', 'first', 1000),
+      set('k/replaced', 'first', 1000),
+      set('k/ended', 'first', 1000),
+    );
     site.subscribe();
     site.read();
     site.write(op.touch('k/renewed', 60_000), set('k/replaced', 'second', 60_000));
@@ -103,9 +111,45 @@ describe('a reader that is slower than the writers', () => {
       state: 'resolved',
       expiresAtMs: renewedUntilMs,
     });
-    expect(site.caughtUpWith?.get('k/replaced')).toMatchObject({ state: 'expired', generation: 1 });
-    expect(site.copy.get('k/replaced')).toMatchObject({ state: 'resolved', generation: 2 });
+    expect(site.caughtUpWith?.get('k/replaced')).toMatchObject({ state: 'resolved', generation: 2 });
+    expect([...site.shownAsExpired]).toEqual(['k/ended']);
   });
+
+  // Promise: subscriptions-without-gaps
+  test('gets caught_up and every live key although each pass outlasts the TTLs', () => {
+    const site = new Site();
+    const publish = (round: number): void => {
+      for (const key of keys) site.write(set(key, `round ${round}`, 3000));
+    };
+    publish(0);
+    site.subscribe();
+    for (let round = 1; round <= 80; round += 1) {
+      site.read();
+      site.cluster.later(1000);
+      publish(round);
+    }
+    expect(site.caughtUpWith?.size).toBe(keys.length);
+    expect(site.shownAsExpired.size).toBe(0);
+    for (const { generation } of site.copy.values()) expect(generation).toBeGreaterThan(40);
+    for (let round = 0; round < 100; round += 1) site.read();
+    expect(site.exactStates).toBeGreaterThan(0);
+  });
+
+  test.each([0, 100])(
+    'skips a queued value that was replaced %i writes later, and whose TTL has ended',
+    (writes) => {
+      const site = new Site();
+      site.subscribe();
+      site.read();
+      site.write(set('k/replaced', 'first', 1000));
+      for (const key of keys.slice(0, writes)) site.write(set(key, 'first'));
+      site.write(set('k/replaced', 'second', 60_000));
+      site.cluster.later(2000);
+      for (let round = 0; round < 20; round += 1) site.read();
+      expect(site.shownAsExpired.size).toBe(0);
+      expect(site.copy.get('k/replaced')?.generation).toBe(2);
+    },
+  );
 
   // Promise: slow-readers
   test('holds back a bounded amount of replaced values, and still ends with an exact state', () => {

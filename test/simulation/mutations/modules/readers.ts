@@ -25,10 +25,10 @@ const faults: readonly Mutation[] = [
   },
   {
     name: 'value-expires-in-the-buffer',
-    rule: 'A value whose TTL ends while it waits for a slow reader is delivered as expired.',
-    file: 'client/change-buffer.ts',
-    find: 'if (!this.#hasExpired(future)) return future;',
-    replace: 'if (future.revision > 0) return future;',
+    rule: 'A value whose TTL ends while it waits for a slow reader is not delivered.',
+    file: 'client/lapsed-values.ts',
+    find: '!this.#hasLapsed(change.future)) return change;',
+    replace: 'change.revision > 0) return change;',
   },
   {
     name: 'mirror-shows-half-a-state',

@@ -96,8 +96,11 @@ export class Reader {
     const { position } = this;
     expect(position, 'the answer comes before any push').toBeDefined();
     if (position === undefined) return;
-    const endsPass = event.caughtUp || (this.#isInPass && event.catchingUpTo === undefined);
-    expect(event.changes.length > 0 || endsPass, 'only a push that ends a pass may be empty').toBe(true);
+    const endsPass =
+      event.caughtUp || (this.#isInPass && (event.catchingUpTo ?? event.revision) === event.revision);
+    const hasSkipped = !this.#isInPass && event.catchingUpTo !== undefined;
+    const hasNews = event.changes.length > 0 || endsPass || hasSkipped;
+    expect(hasNews, 'an empty push must change whether the state is exact').toBe(true);
     this.#isInPass = event.catchingUpTo !== undefined;
     let bytes = 0;
     let revision = position.revision;
