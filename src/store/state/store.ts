@@ -4,7 +4,7 @@
  * The state has the futures, the clients' sessions, the members, and "access" (policies and revocations). A session is attached while it
  * has a connection to a server. Otherwise it is detached, and expires after a grace period.
  */
-import type { Change, Future, Operation } from '../../protocol/index.ts';
+import type { Change, Failure, Future, Operation } from '../../protocol/index.ts';
 import type { Pattern } from '../../protocol/scopes/index.ts';
 import { assert } from './assert.ts';
 import { lastEventOf } from './commands/events.ts';
@@ -20,6 +20,7 @@ import { changesAfter, expiredAfter, list } from './queries.ts';
 import { dropServer } from './commands/server-commands.ts';
 import { recordSubject, startGracePeriod, logPositionOf } from './commands/session-commands.ts';
 import { rememberedAnswer, type SessionWrite } from './commands/session-writes.ts';
+import { failureOf } from './commands/writes.ts';
 import type { Answer } from './records/remembered-answers.ts';
 import type { Attachment } from './records/sessions.ts';
 import { Tables } from './records/tables.ts';
@@ -360,6 +361,24 @@ export class Store {
   /** Pins the present revision for a reader that has everything up to `readUpTo`. The caller must release the pin. */
   pin(patterns: readonly Pattern[], readUpTo: number): Pin {
     return this.#tables.futures.pins.open(patterns, this.revision, readUpTo);
+  }
+
+  /** Every generation since the last restore is above this. 0 if there was none. */
+  get restoreFloor(): number {
+    return this.#tables.renumbering.floor;
+  }
+
+  /** Why the operations would fail in the present state, apart from policies and limits. */
+  failureOf(operations: readonly Operation[], principal: string, nowMs: number): Failure | undefined {
+    const { futures, counters } = this.#tables;
+    return failureOf(futures, counters.generationFloor, operations, {
+      nowMs,
+      revision: this.revision + 1,
+      principal,
+      session: undefined,
+      strictQuotas: false,
+      restoreFloor: this.restoreFloor,
+    });
   }
 
   // ---- sessions and their connections ----

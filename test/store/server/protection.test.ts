@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { deleteOperation, resolveOperation } from '../../../src/client/index.ts';
 import { sealedContentType } from '../../../src/protocol/index.ts';
+import { Commands } from '../../../src/store/server/requests/commands.ts';
 import { put } from './support/members.ts';
 import { ServerCluster } from './support/server-cluster.ts';
 
@@ -32,6 +33,43 @@ test.each([
   await cluster.time.run(2_000);
   expect(await outcome(agent.write([...put('other'), resolveOperation('k', 'new', second)]))).toMatch(wanted);
 });
+
+const plain = (options = {}) => resolveOperation('k', 'password', options);
+
+// Promise: sensitive-values
+test.each([
+  ['lacks supersede', [plain()], 'ALREADY_SETTLED', 0],
+  ['is for an absent key', [plain({ ifAbsent: true })], 'PRECONDITION_FAILED', 0],
+  ['names another revision', [plain({ ifRevision: 99 })], 'PRECONDITION_FAILED', 0],
+  ['follows a failing operation', [deleteOperation('absent'), plain()], 'NOT_FOUND', 0],
+  ['follows a valid operation', [...put('other'), plain()], 'ALREADY_SETTLED', 1],
+  [
+    'follows a failing deletion',
+    [deleteOperation('k', { ifRevision: 99 }), plain()],
+    'PRECONDITION_FAILED',
+    0,
+  ],
+])(
+  'a plain value that %s gets the usual error, and stays out of the log',
+  async (_, operations, code, operation) => {
+    const { cluster, agent, outcome } = await started();
+    const submit = vi.spyOn(Commands.prototype, 'submit');
+    onTestFinished(() => submit.mockRestore());
+    for (const protection of [sensitive, sealed]) {
+      await outcome(agent.write([resolveOperation('k', 'old', protection)]));
+      expect(await cluster.answer(agent, agent.write(operations))).toMatchObject({
+        failure: { code, operation },
+      });
+    }
+    const logged = submit.mock.calls.flatMap(([command]) =>
+      command.kind === 'write' ? command.operations : [],
+    );
+    expect(logged.map((one) => one.kind === 'resolve' && Buffer.from(one.value).toString())).toEqual([
+      'old',
+      'old',
+    ]);
+  },
+);
 
 test('deleting the key drops the protection, also in the same batch or just before', async () => {
   const { agent, outcome } = await started();

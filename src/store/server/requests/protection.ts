@@ -21,14 +21,9 @@ const removesValue = (operation: Operation): boolean =>
 /** Each kind of protection, and how a writer keeps it. */
 const remedies = { sealed: 'specify its readers again', sensitive: 'mark it as sensitive' } as const;
 
-/** The protection that the operation would remove from its key, if any. */
-const lostProtection = (
-  operation: Operation,
-  store: Store,
-  clusterMs: () => number,
-): keyof typeof remedies | undefined => {
-  const mayReplaceValue = operation.kind === 'resolve' && operation.preconditions.ifAbsent !== true;
-  if (!mayReplaceValue) return undefined;
+/** The protection that the key has, and the operation's value lacks. */
+const lostProtection = (operation: Operation, store: Store): keyof typeof remedies | undefined => {
+  if (operation.kind !== 'resolve') return undefined;
   // Sealing is the strongest protection, so a sealed value may replace any other.
   if (operation.contentType === sealedContentType) return undefined;
   const current = store.get(operation.key);
@@ -36,9 +31,13 @@ const lostProtection = (
   const losesSeal = current.contentType === sealedContentType;
   const losesSensitiveMark = current.sensitive && !operation.sensitive;
   if (!losesSeal && !losesSensitiveMark) return undefined;
-  // Without `supersede`, a value that has not expired stays in place: the write fails with ALREADY_SETTLED.
-  if (!operation.supersede && store.fresh(current, clusterMs()).state === 'resolved') return undefined;
   return losesSeal ? 'sealed' : 'sensitive';
+};
+
+const asksToReplace = (operation: Operation, store: Store, nowMs: number): boolean => {
+  if (operation.kind !== 'resolve' || operation.preconditions.ifAbsent === true) return false;
+  const current = store.get(operation.key);
+  return operation.supersede || current === undefined || store.fresh(current, nowMs).state !== 'resolved';
 };
 
 export const protectionFailure = (
@@ -48,14 +47,17 @@ export const protectionFailure = (
 ): Failure | undefined => {
   // The servers' own writes are exempt. A node could otherwise block the orchestrator by marking its records as sensitive.
   if (principal.startsWith('system:')) return undefined;
+  if (operations.every((operation) => lostProtection(operation, store) === undefined)) return undefined;
+  const nowMs = clusterMs();
   for (const [index, operation] of operations.entries()) {
-    const protection = lostProtection(operation, store, clusterMs);
-    if (protection === undefined) continue;
+    const protection = lostProtection(operation, store);
+    if (protection === undefined || !asksToReplace(operation, store, nowMs)) continue;
     // A writer drops the protection on purpose by removing the value first.
     const { key } = operation;
     if (operations.slice(0, index).some((earlier) => earlier.key === key && removesValue(earlier))) continue;
     const message = `${key} is ${protection}, and the new value is not: ${remedies[protection]}, or delete the key first to drop the protection`;
     return { code: 'INVALID_ARGUMENT', message, operation: index };
   }
-  return undefined;
+  // The log would keep the values of a write that it refuses, as for a missing `supersede`. So its answer is given here.
+  return store.failureOf(operations, principal, nowMs);
 };
