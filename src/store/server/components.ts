@@ -218,9 +218,9 @@ export class Components {
 
   /** On the leader: whether an agent could resume its session now. It may know only one server, so none may be overloaded. */
   canTakeAgentsBack(): boolean {
-    const hasCommitted = this.state.applied.term === this.#loop.raftState().term;
+    const commits = this.state.applied.term === this.#loop.raftState().term && !this.health.isCommitOverdue;
     const isPeerOverloaded = this.peerStatuses.holdSessions(this.#options.environment.monotonicMs());
-    return hasCommitted && this.health.stall === undefined && !this.overload.isActive && !isPeerOverloaded;
+    return commits && this.health.stall === undefined && !this.overload.isActive && !isPeerOverloaded;
   }
 
   #createDiskWriter(): DiskWriter {

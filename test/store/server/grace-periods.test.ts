@@ -4,6 +4,7 @@ import { gracePausesMax } from '../../../src/store/peers/index.ts';
 import { backoffMsMax, GraceClock, graceDelayMsMax } from '../../../src/store/server/agents/grace-clock.ts';
 import { Overload } from '../../../src/store/server/agents/overload.ts';
 import { silentLogger, type Environment } from '../../../src/store/server/index.ts';
+import { put } from './support/members.ts';
 import { ServerCluster } from './support/server-cluster.ts';
 
 const session = 'a'.repeat(32);
@@ -167,6 +168,34 @@ test.each([8, 10, 11, 13, 30])(
     expect(await cluster.answer(back, back.open(true))).toEqual({ kind: 'session_opened' });
   },
 );
+
+// Promise: lost-producers
+describe.each([1, 3])('with %i servers whose disks', (servers) => {
+  const withDisks = async (graceMs: number, syncMs: (elapsedMs: number) => number) => {
+    const cluster = await withDetachedProducer(servers, graceMs);
+    const writer = cluster.agent(1, 'b'.repeat(32));
+    await cluster.answer(writer, writer.open());
+    const startMs = cluster.time.nowMs;
+    for (const id of cluster.ids) cluster.slowDisk(id, () => syncMs(cluster.time.nowMs - startMs));
+    return { cluster, write: (number: number) => writer.write(put(`k${number}`)) };
+  };
+
+  test.each([4, 25])('hang for %i s, a producer keeps a grace period of 3 s', async (seconds) => {
+    const { cluster, write } = await withDisks(3_000, (elapsedMs) =>
+      Math.max(1, 1_000 * seconds - elapsedMs),
+    );
+    write(0);
+    await cluster.time.run(1_000 * seconds + 1_000);
+    const back = cluster.agent(1, session);
+    expect(await cluster.answer(back, back.open(true))).toEqual({ kind: 'session_opened' });
+    expect(stateOf(cluster, 'tied')).toBe('pending');
+  });
+
+  test('are steadily slow, a dead producer is reported', async () => {
+    const { cluster, write } = await withDisks(20_000, () => 1_800);
+    expect(await secondsUntilLost(cluster, write)).toBeLessThan(35);
+  });
+});
 
 describe('the clock for grace periods', () => {
   const startMs = 1_000_000;

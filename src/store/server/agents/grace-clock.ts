@@ -2,7 +2,7 @@
  * A session's grace period does not run while the cluster could not have taken its agent back.
  *
  * The leader advances this clock at each tick at which the cluster can. Any longer gap between two such ticks is an outage, whatever caused
- * it: no leader, stopped processes, or queued handshakes. Each outage makes a pause, which the grace periods omit.
+ * it: no leader, stopped processes, hung disks, or queued handshakes. Each outage makes a pause, which the grace periods omit.
  *
  * Servers pass the clock on in their status, so a new leader neither forgets a pause nor invents one. It is not on disk: after all servers
  * have restarted, the grace periods start again. All times are cluster time.

@@ -94,6 +94,11 @@ export class Health {
   readonly #keepingUp = new Streak();
   readonly #leftOut = new Streak();
   readonly #withoutApplying = new Streak();
+  /** Also covers commands that wait for the disk before they become an entry. */
+  readonly #withoutCommitting = new Streak();
+  #commitWaitMs = 0;
+  /** The longest recent wait that has ended. */
+  #slowestCommit = { ms: 0, atMs: 0 };
   /** By `#ledMs`. */
   readonly #appliedByPeers = new IndexTimes();
   #applied = 0;
@@ -108,6 +113,11 @@ export class Health {
 
   get stall(): Stall | undefined {
     return this.#stall;
+  }
+
+  /** Whether writes have been waiting for much longer than they have lately. Steadily slow disks are not an outage. */
+  get isCommitOverdue(): boolean {
+    return this.#commitWaitMs > Math.min(2 * this.#slowestCommit.ms, this.#limits.slowCommitMsMax);
   }
 
   get report(): PeerHealth {
@@ -151,6 +161,7 @@ export class Health {
     if (status.leader !== undefined) this.#ledMs += elapsedMs;
     this.#contacts.update(nowMs, suspendedMs);
     this.#recordDelay(Math.max(lateMs, diskBusyMs, lastSyncMs), nowMs);
+    this.#timeCommits(status, diskBusyMs);
     // Both keep their timers, so both must run.
     const ofContact = this.#contactStall(status);
     const ofLog = this.#logStall(status);
@@ -165,6 +176,14 @@ export class Health {
   #recordDelay(ms: number, nowMs: number): void {
     const isForgotten = nowMs - this.#delay.atMs > this.#limits.delayReportedMs;
     if (ms >= this.#delay.ms || isForgotten) this.#delay = { ms, atMs: nowMs };
+  }
+
+  #timeCommits({ applied, lastIndex }: RaftStatus, diskBusyMs: number): void {
+    const isWaiting = applied === this.#applied && (lastIndex > applied || diskBusyMs > 0);
+    const isForgotten = this.#ledMs - this.#slowestCommit.atMs > this.#limits.delayReportedMs;
+    if (!isWaiting && (this.#commitWaitMs >= this.#slowestCommit.ms || isForgotten))
+      this.#slowestCommit = { ms: this.#commitWaitMs, atMs: this.#ledMs };
+    this.#commitWaitMs = this.#withoutCommitting.durationMs(isWaiting, this.#ledMs);
   }
 
   #contactStall({ leader, configuration }: RaftStatus): Stall | undefined {

@@ -21,6 +21,8 @@ export const healthLimitsOf = (electionTimeoutMs: number) => {
     /** By then, the peers have noticed too if the leader is gone. */
     leftOutMs: 2 * timeoutMs,
     behindMs: 3 * timeoutMs,
+    /** If a write takes longer, that is an outage, however slow the writes before it were. */
+    slowCommitMsMax: 5 * timeoutMs,
     stuckMs: 30 * timeoutMs,
     /** How long a leader compares itself with its peers' reports. A returning server's links open up to 2 s apart. */
     comparisonMs: 3 * timeoutMs,
