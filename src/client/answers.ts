@@ -35,6 +35,11 @@ export function toOperationResult(body: AnswerBody): OperationResult {
   return result;
 }
 
+export function toRestoreFloor(body: AnswerBody): number {
+  if (body.kind !== 'clock') throw unexpectedAnswer(body, 'clock');
+  return body.restoreFloor ?? 0;
+}
+
 export function toClusterTime(body: AnswerBody): number {
   if (body.kind !== 'clock') throw unexpectedAnswer(body, 'clock');
   return body.clusterTimeMs;

@@ -4,8 +4,10 @@
  *
  * An answer can arrive after the claim has expired and another client has taken over. So the TTL is counted from before the request, and
  * if nothing is left of it when the answer arrives, the claim is made again.
+ *
+ * A claim from a restored snapshot has a lower number than later holders had. It gets a new generation before it is reported as won.
  */
-import { FuturestoreError, markExpired } from '../protocol/index.ts';
+import { FuturestoreError, hasErrorCode, markExpired } from '../protocol/index.ts';
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { TimedOutError } from './base/index.ts';
@@ -27,7 +29,7 @@ export interface Claim {
   readonly won: boolean;
   /** The name under which the key is claimed. */
   readonly winner: string;
-  /** Only for the winner: the fencing number. It grows with each new holder, and stays the same in a renewal. */
+  /** Only for the winner: the fencing number. It grows with each new holder, and stays the same in a renewal, except after a restore. */
   readonly generation?: number;
   /** Only for the winner of a claim with a TTL: the claim does not expire within this time after the call returns. */
   readonly validForMs?: number;
@@ -53,6 +55,8 @@ export interface ClaimPort {
   now?(): LocalTime;
   /** Reads cluster time. Default: the wall clock. */
   clusterMs?(): Promise<number>;
+  /** Generations up to this number date from before a restore. Default: 0. */
+  restoreFloor?(): Promise<number>;
 }
 
 /** How much faster than a local clock cluster time may run. It is adjusted by at most a thousandth, and quartz adds far less. */
@@ -89,7 +93,11 @@ export async function claimKey(
     if (lateAnswers === lateAnswersMax) throw notConfirmedError(key, ttlMs);
     try {
       const held = await writeClaim(claimOperation(key, name, ttlMs, existingClaim), existingClaim, port);
-      const claim = held && claimIfValid(name, held, nowOf(port));
+      // Asked after the write, which may have waited through the restore.
+      const floor = (await port.restoreFloor?.()) ?? 0;
+      const isRestored = (held?.generation ?? Infinity) <= floor;
+      if (isRestored) await renumber(key, held?.generation, port);
+      const claim = held === undefined || isRestored ? undefined : claimIfValid(name, held, nowOf(port));
       if (claim !== undefined) return claim;
       lateAnswers += 1;
     } catch (error) {
@@ -97,6 +105,29 @@ export async function claimKey(
       // The key holds our name, but encrypted. The store never finds the plain name equal to that, so every retry would fail.
       if (existingClaim?.sealed !== undefined) throw error;
     }
+  }
+}
+
+/**
+ * Moves the claim to a new generation, and keeps its holder and expiry. Only a different value starts a generation, and a claimant may
+ * lack the right to delete. So the content type is changed, and changed back.
+ */
+async function renumber(key: string, generation: number | undefined, port: ClaimPort): Promise<void> {
+  const claim = await port.get();
+  if (claim?.state !== 'resolved' || claim.generation !== generation) return;
+  const { sensitive, expiresAtMs } = claim;
+  const clusterMs = (await port.clusterMs?.()) ?? nowOf(port).wallMs;
+  const ttl = expiresAtMs !== undefined && { ttlMs: Math.max(1, Math.ceil(expiresAtMs - clusterMs)) };
+  let ifRevision = claim.revision;
+  try {
+    for (const contentType of [`text/plain; replaces=${String(generation)}`, claim.contentType]) {
+      const options = { ...ttl, contentType, sensitive, supersede: true, ifRevision };
+      const answer = await port.write(resolveOperation(key, textOf(claim), options));
+      if (answer === 'unconfirmed') return;
+      ifRevision = (answer as OperationResult).revision;
+    }
+  } catch (error) {
+    if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
   }
 }
 

@@ -99,6 +99,7 @@ import type {
   AccessChange,
   CloseOptions,
 } from './options.ts';
+import { restoreFloorOf } from './restore-floor.ts';
 import type { Resolve, SealedResult, SealPort } from './sealed/index.ts';
 import { readSnapshotParts, toSnapshotPart } from './snapshot.ts';
 import type { Stream, StreamAcceptor, StreamRequest } from './streams/types.ts';
@@ -257,6 +258,7 @@ export class Client {
       principal: () => principalOf(this.state),
       now: () => localTimeOf(this.#environment),
       clusterMs: () => this.clock(withTimeLeft()),
+      restoreFloor: () => this.restoreFloor(withTimeLeft()),
     });
   }
 
@@ -440,6 +442,11 @@ export class Client {
     return this.#sender.request({ kind: 'clock' }, toClusterTime, options);
   }
 
+  /** @internal */
+  async restoreFloor(options: RequestOptions = {}): Promise<number> {
+    return restoreFloorOf(this.state, (convert) => this.#sender.request({ kind: 'clock' }, convert, options));
+  }
+
   /** The cluster's members as the connected server knows them. */
   async status(options: RequestOptions = {}): Promise<ClusterStatus> {
     return this.#sender.request({ kind: 'status' }, toStatus, options);
@@ -584,6 +591,7 @@ export class Client {
           futures.push(future);
         return futures;
       },
+      restoreFloor: () => this.restoreFloor(withTimeLeft()),
       write: options.write ?? ((operation) => this.#sender.writeOne(operation, withTimeLeft())),
     };
   }

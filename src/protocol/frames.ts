@@ -336,8 +336,13 @@ export type AnswerBody =
   | { readonly kind: 'awaited'; readonly alternative: number; readonly futures: readonly Future[] }
   | { readonly kind: 'waits'; readonly page: WaitsPage }
   /** The cluster time at some moment between the request and its answer. */
-  /** `revision`: the cluster's, as confirmed by a majority. Since level 13. */
-  | { readonly kind: 'clock'; readonly clusterTimeMs: number; readonly revision?: number }
+  /** `revision`: the cluster's, as confirmed by a majority. Since level 13. `restoreFloor`: see agent.proto. Since level 14. */
+  | {
+      readonly kind: 'clock';
+      readonly clusterTimeMs: number;
+      readonly revision?: number;
+      readonly restoreFloor?: number;
+    }
   /** `reset`: the server cannot continue from the requested position, and sends the present state first. */
   | { readonly kind: 'subscribed'; readonly position: Position; readonly reset: boolean }
   | { readonly kind: 'status'; readonly status: ClusterStatus }

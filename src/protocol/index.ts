@@ -52,6 +52,7 @@ export {
   protocolLevel,
   catchingUpLevel,
   clockRevisionLevel,
+  restoreFloorLevel,
   foundingIdLevel,
   streamsLevel,
 } from './levels.ts';

@@ -165,6 +165,7 @@ export function answerToMessage({ id, body }: Answer): AnswerMessage {
     case 'clock':
       message.clock = {
         clusterTimeMs: numberToSend(body.clusterTimeMs),
+        ...(body.restoreFloor !== undefined && { restoreFloor: numberToSend(body.restoreFloor) }),
         ...(body.revision !== undefined && { revision: numberToSend(body.revision) }),
       };
       break;
@@ -334,10 +335,13 @@ const bodyReaders: BodyReaders = {
       reset: reset ?? false,
     };
   },
-  clock: ({ clusterTimeMs, revision }) => ({
+  clock: ({ clusterTimeMs, revision, restoreFloor }) => ({
     kind: 'clock',
     clusterTimeMs: receivedNumber(clusterTimeMs, 'answer.clock.cluster_time_ms'),
     ...(isFieldSet(revision) && { revision: receivedNumber(revision, 'answer.clock.revision') }),
+    ...(isFieldSet(restoreFloor) && {
+      restoreFloor: receivedNumber(restoreFloor, 'answer.clock.restore_floor'),
+    }),
   }),
   waits: (message) => ({ kind: 'waits', page: waitsPageFromMessage(message) }),
   status: (message) => ({ kind: 'status', status: statusFromMessage(message) }),

@@ -32,6 +32,7 @@ export type ReadingClient = Pick<
   Client,
   | 'state'
   | 'clock'
+  | 'restoreFloor'
   | 'status'
   | 'get'
   | 'list'

@@ -446,6 +446,7 @@ const answerBody: fc.Arbitrary<AnswerBody> = fc.oneof(
   }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, revision: number }),
+  plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, restoreFloor: number }),
   plain({ kind: fc.constant('subscribed' as const), position, reset: fc.boolean() }),
   plain({
     kind: fc.constant('status' as const),

@@ -1,7 +1,7 @@
 /** Relays and clients that keep running while their cluster is restored. */
 import { request as httpRequest } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { textOf, type Client } from '../../src/client/index.ts';
+import { textOf, type Claim, type Client } from '../../src/client/index.ts';
 import { certificateKey, connectionKey, nodeRecordKey } from '../../src/protocol/keys/index.ts';
 import { Node } from './support/orders.ts';
 import { Site, type RunningRelay } from './support/site.ts';
@@ -113,6 +113,31 @@ test('an await for the generation after a lost one gets the next value', async (
   expect(textOf(await next)).toBe('db3');
 });
 
+// Promise: claims
+test('the holder of a restored claim gets a higher number than its lost successor, and keeps its TTL', async () => {
+  const relay = await site.relay();
+  const claimants = Object.entries({
+    'shared/direct': (name: string) => client.claim(name, { as: 'db1' }),
+    'shared/relayed': async (name: string) =>
+      (await relay.post('/v1/claim', { key: name, as: 'db1' })).body as Claim,
+  });
+  await client.claim('shared/direct', { as: 'db1' });
+  await client.claim('shared/relayed', { as: 'db1', ttlMs: 3_600_000 });
+  const restore = await site.backUp('snapshot');
+  await client.delete('shared/direct');
+  const { generation: lost = Infinity } = await client.claim('shared/direct', { as: 'db2' });
+  await restore();
+  for (const [name, claim] of claimants) {
+    const before = await client.await(name);
+    const { generation } = await claim(name);
+    expect(generation).toBeGreaterThan(lost);
+    expect(await claim(name)).toMatchObject({ won: true, generation });
+    const after = await client.await(name);
+    expect(after).toMatchObject({ generation, contentType: before.contentType });
+    expect(Math.abs((after.expiresAtMs ?? 0) - (before.expiresAtMs ?? 0))).toBeLessThan(60_000);
+  }
+});
+
 // Promise: sealed-values
 test('sealed values stay readable after a restore, and can be written over old and pending futures', async () => {
   await client.resolve(certificateKey('web1'), site.agent.cert);
@@ -121,10 +146,16 @@ test('sealed values stay readable after a restore, and can be written over old a
   await client.declare('shared/pending', { tied: false });
   const restore = await site.backUp('snapshot');
   await restore();
+  const changes = client.subscribe(['shared/replaced', 'shared/pending']);
+  while ((await changes.next()).value?.kind !== 'caught_up');
+  const firstChanges = Promise.all([changes.next(), changes.next()]);
   const waiting = client.await(['shared/kept', 'shared/pending', 'shared/absent']);
   await client.resolve('shared/replaced', 'new', options);
   for (const name of ['pending', 'absent'])
     await client.resolve(`shared/${name}`, 'new', { sealedFor: 'web1' });
   expect((await waiting).map(textOf)).toEqual(['old', 'new', 'new']);
   expect(textOf(await client.await('shared/replaced'))).toBe('new');
+  // No value was stored in a generation that it was not sealed for.
+  for (const { value } of await firstChanges)
+    expect(value?.kind === 'future' && textOf(value.future)).toBe('new');
 });

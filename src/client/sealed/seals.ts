@@ -39,6 +39,8 @@ export type Resolve = Extract<Operation, { readonly kind: 'resolve' }>;
 /** Access to the store, through a client or a relay. It must return futures as stored, without opening them. */
 export interface SealPort extends CertificateSource {
   write(operation: Operation): Promise<OperationResult>;
+  /** New generations start above this number. */
+  restoreFloor?(): Promise<number>;
 }
 
 export interface SealedResult extends OperationResult {
@@ -143,8 +145,9 @@ export class Seals {
         }
 
         const isUnchanged = this.#hasSameValueAndReaders(current, operation, readers);
-        const keepsGeneration = isUnchanged || current.state === 'pending';
-        const expectedGeneration = keepsGeneration ? current.generation : current.generation + 1;
+        const expectedGeneration = isUnchanged
+          ? current.generation
+          : await generationOfNewValue(current, port);
         // Sealing again would give different bytes, which the store would treat as a new value.
         const reusableEnvelope = isUnchanged ? current.value : undefined;
         const envelope = reusableEnvelope ?? (await this.#seal(operation, expectedGeneration, readers));
@@ -268,6 +271,9 @@ const mayBeTooLong = ({ value }: Resolve, readers: readonly Reader[]): boolean =
   2 * value.length + (readers.length + 1) * headerBytesMax > limits.valueBytesMax;
 
 type KeyState = Pick<Future, 'state' | 'generation' | 'revision' | 'contentType' | 'value'>;
+
+const generationOfNewValue = async ({ state, generation }: KeyState, port: SealPort): Promise<number> =>
+  Math.max(state === 'pending' ? generation : generation + 1, ((await port.restoreFloor?.()) ?? 0) + 1);
 
 /** Whether another client changed the key first. That is certain only if the failed precondition cannot have been the caller's. */
 const isLostRace = (error: unknown, callerPreconditions: Preconditions): boolean =>

@@ -210,6 +210,7 @@ export const claim = async (relay: RelayServices, call: Call): Promise<void> => 
       const { sinceBootMs, wallMs } = relay.clock.moment();
       return { monotonicMs: sinceBootMs, wallMs };
     },
+    restoreFloor: () => relay.uplink.client.restoreFloor(callOptions(call, leftMs())),
     clusterMs: () => relay.uplink.client.clock(callOptions(call, leftMs())),
   });
   answerJson(call.response, 200, {

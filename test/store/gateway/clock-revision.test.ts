@@ -7,3 +7,9 @@ test('only clients of level 13 get the revision with the clock', () => {
   expect(answerForLevel(answer, 13)).toEqual(answer);
   expect(answerForLevel(answer, 12)).toEqual({ kind: 'clock', clusterTimeMs: 5 });
 });
+
+test('only clients of level 14 get the floor of a restore', () => {
+  const answer = { kind: 'clock', clusterTimeMs: 5, revision: 7, restoreFloor: 6 } as const;
+  expect(answerForLevel(answer, 14)).toEqual(answer);
+  expect(answerForLevel(answer, 13)).toEqual({ kind: 'clock', clusterTimeMs: 5, revision: 7 });
+});

@@ -6,6 +6,7 @@
 import {
   catchingUpLevel,
   clockRevisionLevel,
+  restoreFloorLevel,
   type AnswerBody,
   type Future,
   type SharedPush,
@@ -42,6 +43,7 @@ export const pushForLevel = (push: SharedPush, level: number): SharedPush => {
 /** The answer without fields that a client of this level does not know. */
 export const answerForLevel = (body: AnswerBody, level: number): AnswerBody => {
   let answer = body;
+  if (level < restoreFloorLevel) answer = withoutRestoreFloor(answer);
   if (level < clockRevisionLevel && answer.kind === 'clock')
     answer = { kind: 'clock', clusterTimeMs: answer.clusterTimeMs };
   if (level < firstLevelWithPolicyFile) answer = withoutPolicyFile(answer);
@@ -49,6 +51,12 @@ export const answerForLevel = (body: AnswerBody, level: number): AnswerBody => {
   if (level < firstLevelWithServerLevel) answer = withoutWarnings(withoutProducerTimes(answer));
   if (level < firstLevelWithDraining) answer = withoutDraining(answer);
   return answer;
+};
+
+const withoutRestoreFloor = (body: AnswerBody): AnswerBody => {
+  if (body.kind !== 'clock') return body;
+  const { restoreFloor: _floor, ...rest } = body;
+  return rest;
 };
 
 const withoutPolicyFile = (body: AnswerBody): AnswerBody => {

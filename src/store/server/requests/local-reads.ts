@@ -115,7 +115,12 @@ export class LocalReads {
         this.#owner.stateIsCurrent(inFlight, request);
         return;
       case 'clock':
-        this.#owner.answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs, revision: store.revision });
+        this.#owner.answer(inFlight, {
+          kind: 'clock',
+          clusterTimeMs: clusterMs,
+          revision: store.revision,
+          ...(store.restoreFloor > 0 && { restoreFloor: store.restoreFloor }),
+        });
         return;
       case 'status':
         this.#owner.answer(inFlight, { kind: 'status', status: this.#options.clusterStatus() });
