@@ -67,7 +67,7 @@ export class ChangeBuffer {
   /** The reader has taken everything up to here, and nothing after it. */
   #readerPosition: Position | undefined;
 
-  constructor(start: Position | undefined, now: () => number, marksEveryState: boolean) {
+  constructor(start: Position | undefined, now: () => number, marksEveryState = false) {
     this.#receivedPosition = start;
     this.#readerPosition = start;
     this.#now = now;

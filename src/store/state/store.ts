@@ -21,7 +21,7 @@ import { hasRoomForAny, limitFailure } from './commands/limit-trial.ts';
 import { dropServer } from './commands/server-commands.ts';
 import { recordSubject, startGracePeriod, logPositionOf } from './commands/session-commands.ts';
 import { rememberedAnswer, type SessionWrite } from './commands/session-writes.ts';
-import { failureOf } from './commands/writes.ts';
+import { stageBatch } from './commands/writes.ts';
 import type { Answer } from './records/remembered-answers.ts';
 import type { Attachment } from './records/sessions.ts';
 import { Tables } from './records/tables.ts';
@@ -373,7 +373,7 @@ export class Store {
   /** Why the operations would fail in the present state, apart from policies and limits. */
   failureOf(operations: readonly Operation[], principal: string, nowMs: number): Failure | undefined {
     const { futures, counters } = this.#tables;
-    return failureOf(futures, counters.generationFloor, operations, {
+    const batch = stageBatch(futures, counters.generationFloor, operations, {
       nowMs,
       revision: this.revision + 1,
       principal,
@@ -381,6 +381,7 @@ export class Store {
       strictQuotas: false,
       restoreFloor: this.restoreFloor,
     });
+    return batch.kind === 'failed' ? batch.failure : undefined;
   }
 
   // ---- sessions and their connections ----

@@ -120,23 +120,6 @@ export const stageBatch = (
   return { kind: 'staged', stagedKeys, results };
 };
 
-/** The failure that `write` would return, apart from quotas and the size limit. Changes nothing. */
-export const failureOf = (
-  table: FutureTable,
-  generationFloor: number,
-  operations: readonly Operation[],
-  context: WriteContext,
-): Failure | undefined => {
-  const staged = new Map<string, KeyState>();
-  for (const [number, operation] of operations.entries()) {
-    const before = staged.get(operation.key) ?? table.find(operation.key) ?? absentKeyState(generationFloor);
-    const outcome = applyOperation(before, operation, context);
-    if (outcome.kind === 'failed') return { ...outcome.failure, operation: number };
-    if (outcome.kind === 'changed') staged.set(operation.key, outcome.slot);
-  }
-  return undefined;
-};
-
 const absentKeyState = (generationFloor: number): KeyState => ({
   future: undefined,
   lastGeneration: generationFloor,
