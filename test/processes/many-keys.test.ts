@@ -416,6 +416,42 @@ describe('delete --pattern', () => {
   });
 });
 
+describe('a failed or mistaken command destroys nothing', () => {
+  test('an export that is denied a value keeps the last good file, and cannot be imported', async () => {
+    await admin.resolve('team/hidden/late', 'v');
+    writeFileSync(at('nightly.json'), 'good');
+    expect(await call('export team/** --output nightly.json', { as: team })).toMatchObject({
+      code: 5,
+      stderr: expect.stringMatching(/nightly.json was not written.*team\/hidden\/late/),
+    });
+    expect(readFileSync(at('nightly.json'), 'utf8')).toBe('good');
+    expect((await importing((await call('export team/**', { as: team })).stdout)).code).toBe(2);
+    await admin.delete('team/hidden/late');
+  });
+
+  test('an old rejection replaces no secret, and the preview of a deletion names what is lost for good', async () => {
+    await admin.resolve('loss/sealed', 'v', { contentType: sealedContentType, sensitive: true });
+    await admin.resolve('loss/sensitive', 'v', { sensitive: true });
+    await admin.resolve('loss/plain', 'v');
+    const rejection = { code: 'NOT_READY', message: 'down' };
+    const entries = (await keysOf('loss/*')).map((key) => ({ key, rejection }));
+    expect(summaryOf(await importing(entries, '--overwrite'))).toEqual({
+      code: 7,
+      protected: 2,
+      overwrite: 1,
+    });
+
+    await admin.declare('loss/pending');
+    for (const preview of ['delete --pattern loss/*', 'delete --pattern loss/* --dry-run'])
+      expect((await call(preview)).stderr.match(/(?<=No export can bring back ).*/g)).toEqual([
+        'what is sealed: loss/sealed',
+        'what is pending: loss/pending',
+      ]);
+    const { stdout } = await call('delete --pattern loss/* --dry-run --json');
+    expect(stdout).toContain('{"key":"loss/sealed","outcome":"delete","unrecoverable":"sealed"}');
+  });
+});
+
 test('all commands obey scopes, and a refusal changes nothing', async () => {
   await importing([
     ...numbered('team/own', 2),
@@ -426,7 +462,7 @@ test('all commands obey scopes, and a refusal changes nothing', async () => {
   expect(await call('export **', { as })).toMatchObject({ code: 5, stdout: '' });
   expect((await call('sizes', { as })).code).toBe(5);
   const partial = await call('export team/**', { as });
-  expect([partial.code, (JSON.parse(partial.stdout) as object[])[0]]).toEqual([
+  expect([partial.code, (JSON.parse(`${partial.stdout}]`) as object[])[0]]).toEqual([
     5,
     { key: 'team/hidden/0000', omitted: 'denied' },
   ]);

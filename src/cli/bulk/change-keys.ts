@@ -54,7 +54,12 @@ const printDryRun = async (
     await write(`${summary.slice(0, -1)},"keys":[`);
     let separator = '\n';
     for await (const group of spool.groups()) {
-      await write(separator + group.map(({ key, outcome }) => printableJson({ key, outcome })).join(',\n'));
+      await write(
+        separator +
+          group
+            .map(({ key, outcome, unrecoverable }) => printableJson({ key, outcome, unrecoverable }))
+            .join(',\n'),
+      );
       separator = ',\n';
     }
     return write('\n]}\n');

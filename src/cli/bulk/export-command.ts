@@ -24,6 +24,20 @@ interface ExportOptions extends ClientOptions {
 
 type Pages = AsyncIterable<{ readonly futures: readonly Future[]; readonly shareRead?: number }>;
 
+const isIncomplete = (tally: Tally): boolean => tally.count((outcome) => outcome === 'denied') > 0;
+
+class IncompleteExportError extends FuturestoreError {
+  readonly hasAdvice = true;
+
+  constructor(tally: Tally, output: string) {
+    const result = output === '-' ? 'the export is incomplete' : `${output} was not written`;
+    super(
+      'PERMISSION_DENIED',
+      `${result}, because this profile may not get ${tally.examplesOf('denied')}: allow that, or narrow the patterns`,
+    );
+  }
+}
+
 const writeEntries = (
   environment: CommandEnvironment,
   pages: Pages,
@@ -45,6 +59,10 @@ const writeEntries = (
       if (text !== '') await write(text);
       const ofSnapshot = shareRead === undefined ? '' : `, ${percent(shareRead)} of the snapshot`;
       if (!showsEntries) progress.show(() => `${keysText(tally.count())} read${ofSnapshot}`);
+    }
+    if (isIncomplete(tally)) {
+      await write('\n');
+      throw new IncompleteExportError(tally, output);
     }
     await write(tally.count() === 0 ? '[]\n' : '\n]\n');
   });
@@ -98,19 +116,18 @@ const exportKeys = async (
   const { output = '-' } = options;
   const file = output === '-' ? undefined : resolve(environment.workingDirectory, output);
   const tally = new Tally();
+  const isJson = file !== undefined && options.json === true;
+  const writeSummary = (): Promise<void> => writeJson(environment, { file, ...tally.asJson() });
   await withPages(environment, patterns, options, (pages) => {
     const fill = (write: Write): Promise<void> => writeEntries(environment, pages, options, tally, write);
     return file === undefined ? fill(standardOutput(environment)) : writeWholeFile(environment, file, fill);
+  }).catch(async (error: unknown) => {
+    if (error instanceof IncompleteExportError && isJson) await writeSummary();
+    throw error;
   });
   if (tally.count() === 0) warningPrinter(environment)(noMatchText(patterns));
-  if (file !== undefined && options.json === true) await writeJson(environment, { file, ...tally.asJson() });
+  if (isJson) await writeSummary();
   else for (const line of tally.lines('done')) environment.stderr.write(`${line}\n`);
-  const deniedCount = tally.count((outcome) => outcome === 'denied');
-  if (deniedCount > 0)
-    throw new FuturestoreError(
-      'PERMISSION_DENIED',
-      `the export lacks the values of ${keysText(deniedCount)}`,
-    );
 };
 
 export const addExportCommand = (program: Command, environment: CommandEnvironment): void => {
@@ -119,7 +136,7 @@ export const addExportCommand = (program: Command, environment: CommandEnvironme
     .argument('<pattern...>', patternHelp)
     .option(
       '--output <file>',
-      'write a file that only you can read; it is replaced only if the export finishes',
+      'write a file that only you can read; it is replaced only if the export succeeds',
     )
     .option('--include-sensitive', 'include sensitive values, unencrypted')
     .option('--snapshot <file>', 'read this snapshot instead of the cluster')

@@ -62,9 +62,11 @@ const hasSameExpiry = ({ expiresAtMs }: Future, wantedMs: number | undefined, ti
     ? expiresAtMs === wantedMs
     : expiresAtMs >= wantedMs && expiresAtMs <= wantedMs + timeoutMs;
 
-const losesProtection = (current: Future, wanted: Settlement): boolean =>
-  wanted.kind === 'resolve' &&
-  (current.contentType === sealedContentType || (current.sensitive && !wanted.sensitive));
+const losesProtection = (current: Future, wanted: Settlement): boolean => {
+  const isSealed = current.contentType === sealedContentType;
+  if (wanted.kind === 'reject') return current.state === 'resolved' && (isSealed || current.sensitive);
+  return isSealed || (current.sensitive && !wanted.sensitive);
+};
 
 const stepFor = (entry: Entry, current: Future | undefined, { cluster, overwrites }: Comparison): Step => {
   const { key } = entry;

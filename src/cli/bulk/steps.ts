@@ -17,6 +17,8 @@ export interface Step {
   /** Whether the key is deleted. With an `entry`, it is created again in the same write. */
   readonly deletes?: true;
   readonly entry?: Entry;
+  /** Why no export can bring the deleted key back. */
+  readonly unrecoverable?: 'sealed' | 'pending';
 }
 
 export interface StepWriter {

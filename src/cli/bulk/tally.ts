@@ -60,13 +60,19 @@ export class Tally {
       if (!isAction(outcome)) this.#byOutcome.set(outcome, { count, examples: [...examples] });
   }
 
+  /** The first keys, and how many more there are. */
+  examplesOf(outcome: Outcome): string {
+    const { count, examples } = this.#byOutcome.get(outcome) ?? { count: 0, examples: [] };
+    return `${examples.join(', ')}${count > examples.length ? ` and ${count - examples.length} more` : ''}`;
+  }
+
   lines(when: 'planned' | 'done'): string[] {
     return (Object.keys(texts) as Outcome[]).flatMap((outcome) => {
-      const { count, examples } = this.#byOutcome.get(outcome) ?? { count: 0, examples: [] };
+      const count = this.#byOutcome.get(outcome)?.count ?? 0;
       if (count === 0) return [];
       const text = `${keysText(count)} ${when === 'planned' && isAction(outcome) ? `to ${outcome}` : texts[outcome]}`;
       if (outcome === 'exported' || outcome === 'unchanged') return text;
-      return `${text}: ${examples.join(', ')}${count > examples.length ? ` and ${count - examples.length} more` : ''}`;
+      return `${text}: ${this.examplesOf(outcome)}`;
     });
   }
 
