@@ -2,14 +2,16 @@
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { get } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { text as textOfStream } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { parse, stringify } from 'yaml';
 import type { Client } from '../../src/client/index.ts';
+import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
@@ -36,9 +38,10 @@ const stop = async (child: ChildProcess, signal: NodeJS.Signals): Promise<number
 
 const start = (args: readonly string[], variables: Readonly<Record<string, string>> = {}): ChildProcess => {
   const child = spawn(process.execPath, [command, ...args], {
-    stdio: 'ignore',
+    stdio: ['ignore', 'ignore', 'pipe'],
     env: { ...process.env, ...variables },
   });
+  child.stderr.resume();
   onTestFinished(async () => void (await stop(child, 'SIGKILL')));
   return child;
 };
@@ -108,6 +111,26 @@ test.each(['file', 'directory'])(
   },
 );
 
+test('the group can enter the directories that sync creates, whatever the umask is', () => {
+  const path = cluster.path('hardened/shop/config.json');
+  const args = [
+    'sync',
+    'a/*',
+    '--file',
+    path,
+    '--group',
+    `${process.getgid?.()}`,
+    '--once',
+    '--profile',
+    cluster.path('admin.yaml'),
+  ];
+  expect(
+    spawnSync('sh', ['-c', 'umask 077; exec "$@"', 'sh', process.execPath, command, ...args]).status,
+  ).toBe(0);
+  for (const parent of ['hardened', 'hardened/shop'])
+    expect(statSync(cluster.path(parent)).mode & 0o777).toBe(0o755);
+});
+
 /** The name in the certificate, and the backend's answer. */
 const visit = (port: number, ca: string): Promise<string> =>
   new Promise((resolve, reject) => {
@@ -131,17 +154,36 @@ const startBalancer = (name: string, port: number, variables: Readonly<Record<st
   const options = local(/`(-f \S+)` to `EXTRAOPTS`/.exec(guide)?.[1] ?? '');
   const reload = `cd ${directory}; haproxy -D -f haproxy.cfg ${options} -p pid -sf $(cat pid); code=$?; echo $code >>reloads; exit $code`;
   writeFileSync(`${directory}/systemctl`, `#!/bin/sh\n${reload}\n`, { mode: 0o755 });
-  const args = local(/^ExecStart=\S+ futurestore (.*)$/m.exec(unit)?.[1] ?? '').split(' ');
+  const line = /^ExecStart=\S+ futurestore (.*)$/m.exec(unit.replaceAll('\\\n', ' '))?.[1] ?? '';
+  const args = [...local(line).matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) =>
+    (quoted ?? word).split('$$').join('$'),
+  );
   const sync = start(args, { ...variables, PATH: `${directory}:${process.env['PATH'] ?? ''}` });
   onTestFinished(async () => {
     await stop(sync, 'SIGTERM');
     for (const pid of linesOf(`${directory}/pid`)) process.kill(Number(pid));
   });
-  return { sync, port, reloads: () => linesOf(`${directory}/reloads`) };
+  let log = '';
+  sync.stderr?.on('data', (data: Buffer) => (log += data.toString()));
+  return { sync, port, directory, log: () => log, reloads: () => linesOf(`${directory}/reloads`) };
+};
+
+/** An ordinary agent that also has the guide's rule. */
+const balancerProfile = async (): Promise<string> => {
+  const file = cluster.path('policy.yaml');
+  const policy = parse(readFileSync(file, 'utf8')) as PolicyDocument;
+  const policies = { ...policy.policies, balancer: parse(blockOf('yaml')) as unknown };
+  const bindings = [...policy.bindings, { realm: 'agents', principal: 'lb1', policies: ['balancer'] }];
+  writeFileSync(file, stringify({ ...policy, policies, bindings }));
+  expect(await run(['acl', 'apply', file, '--profile', cluster.path('admin.yaml')])).toMatchObject({
+    code: 0,
+  });
+  const { stdout } = await run(['cert', 'lb1', '--dir', cluster.path(), '--json']);
+  return (JSON.parse(stdout) as { profile: string }).profile;
 };
 
 test.skipIf(lacks('haproxy'))(
-  "HAProxy's certificate and backends stay current through killed leaders and a killed relay, without one failed reload",
+  "HAProxy's certificate and backends stay current through typos, killed servers and a killed relay, without one failed reload",
   async () => {
     const ca = await makeCa('sites');
     let version = 0;
@@ -163,7 +205,7 @@ test.skipIf(lacks('haproxy'))(
     };
     await publish();
 
-    const profile = cluster.path('admin.yaml');
+    const profile = await balancerProfile();
     const socket = cluster.path('relay.sock');
     const startRelay = () =>
       start(['relay', '--profile', profile, '--socket', socket, '--state', cluster.path('relay')]);
@@ -183,6 +225,17 @@ test.skipIf(lacks('haproxy'))(
       await expectCurrent();
     };
     await expectCurrent();
+
+    for (const name of ['backends.cfg', 'site.pem']) {
+      const seen = balancers.map(({ log }) => log().length);
+      await admin.resolve(`haproxy/${name}`, 'backend app\n  sever typo\n', { supersede: true });
+      for (const [at, { log, directory }] of balancers.entries()) {
+        await expect.poll(() => log().slice(seen[at])).toContain('the check of the new values exited');
+        expect(readFileSync(`${directory}/live/${name}`, 'utf8')).not.toContain('typo');
+      }
+      await publish();
+      await expectCurrent();
+    }
 
     // Each server is killed as the leader, so each client also loses its own server.
     for (const id of cluster.ids) {

@@ -24,6 +24,7 @@ interface SyncOptions extends ClientOptions {
   readonly file?: string;
   readonly directory?: string;
   readonly group?: string;
+  readonly check?: string;
   readonly once?: true;
   readonly commandTimeout: string;
 }
@@ -49,7 +50,7 @@ const sync = async (
   command: readonly string[],
   options: SyncOptions,
 ): Promise<void> => {
-  const { file, directory, group, once } = options;
+  const { file, directory, group, check, once } = options;
   const path = file ?? directory ?? '';
   if (path === '' || (file !== undefined && directory !== undefined))
     throw new UsageError('specify either --file or --directory, with a path');
@@ -57,15 +58,25 @@ const sync = async (
     throw new UsageError(
       '--timeout requires --once: without it, sync waits for the servers as long as it takes',
     );
+  if (check?.trim() === '')
+    throw new UsageError('--check is empty, and would accept anything: specify a command');
   checkPatterns(patterns);
   const timeoutMs = await timeoutOf(options);
   const commandTimeoutMs = await durationOption('--command-timeout', options.commandTimeout);
   const groupId = group === undefined ? undefined : groupIdOf(group);
   const interruption = environment.interruption();
   const runCommand = () => runChangeCommand(command, environment, commandTimeoutMs, interruption);
+  const runCheck =
+    check === undefined
+      ? undefined
+      : (prepared: string) => {
+          const { variables, workingDirectory } = environment;
+          const withPath = { workingDirectory, variables: { ...variables, FUTURESTORE_PREPARED: prepared } };
+          return runChangeCommand(['/bin/sh', '-c', check], withPath, commandTimeoutMs, interruption);
+        };
   await withFuturesClient(environment, options, async (client) => {
     const format = file === undefined ? directoryFormat : jsonFormat;
-    const target = await Target.open(resolve(environment.workingDirectory, path), format, groupId);
+    const target = await Target.open(resolve(environment.workingDirectory, path), format, groupId, runCheck);
     const job = {
       client,
       patterns,
@@ -93,12 +104,20 @@ export const addSyncCommand = (program: Command, environment: CommandEnvironment
     .option('--file <file>', 'write one JSON object')
     .option('--directory <directory>', 'write one file per key')
     .option('--group <group>', 'let this group read the files (default: only this user can)')
+    .option(
+      '--check <command>',
+      'a shell command that must accept the new files, which are in $FUTURESTORE_PREPARED',
+    )
     .option('--once', 'update the files, run the command if they changed, and exit')
     .option(
       '--timeout <duration>',
       `with --once: how long to wait for the values (default: ${defaultTimeout})`,
     )
-    .option('--command-timeout <duration>', 'stop a command that takes longer, and count it as failed', '5m')
+    .option(
+      '--command-timeout <duration>',
+      'stop a command or check that takes longer, and count it as failed',
+      '5m',
+    )
     .option(
       '--profile <file>',
       `the client's profile (default: $${profileVariable}, else .futurestore/admin.yaml)`,

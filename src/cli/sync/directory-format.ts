@@ -128,7 +128,7 @@ const writeVersion = async (
   await forEach(directories, syncDirectory);
 };
 
-const prepare = async (place: Place, values: NamedValues, next: string): Promise<boolean> => {
+const prepare: Format['prepare'] = async (place, values, next, check) => {
   const { path, stateDirectory, group } = place;
   const files = filesOf(values);
   const current = await currentVersion(place);
@@ -146,13 +146,14 @@ const prepare = async (place: Place, values: NamedValues, next: string): Promise
   const version = join(stateDirectory, name);
   try {
     await writeVersion(version, files, unchanged, place);
+    await check(version);
     // Relative, so that it also works where the parent directory is mounted or copied.
     await symlink(join(basename(stateDirectory), name), next);
     if (current === undefined) await removeEmptyDirectory(path);
     else await succeeds(utimes(`${current}.json`, new Date(), new Date()));
     return true;
   } catch (error) {
-    // The version may have filled the disk.
+    // The version has failed its check, or may have filled the disk.
     await succeeds(removeVersion(version, () => {}));
     throw error;
   }
@@ -176,6 +177,11 @@ export const directoryFormat: Format = {
     (await statIfThere(place.path))?.isDirectory() === true
       ? (await readdir(place.path)).length === 0
       : (await currentVersion(place)) !== undefined,
+  names: async (place) => {
+    const current = await currentVersion(place);
+    const files = current === undefined ? undefined : await listedFiles(current);
+    return (files ?? []).map((file) => (basename(file) === ownValueName ? dirname(file) : file));
+  },
   prepare,
   removeOldVersions,
 };

@@ -1,7 +1,7 @@
 /** `sync --file`: one JSON object. Text is a string, and other bytes are `{"base64": …}`. */
 import { join } from 'node:path';
 import { asText } from '../command/output.ts';
-import { isSameFile, statIfThere, writeNewFile } from './files.ts';
+import { isSameFile, readMembers, statIfThere, writeNewFile } from './files.ts';
 import type { NamedValues } from './named-values.ts';
 import type { Format, Place } from './target.ts';
 
@@ -20,10 +20,13 @@ const jsonOf = (values: NamedValues): Uint8Array => {
 export const jsonFormat: Format = {
   isReplaceable: async (place) => (await statIfThere(place.path))?.isFile() === true && isMarked(place),
 
-  prepare: async (place, values, next) => {
+  names: async ({ path }) => (await readMembers(path)).map(([name]) => name),
+
+  prepare: async (place, values, next, check) => {
     const json = jsonOf(values);
     if (await isSameFile(place.path, json, place.group)) return false;
     await writeNewFile(next, json, place.group);
+    await check(next);
     if (!(await isMarked(place))) await writeNewFile(markOf(place), '');
     return true;
   },

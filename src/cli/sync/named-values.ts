@@ -24,6 +24,9 @@ const commonPrefix = (patterns: readonly string[]): string => {
   return (end < 0 ? first : first.slice(0, end)).map((segment) => `${segment}/`).join('');
 };
 
+export const nameOfKey = (patterns: readonly string[], key: string): string =>
+  key.slice(commonPrefix(patterns).length);
+
 const readableBytes = ({ key, value, sealed }: Future): Uint8Array => {
   if (sealed?.problem !== undefined) throw new UnreadableValueError('SEALED', key, sealed.problem);
   if (value !== undefined) return value;

@@ -8,10 +8,13 @@ import type { Mirror, MirrorState } from '../../client/index.ts';
 import { pause } from '../../lib/waiting/index.ts';
 import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type { FuturesClient } from '../command/environment.ts';
-import { EndedWith } from '../command/exit-codes.ts';
+import { EndedWith, UsageError } from '../command/exit-codes.ts';
+import { outageCheckMs, outageReporter } from '../command/outage-notice.ts';
 import type { CommandOutcome } from './change-command.ts';
-import { namedValues, UnreadableValueError } from './named-values.ts';
-import type { Target } from './target.ts';
+import { namedValues, nameOfKey, UnreadableValueError } from './named-values.ts';
+import { Retry, RunLimit } from './pacing.ts';
+import { Renewals, ttlsOf } from './renewals.ts';
+import { CheckFailedError, type Target } from './target.ts';
 
 export interface SyncJob {
   readonly client: FuturesClient;
@@ -24,12 +27,8 @@ export interface SyncJob {
 
 /** The pause after each update. It limits reloads, and the number of old directories that are kept for readers. */
 const restMs = 500;
-const retryMsMin = 1_000;
-const retryMsMax = 60_000;
-/** How often an idle sync removes old directories, and checks its connection. */
+/** How often an idle sync removes old directories. */
 const upkeepMs = 5_000;
-/** A shorter gap is a failover, and is not reported. */
-const outageMs = 5_000;
 
 const openMirror = ({ client, patterns, interruption }: SyncJob): Mirror =>
   client.mirror(patterns, { localExpiry: false, signal: interruption });
@@ -49,13 +48,43 @@ const throwIfEnded = (change: AbortSignal): void => {
   if (change.reason instanceof Error) throw change.reason;
 };
 
-/** Returns whether the files have changed. */
-const update = async (job: SyncJob, { values, position }: MirrorState): Promise<boolean> => {
-  const { target, patterns, runCommand } = job;
+const isExactKey = (pattern: string): boolean => !pattern.includes('*');
+
+const missingKeyText = (key: string): string =>
+  `${key} names a single key, which has no value: for the keys below it, use '${key}/**'`;
+
+/** A prefix without its wildcard matches nothing, and would remove the files that the right pattern has written. */
+const refuseForgottenWildcard = async ({ patterns, target }: SyncJob): Promise<void> => {
+  if (!patterns.every(isExactKey)) return;
+  const possibleNames = new Set(patterns.map((key) => nameOfKey(patterns, key)));
+  if ((await target.names()).every((name) => possibleNames.has(name))) return;
+  throw new UsageError(
+    `${target.path} has other keys, and was not emptied. ${missingKeyText(patterns[0] ?? '')}, or else delete ${target.path} first`,
+  );
+};
+
+/** Returns whether the files have changed. `isFirst`: no update of this process has succeeded yet. */
+const update = async (
+  job: SyncJob,
+  { values, position }: MirrorState,
+  isFirst: boolean,
+): Promise<boolean> => {
+  const { target, patterns, runCommand, report } = job;
+  if (isFirst && values.size === 0) await refuseForgottenWildcard(job);
   const hasChanged = await target.write(namedValues(patterns, values), runCommand !== undefined);
+  await target.saveTtls(ttlsOf(values));
+  if (!hasChanged) return false;
   const keys = values.size === 1 ? '1 key' : `${values.size} keys`;
-  if (hasChanged) job.report(`wrote ${keys} to ${target.path}, at revision ${position.revision}`);
-  return hasChanged;
+  report(`wrote ${keys} to ${target.path}, at revision ${position.revision}`);
+  if (!isFirst) return true;
+  const missingKeys = patterns.filter((pattern) => isExactKey(pattern) && !values.has(pattern));
+  for (const key of missingKeys) report(missingKeyText(key));
+  if (values.size === 0 && missingKeys.length === 0)
+    report(`no value matches ${patterns.join(' or ')}: check the spelling`);
+  const closed = await target.parentClosedToGroup();
+  if (closed !== undefined)
+    report(`the mode of ${closed} does not let the group reach ${target.path}: change its mode or its group`);
+  return true;
 };
 
 /** Returns the outcome if the command was due, and has failed. */
@@ -85,11 +114,19 @@ const firstState = async (job: SyncJob, timeoutMs: number): Promise<MirrorState>
 
 export const syncOnce = async (job: SyncJob, timeoutMs: number): Promise<void> => {
   await job.target.removeOldVersions(job.report);
-  await update(job, await firstState(job, timeoutMs));
+  const checkFailure = await update(job, await firstState(job, timeoutMs), /* isFirst */ true).then(
+    () => undefined,
+    (error: unknown) => {
+      if (!(error instanceof CheckFailedError)) throw error;
+      job.report(error.message);
+      return error.outcome;
+    },
+  );
   const failure = await runIfDue(job);
-  if (failure === undefined) return;
-  job.report(`the command ${failure.text}: the next sync of ${job.target.path} will run it again`);
-  throw new EndedWith(failure.exit);
+  if (failure !== undefined)
+    job.report(`the command ${failure.text}: the next sync of ${job.target.path} will run it again`);
+  const exit = (checkFailure ?? failure)?.exit;
+  if (exit !== undefined) throw new EndedWith(exit);
 };
 
 /** Returns a function that reports each new problem once, and its end. */
@@ -101,60 +138,116 @@ const problemReporter = ({ report }: SyncJob, ended: string): ((problem: string 
   };
 };
 
-/** Returns a function to call regularly. */
-const outageReporter = (job: SyncJob, mirror: Mirror): (() => void) => {
-  const report = problemReporter(job, 'the connection is back');
-  let downSinceMs: number | undefined;
-  let problem: string | undefined;
-  return () => {
-    if (mirror.state?.isCurrent === true) [downSinceMs, problem] = [undefined, undefined];
-    else if (performance.now() - (downSinceMs ??= performance.now()) >= outageMs) {
-      const why = job.client.state.lastError?.message ?? 'no server has sent the current values';
-      problem ??= `${job.target.path} stays as it is, and may be outdated: ${why}`;
-    }
-    report(problem);
-  };
-};
+class Following {
+  readonly #job: SyncJob;
+  readonly #mirror: Mirror;
+  readonly #renewals: Renewals;
+  readonly #reportOutage: (isCurrent: boolean) => void;
+  readonly #reportUnreadable: (problem: string | undefined) => void;
+  readonly #commandRetry = new Retry();
+  readonly #checkRetry = new Retry();
+  readonly #runLimit = new RunLimit();
+  /** When to try the mirror's state again, if it does not change. */
+  #updateAtMs = Infinity;
+  #isFirstUpdate = true;
+  #isAwaitingRenewals = false;
 
-const follow = async (job: SyncJob, mirror: Mirror): Promise<void> => {
-  const reportOutage = outageReporter(job, mirror);
-  const reportUnreadable = problemReporter(job, 'all values are readable again');
-  let change = nextChange(mirror);
-  let retryMs = retryMsMin;
-  let runAtMs = 0;
-  while (!job.interruption.aborted) {
-    await job.target.removeOldVersions(job.report);
-    throwIfEnded(change);
-    const state = change.aborted ? mirror.state : undefined;
-    if (state !== undefined) {
-      change = nextChange(mirror);
-      try {
-        // The change may be the fix for a failing command, so it does not wait for the next retry.
-        if (await update(job, state)) runAtMs = 0;
-        reportUnreadable(undefined);
-      } catch (error) {
-        if (!(error instanceof UnreadableValueError)) throw error;
-        reportUnreadable(error.message);
-      }
-    }
-    if (performance.now() >= runAtMs) {
-      const failure = await runIfDue(job);
-      if (job.interruption.aborted) return;
-      if (failure !== undefined) job.report(`the command ${failure.text}: retrying in ${retryMs / 1000} s`);
-      runAtMs = failure === undefined ? Infinity : performance.now() + retryMs;
-      retryMs = failure === undefined ? retryMsMin : Math.min(2 * retryMs, retryMsMax);
-    }
-    reportOutage();
-    if (state !== undefined) await pause(restMs, job.interruption);
-    await pause(Math.max(1, Math.min(upkeepMs, runAtMs - performance.now())), change);
+  constructor(job: SyncJob, mirror: Mirror, renewals: Renewals) {
+    this.#job = job;
+    this.#mirror = mirror;
+    this.#renewals = renewals;
+    const consequence = `${job.target.path} stays as it is, and may be outdated`;
+    this.#reportOutage = outageReporter(job.client, consequence, job.report);
+    this.#reportUnreadable = problemReporter(job, 'all values are readable again');
   }
-};
+
+  async run(): Promise<void> {
+    const { target, report, interruption } = this.#job;
+    // On a timer, because an outage can begin and end while the command runs.
+    const timer = setInterval(() => this.#observe(), outageCheckMs);
+    let change = nextChange(this.#mirror);
+    try {
+      while (!interruption.aborted) {
+        await target.removeOldVersions(report);
+        throwIfEnded(change);
+        const isUpdateDue = change.aborted || performance.now() >= this.#updateAtMs;
+        if (change.aborted) change = nextChange(this.#mirror);
+        if (isUpdateDue) await this.#update();
+        if (performance.now() >= this.#commandAtMs) await this.#runCommand();
+        const pauseMs = Math.max(isUpdateDue ? restMs : 0, this.#runLimit.allowedAtMs - performance.now());
+        if (pauseMs > 0) await pause(pauseMs, interruption);
+        const idleMs = Math.min(this.#commandAtMs, this.#updateAtMs) - performance.now();
+        await pause(Math.max(1, Math.min(upkeepMs, idleMs)), change);
+      }
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  get #commandAtMs(): number {
+    const { runCommand, target } = this.#job;
+    return runCommand !== undefined && target.isCommandDue ? this.#commandRetry.atMs : Infinity;
+  }
+
+  #observe(): MirrorState | undefined {
+    const { state } = this.#mirror;
+    this.#renewals.observe(state, performance.now());
+    this.#reportOutage(state?.isCurrent === true);
+    return state;
+  }
+
+  async #update(): Promise<void> {
+    const job = this.#job;
+    const state = this.#observe();
+    this.#updateAtMs = Infinity;
+    if (state === undefined || this.#awaitsRenewals()) return;
+    if (performance.now() >= this.#checkRetry.atMs) job.target.forgetFailedCheck();
+    try {
+      // The change may be the fix for a failing command, so it does not wait for the next retry.
+      if (await update(job, state, this.#isFirstUpdate)) this.#commandRetry.atMs = 0;
+      this.#isFirstUpdate = false;
+      this.#checkRetry.succeeded();
+      this.#reportUnreadable(undefined);
+    } catch (error) {
+      if (error instanceof UnreadableValueError) return this.#reportUnreadable(error.message);
+      if (!(error instanceof CheckFailedError) || job.interruption.aborted) throw error;
+      // The cause may be outside the values, such as a file that the check needs.
+      if (!error.isRemembered) job.report(`${error.message}: ${this.#checkRetry.failed()}`);
+      this.#updateAtMs = this.#checkRetry.atMs;
+    }
+  }
+
+  #awaitsRenewals(): boolean {
+    const { awaited } = this.#renewals;
+    const [first] = awaited;
+    const wasAwaiting = this.#isAwaitingRenewals;
+    this.#isAwaitingRenewals = first !== undefined;
+    if (first === undefined) return false;
+    const leftMs = awaited.reduce((longestMs, one) => Math.max(longestMs, one.leftMs), 0);
+    this.#updateAtMs = performance.now() + leftMs;
+    const keys = awaited.length === 1 ? first.key : `${first.key} and ${awaited.length - 1} more`;
+    if (!wasAwaiting)
+      this.#job.report(
+        `${this.#job.target.path} stays as it is for up to ${Math.ceil(leftMs / 1000)} s, so that ${keys} can be renewed after the outage`,
+      );
+    return true;
+  }
+
+  async #runCommand(): Promise<void> {
+    const failure = await runIfDue(this.#job);
+    this.#runLimit.ran();
+    if (failure === undefined) this.#commandRetry.succeeded();
+    else if (!this.#job.interruption.aborted)
+      this.#job.report(`the command ${failure.text}: ${this.#commandRetry.failed()}`);
+  }
+}
 
 /** Returns when it is interrupted. Throws if the servers refuse the patterns, or the files cannot be written. */
 export const syncContinuously = async (job: SyncJob): Promise<void> => {
+  const ttls = await job.target.readTtls();
   const mirror = openMirror(job);
   try {
-    await follow(job, mirror);
+    await new Following(job, mirror, new Renewals(ttls, performance.now())).run();
   } catch (error) {
     if (!job.interruption.aborted) throw error;
   } finally {

@@ -4,20 +4,31 @@
  *
  * - `lock`, which the running sync has locked.
  * - `command-due`, from before a rename until the command has succeeded. After a crash the command may run twice, but is never skipped.
+ * - `ttls`, the TTLs of the keys in the files, for a sync that starts during an outage.
  * - `next`, which is about to be renamed, and the format's own files.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { lstat, mkdir, open, rename, rm } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, extname, join } from 'node:path';
 import process from 'node:process';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { UsageError } from '../command/exit-codes.ts';
-import { setDirectoryAccess, statIfThere, syncDirectory, writeNewFile } from './files.ts';
+import type { CommandOutcome } from './change-command.ts';
+import {
+  makeParents,
+  parentClosedTo,
+  readMembers,
+  setDirectoryAccess,
+  statIfThere,
+  syncDirectory,
+  writeNewFile,
+} from './files.ts';
 import type { Group } from './files.ts';
 import type { NamedValues } from './named-values.ts';
+import type { Ttls } from './renewals.ts';
 
 export interface Place {
   readonly path: string;
@@ -28,9 +39,31 @@ export interface Place {
 export interface Format {
   /** Whether what exists at the path may be replaced. */
   isReplaceable(place: Place): Promise<boolean>;
-  /** Creates `next`, unless the path already has these values. Returns whether it did. */
-  prepare(place: Place, values: NamedValues, next: string): Promise<boolean>;
+  /** The names of the values that the path has. */
+  names(place: Place): Promise<readonly string[]>;
+  /** Creates `next`, unless the path already has these values. Returns whether it did. `check` throws to refuse them. */
+  prepare(
+    place: Place,
+    values: NamedValues,
+    next: string,
+    check: (prepared: string) => Promise<void>,
+  ): Promise<boolean>;
   removeOldVersions?(place: Place, report: (text: string) => void): Promise<void>;
+}
+
+/** Runs --check on the prepared file or directory. */
+type Check = (prepared: string) => Promise<CommandOutcome>;
+
+export class CheckFailedError extends Error {
+  readonly outcome: CommandOutcome;
+  /** The same values have failed before, so the check was not run. */
+  readonly isRemembered: boolean;
+
+  constructor(path: string, outcome: CommandOutcome, isRemembered: boolean) {
+    super(`${path} stays as it is, because the check of the new values ${outcome.text}`);
+    this.outcome = outcome;
+    this.isRemembered = isRemembered;
+  }
 }
 
 const refuseForeign = async (place: Place, format: Format): Promise<void> => {
@@ -57,7 +90,8 @@ const takeLock = (file: FileHandle, path: string): void => {
 
 /** Adds the path and advice to an error of the system. */
 const explained = (path: string, error: unknown): unknown => {
-  if (error instanceof FuturestoreError || error instanceof UsageError) return error;
+  if (error instanceof FuturestoreError || error instanceof UsageError || error instanceof CheckFailedError)
+    return error;
   const text = `cannot write ${path} (${errorMessage(error)}): check the free space, and that this user may write ${dirname(path)} and use --group`;
   return new Error(text, { cause: error });
 };
@@ -72,27 +106,34 @@ export class Target {
   readonly #place: Place;
   readonly #format: Format;
   readonly #lock: FileHandle;
+  readonly #check: Check | undefined;
+  readonly #ttlsFile: string;
   readonly #dueFile: string;
   readonly #next: string;
   #isCommandDue = false;
   /** Of the values that the files are known to have. It spares the disk when only a TTL was renewed. */
   #digest: string | undefined;
+  #failedCheck: { readonly digest: string; readonly outcome: CommandOutcome } | undefined;
+  #savedTtls: string | undefined;
 
-  private constructor(place: Place, format: Format, lock: FileHandle) {
+  private constructor(place: Place, format: Format, lock: FileHandle, check: Check | undefined) {
     this.#place = place;
     this.#format = format;
     this.#lock = lock;
+    this.#check = check;
+    this.#ttlsFile = join(place.stateDirectory, 'ttls');
     this.#dueFile = join(place.stateDirectory, 'command-due');
-    this.#next = join(place.stateDirectory, 'next');
+    // Some checks tell a file's format by its extension.
+    this.#next = join(place.stateDirectory, check === undefined ? 'next' : `next${extname(place.path)}`);
   }
 
-  static async open(path: string, format: Format, group: Group): Promise<Target> {
+  static async open(path: string, format: Format, group: Group, check?: Check): Promise<Target> {
     const stateDirectory = join(dirname(path), `.${basename(path)}.futurestore-sync`);
     const place = { path, stateDirectory, group };
     let lock: FileHandle | undefined;
     try {
       await refuseForeign(place, format);
-      await mkdir(dirname(path), { recursive: true, mode: 0o755 });
+      await makeParents(path, group);
       await mkdir(stateDirectory, { recursive: true, mode: 0o700 });
       const stat = await lstat(stateDirectory);
       // Otherwise its owner could read the values, or redirect the writes.
@@ -103,7 +144,7 @@ export class Target {
       lock = await open(join(stateDirectory, 'lock'), 'a', 0o600);
       takeLock(lock, path);
       await setDirectoryAccess(stateDirectory, group);
-      const target = new Target(place, format, lock);
+      const target = new Target(place, format, lock, check);
       const found = await Promise.all([statIfThere(path), statIfThere(target.#dueFile)]);
       target.#isCommandDue = !found.includes(undefined);
       return target;
@@ -126,7 +167,10 @@ export class Target {
   async write(values: NamedValues, needsCommand: boolean): Promise<boolean> {
     const digest = digestOf(values);
     if (digest === this.#digest) return false;
+    if (digest === this.#failedCheck?.digest)
+      throw new CheckFailedError(this.path, this.#failedCheck.outcome, /* isRemembered */ true);
     const hasChanged = await this.#replace(values, needsCommand).catch(async (error: unknown) => {
+      if (error instanceof CheckFailedError) this.#failedCheck = { digest, outcome: error.outcome };
       await rm(this.#next, { force: true }).catch(() => undefined);
       throw explained(this.path, error);
     });
@@ -139,7 +183,8 @@ export class Target {
     await refuseForeign(this.#place, this.#format);
     const next = this.#next;
     await rm(next, { force: true });
-    if (!(await this.#format.prepare(this.#place, values, next))) return false;
+    if (!(await this.#format.prepare(this.#place, values, next, (prepared) => this.#runCheck(prepared))))
+      return false;
     if (needsCommand && (await statIfThere(this.#dueFile)) === undefined)
       await writeNewFile(this.#dueFile, '');
     this.#isCommandDue = needsCommand;
@@ -147,6 +192,43 @@ export class Target {
     await rename(next, path);
     await syncDirectory(dirname(path));
     return true;
+  }
+
+  async #runCheck(prepared: string): Promise<void> {
+    const outcome = await this.#check?.(prepared);
+    if (outcome !== undefined && outcome.exit !== 0)
+      throw new CheckFailedError(this.path, outcome, /* isRemembered */ false);
+  }
+
+  /** Lets `write` check the same values again. */
+  forgetFailedCheck(): void {
+    this.#failedCheck = undefined;
+  }
+
+  names(): Promise<readonly string[]> {
+    return this.#format.names(this.#place);
+  }
+
+  async parentClosedToGroup(): Promise<string | undefined> {
+    const { group, path } = this.#place;
+    return group === undefined ? undefined : parentClosedTo(group, path);
+  }
+
+  async readTtls(): Promise<Ttls> {
+    const members = (await statIfThere(this.path)) === undefined ? [] : await readMembers(this.#ttlsFile);
+    return new Map(members.filter((member): member is [string, number] => typeof member[1] === 'number'));
+  }
+
+  async saveTtls(ttls: Ttls): Promise<void> {
+    const text = JSON.stringify(Object.fromEntries(ttls));
+    if (text === this.#savedTtls) return;
+    try {
+      await rm(this.#ttlsFile, { force: true });
+      if (ttls.size > 0) await writeNewFile(this.#ttlsFile, text);
+    } catch (error) {
+      throw explained(this.path, error);
+    }
+    this.#savedTtls = text;
   }
 
   async markCommandDone(): Promise<void> {

@@ -197,7 +197,7 @@ describe.concurrent('a relay', () => {
     expect(rig.files()).toEqual({ a: '1', b: '1' });
     await rig.startRelay();
     await sync.said('the connection is back');
-    expect(rig.files()).toEqual({ a: '1' });
+    await expect.poll(() => rig.files()).toEqual({ a: '1' });
   });
 
   // Promise: synced-files

@@ -1,0 +1,103 @@
+/** `futurestore sync` takes no healthy service down. The tests are concurrent, because they mostly wait for real timers. */
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, test } from 'vitest';
+import { recording, Rig, toDirectory, toFile } from './rig.ts';
+
+describe.concurrent('sync', () => {
+  // Promise: synced-files
+  test.for([toDirectory, toFile])(
+    'keeps the good files if the check fails: %s %s',
+    async (to, { expect, onTestFinished }) => {
+      const rig = await Rig.start({ onTestFinished });
+      const args = [
+        ...to,
+        '--check',
+        'grep -rq good "$FUTURESTORE_PREPARED" || exit 9',
+        '--',
+        'sh',
+        '-c',
+        'echo >>runs',
+      ];
+      const names = (): string[] => readdirSync(rig.path(), { recursive: true, encoding: 'utf8' }).toSorted();
+      await rig.set({ a: 'good' });
+      expect(await rig.once(...args)).toMatchObject({ code: 0 });
+      const before = names();
+      await rig.set({ a: 'typo' });
+      expect(await rig.once(...args)).toMatchObject({ code: 9 });
+      expect(readFileSync(rig.path(to === toFile ? 'live.json' : 'live/a'), 'utf8')).toContain('good');
+      expect(names()).toEqual(before);
+      expect(rig.runs()).toHaveLength(1);
+    },
+  );
+
+  test('repeats a failed check, whose cause may be outside the values', async ({
+    expect,
+    onTestFinished,
+  }) => {
+    const rig = await Rig.start({ onTestFinished });
+    await rig.set({ a: '1' });
+    mkdirSync(rig.path('live'));
+    await rig.sync(...toDirectory, '--check', 'test -e installed', ...recording()).said('retrying in 1 s');
+    expect(rig.files()).toEqual({});
+    writeFileSync(rig.path('installed'), '');
+    await expect.poll(() => rig.runs()).toEqual(['1']);
+  });
+
+  test("stays below systemd's limit of five starts in 10 s, and applies the last change", async ({
+    expect,
+    onTestFinished,
+  }) => {
+    const rig = await Rig.start({ onTestFinished });
+    rig.sync(...toDirectory, '--', 'sh', '-c', 'date +%s%3N >>runs');
+    for (let a = 1; a <= 10; a += 1) await Promise.all([rig.set({ a: `${a}` }), sleep(600)]);
+    await expect.poll(() => rig.files()).toEqual({ a: '10' });
+    const startsMs = rig.runs().map(Number);
+    for (const [at, startMs] of startsMs.entries())
+      expect(startMs - (startsMs[at - 5] ?? 0)).toBeGreaterThan(10_000);
+  });
+
+  test.for([toDirectory, toFile])(
+    'does not empty a path if the wildcard is forgotten: %s %s',
+    async ([, ...to], { expect, onTestFinished }) => {
+      const rig = await Rig.start({ onTestFinished });
+      const advice = expect.stringContaining("use 'shared/app/**'") as unknown;
+      await rig.set({ 'app/a': '1' });
+      expect(await rig.once('shared/app', ...to)).toEqual({ code: 0, stderr: advice });
+      await rig.once('shared/app/*', ...to);
+      expect(await rig.once('shared/app', ...to)).toEqual({ code: 2, stderr: advice });
+      expect(await rig.once('shared/app/*', ...to)).toEqual({ code: 0, stderr: '' });
+      await rig.writer.delete('shared/app/a');
+      expect((await rig.once('shared/app/a', ...to)).stderr).toContain('wrote 0 keys');
+    },
+  );
+
+  test('names a directory that keeps the group out', async ({ expect, onTestFinished }) => {
+    const rig = await Rig.start({ onTestFinished });
+    const { stderr } = await rig.once(...toFile, '--group', `${process.getgid?.()}`);
+    expect(stderr).toContain(`the mode of ${rig.path()} does not let the group`);
+  });
+
+  // Promise: synced-files
+  test.for([
+    { way: 'profile', restarts: false },
+    { way: 'profile', restarts: true },
+  ] as const)(
+    'waits for a renewal after an outage: %o',
+    async ({ way, restarts }, { expect, onTestFinished }) => {
+      const rig = await Rig.start({ onTestFinished }, way);
+      await rig.writer.resolve('shared/a', 'up', { ttlMs: 50_000 });
+      let sync = rig.sync(...toDirectory, ...recording());
+      await expect.poll(() => rig.runs()).toEqual(['up']);
+      await expect.poll(() => existsSync(rig.path('.live.futurestore-sync/command-due'))).toBe(false);
+      await rig.site.away();
+      if (restarts) sync = await sync.stop().then(() => rig.sync(...toDirectory, ...recording()));
+      await sync.said('may be outdated');
+      rig.site.passes(50_000);
+      await rig.site.back();
+      await sync.said('so that shared/a can be renewed');
+      await rig.set({ a: 'up again' });
+      await expect.poll(() => rig.runs()).toEqual(['up', 'up again']);
+    },
+  );
+});

@@ -1,0 +1,131 @@
+/** When `futurestore sync` writes, in virtual time. The mirror is real; its source and the files are not. */
+import { PassThrough } from 'node:stream';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { NamedValues } from '../../../src/cli/sync/named-values.ts';
+import { syncContinuously } from '../../../src/cli/sync/sync.ts';
+import type { Target } from '../../../src/cli/sync/target.ts';
+import { Mirror } from '../../../src/client/index.ts';
+import { fakeClient, future } from '../support/command.ts';
+
+const passes = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
+
+/** Starts with the keys a and b. */
+const following = async (ttlMs = 15_000) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const events = new PassThrough({ objectMode: true });
+  let fellBehind = (): void => {};
+  const mirror = new Mirror({
+    environment: {
+      now: () => performance.now(),
+      setTimer: (ms, callback) => setTimeout(callback, ms),
+      clearTimer: (timer) => clearTimeout(timer as NodeJS.Timeout),
+      defer: (callback) => queueMicrotask(callback),
+    },
+    subscribe: (watcher) => {
+      fellBehind = () => watcher.fellBehind();
+      return Object.assign(events, {
+        isExact: true,
+        return: () => Promise.resolve({ done: true, value: undefined } as const),
+      });
+    },
+  });
+  const written: string[] = [];
+  const target = {
+    isCommandDue: false,
+    write: (values: NamedValues) => {
+      const names = [...values.keys()].join('');
+      target.isCommandDue = names !== written.at(-1);
+      if (target.isCommandDue) written.push(names);
+      return target.isCommandDue;
+    },
+    markCommandDone: () => (target.isCommandDue = false),
+    readTtls: () => new Map(),
+    saveTtls: vi.fn(),
+    removeOldVersions: vi.fn(),
+    forgetFailedCheck: vi.fn(),
+    parentClosedToGroup: vi.fn(),
+  };
+  void syncContinuously({
+    client: fakeClient({ mirror: () => mirror }).client,
+    patterns: ['*'],
+    target: target as unknown as Target,
+    runCommand: () => Promise.resolve({ exit: 0, text: '' }),
+    report: () => {},
+    interruption: new AbortController().signal,
+  });
+  let revision = 0;
+  const send = async (
+    changes: Readonly<Record<string, 'resolved' | 'expired'>>,
+    thenMs = 1_000,
+  ): Promise<void> => {
+    revision += 1;
+    for (const [key, state] of Object.entries(changes))
+      events.write({
+        kind: 'future',
+        key,
+        revision,
+        future: future(key, { state, revision, changedAtMs: 0, expiresAtMs: ttlMs }),
+      });
+    events.write({ kind: 'caught_up', position: { clusterId: 'c', epoch: 1, revision } });
+    await passes(thenMs);
+  };
+  const outage = async (ms: number): Promise<void> => {
+    fellBehind();
+    await passes(ms);
+  };
+  await send({ a: 'resolved', b: 'resolved' });
+  return { written, send, outage };
+};
+
+test('a single change and an ordinary expiry are written at once', async () => {
+  const { written, send } = await following();
+  await send({ c: 'resolved' }, 10);
+  expect(written).toEqual(['ab', 'abc']);
+  await passes(14_000);
+  await send({ a: 'expired' }, 10);
+  expect(written.at(-1)).toBe('bc');
+});
+
+// Promise: synced-files
+test.each([
+  { ttlMs: 15_000, waitMs: 30_000 },
+  { ttlMs: 600_000, waitMs: 120_000 },
+])(
+  'after an outage, a dead producer with a TTL of $ttlMs ms is removed after $waitMs ms',
+  async ({ ttlMs, waitMs }) => {
+    const { written, send, outage } = await following(ttlMs);
+    await outage(ttlMs);
+    await send({ a: 'expired', b: 'expired' });
+    await send({ a: 'resolved' }, waitMs - 2_000);
+    expect(written).toEqual(['ab']);
+    await passes(2_000);
+    expect(written).toEqual(['ab', 'a']);
+  },
+);
+
+test('a value that expires just after the outage is awaited, unless it was renewed since', async () => {
+  const { written, send, outage } = await following();
+  await outage(13_000);
+  await send({});
+  await send({ a: 'expired' });
+  await send({ a: 'resolved', b: 'resolved' }, 15_000);
+  await send({ b: 'expired' });
+  expect(written).toEqual(['ab', 'a']);
+});
+
+test('servers that hang without losing the connection count as an outage', async () => {
+  const { written, send } = await following();
+  await passes(20_000);
+  await send({ a: 'expired', b: 'expired' }, 20_000);
+  expect(written).toEqual(['ab']);
+});
+
+test("further outages neither use up the producers' time, nor start it again", async () => {
+  const { written, send, outage } = await following();
+  for (const expected of ['ab', 'ab', 'b']) {
+    await outage(60_000);
+    await send({ a: 'expired', b: 'resolved' }, 12_000);
+    expect(written.at(-1)).toBe(expected);
+  }
+});
