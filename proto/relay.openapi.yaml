@@ -311,6 +311,8 @@ paths:
         at the start have been sent), `reset` (changes were missed, and the current state follows), `progress` (everything up to
         this position has been sent) and `ended` (with an `error`). A slow program gets only the latest state of a key, not
         every state in between. To continue later, give the last `position` as `from`. Sensitive values are omitted.
+        A `progress` line with `"current": false` means that changes may be missing, as in an outage, until a line without it
+        follows. It has an `error` if the reason is known.
       x-reads: true
       parameters:
         - name: pattern

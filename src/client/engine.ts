@@ -151,9 +151,11 @@ export class Engine implements PendingOwner, SubscriptionOwner {
         this.#scheduleFlush();
       },
       isAnswerDue: () => this.#outbox.isAnswerDue,
-      changed: (state) => {
-        this.#onStateChange(state);
+      stranded: () => {
+        // Subscribing needs a majority, so they are current again only if the server has one.
+        for (const one of this.#subscriptions) if (one.isCurrent) this.#restartSubscription(one);
       },
+      changed: (state) => this.#onStateChange(state),
     });
     const fail = (pending: Pending, error: FuturestoreError): void => {
       this.#cancelAtServer(pending);

@@ -3,6 +3,7 @@
  * Otherwise an outage would bring back a value that a local program has already seen disappear. Nothing is added to the cache here.
  */
 import type { SubscriptionEvent } from '../client/index.ts';
+import { hasErrorCode } from '../protocol/index.ts';
 import type { ErrorCode, Future, Operation } from '../protocol/index.ts';
 import { matches, parsePattern } from '../protocol/scopes/index.ts';
 import type { Cache } from './cache.ts';
@@ -31,9 +32,9 @@ const explainsFailure = (cached: Future, operation: Operation, code: ErrorCode):
 
 export class CacheCorrections {
   readonly #cache: Cache;
-  readonly #follower: Pick<Follower, 'isSubscribed'>;
+  readonly #follower: Pick<Follower, 'isSubscribed' | 'reload'>;
 
-  constructor(cache: Cache, follower: Pick<Follower, 'isSubscribed'>) {
+  constructor(cache: Cache, follower: Pick<Follower, 'isSubscribed' | 'reload'>) {
     this.#cache = cache;
     this.#follower = follower;
   }
@@ -48,6 +49,20 @@ export class CacheCorrections {
   /** A subscribed key is left to its subscription, which reports every change, but never resends a value that was dropped by mistake. */
   drop(key: string): void {
     if (!this.#follower.isSubscribed(key)) this.#cache.forget(key);
+  }
+
+  /** The servers have denied or withheld the value. If a subscription may still have it, that fetches it again. */
+  denied(key: string): void {
+    if (this.#cache.peek(key) === undefined) return;
+    this.#follower.reload(key);
+    this.#cache.forget(key);
+  }
+
+  /** A denial of patterns names no key. Only secrets are dropped, so that a pattern that is too wide cannot empty the cache. */
+  patternsFailed(patterns: readonly string[], error: unknown): void {
+    if (!hasErrorCode(error, 'PERMISSION_DENIED')) return;
+    for (const key of this.#cachedKeys(patterns))
+      if (this.#cache.peek(key)?.sensitive === true) this.denied(key);
   }
 
   /** `futures` has every value that matches the pattern, from the key after `after` up to `next`. */
@@ -71,7 +86,8 @@ export class CacheCorrections {
       switch (event.kind) {
         case 'future':
           undelivered.delete(event.key);
-          this.seen(event.future);
+          if (event.future.state === 'resolved' && event.future.value === undefined) this.denied(event.key);
+          else this.seen(event.future);
           break;
         case 'deleted':
           if (event.revision > (this.#cache.peek(event.key)?.revision ?? Infinity)) this.drop(event.key);

@@ -161,12 +161,20 @@ export class Follower {
 
   /** Call it after the cache was emptied. It follows the same keys anew, because a subscription never resends a value. */
   startOver(): void {
-    for (const group of Array.from(this.#groups)) {
-      const keys = [...group.keys].filter((key) => this.#byKey.get(key) === group);
-      this.#close(group);
-      this.#add(keys);
-    }
+    for (const group of Array.from(this.#groups)) this.#restart(group);
     this.changed.notify();
+  }
+
+  /** Like `startOver`, after one key was removed from the cache. */
+  reload(key: string): void {
+    const group = this.#byKey.get(key);
+    if (group !== undefined && !group.usesAwait) this.#restart(group);
+  }
+
+  #restart(group: Group): void {
+    const keys = [...group.keys].filter((key) => this.#byKey.get(key) === group);
+    this.#close(group);
+    this.#add(keys);
   }
 
   stop(): void {

@@ -163,7 +163,12 @@ export class Reads {
     // The cache cannot know all keys that match a pattern.
     const neverCached = (): undefined => undefined;
     return this.#fromCacheOrServer<AwaitedMany>(waitOptions, neverCached, async (client, requestOptions) => {
-      const futures = await client.awaitMany(pattern, { ...options, ...requestOptions });
+      const futures = await client
+        .awaitMany(pattern, { ...options, ...requestOptions })
+        .catch((error: unknown) => {
+          this.#corrections.patternsFailed([pattern], error);
+          throw error;
+        });
       this.#updateCache(futures);
       if (options.leastGeneration === undefined) this.#corrections.listed(pattern, { futures });
       return { alternatives: undefined, futures, fromCache: false };
@@ -319,14 +324,14 @@ export class Reads {
 
   /**
    * Evicts the keys if the request is denied or finds a rejection, so that they are not served during a later outage. The follower
-   * does this for subscribed keys.
+   * sees the rejections of subscribed keys.
    */
   async #evictOnFailure<T>(keys: readonly string[], request: Promise<T>): Promise<T> {
     try {
       return await request;
     } catch (error) {
       if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED')
-        for (const key of keys) if (!this.#follower.isSubscribed(key)) this.#cache.forget(key);
+        for (const key of keys) this.#corrections.denied(key);
       if (error instanceof FutureRejectedError && !this.#follower.isSubscribed(error.key))
         this.#cache.forget(error.key);
       throw error;

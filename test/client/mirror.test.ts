@@ -79,6 +79,17 @@ const following = async (options?: ConstructorParameters<typeof Rig>[0]): Promis
 
 describe('a mirror', () => {
   // Promise: mirrors
+  test('is not current while its only server cannot serve, although it stays connected', async () => {
+    const rig = await following();
+    rig.server.connection.sendFrame({ goaway: { graceMs: 500, reason: 'no majority' } });
+    await rig.world.advance(4_000);
+    expect([rig.client.state.kind, rig.mirror.state?.isCurrent]).toEqual(['connected', false]);
+    await rig.accept({ revision: 1 });
+    await rig.push(1, [], { caughtUp: true });
+    expect(rig.mirror.state?.isCurrent).toBe(true);
+  });
+
+  // Promise: mirrors
   test('shows nothing of a catch-up or of a split batch until it is complete', async () => {
     const rig = new Rig();
     void rig.consume();

@@ -246,6 +246,16 @@ test.skipIf(lacks('haproxy'))(
     }
     await publishDuring(() => stop(relay, 'SIGKILL').then(startRelay));
 
+    // The last server keeps its connections, but cannot know whether it is current.
+    const [, ...others] = cluster.ids;
+    const seen = balancers.map(({ log }) => log().length);
+    for (const id of others) await cluster.kill(id);
+    for (const [at, { log }] of balancers.entries())
+      await expect.poll(() => log().slice(seen[at])).toContain('may be outdated');
+    for (const id of others) cluster.startServer(id);
+    await publish();
+    await expectCurrent();
+
     for (const { sync, reloads } of balancers) {
       expect(await stop(sync, 'SIGTERM')).toBe(0);
       expect(new Set(reloads())).toEqual(new Set(['0']));

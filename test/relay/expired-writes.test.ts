@@ -55,6 +55,19 @@ const sentAndUnanswered = async (lost: 'requests' | 'answers'): Promise<number> 
   return id;
 };
 
+test('an expired write is retryable only if repeating it can succeed', async () => {
+  await disconnect();
+  const named = { ...announcement, request_id: 'beat-1' };
+  const namedId = idOf(await relay.post('/v1/resolve', { ...named, wait: 'queued' }));
+  const unnamedId = idOf(await relay.post('/v1/resolve', { ...announcement, wait: 'queued' }));
+  site.passes(2 * hourMs);
+  const error = { code: 'TIMED_OUT', retryable: false, details: { expired: true } };
+  expect(await outcomeAfterRepair(namedId)).toMatchObject({ error });
+  expect(await outcomeAfterRepair(unnamedId)).toMatchObject({ error: { retryable: true } });
+  expect((await relay.post('/v1/resolve', named)).body).toMatchObject({ error });
+  expect((await relay.post('/v1/resolve', { ...named, request_id: 'beat-2' })).status).toBe(200);
+});
+
 // Promise: relay-queue
 describe('a queued write', () => {
   test.each([

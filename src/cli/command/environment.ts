@@ -113,10 +113,11 @@ export interface FuturesClient {
   identify?(): Promise<string | undefined>;
   /** Relay only: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */
   turn?(body: Readonly<Record<string, unknown>>, options: AwaitOptions): Promise<unknown>;
+  /** Through a relay, `state` takes the place of `isCurrent`. */
   subscribe(
     patterns: readonly string[],
     options: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },
-  ): AsyncIterable<SubscriptionEvent>;
+  ): AsyncIterable<SubscriptionEvent> & { readonly isCurrent?: boolean };
   /** Never with local expiry: an outage must not empty synced files, and a relay does not report cluster time. */
   mirror(
     patterns: readonly string[],

@@ -257,8 +257,11 @@ export class RelayClient implements FuturesClient {
     try {
       await this.#refreshState();
       const response = await this.#open({ method: 'GET', path: `${route}?${query.toString()}`, signal });
-      for await (const line of createInterface({ input: response, crlfDelay: Infinity }))
-        yield JSON.parse(line) as JsonEvent;
+      for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
+        const event = JSON.parse(line) as JsonEvent;
+        this.#state = stateAfter(event);
+        yield event;
+      }
     } catch (error) {
       if (isUnknownRoute(error)) {
         const text = `the relay at ${this.#socket} is too old for this command: upgrade it, or use --profile to connect without it`;
@@ -387,6 +390,11 @@ export class RelayClient implements FuturesClient {
     return openRequest(this.#socket, call);
   }
 }
+
+const stateAfter = (event: JsonEvent): FuturesClient['state'] =>
+  event.kind === 'progress' && event.current === false
+    ? { kind: 'waiting', ...(event.error && { lastError: errorFromJson(event.error) }) }
+    : { kind: 'connected' };
 
 /** Whether the relay lacks the route. NOT_FOUND can also come from a node, but only the relay's message mentions the OpenAPI document. */
 const isUnknownRoute = (error: unknown): boolean =>

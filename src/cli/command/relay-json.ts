@@ -105,7 +105,13 @@ export const operationAsJson = ({
 export type JsonEvent =
   | ({ readonly kind: 'future' } & JsonFuture)
   | { readonly kind: 'deleted'; readonly key: string; readonly revision: number }
-  | { readonly kind: 'reset' | 'caught_up' | 'progress'; readonly position: string }
+  | { readonly kind: 'reset' | 'caught_up'; readonly position: string }
+  | {
+      readonly kind: 'progress';
+      readonly position: string;
+      readonly current?: false;
+      readonly error?: JsonError;
+    }
   | { readonly kind: 'ended'; readonly error: JsonError };
 
 /** Undefined for events that a watch does not show. */

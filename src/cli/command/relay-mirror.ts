@@ -48,7 +48,7 @@ const sourceOf = (watch: RelayWatch, watcher: Parameters<MirrorPort['subscribe']
   const left = new AbortController();
   const ending = AbortSignal.any([watch.signal, left.signal]);
   return {
-    // Every state that the relay marks is exact. The relay does not report when it falls behind the servers.
+    // Every state that the relay marks is exact.
     isExact: true,
     return: () => {
       left.abort();
@@ -60,6 +60,7 @@ const sourceOf = (watch: RelayWatch, watcher: Parameters<MirrorPort['subscribe']
         yield { kind: 'reset', position: { clusterId: '', epoch: 0, revision: 0 } };
         try {
           for await (const line of watch.open(ending)) {
+            if (line.kind === 'progress' && line.current === false) watcher.fellBehind();
             const event = eventOf(line);
             if (event !== undefined) yield event;
           }

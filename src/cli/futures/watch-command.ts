@@ -4,11 +4,13 @@ import {
   defaultTimeout,
   failure,
   timeoutOf,
+  warningPrinter,
   withFuturesClient,
   writeJson,
 } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment, FuturesClient, SubscriptionEvent } from '../command/environment.ts';
+import { outageCheckMs, outageReporter } from '../command/outage-notice.ts';
 import { escapeForTerminal, futureAsJson, valueAsCell } from '../command/output.ts';
 
 export interface WatchOptions extends ClientOptions {
@@ -85,6 +87,8 @@ export const watch = async (
     const startTimeout = new AbortController();
     const timer = setTimeout(() => startTimeout.abort(), Math.min(startTimeoutMs, timerMsMax));
     const signal = AbortSignal.any([interruption, startTimeout.signal]);
+    const reportOutage = outageReporter(client, 'the watch is not current', warningPrinter(environment));
+    let checks: NodeJS.Timeout | undefined;
     try {
       const events = client.subscribe(patterns, {
         from: options.fromNow === true ? 'new' : 'present',
@@ -92,6 +96,10 @@ export const watch = async (
       });
       for await (const event of events) {
         clearTimeout(timer);
+        checks ??= setInterval(
+          () => reportOutage(events.isCurrent ?? client.state.kind === 'connected'),
+          outageCheckMs,
+        );
         await writeWatched(environment, event, options.json === true);
       }
     } catch (error) {
@@ -101,6 +109,7 @@ export const watch = async (
         ? await watchStartError(client, options.timeout ?? defaultTimeout)
         : error;
     } finally {
+      clearInterval(checks);
       clearTimeout(timer);
     }
   });

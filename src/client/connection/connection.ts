@@ -40,6 +40,9 @@ const twinLifeMs = 45_000;
 const quickDialMs = 1_000;
 /** How long the server may take to confirm a close. */
 const closeTimeoutMs = 1_000;
+/** How long a move may be overdue before the client counts as stranded, and how often that is then reported. */
+const strandedMs = 3_000;
+const strandedAgainMs = 15_000;
 const normalClosure = 1000;
 
 export interface ConnectionHandlers {
@@ -54,6 +57,8 @@ export interface ConnectionHandlers {
   drained(): void;
   /** Whether any request but an await is in flight. */
   isAnswerDue(): boolean;
+  /** The server is silent or has sent the client away, and no other was found. It may have lost its majority. */
+  stranded(): void;
   changed(state: ConnectionState): void;
 }
 
@@ -77,6 +82,10 @@ export class Connection {
   readonly #links = new Map<LinkId, Link>();
   readonly #stateAlarm = new CallbackTimer(() => {
     this.#dispatch({ kind: 'alarm' });
+  });
+  readonly #strandedAlarm: CallbackTimer = new CallbackTimer((nowMs) => {
+    this.#timers.set(this.#strandedAlarm, nowMs + strandedAgainMs);
+    this.#handlers.stranded();
   });
   readonly #silence: SilenceWatch;
   /** The present link's server has left a request unanswered for too long. */
@@ -230,6 +239,9 @@ export class Connection {
     const dueAtMs = alarmAtMs(next.state);
     if (dueAtMs === undefined) this.#timers.clear(this.#stateAlarm);
     else this.#timers.set(this.#stateAlarm, dueAtMs);
+    if (next.state.kind !== 'moving') this.#timers.clear(this.#strandedAlarm);
+    else if (before.kind !== 'moving')
+      this.#timers.set(this.#strandedAlarm, (dueAtMs ?? this.#environment.now()) + strandedMs);
     for (const effect of next.effects) this.#perform(effect);
     this.#log(before, next.state);
     if (!isInternalStep(before, next.state)) this.#handlers.changed(next.state);

@@ -149,7 +149,11 @@ const serveWatch = async (relay: RelayServices, call: Call, isForMirror: boolean
   try {
     const onEvent = relay.corrections.watcher(patterns, from === 'present');
     const format = (future: Future) => relay.formatFuture(future, /* revealSensitive */ isForMirror);
-    await writeWatch(call.response, subscription, format, call.signal, onEvent);
+    await writeWatch(call.response, subscription, format, call.signal, {
+      onEvent,
+      onError: (error) => relay.corrections.patternsFailed(patterns, error),
+      connectionError: () => (relay.uplink.connected === undefined ? relay.uplink.lastError : undefined),
+    });
   } finally {
     watches.inUse -= 1;
   }

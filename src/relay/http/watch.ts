@@ -13,6 +13,15 @@ import { positionAsText } from './incoming.ts';
 
 /** How often a watch reports its position, if that has changed. */
 const progressMs = 15_000;
+/** How often a watch checks whether it is current. It reports a change at once. */
+const checkMs = 500;
+
+interface WatchOwner {
+  onEvent(event: SubscriptionEvent): void;
+  onError(error: FuturestoreError): void;
+  /** Why no server answers. */
+  connectionError(): FuturestoreError | undefined;
+}
 
 export type FormatFuture = (future: Future, revealsSensitive: boolean) => Record<string, unknown>;
 
@@ -38,7 +47,7 @@ export const writeWatch = async (
   subscription: Subscription,
   formatFuture: FormatWatched,
   signal: AbortSignal,
-  onEvent: (event: SubscriptionEvent) => void,
+  owner: WatchOwner,
 ): Promise<void> => {
   const write = async (data: unknown): Promise<void> => {
     if (!response.write(`${printableJson(data)}\n`)) await once(response, 'drain', { signal });
@@ -46,23 +55,34 @@ export const writeWatch = async (
   response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' });
   response.flushHeaders();
   let lastPosition = '';
+  let lastStatus: string | undefined = 'current';
+  let checks = 0;
   const progress = setInterval(() => {
-    const { position } = subscription;
+    const { position, isCurrent } = subscription;
     // A program that does not read would only fill the buffer.
     if (position === undefined || response.writableNeedDrain) return;
+    checks += 1;
     const text = positionAsText(position);
-    if (text === lastPosition) return;
-    lastPosition = text;
-    response.write(`${printableJson({ kind: 'progress', position: text })}\n`);
-  }, progressMs);
+    const error = isCurrent ? undefined : owner.connectionError();
+    const status = isCurrent ? 'current' : (error?.code ?? 'behind');
+    const isPositionDue = checks % (progressMs / checkMs) === 0 && text !== lastPosition;
+    if (status === lastStatus && !isPositionDue) return;
+    [lastPosition, lastStatus] = [text, status];
+    // Fields instead of a new kind of line, which older programs would not expect.
+    const problem = !isCurrent && { current: false, error: error && errorAsJson(error) };
+    response.write(`${printableJson({ kind: 'progress', position: text, ...problem })}\n`);
+  }, checkMs);
   try {
     for await (const event of subscription) {
-      onEvent(event);
+      owner.onEvent(event);
+      // Programs take an event as a sign of life, so a problem that lasts is reported again.
+      if (lastStatus !== 'current') lastStatus = undefined;
       await write(eventAsJson(event, formatFuture));
     }
   } catch (error) {
     if (signal.aborted) return;
     if (!(error instanceof FuturestoreError)) throw error;
+    owner.onError(error);
     await write({ kind: 'ended', error: errorAsJson(error) });
   } finally {
     clearInterval(progress);

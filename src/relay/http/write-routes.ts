@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { withAnySignal } from '../../lib/signals/index.ts';
 import { claimKey } from '../../client/index.ts';
 import type { Operation, OperationResult } from '../../protocol/index.ts';
-import { FuturestoreError, hasErrorCode } from '../../protocol/index.ts';
+import { FuturestoreError, hasErrorCode, markExpired } from '../../protocol/index.ts';
 import { lifetimeMsOf } from '../write-lifetime.ts';
 import type { QueuedWriteOutcome } from '../write-queue.ts';
 import { answerJson, errorAsJson, statusOf } from './answers.ts';
@@ -21,6 +21,19 @@ const committedAsJson = (outcome: Extract<QueuedWriteOutcome, { state: 'committe
   key: outcome.key,
   ...outcome.result,
 });
+
+class FinalError extends FuturestoreError {
+  override get retryable(): boolean {
+    return false;
+  }
+}
+
+/** A repetition with the same request ID gets the same error, so it is not retryable, whatever its code. */
+const errorOf = ({ error, request }: Extract<QueuedWriteOutcome, { state: 'failed' }>): FuturestoreError => {
+  if (request === undefined || !error.retryable) return error;
+  const final = new FinalError(error.code, `${error.message}, with a new request_id`);
+  return 'expired' in error ? markExpired(final) : final;
+};
 
 /** Waits for a queued write's outcome. Undefined on timeout or, with `connectedOnly`, as soon as no server is reachable. */
 const waitForOutcome = async (
@@ -107,7 +120,7 @@ export const writeHandler =
     // With `wait: 'queued'`, the program waits for the commit only while a server is reachable.
     const outcome = await waitForOutcome(relay, call, id, { timeoutMs, connectedOnly: wait === 'queued' });
     if (outcome !== undefined) {
-      if (outcome.state !== 'committed') throw outcome.error;
+      if (outcome.state !== 'committed') throw errorOf(outcome);
       answerJson(call.response, 200, { result: committedAsJson(outcome) });
     } else if (wait === 'queued') {
       answerJson(call.response, 202, { queued: { id } });
@@ -241,7 +254,7 @@ export const showQueuedWrite = (relay: RelayServices, call: Call): Promise<void>
   if (outcome?.state === 'committed') {
     answerJson(call.response, 200, { state: 'committed', result: committedAsJson(outcome) });
   } else if (outcome !== undefined) {
-    answerJson(call.response, 200, { state: 'failed', error: errorAsJson(outcome.error) });
+    answerJson(call.response, 200, { state: 'failed', error: errorAsJson(errorOf(outcome)) });
   } else if (relay.queue.entry(id) !== undefined) answerJson(call.response, 200, { state: 'queued' });
   else {
     const text = `there is no queued write ${call.rest.slice(0, 20)}: outcomes are kept only for a limited time`;

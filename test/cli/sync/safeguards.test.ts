@@ -82,6 +82,7 @@ describe.concurrent('sync', () => {
   test.for([
     { way: 'profile', restarts: false },
     { way: 'profile', restarts: true },
+    { way: 'relay', restarts: false },
   ] as const)(
     'waits for a renewal after an outage: %o',
     async ({ way, restarts }, { expect, onTestFinished }) => {
