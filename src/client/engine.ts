@@ -546,8 +546,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const { subscription, request } = control;
     if (subscription !== undefined) {
       if (this.#subscriptionsByRequest.get(request.id) !== subscription) return;
-      if (body.kind === 'subscribed' && body.reset) this.rewinds.wasReset(subscription);
-      if (body.kind === 'subscribed') subscription.subscribed(body.position, body.reset);
+      if (body.kind === 'subscribed') this.rewinds.subscribed(subscription, body);
       else if (body.kind === 'failed') this.#retryOrFailSubscription(subscription, body.failure);
       return;
     }

@@ -43,7 +43,7 @@ export class RewindRecovery {
   /** The awaits and subscriptions that existed when the doubt arose, and have received no reset since. */
   readonly #suspectAwaits = new Set<Pending>();
   readonly #suspectSubscriptions = new Set<Subscription>();
-  /** The subscriptions whose positions are in a lost history. The servers cannot tell, once they have passed these revisions again. */
+  /** The subscriptions whose positions are from a lost history, or from other policies. The servers cannot tell. */
   readonly #lostPositions = new WeakSet<Subscription>();
   readonly #retryTimer = new CallbackTimer(() => this.#askForRevision());
   #serverLevel = 0;
@@ -122,10 +122,21 @@ export class RewindRecovery {
     this.#rewinds.received(frame);
   }
 
-  /** The server has answered the subscription with a reset. */
-  wasReset(subscription: Subscription): void {
-    this.#suspectSubscriptions.delete(subscription);
-    this.#lostPositions.delete(subscription);
+  /** Passes the server's answer to the subscription, unless other policies keep it from resuming. */
+  subscribed(
+    subscription: Subscription,
+    { position, reset, visibility }: Extract<AnswerBody, { kind: 'subscribed' }>,
+  ): void {
+    if (reset) {
+      this.#suspectSubscriptions.delete(subscription);
+      this.#lostPositions.delete(subscription);
+    } else if (subscription.isOutdatedBy(visibility)) return this.#forceReset(subscription);
+    subscription.subscribed(position, reset, visibility);
+  }
+
+  #forceReset(subscription: Subscription): void {
+    this.#lostPositions.add(subscription);
+    this.#parts.restart(subscription);
   }
 
   /** The request to send for a subscription: its own, or one that forces a reset. */
@@ -145,10 +156,7 @@ export class RewindRecovery {
     if (verdict?.mayReuseNumbers === true)
       for (const one of awaits) this.#parts.fail(one, strandedAwaitError(leastGenerationOf(one) ?? 0));
     if (verdict?.isNewRewind !== true) return;
-    for (const subscription of subscriptions) {
-      this.#lostPositions.add(subscription);
-      this.#parts.restart(subscription);
-    }
+    for (const subscription of subscriptions) this.#forceReset(subscription);
     this.#log();
     this.#parts.rewound();
   }

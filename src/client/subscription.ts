@@ -67,6 +67,9 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   #phase: Phase = { kind: 'detached' };
   #isExact = false;
   #hasReportedCaughtUp = false;
+  /** Which sensitive values the servers have shown, and whether that has mattered since the start or the last reset. */
+  #visibility: string | undefined;
+  #hasSensitiveKeys = false;
   /** The reader has ended the subscription, so it does not want what is still in the buffer. */
   #hasReaderLeft = false;
   /** How often the server has refused it since the last push. */
@@ -145,11 +148,18 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#setExact(false);
   }
 
+  /** Whether the reader may lack a value that it can now see, or have one that is now withheld. */
+  isOutdatedBy(visibility: string | undefined): boolean {
+    return this.#hasSensitiveKeys && visibility !== this.#visibility;
+  }
+
   /** The server has accepted the request. `reset`: it cannot continue from the requested position, and sends the present state instead. */
-  subscribed(position: Position, reset: boolean): void {
+  subscribed(position: Position, reset: boolean, visibility?: string): void {
     if (this.#phase.kind !== 'requested') return;
     this.#phase = { kind: 'catching_up', request: this.#phase.request };
+    this.#visibility = visibility;
     if (reset) {
+      this.#hasSensitiveKeys = false;
       this.#hasReportedCaughtUp = false;
       this.#backpressure.onReset();
       this.#buffer.markStarted(position, 'reset');
@@ -166,6 +176,9 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     const phase = this.#phase;
     if (phase.kind !== 'catching_up' && phase.kind !== 'live') return;
     this.retries = 0;
+    this.#hasSensitiveKeys ||= push.changes.some(
+      (change) => change.kind === 'future' && change.future.sensitive,
+    );
     this.#buffer.add(push.changes, push.revision);
     const isOnTarget = push.catchingUpTo === undefined && push.ended === undefined;
     // An older server does not say when it is catching up, so only its heartbeats prove a state.

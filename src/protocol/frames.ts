@@ -339,7 +339,13 @@ export type AnswerBody =
   /** `revision`: the cluster's, as confirmed by a majority. Since level 13. */
   | { readonly kind: 'clock'; readonly clusterTimeMs: number; readonly revision?: number }
   /** `reset`: the server cannot continue from the requested position, and sends the present state first. */
-  | { readonly kind: 'subscribed'; readonly position: Position; readonly reset: boolean }
+  | {
+      readonly kind: 'subscribed';
+      readonly position: Position;
+      readonly reset: boolean;
+      /** Level 14. Stands for the sensitive values that the subscription may see. Absent if it sees all. */
+      readonly visibility?: string;
+    }
   | { readonly kind: 'status'; readonly status: ClusterStatus }
   | { readonly kind: 'members'; readonly list: MemberList }
   | { readonly kind: 'member_changed'; readonly member: number }

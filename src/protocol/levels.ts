@@ -20,8 +20,9 @@ import type { RequestBody } from './frames.ts';
  * Level 11: `fileDocument` of the access state.
  * Level 12: Welcome.foundingId.
  * Level 13: Push.catchingUpTo and ClockResult.revision.
+ * Level 14: Subscribed.visibility.
  */
-export const protocolLevel = 13;
+export const protocolLevel = 14;
 
 export const catchingUpLevel = 13;
 

@@ -170,6 +170,7 @@ export function answerToMessage({ id, body }: Answer): AnswerMessage {
       break;
     case 'subscribed':
       message.subscribed = { position: positionToMessage(body.position), reset: body.reset };
+      if (body.visibility !== undefined) message.subscribed.visibility = body.visibility;
       break;
     case 'status':
       message.status = statusToMessage(body.status);
@@ -326,12 +327,13 @@ const bodyReaders: BodyReaders = {
     next: !isFieldSet(next) || next === '' ? undefined : receivedKey('answer.list.next', next),
   }),
   error: (message) => ({ kind: 'failed', failure: failureFromMessage(message) }),
-  subscribed: ({ position, reset }) => {
+  subscribed: ({ position, reset, visibility }) => {
     if (!isFieldSet(position)) throw malformed('answer.subscribed.position', 'is missing');
     return {
       kind: 'subscribed',
       position: positionFromMessage(position, 'answer.subscribed.position'),
       reset: reset ?? false,
+      ...(isFieldSet(visibility) && visibility !== '' && { visibility }),
     };
   },
   clock: ({ clusterTimeMs, revision }) => ({

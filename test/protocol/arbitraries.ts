@@ -446,7 +446,10 @@ const answerBody: fc.Arbitrary<AnswerBody> = fc.oneof(
   }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, revision: number }),
-  plain({ kind: fc.constant('subscribed' as const), position, reset: fc.boolean() }),
+  record(
+    { kind: fc.constant('subscribed' as const), position, reset: fc.boolean() },
+    { visibility: fc.string({ minLength: 1 }) },
+  ),
   plain({
     kind: fc.constant('status' as const),
     status: plain({

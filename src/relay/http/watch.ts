@@ -64,7 +64,7 @@ export const writeWatch = async (
     checks += 1;
     const text = positionAsText(position);
     const error = isCurrent ? undefined : owner.connectionError();
-    const status = isCurrent ? 'current' : (error?.code ?? 'behind');
+    const status = isCurrent ? 'current' : (error?.message ?? 'behind');
     const isPositionDue = checks % (progressMs / checkMs) === 0 && text !== lastPosition;
     if (status === lastStatus && !isPositionDue) return;
     [lastPosition, lastStatus] = [text, status];

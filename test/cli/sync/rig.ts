@@ -5,14 +5,16 @@ import { Readable } from 'node:stream';
 import type { TestContext } from 'vitest';
 import { RelayClient } from '../../../src/cli/command/relay-client.ts';
 import { run } from '../../../src/cli/index.ts';
-import type { Client } from '../../../src/client/index.ts';
+import type { Client, ConnectOptions } from '../../../src/client/index.ts';
 import { eventually, Site } from '../../relay/support/site.ts';
 
 export const ways = ['profile', 'relay'] as const;
 type Way = (typeof ways)[number];
 
 export interface RunningSync {
+  stdout: string;
   stderr: string;
+  code?: number;
   readonly exited: Promise<number>;
   stop(): Promise<number>;
   said(text: string): Promise<void>;
@@ -39,12 +41,14 @@ export const toFile = ['shared/**', '--file', 'live.json'];
 
 const rules = [
   { allow: ['get', 'list', 'subscribe', 'declare', 'resolve', 'reject', 'touch', 'delete'], on: '**' },
-  { allow: ['snapshot.save'] },
+  { allow: ['snapshot.save', 'acl.get', 'acl.change'] },
 ] as const;
 
 export class Rig {
   readonly site: Site;
   readonly writer: Client;
+  /** For the commands and relays that start later. */
+  credentials: Partial<ConnectOptions> = {};
   readonly #way: Way;
   readonly #running: RunningSync[] = [];
 
@@ -69,12 +73,12 @@ export class Rig {
   }
 
   #connect(): Client {
-    return this.site.connect({ reconnectPauseMs: 100 });
+    return this.site.connect({ ...this.credentials, reconnectPauseMs: 100 });
   }
 
   async startRelay(): Promise<void> {
     await this.site.relay({
-      makeClient: (options) => this.site.connect({ ...options, reconnectPauseMs: 100 }),
+      makeClient: (options) => this.site.connect({ ...options, ...this.credentials, reconnectPauseMs: 100 }),
     });
   }
 
@@ -102,11 +106,16 @@ export class Rig {
   }
 
   sync(...args: string[]): RunningSync {
+    return this.command('sync', ...args);
+  }
+
+  command(...args: string[]): RunningSync {
     const interruption = new AbortController();
     const sync: RunningSync = {
+      stdout: '',
       stderr: '',
-      exited: run(['sync', ...args], {
-        stdout: { write: () => true },
+      exited: run(args, {
+        stdout: { write: (data) => (sync.stdout += String(data)) },
         stderr: { write: (data) => (sync.stderr += String(data)) },
         stdin: Readable.from([]),
         variables: {
@@ -122,7 +131,7 @@ export class Rig {
         relayOf: () => Promise.resolve(undefined),
         connectToRelay: (socket) => Promise.resolve(new RelayClient(socket)),
         interruption: () => interruption.signal,
-      }),
+      }).then((code) => (sync.code = code)),
       stop: () => {
         interruption.abort();
         return sync.exited;

@@ -8,6 +8,7 @@
  * - Some scopes restrict sensitive values further. A `get` or `await` of such a value fails. A subscription to a pattern gets the
  *   change without the value.
  */
+import { createHash } from 'node:crypto';
 import { encodeChange, sealedContentType, withoutValue } from '../../../protocol/index.ts';
 import type {
   AnswerBody,
@@ -93,6 +94,30 @@ export const sensitiveChangeRefusal = (
     if (refusal !== undefined && isSubscribedByKey(change.future.key)) return refusal;
   }
   return undefined;
+};
+
+/**
+ * Stands for the sensitive values that a subscription may see, and is the same on all servers. Undefined if it sees all.
+ * Denies do not matter, because none overlaps a subscription that is allowed.
+ */
+export const visibilityOf = (patterns: readonly string[], scope: Scope | undefined): string | undefined => {
+  const forSensitive = scope?.forSensitive;
+  const cap = scope !== undefined && isInCappedRealm(scope) ? 'capped' : undefined;
+  if (forSensitive === undefined) return cap;
+  const restricted = patterns
+    .filter((text) => !forSensitive.allowsPattern('subscribe', text))
+    .map((text) => parsePattern(text));
+  if (restricted.length === 0) return cap;
+  const exceptions = forSensitive
+    .patternsOf('subscribe')
+    .allow.filter((allowed) => restricted.some((one) => one.ok && overlaps(allowed, one.pattern)))
+    .map(({ text }) => text);
+  const rules = JSON.stringify([
+    cap,
+    restricted.map((one) => one.ok && one.pattern.text),
+    [...new Set(exceptions)].sort(),
+  ]);
+  return createHash('sha256').update(rules).digest('base64url').slice(0, 16);
 };
 
 /** Removes withheld values from a subscription's changes. The changes themselves are still sent. */

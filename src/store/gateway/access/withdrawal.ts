@@ -1,5 +1,5 @@
 /** Ends the requests and subscriptions of a connection that are no longer allowed. */
-import { denied } from '../../../protocol/index.ts';
+import { denied, type Failure } from '../../../protocol/index.ts';
 import type { Scope } from '../../../protocol/scopes/index.ts';
 import type { ConnectionId, GatewayNotice } from '../../server/index.ts';
 import type { Audit } from './audit.ts';
@@ -52,17 +52,22 @@ const withdrawReads = (from: Withdrawal): void => {
   }
 };
 
+const visibilityChanged: Failure = {
+  code: 'UNAVAILABLE',
+  message: 'the policies have changed which sensitive values this subscription may see: subscribe again',
+};
+
 const withdrawSubscriptions = (from: Withdrawal): void => {
   const { scope, connection, principal, subscriptions, outbox, audit, owner } = from;
   for (const [subscription, patterns] of subscriptions.allPatterns()) {
     const refused = patterns.find((pattern) => !scope.allowsPattern('subscribe', pattern));
-    if (refused === undefined) continue;
-    const { failure, verb, key } = denied('subscribe', refused, principal);
-    audit.refused({ failure, verb, key });
+    const refusal = refused === undefined ? undefined : denied('subscribe', refused, principal);
+    if (refusal !== undefined) audit.refused(refusal);
+    else if (!subscriptions.changesVisibility(subscription, scope)) continue;
     owner.notify({ kind: 'cancel', connection, request: subscription });
     const bytes = outbox.dropPushes(subscription);
     // Report the dropped changes as delivered, so that the server's flow control frees their bytes.
     if (bytes > 0) owner.notify({ kind: 'delivered', connection, bytes });
-    subscriptions.end(subscription, failure);
+    subscriptions.end(subscription, refusal?.failure ?? visibilityChanged);
   }
 };

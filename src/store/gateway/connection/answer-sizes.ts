@@ -42,7 +42,7 @@ export const answerBytes = (body: AnswerBody): number => {
         messageBytes + body.page.silent.length * unresponsiveServerBytes + openAwaitsBytes(body.page.awaits)
       );
     case 'subscribed':
-      return messageBytes + body.position.clusterId.length;
+      return messageBytes + body.position.clusterId.length + (body.visibility?.length ?? 0);
     case 'status':
       return messageBytes + body.status.members.length * memberBytes;
     case 'members':

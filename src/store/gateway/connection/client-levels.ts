@@ -32,6 +32,9 @@ const firstLevelWithBackups = 8;
 /** The first level that receives a server's policy file. */
 const firstLevelWithPolicyFile = 11;
 
+/** The first level whose clients reload a subscription when its visibility changes. */
+export const firstLevelWithVisibility = 14;
+
 /** The push without fields that a client of this level does not know. */
 export const pushForLevel = (push: SharedPush, level: number): SharedPush => {
   if (push.catchingUpTo === undefined || level >= catchingUpLevel) return push;

@@ -109,7 +109,7 @@ export class Outbox {
   readonly #limits: GatewayLimits;
   readonly #memory: HeldMemory;
   readonly #owner: OutboxOwner;
-  readonly #level: number;
+  readonly level: number;
   readonly #queue: Outgoing[] = [];
   /** The part of `#queue` before this index has been sent. */
   #head = 0;
@@ -128,7 +128,7 @@ export class Outbox {
     this.#limits = limits;
     this.#memory = memory;
     this.#owner = owner;
-    this.#level = level;
+    this.level = level;
     this.#socketProgressAtMs = nowMs;
   }
 
@@ -286,7 +286,7 @@ export class Outbox {
   /** Sends as many queued messages as fit into one frame, and at least one. */
   #sendNextFrame(): void {
     const answers: Answer[] = [];
-    const pushes = new PushesOfFrame(this.#level >= firstLevelWithSharedPushes);
+    const pushes = new PushesOfFrame(this.level >= firstLevelWithSharedPushes);
     const bytesMax = Math.min(frameBytesTarget, this.#limits.frameBytesMax);
     let bytes = 0;
     for (;;) {
@@ -318,7 +318,7 @@ export class Outbox {
         answers.push({ id: next.request, body: next.body });
         return;
       case 'push':
-        pushes.add(pushForLevel(next, this.#level));
+        pushes.add(pushForLevel(next, this.level));
         this.#unreportedPushBytes += next.bytes;
         this.#owner.pushSent(next.subscription, next.revision);
         return;

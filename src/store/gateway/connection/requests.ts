@@ -567,8 +567,10 @@ export class Requests {
     if (body.kind === 'subscribed') {
       const requestBody = this.#inFlight.readBodyOf(request);
       const patterns = requestBody?.kind === 'subscribe' ? requestBody.patterns : [];
-      this.#subscriptions.begin(request, patterns, body.position.revision);
-    } else if (body.kind === 'session_closed') {
+      const subscribed = this.#subscriptions.begin(request, patterns, body, this.#scope);
+      return this.#outbox.add({ ...event, body: subscribed });
+    }
+    if (body.kind === 'session_closed') {
       this.#session.closed(tag);
     } else if (body.kind === 'failed') {
       this.#setup.metrics.refused(body.failure.code);

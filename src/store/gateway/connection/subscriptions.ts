@@ -1,14 +1,20 @@
 /** The live subscriptions of one connection, from the server's answer until they end. */
-import type { Failure } from '../../../protocol/index.ts';
+import type { AnswerBody, Failure } from '../../../protocol/index.ts';
+import type { Scope } from '../../../protocol/scopes/index.ts';
+import { visibilityOf } from '../access/visible-values.ts';
+import { firstLevelWithVisibility } from './client-levels.ts';
 import { subscriptionBytes } from '../quotas/held-memory.ts';
 import type { HeldMemory } from '../quotas/held-memory.ts';
 import type { Outbox } from './outbox.ts';
+
+type Subscribed = Extract<AnswerBody, { readonly kind: 'subscribed' }>;
 
 interface Subscription {
   /** A single pattern is kept without an array, which would take 56 bytes. */
   readonly patterns: string | readonly string[];
   /** Everything up to this revision has been sent. */
   revision: number;
+  readonly visibility: string | undefined;
 }
 
 const listOf = (patterns: Subscription['patterns']): readonly string[] =>
@@ -47,11 +53,29 @@ export class Subscriptions {
     for (const [subscription, { patterns }] of this.#live) yield [subscription, listOf(patterns)];
   }
 
-  begin(subscription: number, patterns: readonly string[], revision: number): void {
+  /** Returns the server's answer as the client must get it. */
+  begin(
+    subscription: number,
+    patterns: readonly string[],
+    answer: Subscribed,
+    scope: Scope | undefined,
+  ): Subscribed {
+    const visibility = this.#visibilityOf(patterns, scope);
     const [only, ...others] = patterns;
     const kept = only !== undefined && others.length === 0 ? only : patterns;
-    this.#live.set(subscription, { patterns: kept, revision });
+    this.#live.set(subscription, { patterns: kept, revision: answer.position.revision, visibility });
     this.#memory.add(subscriptionBytes(patterns));
+    return visibility === undefined ? answer : { ...answer, visibility };
+  }
+
+  /** Whether this scope shows the subscription other sensitive values than the one with which it began. */
+  changesVisibility(subscription: number, scope: Scope): boolean {
+    const live = this.#live.get(subscription);
+    return live !== undefined && live.visibility !== this.#visibilityOf(listOf(live.patterns), scope);
+  }
+
+  #visibilityOf(patterns: readonly string[], scope: Scope | undefined): string | undefined {
+    return this.#outbox.level < firstLevelWithVisibility ? undefined : visibilityOf(patterns, scope);
   }
 
   /** Everything up to the revision has been sent for this subscription. */
