@@ -446,6 +446,7 @@ const answerBody: fc.Arbitrary<AnswerBody> = fc.oneof(
   }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, revision: number }),
+  plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, restoreFloor: number }),
   record(
     { kind: fc.constant('subscribed' as const), position, reset: fc.boolean() },
     { visibility: fc.string({ minLength: 1 }) },
