@@ -122,7 +122,7 @@ export const eventFromJson = (event: JsonEvent): SubscriptionEvent | undefined =
     case 'deleted':
     case 'reset':
     case 'caught_up':
-      return event as SubscriptionEvent;
+      return event;
     case 'progress':
       return undefined;
     case 'ended':

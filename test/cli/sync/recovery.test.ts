@@ -1,5 +1,5 @@
 /** One property: when a trouble has ended, each running reader has what a new one would have, or has ended with the reason. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { test } from 'vitest';
 import type { TestContext } from 'vitest';
 import { textOf, type Mirror } from '../../../src/client/index.ts';
@@ -42,7 +42,12 @@ const startSite = async (context: TestContext, way: Way) => {
   await grant('all');
   const credential = { ageMs: 0 };
   const noCertificate: object = { cert: undefined, key: undefined };
-  rig.credentials = { ...noCertificate, token: () => token({ key, nowMs: Date.now() - credential.ageMs }) };
+  rig.credentials = {
+    ...noCertificate,
+    // Each refused attempt costs a TLS handshake.
+    reconnectPauseMs: 2_000,
+    token: () => token({ key, nowMs: Date.now() - credential.ageMs }),
+  };
   if (way === 'relay') await rig.site.stopRelay().then(() => rig.startRelay());
   const values: Values = {};
   let changes = 0;
@@ -112,7 +117,7 @@ test.concurrent.for(stories)(
     const { expect } = context;
     const { rig, grant, credential, values, change, relay } = await startSite(context, way);
     const { site } = rig;
-    const client = site.connect({ ...rig.credentials, reconnectPauseMs: 100 });
+    const client = site.connect(rig.credentials);
     const startSync = (): RunningSync => rig.sync(...toDirectory);
     const startWatch = (): RunningSync => rig.command('watch', 'shared/**', '--json');
     let [sync, watch, mirror] = [startSync(), startWatch(), client.mirror('shared/**')];

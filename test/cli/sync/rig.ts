@@ -73,12 +73,12 @@ export class Rig {
   }
 
   #connect(): Client {
-    return this.site.connect({ ...this.credentials, reconnectPauseMs: 100 });
+    return this.site.connect({ reconnectPauseMs: 100, ...this.credentials });
   }
 
   async startRelay(): Promise<void> {
     await this.site.relay({
-      makeClient: (options) => this.site.connect({ ...options, ...this.credentials, reconnectPauseMs: 100 }),
+      makeClient: (options) => this.site.connect({ ...options, reconnectPauseMs: 100, ...this.credentials }),
     });
   }
 
