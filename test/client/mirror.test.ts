@@ -79,8 +79,9 @@ const following = async (options?: ConstructorParameters<typeof Rig>[0]): Promis
 
 describe('a mirror', () => {
   // Promise: mirrors
-  test('is not current while its only server cannot serve, although it stays connected', async () => {
+  test('is not current while it stays with a server that has sent it away', async () => {
     const rig = await following();
+    rig.server.silent = true;
     rig.server.connection.sendFrame({ goaway: { graceMs: 500, reason: 'no majority' } });
     await rig.world.advance(4_000);
     expect([rig.client.state.kind, rig.mirror.state?.isCurrent]).toEqual(['connected', false]);

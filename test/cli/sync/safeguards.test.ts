@@ -1,6 +1,5 @@
 /** `futurestore sync` takes no healthy service down. The tests are concurrent, because they mostly wait for real timers. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, test } from 'vitest';
 import { recording, Rig, toDirectory, toFile } from './rig.ts';
 
@@ -42,19 +41,6 @@ describe.concurrent('sync', () => {
     expect(rig.files()).toEqual({});
     writeFileSync(rig.path('installed'), '');
     await expect.poll(() => rig.runs()).toEqual(['1']);
-  });
-
-  test("stays below systemd's limit of five starts in 10 s, and applies the last change", async ({
-    expect,
-    onTestFinished,
-  }) => {
-    const rig = await Rig.start({ onTestFinished });
-    rig.sync(...toDirectory, '--', 'sh', '-c', 'date +%s%3N >>runs');
-    for (let a = 1; a <= 10; a += 1) await Promise.all([rig.set({ a: `${a}` }), sleep(600)]);
-    await expect.poll(() => rig.files()).toEqual({ a: '10' });
-    const startsMs = rig.runs().map(Number);
-    for (const [at, startMs] of startsMs.entries())
-      expect(startMs - (startsMs[at - 5] ?? 0)).toBeGreaterThan(10_000);
   });
 
   test.for([toDirectory, toFile])(

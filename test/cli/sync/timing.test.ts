@@ -31,6 +31,7 @@ const following = async (ttlMs = 15_000) => {
     },
   });
   const written: string[] = [];
+  const startsMs: number[] = [];
   const target = {
     isCommandDue: false,
     write: (values: NamedValues) => {
@@ -50,7 +51,10 @@ const following = async (ttlMs = 15_000) => {
     client: fakeClient({ mirror: () => mirror }).client,
     patterns: ['*'],
     target: target as unknown as Target,
-    runCommand: () => Promise.resolve({ exit: 0, text: '' }),
+    runCommand: () => {
+      startsMs.push(performance.now());
+      return Promise.resolve({ exit: 0, text: '' });
+    },
     report: () => {},
     interruption: new AbortController().signal,
   });
@@ -75,7 +79,7 @@ const following = async (ttlMs = 15_000) => {
     await passes(ms);
   };
   await send({ a: 'resolved', b: 'resolved' });
-  return { written, send, outage };
+  return { written, startsMs, send, outage };
 };
 
 test('a single change and an ordinary expiry are written at once', async () => {
@@ -128,4 +132,13 @@ test("further outages neither use up the producers' time, nor start it again", a
     await send({ a: 'expired', b: 'resolved' }, 12_000);
     expect(written.at(-1)).toBe(expected);
   }
+});
+
+test("a burst stays below systemd's limit of five starts in 10 s, and its last change is applied", async () => {
+  const { written, startsMs, send } = await following();
+  for (const key of 'cdefghijklmnopqrstuvwxyz') await send({ [key]: 'resolved' }, 600);
+  await passes(10_000);
+  expect(written.at(-1)).toHaveLength(26);
+  for (const [at, startMs] of startsMs.entries())
+    expect(startMs - (startsMs[at - 5] ?? -Infinity)).toBeGreaterThan(10_000);
 });
