@@ -278,6 +278,8 @@ export type Workload =
 /** A plan that the operator starts once, at a set time, and lets run to its end. */
 export interface ScriptedRun {
   readonly atMs: number;
+  /** How long its maintenance window stays open. Absent: it has none. */
+  readonly windowMs?: number;
   /** As in a plan file. Each step targets all nodes. */
   readonly steps: readonly Readonly<Record<string, unknown>>[];
 }

@@ -146,14 +146,18 @@ export class PlannedRuns {
     this.#open = undefined;
   }
 
-  async #runScripted({ atMs, steps }: ScriptedRun, nodes: readonly KnownNode[]): Promise<void> {
+  async #runScripted({ atMs, steps, windowMs }: ScriptedRun, nodes: readonly KnownNode[]): Promise<void> {
     const { time, operations } = this.#world;
     await pause(time, this.#operator.life, Math.max(0, atMs - time.nowMs));
     const plan = compiled(
       { [planName]: { steps: steps.map((step) => ({ ...step, targets: '$nodes' })) } },
       nodes,
     );
-    await this.#run(this.#nextId(), { plan, noop: false, skip: [] });
+    const id = this.#nextId();
+    const window = windowMs !== undefined && {
+      untilMs: ((await this.#surely(() => this.#operator.client.clock())) ?? 0) + windowMs,
+    };
+    await this.#run(id, { plan, noop: false, skip: [], ...window });
     operations.add('run of a plan');
     this.#open = undefined;
   }

@@ -183,6 +183,19 @@ const forgottenOrders = (random: Random): Theme => {
   };
 };
 
+/** Nodes claim their orders within the window, and get the answers only after it has closed. */
+const lateClaims = (random: Random): Theme => ({
+  workload: { atMs: deathMs, windowMs: 4000, steps: [{ name: 'all', command: safeCommand }] },
+  aloneMs: 25_000,
+  nodeFaults: nodes.map((node) => ({
+    atMs: 0,
+    node,
+    kind: 'cut',
+    forMs: random.whole(6000, 10_000),
+    moment: { of: 'claim', skips: 0, delayMs: 0 },
+  })),
+});
+
 const themes = {
   'missed-turns': missedTurns,
   'queued-writes': queuedWrites,
@@ -197,6 +210,7 @@ const themes = {
   'leftover-work': leftoverWork,
   'forgotten-holders': forgottenHolders,
   'forgotten-orders': forgottenOrders,
+  'late-claims': lateClaims,
 } satisfies Record<string, (random: Random) => Theme>;
 
 export type FleetTheme = keyof typeof themes;
@@ -210,6 +224,7 @@ const shares: readonly (readonly [share: number, themes: readonly FleetTheme[]])
   [0.03, ['leftover-work']],
   [0.02, ['forgotten-holders']],
   [0.02, ['forgotten-orders']],
+  [0.02, ['late-claims']],
 ];
 
 /** Undefined for most seeds. */

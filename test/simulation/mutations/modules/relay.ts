@@ -20,9 +20,8 @@ export const relayMutations: readonly Mutation[] = [
     file: 'relay/orders/order-intake.ts',
     find: 'if (missed === undefined) await this.#claimed.execute(group, order, allowed, windowEndMs);',
     replace: 'if (group.size > 0) await this.#claimed.execute(group, order, allowed, undefined);',
-    relays: true,
+    relays: 'late-claims',
     quick: true,
-    likelySeed: 6,
   },
   {
     name: 'forgotten-orders-stay-open',
