@@ -7,11 +7,14 @@ import { checkAwaits } from './rules/awaits.ts';
 import { checkClaims } from './rules/claims.ts';
 import { checkExpiry } from './rules/expiry.ts';
 import { checkOrder } from './rules/linearizable.ts';
+import { checkListings } from './rules/listings.ts';
 import { checkMirrors } from './rules/mirrors.ts';
 import { checkNumbers } from './rules/numbers.ts';
 import { checkProducers } from './rules/producers.ts';
 import { checkRelays } from './rules/relays.ts';
+import { checkRemovals } from './rules/removals.ts';
 import { checkSubscriptions } from './rules/subscriptions.ts';
+import { checkWriteOrder } from './rules/write-order.ts';
 
 export interface HistoryReport {
   /** The first violation of each rule. */
@@ -22,7 +25,10 @@ export interface HistoryReport {
 const families: readonly ((evidence: Evidence, findings: Findings) => void)[] = [
   checkNumbers,
   checkOrder,
+  checkWriteOrder,
+  checkListings,
   checkExpiry,
+  checkRemovals,
   checkAwaits,
   checkSubscriptions,
   checkMirrors,

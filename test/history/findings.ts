@@ -2,10 +2,14 @@
 
 export type Rule =
   | 'linearizable'
+  | 'writes keep their order'
+  | 'complete listings'
   | 'settled once'
   | 'numbers name one thing'
   | 'numbers survive restores'
   | 'only written values'
+  | 'only requested deletions'
+  | 'no early expiry'
   | 'no expired values'
   | 'no expired stale reads'
   | 'await results'
@@ -14,6 +18,7 @@ export type Rule =
   | 'subscription order'
   | 'subscription without gaps'
   | 'complete at caught_up'
+  | 'one revision at caught_up'
   | 'caught_up arrives'
   | 'busy keys arrive'
   | 'subscriptions converge'

@@ -59,7 +59,7 @@ export interface HistoryError {
 }
 
 interface Asked {
-  /** The client, for messages only. Operations are ordered by their call and return times alone. */
+  /** Requests with the same number are sent by one client. */
   readonly client: number;
   /** In virtual time, or in real time if the processes are real. */
   readonly callMs: number;
@@ -67,6 +67,8 @@ interface Asked {
   readonly returnMs?: number | undefined;
   /** The relay that was asked. Absent: the program used the library. */
   readonly relay?: string;
+  /** A server may have refused it temporarily, so that the client sent it again after later requests. */
+  readonly mayBeDeferred?: boolean;
 }
 
 /** One write, one linearizable read, or a batch of writes that happen together or not at all. */
@@ -106,6 +108,11 @@ export interface HistoryRead extends Asked {
   readonly how: 'list' | 'stale get' | 'cached get' | 'cached await';
   readonly returnMs: number;
   readonly output: readonly HistoryFuture[];
+  /** A listing's pattern. Absent: all keys. */
+  readonly pattern?: string;
+  /** A listing's page covers the keys after `after`, up to and including `next`. Absent: no bound. */
+  readonly after?: string | undefined;
+  readonly next?: string | undefined;
 }
 
 export interface HistoryAwait extends Asked {

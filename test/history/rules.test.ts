@@ -7,9 +7,12 @@ import {
   cached,
   caughtUp,
   deleted,
+  deletion,
   event,
+  expiry,
   fault,
   got,
+  listed,
   mirror,
   put,
   putBoth,
@@ -46,6 +49,11 @@ const lastOfA = value('a', 3, 204);
 const flooded: History = [...writes, ...flood.map((one, at) => put(30 + 2 * at, one)), put(500, lastOfA)];
 const floodEvents = flood.map((one) => event(600, one));
 
+/** Writes that are all answered at 50. */
+const pipelined = (...sent: readonly ReturnType<typeof put>[]): History =>
+  sent.map((write) => ({ ...write, returnMs: 50 }));
+const refused = { ...put(20, a3), output: { error: 'QUOTA_EXCEEDED' } };
+
 const living = { kind: 'producer', key: 'a', graceMs: 5000, awayMs: 1000 } as const;
 const dead = { ...living, diedMs: 0 };
 const readAt = (callMs: number, output: HistorySeen): History[number] => ({
@@ -73,6 +81,12 @@ const cases: Readonly<
   Record<Rule, readonly (readonly [title: string, correct: History, corrupted: History])[]>
 > = {
   linearizable: [
+    ['an acknowledged write is lost', [...writes, got(30, a3)], [...writes, got(30, { key: 'a' })]],
+    [
+      'a refused write takes effect',
+      [put(0, a1), refused, got(30, a1), got(40, a1)],
+      [put(0, a1), refused, got(30, a3)],
+    ],
     ['a read misses an acknowledged write', [...writes, got(30, a3)], [...writes, got(30, a1)]],
     [
       'a relay does not mark an old answer',
@@ -88,6 +102,44 @@ const cases: Readonly<
       'a snapshot lacks an acknowledged write',
       [...restored, put(200, afresh(900, 1000)), got(210, afresh(900, 1000))],
       [...restored, got(200, { key: 'b' })],
+    ],
+  ],
+  'writes keep their order': [
+    [
+      'two writes of a key are swapped',
+      pipelined(put(0, a1), put(10, a3)),
+      pipelined(put(0, a3), put(10, a1)),
+    ],
+    [
+      'writes of two keys are swapped, and are of one client',
+      pipelined({ ...put(0, b2), client: 2 }, put(10, a1), put(20, a3)),
+      pipelined(put(0, b2), put(10, a1), put(20, a3)),
+    ],
+    [
+      'a write is overtaken that no server has refused',
+      pipelined({ ...put(0, b2), mayBeDeferred: true }, put(10, a1), put(20, a3)),
+      pipelined(put(0, b2), { ...put(10, a1), mayBeDeferred: true }, put(20, a3)),
+    ],
+  ],
+  'complete listings': [
+    ['a value is outdated', [...writes, listed(20, [a1, b2])], [...writes, listed(30, [a1, b2])]],
+    ['a key is omitted', [...writes, listed(10, [a1])], [...writes, listed(15, [a1])]],
+    [
+      'a deleted key is listed',
+      [...writes, deleted(30, 'b', 4), listed(40, [a3])],
+      [...writes, deleted(30, 'b', 4), listed(40, [a3, b2])],
+    ],
+    ['half of a batch is shown', [...batched, listed(30, [a4, b4])], [...batched, listed(30, [a3, b4])]],
+    [
+      'a key falls between two pages',
+      [...writes, listed(30, [a3], { next: 'a' }), listed(40, [b2], { after: 'a' })],
+      [...writes, listed(30, [a3], { next: 'b' }), listed(40, [], { after: 'b' })],
+    ],
+    ['keys are out of order', [...writes, listed(30, [a3, b2])], [...writes, listed(30, [b2, a3])]],
+    [
+      'a key does not match',
+      [...writes, listed(30, [b2], { pattern: 'b' })],
+      [...writes, listed(30, [a3, b2], { pattern: 'b' })],
     ],
   ],
   'settled once': [
@@ -118,6 +170,30 @@ const cases: Readonly<
   ],
   'only written values': [
     ['a value is shown before it is written', [...writes, staleGet(30, a3)], [...writes, staleGet(5, a3)]],
+  ],
+  'only requested deletions': [
+    [
+      'nobody has deleted the key',
+      [...writes, deleted(30, 'b', 4), subscription(0, [deletion(31, 'b', 4)], ['b'])],
+      [...writes, subscription(0, [deletion(31, 'b', 4)], ['b'])],
+    ],
+    [
+      'a deletion is reported before its request',
+      [...writes, deleted(30, 'b', 4), subscription(0, [deletion(31, 'b', 4)], ['b'])],
+      [...writes, deleted(40, 'b', 4), subscription(0, [deletion(31, 'b', 4)], ['b'])],
+    ],
+  ],
+  'no early expiry': [
+    [
+      'the TTL has not ended',
+      [put(0, lease), subscription(0, [expiry(1000, lease)])],
+      [put(0, lease), subscription(0, [expiry(900, lease)])],
+    ],
+    [
+      'the value has no TTL',
+      [put(0, lease), subscription(0, [expiry(1000, value('a', 1, 2))])],
+      [put(0, a1), subscription(0, [expiry(1000, value('a', 1, 2))])],
+    ],
   ],
   'no expired values': [
     ['a cache serves it', [put(0, lease), cached(900, lease)], [put(0, lease), cached(1200, lease)]],
@@ -153,6 +229,16 @@ const cases: Readonly<
     ],
   ],
   'awaits for many': [
+    [
+      'one of two values is outdated',
+      [...batched, awaited(40, [a4, b4], { atLeast: 2 })],
+      [...batched, awaited(40, [a3, b4], { atLeast: 2 })],
+    ],
+    [
+      'both values are outdated',
+      [...batched, awaited(30, [a3, b2], { atLeast: 2 })],
+      [...batched, awaited(40, [a3, b2], { atLeast: 2 })],
+    ],
     [
       'a key with a value is omitted',
       [...writes, awaited(5, [a1], { isMany: true })],
@@ -226,6 +312,26 @@ const cases: Readonly<
       'a key is missing that is deleted only later',
       [...writes, deleted(40, 'b', 4), subscription(30, [event(45, a3), caughtUp(46, 4)])],
       [...writes, deleted(40, 'b', 4), subscription(30, [event(31, a3), caughtUp(32, 3)])],
+    ],
+  ],
+  'one revision at caught_up': [
+    [
+      'the reader has half of a batch, whose other half was replaced',
+      [
+        ...batched,
+        put(35, value('a', 4, 5)),
+        subscription(25, [event(26, b2), event(26, a3), event(40, a4), event(40, b4), caughtUp(41, 4)]),
+      ],
+      [
+        ...batched,
+        put(35, value('a', 4, 5)),
+        subscription(25, [event(26, b2), event(26, a3), event(40, b4), caughtUp(41, 4)]),
+      ],
+    ],
+    [
+      'a value is ahead of the position',
+      [...writes, subscription(15, [event(30, b2), event(30, a3), caughtUp(31, 3)])],
+      [...writes, subscription(15, [event(30, b2), event(30, a3), caughtUp(31, 2)])],
     ],
   ],
   'caught_up arrives': [
@@ -372,6 +478,11 @@ const cases: Readonly<
     ['it is valid beyond its TTL', [won(0, 'db1', 1)], [{ ...won(0, 'db1', 1), validForMs: 1001 }]],
   ],
   'fencing numbers grow': [
+    [
+      'a former holder wins with its old number',
+      [won(0, 'db1', 1), won(2000, 'db2', 2), won(4000, 'db1', 3)],
+      [won(0, 'db1', 1), won(2000, 'db2', 2), won(4000, 'db1', 1)],
+    ],
     [
       'a number is used again after a restore',
       [...restored, won(50, 'db1', 5), won(200, 'db2', 900)],

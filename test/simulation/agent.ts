@@ -20,6 +20,7 @@ import { agentRealm, nameOf } from './agent-policies.ts';
 import { clientEnvironment } from './client-environment.ts';
 import type { StateChecks } from './checks/index.ts';
 import { Life, type VirtualTime } from './clock.ts';
+import { noticingDeferrals } from './deferrals.ts';
 import { beginManyAwait } from './many-awaits.ts';
 import type { AgentPlan, Plan } from './plan.ts';
 import type { Random } from './random.ts';
@@ -87,6 +88,7 @@ export class Agent {
   #client: Client | undefined;
   #inFlight = 0;
   #closing = false;
+  #lastDeferralMs = -Infinity;
   /** Set after the healing: the agent begins no new requests. */
   quiet = false;
   /** How often the agent was notified that it is revoked. */
@@ -136,6 +138,7 @@ export class Agent {
     this.#life = life;
     this.#operations.lives += 1;
     const { timeoutMs, sessionGraceMs } = this.plan;
+    const codec = this.plan.json === true ? jsonCodec : protobufCodec;
     const client = new Client(
       {
         endpoints: world.endpoints,
@@ -150,13 +153,10 @@ export class Agent {
             this.#closedByCluster(life, state.error);
         },
       },
-      clientEnvironment(
-        world.network,
-        this.id,
-        life,
-        this.#random,
-        this.plan.json === true ? jsonCodec : protobufCodec,
-      ),
+      {
+        ...clientEnvironment(world.network, this.id, life, this.#random, codec),
+        codec: noticingDeferrals(codec, () => (this.#lastDeferralMs = world.time.nowMs)),
+      },
     );
     this.#client = client;
     for (let count = 0; count < this.plan.subscriptions; count += 1) this.subscriptions.begin(life, client);
@@ -338,6 +338,7 @@ export class Agent {
         if (result === undefined) throw new Error('a write without a result');
         record.returnMs = this.#world.time.nowMs;
         record.output = writtenOf(result);
+        record.mayBeDeferred = this.#lastDeferralMs >= record.callMs;
         this.#operations.saw(key, result);
         this.#call(
           `was answered ${kind} ${key}: generation ${result.generation} ${result.state} @${result.revision}`,
@@ -385,6 +386,7 @@ export class Agent {
       ({ results }) => {
         record.returnMs = this.#world.time.nowMs;
         record.output = results.map(writtenOf);
+        record.mayBeDeferred = this.#lastDeferralMs >= record.callMs;
         this.#call(`was answered batch @${results.map(({ revision }) => revision).join(', ')}`);
       },
       (error) => {
@@ -401,13 +403,15 @@ export class Agent {
     for (const future of futures) this.#operations.saw(future.key, future);
   }
 
-  #recordRead(how: 'list' | 'stale get', callMs: number, futures: readonly Future[]): void {
+  #recordRead(
+    read: Pick<Recorded<'read'>, 'how' | 'callMs' | 'pattern' | 'next'>,
+    futures: readonly Future[],
+  ): void {
     const { history, time } = this.#world;
     history.push({
       kind: 'read',
-      how,
+      ...read,
       client: this.id,
-      callMs,
       returnMs: time.nowMs,
       output: futuresOf(futures),
     });
@@ -434,7 +438,7 @@ export class Agent {
         record.output = seenOf(future);
         this.#call(`was answered get ${key}: ${future?.state ?? 'absent'} @${future?.revision ?? 0}`);
         if (future === undefined) return;
-        if (stale) this.#recordRead('stale get', record.callMs, [future]);
+        if (stale) this.#recordRead({ how: 'stale get', callMs: record.callMs }, [future]);
         this.saw([future]);
       },
       () => undefined,
@@ -449,8 +453,8 @@ export class Agent {
       life,
       'list',
       client.list('k/**', { limit: this.#random.whole(1, 20), values, ...this.#options(life) }),
-      ({ futures }) => {
-        this.#recordRead('list', callMs, futures);
+      ({ futures, next }) => {
+        this.#recordRead({ how: 'list', callMs, pattern: 'k/**', next }, futures);
         this.saw(futures.filter(({ state }) => values || state !== 'resolved'));
       },
       () => undefined,

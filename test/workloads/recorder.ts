@@ -1,6 +1,6 @@
 /** Sends requests through the library, and records them with their answers. */
 import { FuturestoreError } from '../../src/client/index.ts';
-import type { Client, Future, Operation, OperationResult } from '../../src/client/index.ts';
+import type { Client, Future, ListPage, Operation, OperationResult } from '../../src/client/index.ts';
 import type { HistoryError, HistoryRecord, HistorySeen, HistoryWrite } from '../history/index.ts';
 import { futuresOf, historyOf, seenOf, writtenOf, type Recorded } from './records.ts';
 
@@ -47,6 +47,8 @@ export class Recorder {
   readonly client: Client;
   /** The client's number in the history. */
   readonly id: number;
+  /** Identifies the connection of the last acknowledged write. A new one may defer writes until it has a session. */
+  #provenConnection: object | undefined;
 
   constructor(stage: Stage, client: Client, id: number) {
     this.stage = stage;
@@ -68,9 +70,13 @@ export class Recorder {
         ? { ...asked, kind: only.kind, key: only.key, input: only }
         : { ...asked, kind: 'batch', input: inputs };
     history.push(record);
+    const provenConnection = this.#provenConnection;
     try {
       const { results } = await this.client.batch(operations, { timeoutMs });
       record.returnMs = nowMs();
+      const { state } = this.client;
+      this.#provenConnection = state.kind === 'connected' ? state.server : undefined;
+      record.mayBeDeferred = provenConnection === undefined || provenConnection !== this.#provenConnection;
       const written = results.map(writtenOf);
       if (record.kind === 'batch') record.output = written;
       else record.output = written[0] ?? 'unknown';
@@ -99,19 +105,23 @@ export class Recorder {
     return seen;
   }
 
-  /** Records each listed future as a read, so that the listing must be linearizable too. */
-  async list(pattern: string): Promise<void> {
+  /** Also records each future that is listed in full as a read, so that it must be linearizable. */
+  async list(pattern: string, limit = 100): Promise<void> {
     const { history, nowMs } = this.stage;
-    const callMs = nowMs();
-    for await (const future of this.client.listAll(pattern, { values: true, timeoutMs: patientMs }))
-      history.push({
-        kind: 'get',
-        client: this.id,
-        key: future.key,
-        output: seenOf(future),
-        callMs,
-        returnMs: nowMs(),
+    for (let after: string | undefined = ''; after !== undefined;) {
+      const callMs = nowMs();
+      const { futures, next }: ListPage = await this.client.list(pattern, {
+        after,
+        limit,
+        values: true,
+        timeoutMs: patientMs,
       });
+      const asked = { client: this.id, callMs, returnMs: nowMs() };
+      history.push({ ...asked, kind: 'read', how: 'list', pattern, after, next, output: futuresOf(futures) });
+      for (const future of futures.filter(({ sensitive }) => !sensitive))
+        history.push({ ...asked, kind: 'get', key: future.key, output: seenOf(future) });
+      after = next;
+    }
   }
 
   /** Waits without a time limit. Returns undefined if the await has failed. */

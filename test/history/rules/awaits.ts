@@ -1,6 +1,7 @@
 /** An await returns enough values of the keys and generations that it asked for, and it ends once these exist. Counts awaits. */
 import { mayRemoveValue, type Evidence } from '../evidence.ts';
 import type { Findings } from '../findings.ts';
+import { checkMoment } from '../moments.ts';
 import { recordsOf, type HistoryAwait, type HistoryFuture } from '../records.ts';
 import type { Version } from '../timeline.ts';
 
@@ -22,36 +23,6 @@ const resultProblem = (asked: HistoryAwait, futures: readonly HistoryFuture[]): 
 
 const isLastingValue = (version: Version | undefined): version is Version =>
   version?.state === 'resolved' && !version.mayLapse;
-
-/** There must be a revision, between the request and its answer, at which the returned keys had these values and no other key had one. */
-const checkMany = (
-  evidence: Evidence,
-  findings: Findings,
-  asked: HistoryAwait,
-  futures: readonly HistoryFuture[],
-): void => {
-  const era = evidence.eras.ofAnswer(asked);
-  if (era === undefined) return findings.undecided('awaits for many');
-  const timeline = evidence.timeline(era);
-  const { callMs, returnMs = Infinity } = asked;
-  const shown = new Map(futures.map(({ key, seen }) => [key, seen.state === 'absent' ? 0 : seen.revision]));
-  const first = Math.max(timeline.reachedBefore(callMs), ...shown.values());
-  const replaced = [...shown].map(([key, revision]) => timeline.after(key, revision)?.revision ?? Infinity);
-  const end = Math.min(timeline.notReachedAt(returnMs), ...replaced);
-  const omitted = asked.keys.filter((key) => !shown.has(key));
-  const changes = omitted.flatMap((key) => timeline.of(key).map(({ revision }) => revision));
-  const moments = [first, ...changes].filter((revision) => revision >= first && revision < end);
-  const hasMoment = (keys: readonly string[]): boolean =>
-    moments.some((revision) => !keys.some((key) => isLastingValue(timeline.upTo(key, revision))));
-  if (hasMoment(omitted)) return findings.judged('awaits for many');
-  if (hasMoment(omitted.filter((key) => !evidence.mayHaveUnseen(key, returnMs, mayRemoveValue))))
-    return findings.undecided('awaits for many');
-  const names = [...shown].map(([key, revision]) => `${key}@${revision}`).join(', ');
-  findings.judged(
-    'awaits for many',
-    `${describe(asked)} returned ${names}, but at no revision from ${first} to before ${end} were these all that had values`,
-  );
-};
 
 /**
  * A program that awaits the generation after one that it has seen wants the next value. A value that was published after its request is
@@ -91,6 +62,16 @@ export const checkAwaits = (evidence: Evidence, findings: Findings): void => {
     const { output } = asked;
     if (output === 'open' || 'error' in output) continue;
     findings.judged('await results', resultProblem(asked, output));
-    if (asked.isMany === true) checkMany(evidence, findings, asked, output);
+    // An answer with one key is judged as a read, in linearizable.ts.
+    if (asked.isMany !== true && output.length < 2) continue;
+    checkMoment(evidence, findings, {
+      rule: 'awaits for many',
+      name: describe(asked),
+      asked,
+      futures: output,
+      covers: () => (asked.isMany === true ? asked.keys : []),
+      belongs: isLastingValue,
+      removes: mayRemoveValue,
+    });
   }
 };

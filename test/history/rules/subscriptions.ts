@@ -1,6 +1,6 @@
 /**
  * A subscription delivers changes of its keys in the order of their revisions, each at most once. It skips a version only if that was
- * replaced. At `caught_up`, the reader has every key that existed throughout. However slow the reader is, it gets `caught_up` and
+ * replaced. At `caught_up`, the reader has the state of that revision. However slow the reader is, it gets `caught_up` and
  * every busy key, and in the end it has the latest state. Whether each version is true is judged in numbers.ts.
  */
 import { isDeletion, type Evidence } from '../evidence.ts';
@@ -77,6 +77,7 @@ class Pass {
     this.#isCaughtUp = true;
     this.#findings.judged('caught_up arrives');
     this.passed(revision, atMs);
+    for (const key of this.#selection.keys) this.#checkExact(key, revision, atMs);
     if (this.#from > 0) return;
     for (const key of this.#selection.keys) this.#checkPresent(key, atMs);
   }
@@ -170,6 +171,22 @@ class Pass {
         this.#findings.undecided('busy keys arrive');
       else this.#findings.judged('busy keys arrive', waited(`${key}, which had changed before them`));
     }
+  }
+
+  #checkExact(key: string, revision: number, atMs: number): void {
+    const rule = 'one revision at caught_up';
+    const actual = this.#timeline.upTo(key, revision);
+    const shown = this.#view.get(key);
+    if (shown === undefined && (actual?.revision ?? 0) <= this.#from) return;
+    if (shown?.revision === actual?.revision || (this.#lacks(key) && actual?.state === 'deleted'))
+      return this.#findings.judged(rule);
+    if (this.#lacks(key) && this.#evidence.mayHaveUnseen(key, atMs, isDeletion))
+      return this.#findings.undecided(rule);
+    this.#findings.judged(
+      rule,
+      `${this.#name} caught up to revision ${revision} with ${key} at ${shown?.revision ?? 'none'}, ` +
+        `but the store had it at ${actual?.revision ?? 'none'}`,
+    );
   }
 
   #checkPresent(key: string, atMs: number): void {

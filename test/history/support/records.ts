@@ -118,6 +118,18 @@ export const staleGet = (callMs: number, shown: Value): HistoryRead => ({
   output: [futureOf(shown)],
 });
 
+export const listed = (
+  callMs: number,
+  shown: readonly Value[],
+  more: Partial<HistoryRead> = {},
+): HistoryRead => ({
+  ...asked(callMs),
+  kind: 'read',
+  how: 'list',
+  output: shown.map(futureOf),
+  ...more,
+});
+
 export const cached = (callMs: number, shown: Value): HistoryRead => ({
   ...staleGet(callMs, shown),
   how: 'cached get',
@@ -143,6 +155,21 @@ export const event = (atMs: number, shown: Value): HistoryEvent => ({
   atMs,
   revision: shown.revision,
   ...futureOf(shown),
+});
+
+export const expiry = (atMs: number, { key, generation, revision }: Value): HistoryEvent => ({
+  kind: 'future',
+  atMs,
+  key,
+  revision,
+  seen: { state: 'expired', generation, revision },
+});
+
+export const deletion = (atMs: number, key: string, revision: number): HistoryEvent => ({
+  kind: 'deleted',
+  atMs,
+  key,
+  revision,
 });
 
 export const caughtUp = (atMs: number, revision: number, clusterId = 'first'): HistoryEvent => ({
