@@ -8,6 +8,7 @@ const outages = [
   'one gateway overloaded',
   'no majority',
   'all servers down',
+  'all disks hung',
   'handovers',
   'rolling restarts',
 ] as const;

@@ -1,5 +1,5 @@
 /** Programs that declare a tied future and never settle it, and a watcher that reads these futures. The history checker judges them. */
-import { FuturestoreError } from '../../../src/client/index.ts';
+import { FuturestoreError, resolveOperation } from '../../../src/client/index.ts';
 import type { HistoryProducer, Rule } from '../../history/index.ts';
 import { Recorder } from '../../workloads/index.ts';
 import { hold, pause, startProgram, type Program } from '../programs.ts';
@@ -69,6 +69,12 @@ export class Producers {
       ),
     );
     return producer;
+  }
+
+  /** A write of a bystander. */
+  startWrite(): void {
+    const write = resolveOperation(`producers/bystander-${this.#count}`, 'written');
+    hold(this.#world.programs, 'producers', this.#watcher.write([write]));
   }
 
   /** Kills its process. Returns the record for the history, unless it has not declared its future. */

@@ -78,6 +78,15 @@ class Outages {
         await this.#sleep(forMs);
         peers.unblockAll();
         return record(beginMs, electionMs);
+      case 'all disks hung':
+        for (const { disk } of machines) disk.hungUntilMs = beginMs + graceMs + forMs;
+        // Servers notice a hung disk only when they write.
+        this.#producers.startWrite();
+        // No server could have recorded an earlier return of the living producer.
+        await this.#sleep(graceMs + this.#random.whole(graceMs, forMs));
+        agentNetwork.unblockAll();
+        await this.#sleep(beginMs + graceMs + forMs - time.nowMs);
+        return record(beginMs, electionMs);
       case 'all servers down':
         for (const machine of machines) machine.crash({ silent: false, keepSome: true });
         agentNetwork.unblockAll();

@@ -18,6 +18,14 @@ export const sessionMutations: readonly Mutation[] = [
     needs: ['hasProducersSequel'],
   },
   {
+    name: 'grace-runs-while-disks-hang',
+    rule: 'A grace period is paused while no write can commit.',
+    file: 'store/server/components.ts',
+    find: ' && !this.health.isCommitOverdue',
+    replace: '',
+    needs: ['hasProducersSequel'],
+  },
+  {
     name: 'overload-never-ends',
     rule: 'Grace periods run again when no handshakes are queued.',
     file: 'store/server/agents/overload.ts',
