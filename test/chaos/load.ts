@@ -115,6 +115,8 @@ export class Load {
       ...loadProfile(this.#options.profile),
       ...(endpoints !== undefined && { endpoints }),
       name: `chaos-${name}`,
+      // The site's sealed values are not really encrypted.
+      asStored: true,
       connectTimeoutMs: 2_000,
       sessionGraceMs: 600_000,
       onStateChange: (state) => {
@@ -149,7 +151,7 @@ export class Load {
       name,
       services: 500,
       serviceBytes: 2000,
-      renewals: 10,
+      renewals: 5,
       slowReaderMs: 20,
       writer: this.#connect('writer'),
       reader: this.#connect('reader'),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { Eras } from './eras.ts';
 import { append } from './lists.ts';
 import { isOperation, recordsOf } from './records.ts';
-import type { History, HistoryOperation, HistoryRest, HistoryWrite } from './records.ts';
+import type { History, HistoryFault, HistoryOperation, HistoryRest, HistoryWrite } from './records.ts';
 import { allSightings, writesOf, type KeyWrite, type Sighting } from './sightings.ts';
 import { Timeline, Versions } from './timeline.ts';
 
@@ -26,6 +26,7 @@ export class Evidence {
   readonly tolerances: Tolerances;
   readonly eras: Eras;
   readonly operations: readonly HistoryOperation[];
+  readonly faults: readonly HistoryFault[];
   readonly rest: HistoryRest | undefined;
   readonly #writes = new Map<string, KeyWrite[]>();
   /** The writes whose revision is in no timeline. */
@@ -37,6 +38,7 @@ export class Evidence {
     this.tolerances = tolerances;
     this.eras = new Eras(history);
     this.operations = history.filter(isOperation);
+    this.faults = recordsOf(history, 'fault');
     this.rest = recordsOf(history, 'rest').at(-1);
     for (const write of this.operations.flatMap(writesOf)) {
       append(this.#writes, write.input.key, write);

@@ -143,6 +143,8 @@ interface Reader {
   readonly client: number;
   readonly patterns: readonly string[];
   readonly callMs: number;
+  /** What a narrow link adds to the time that a message is under way. */
+  readonly linkMs?: number;
   /** When the program stopped reading. */
   readonly endMs?: number;
 }
@@ -170,17 +172,25 @@ export interface HistoryMirror extends Reader {
   readonly states: readonly HistoryMirrorState[];
 }
 
-/** A claim that was reported as won. No program of a history deletes a claimed key. */
+/** A claim that was reported as won. Only its holder deletes a claimed key. */
 export interface HistoryClaim extends Asked {
   readonly kind: 'claim';
   readonly key: string;
   readonly name: string;
-  readonly ttlMs: number;
+  readonly ttlMs: number | undefined;
   readonly returnMs: number;
   readonly generation?: number | undefined;
   readonly validForMs?: number | undefined;
   /** Only if it is by the history's clock. Unlike `validForMs`, it stays exact if the program is slow to take the answer. */
   readonly validUntilMs?: number | undefined;
+}
+
+/** A holder stops relying on its claim, and asks to delete the key. */
+export interface HistoryRelease {
+  readonly kind: 'release';
+  readonly key: string;
+  readonly name: string;
+  readonly callMs: number;
 }
 
 /** A program that has declared a tied future, which nobody settles. Reads of the key show whether it was reported as lost. */
@@ -233,6 +243,7 @@ export type HistoryRecord =
   | HistorySubscription
   | HistoryMirror
   | HistoryClaim
+  | HistoryRelease
   | HistoryProducer
   | HistoryFault
   | HistoryRestore

@@ -22,6 +22,7 @@ import {
   rested,
   staleGet,
   subscription,
+  substitute,
   tolerances,
   value,
   won,
@@ -47,12 +48,17 @@ const afresh = (generation: number, revision: number): ReturnType<typeof value> 
 const flood = Array.from({ length: 200 }, (_, at) => value('b', at + 2, at + 4));
 const lastOfA = value('a', 3, 204);
 const flooded: History = [...writes, ...flood.map((one, at) => put(30 + 2 * at, one)), put(500, lastOfA)];
-const floodEvents = flood.map((one) => event(600, one));
+const floodEvents = flood.map((one, at) => event(600 + at, one));
+const lateReader = subscription(25, [event(26, b2), event(26, a3), ...floodEvents, caughtUp(800, 203)]);
 
 /** Writes that are all answered at 50. */
 const pipelined = (...sent: readonly ReturnType<typeof put>[]): History =>
   sent.map((write) => ({ ...write, returnMs: 50 }));
 const refused = { ...put(20, a3), output: { error: 'QUOTA_EXCEEDED' } };
+
+const nextLease = value('a', 2, 2, 1000);
+const endless = { ...won(0, 'db1', 1), ttlMs: undefined, validForMs: undefined };
+const released = (callMs: number): History[number] => ({ kind: 'release', key: 'lock', name: 'db1', callMs });
 
 const living = { kind: 'producer', key: 'a', graceMs: 5000, awayMs: 1000 } as const;
 const dead = { ...living, diedMs: 0 };
@@ -185,6 +191,16 @@ const cases: Readonly<
   ],
   'no early expiry': [
     [
+      'the value was replaced in time',
+      [put(0, lease), put(1100, nextLease), subscription(0, [expiry(1500, lease)])],
+      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1500, lease)])],
+    ],
+    [
+      'its replacement is still valid',
+      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1900, lease)])],
+      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1800, lease)])],
+    ],
+    [
       'the TTL has not ended',
       [put(0, lease), subscription(0, [expiry(1000, lease)])],
       [put(0, lease), subscription(0, [expiry(900, lease)])],
@@ -196,6 +212,11 @@ const cases: Readonly<
     ],
   ],
   'no expired values': [
+    [
+      'it is later than a narrow link explains',
+      [put(0, lease), { ...subscription(0, [event(2100, lease)]), linkMs: 1000 }],
+      [put(0, lease), { ...subscription(0, [event(2300, lease)]), linkMs: 1000 }],
+    ],
     ['a cache serves it', [put(0, lease), cached(900, lease)], [put(0, lease), cached(1200, lease)]],
     [
       'a slow reader gets it',
@@ -269,6 +290,30 @@ const cases: Readonly<
   ],
   'subscription order': [
     [
+      'a later version takes the place of a value that is still valid',
+      [
+        put(0, lease),
+        put(500, nextLease),
+        subscription(0, [substitute(1000, lease, nextLease), caughtUp(1000, 1)]),
+      ],
+      [put(0, lease), put(500, nextLease), subscription(0, [substitute(900, lease, nextLease)])],
+    ],
+    [
+      'a key goes back after a later version',
+      [
+        put(0, lease),
+        put(500, nextLease),
+        put(600, a4),
+        subscription(0, [substitute(1000, lease, a4), event(1001, a4)]),
+      ],
+      [
+        put(0, lease),
+        put(500, nextLease),
+        put(600, a4),
+        subscription(0, [substitute(1000, lease, a4), event(1001, nextLease)]),
+      ],
+    ],
+    [
       'changes are swapped',
       [...writes, subscription(30, [event(31, b2), event(32, a3)])],
       [...writes, subscription(30, [event(31, a3), event(32, b2)])],
@@ -335,6 +380,11 @@ const cases: Readonly<
     ],
   ],
   'caught_up arrives': [
+    [
+      'no fault has interrupted the reader',
+      [...flooded, fault(695, 700, false), lateReader],
+      [...flooded, fault(0, 5, false), lateReader],
+    ],
     [
       'a slow reader gets only changes',
       [...flooded, subscription(25, [event(26, b2), event(26, a3), caughtUp(26, 3), ...floodEvents])],
@@ -462,6 +512,11 @@ const cases: Readonly<
     ],
   ],
   'one claim holder': [
+    [
+      'a second one wins before the release',
+      [endless, released(5000), won(6000, 'db2', 2)],
+      [endless, released(7000), won(6000, 'db2', 2)],
+    ],
     [
       'a second one wins too early',
       [won(0, 'db1', 1), won(1000, 'db2', 2)],

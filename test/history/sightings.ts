@@ -86,6 +86,7 @@ const written = (write: KeyWrite, origin: Origin): Sighting[] => {
 function* sightingsOf(source: HistoryRecord, eras: Eras): Generator<Sighting> {
   switch (source.kind) {
     case 'claim':
+    case 'release':
     case 'producer':
     case 'fault':
     case 'restore':

@@ -23,6 +23,7 @@ import type { AgentNetwork } from './agent-network.ts';
 import { Life, MachineClock, type VirtualTime } from './clock.ts';
 import { Disk } from './disk.ts';
 import type { PeerNetwork } from './peer-network.ts';
+import { watchForPlaintext } from './checks/index.ts';
 import { fileLimitsOf } from './limits.ts';
 import type { Plan, ServerPlan } from './plan.ts';
 import type { Random } from './random.ts';
@@ -181,6 +182,13 @@ export class Machine {
       disk: this.disk.memory,
       makeDiskId: () => this.#random.bytes(16),
     });
+    if (plan.readers !== undefined)
+      watchForPlaintext(opened, () =>
+        world.fail(
+          'sensitive values',
+          `server ${this.id} writes a value to its disk that lacks the protection of its key`,
+        ),
+      );
     const storage = world.wrapStorage(this, opened);
     const { diskId } = opened.recovered;
     const environment = this.clock.environment(life, this.#random);

@@ -24,7 +24,7 @@ export class SubscriptionLog {
 
   constructor(
     history: HistoryRecord[],
-    start: Pick<Recorded<'subscription'>, 'client' | 'patterns' | 'callMs' | 'from'>,
+    start: Pick<Recorded<'subscription'>, 'client' | 'patterns' | 'callMs' | 'from' | 'linkMs'>,
   ) {
     this.#record = { kind: 'subscription', ...start, events: this.#events };
     history.push(this.#record);
@@ -44,11 +44,16 @@ export class SubscriptionLog {
 
 /** `pauseMs`: the reader's work for each event. `isBrief`: it leaves at `caught_up`. */
 export const followSubscription = (
-  { stage, client, id }: Recorder,
+  { stage, client, id, linkMs }: Recorder,
   pattern: string,
   { pauseMs = 0, isBrief = false }: { readonly pauseMs?: number; readonly isBrief?: boolean } = {},
 ): Follower => {
-  const log = new SubscriptionLog(stage.history, { client: id, patterns: [pattern], callMs: stage.nowMs() });
+  const log = new SubscriptionLog(stage.history, {
+    client: id,
+    linkMs,
+    patterns: [pattern],
+    callMs: stage.nowMs(),
+  });
   const subscription = client.subscribe(pattern);
   const shown = new Set<string>();
   const read = async (): Promise<void> => {
@@ -83,12 +88,12 @@ const differences = (
  * also sees what the mirror keeps during an outage.
  */
 export const followMirror = (
-  { stage, client, id }: Recorder,
+  { stage, client, id, linkMs }: Recorder,
   patterns: readonly string[],
   { pauseMs = 0, pollMs }: { readonly pauseMs?: number; readonly pollMs?: number } = {},
 ): Follower => {
   const states: HistoryMirrorState[] = [];
-  stage.history.push({ kind: 'mirror', client: id, patterns, callMs: stage.nowMs(), states });
+  stage.history.push({ kind: 'mirror', client: id, linkMs, patterns, callMs: stage.nowMs(), states });
   const mirror = client.mirror(patterns);
   let held: ReadonlyMap<string, Future> = new Map();
   const record = ({ values, position }: MirrorState): void => {

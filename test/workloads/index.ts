@@ -11,5 +11,6 @@ export { futuresOf, historyOf, seenOf, writtenOf, type Recorded } from './record
 export { followMirror, followSubscription, SubscriptionLog, type Follower } from './followers.ts';
 export type { RelayPort } from './relay-recorder.ts';
 export { nowMs, realStage, realTolerances, relayAt } from './real.ts';
+export { carelessMark } from './registry.ts';
 export { rest } from './rest.ts';
 export { Site, siteRules } from './site.ts';

@@ -31,12 +31,12 @@ const refusals: ReadonlySet<string> = new Set([
 const unknownOutcomes: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'CONNECTION_CLOSED', 'CANCELLED']);
 
 /** `unsent`: certainly no server got the request. Throws an error that no fault explains. */
-const outcomeOf = (error: unknown): HistoryError | 'unknown' | 'unsent' => {
+const outcomeOf = (error: unknown, expectedCode?: string): HistoryError | 'unknown' | 'unsent' => {
   if (!(error instanceof FuturestoreError)) throw error;
   if ('mayHaveHappened' in error) return error.mayHaveHappened === true ? 'unknown' : 'unsent';
   if (error.code === 'UNAVAILABLE') return 'unsent';
   if (unknownOutcomes.has(error.code)) return 'unknown';
-  if (refusals.has(error.code)) return { error: error.code };
+  if (refusals.has(error.code) || error.code === expectedCode) return { error: error.code };
   throw error;
 };
 
@@ -47,19 +47,23 @@ export class Recorder {
   readonly client: Client;
   /** The client's number in the history. */
   readonly id: number;
+  /** What a narrow link adds to the time that a message is under way. */
+  readonly linkMs: number;
   /** Identifies the connection of the last acknowledged write. A new one may defer writes until it has a session. */
   #provenConnection: object | undefined;
 
-  constructor(stage: Stage, client: Client, id: number) {
+  constructor(stage: Stage, client: Client, id: number, linkMs = 0) {
     this.stage = stage;
     this.client = client;
     this.id = id;
+    this.linkMs = linkMs;
   }
 
-  /** One write, or a batch. Returns undefined unless it was acknowledged. */
+  /** One write, or a batch. Returns undefined unless it was acknowledged. `expectedCode`: an unusual refusal that it may get. */
   async write(
     operations: readonly Operation[],
     timeoutMs = patientMs,
+    expectedCode?: string,
   ): Promise<readonly OperationResult[] | undefined> {
     const { history, nowMs } = this.stage;
     const inputs = operations.map(historyOf);
@@ -82,7 +86,7 @@ export class Recorder {
       else record.output = written[0] ?? 'unknown';
       return results;
     } catch (error) {
-      const outcome = outcomeOf(error);
+      const outcome = outcomeOf(error, expectedCode);
       if (outcome === 'unsent') history.splice(history.lastIndexOf(record), 1);
       else if (outcome !== 'unknown') Object.assign(record, { output: outcome, returnMs: nowMs() });
       return undefined;
@@ -149,12 +153,21 @@ export class Recorder {
     }
   }
 
-  /** Returns whether the claim was won. */
-  async claim(key: string, name: string, ttlMs: number): Promise<boolean> {
+  /** Ends a claim, unless the key has another holder by now. */
+  async release(key: string, name: string, ifGeneration: number): Promise<void> {
+    const { history, nowMs } = this.stage;
+    history.push({ kind: 'release', key, name, callMs: nowMs() });
+    await this.client.delete(key, { ifGeneration, timeoutMs: patientMs }).catch(unanswered);
+  }
+
+  /** Returns the fencing number if the claim was won. */
+  async claim(key: string, name: string, ttlMs: number | undefined): Promise<number | undefined> {
     const { history, nowMs } = this.stage;
     const callMs = nowMs();
-    const claim = await this.client.claim(key, { as: name, ttlMs, timeoutMs: patientMs }).catch(unanswered);
-    if (claim?.won !== true) return false;
+    const claim = await this.client
+      .claim(key, { as: name, ...(ttlMs !== undefined && { ttlMs }), timeoutMs: patientMs })
+      .catch(unanswered);
+    if (claim?.won !== true) return undefined;
     const { generation, validForMs, validUntilMs } = claim;
     history.push({
       kind: 'claim',
@@ -168,6 +181,6 @@ export class Recorder {
       validForMs,
       ...(this.stage.isWallClock && { validUntilMs }),
     });
-    return true;
+    return generation;
   }
 }

@@ -119,12 +119,12 @@ export class RelayRecorder {
     record.returnMs = nowMs();
   }
 
-  /** Returns whether the claim was won. */
-  async claim(key: string, name: string, ttlMs: number): Promise<boolean> {
+  /** Returns the fencing number if the claim was won. */
+  async claim(key: string, name: string, ttlMs: number): Promise<number | undefined> {
     const { history, nowMs } = this.#stage;
     const callMs = nowMs();
     const answer = await this.#ask('/v1/claim', { key, as: name, ttl_ms: ttlMs, timeout_ms: timeoutMs });
-    if (answer.won !== true) return false;
+    if (answer.won !== true) return undefined;
     const { generation, valid_for_ms: validForMs, valid_until: until } = answer;
     const validUntilMs = this.#stage.isWallClock && until !== undefined ? Date.parse(until) : undefined;
     history.push({
@@ -139,7 +139,7 @@ export class RelayRecorder {
       validForMs,
       validUntilMs,
     });
-    return true;
+    return generation;
   }
 
   async #ask(path: string, body?: object): Promise<AnswerJson> {

@@ -1,24 +1,15 @@
-/** The programs of a small site: a registry of services, settings that change in batches, flags, a lock, and all their readers. */
-import {
-  deleteOperation,
-  resolveOperation,
-  touchOperation,
-  type Client,
-  type Operation,
-} from '../../src/client/index.ts';
+/** The programs of a small site: a registry of services, settings that change in batches, flags, locks, and all their readers. */
+import { deleteOperation, touchOperation, type Client, type Operation } from '../../src/client/index.ts';
 import type { Rule } from '../history/index.ts';
 import { followMirror, followSubscription, type Follower } from './followers.ts';
 import { Recorder, type Stage } from './recorder.ts';
+import { Registry, type RegistryOptions } from './registry.ts';
 import { RelayRecorder, type RelayPort } from './relay-recorder.ts';
+import { protections, publication, ttlsMs, type Protection } from './traits.ts';
 
-export interface SiteOptions {
+export interface SiteOptions extends RegistryOptions {
   /** A key segment that separates this site's keys from those of another run on the same cluster. */
   readonly name: string;
-  /** The registry must be larger than what a server sends at once. */
-  readonly services: number;
-  readonly serviceBytes: number;
-  /** How many services are renewed ten times a second. */
-  readonly renewals: number;
   /** The slow reader's work for each event, which must make it slower than the renewals. */
   readonly slowReaderMs: number;
   readonly writer: Client;
@@ -27,6 +18,8 @@ export interface SiteOptions {
   readonly distant: Client;
   /** Subscribes again and again, and leaves at `caught_up`. Its link may be narrow, too. */
   readonly visitor: Client;
+  /** For clients with a narrow link: how long a message may wait on it. */
+  readonly linksMs?: ReadonlyMap<Client, number>;
   readonly claimants: readonly Client[];
   /** For stale reads: clients that each know only one server. */
   readonly pinned: readonly Client[];
@@ -37,9 +30,12 @@ export interface SiteOptions {
 
 /** The rules for which every run of a site has cases, whichever faults it has. */
 export const siteRules: readonly Rule[] = [
+  'writes keep their order',
+  'complete listings',
   'settled once',
   'numbers name one thing',
   'only written values',
+  'no early expiry',
   'no expired values',
   'no expired stale reads',
   'await results',
@@ -47,6 +43,7 @@ export const siteRules: readonly Rule[] = [
   'subscription order',
   'subscription without gaps',
   'complete at caught_up',
+  'one revision at caught_up',
   'caught_up arrives',
   'busy keys arrive',
   'subscriptions converge',
@@ -63,8 +60,6 @@ const flags = 30;
 const leases = 6;
 const leaseMs = 2500;
 const claimMs = 2000;
-const dayMs = 86_400_000;
-const batchSize = 50;
 /** The site's clients are numbered from here, after those of other loads. */
 const firstId = 1000;
 
@@ -73,9 +68,12 @@ export class Site {
   readonly directories: readonly string[];
   readonly claimedKey: string;
   readonly followers: Follower[] = [];
+  /** How often the visitor has caught up. */
+  visits = 0;
   readonly #stage: Stage;
   readonly #options: SiteOptions;
   readonly #writer: Recorder;
+  readonly #registry: Registry;
   readonly #keys: Readonly<Record<'services' | 'settings' | 'flags' | 'address' | 'primary', string>>;
   /** The programs that finish by themselves when the run is over. */
   readonly #running = new Set<Promise<unknown>>();
@@ -100,6 +98,7 @@ export class Site {
       address: `${shared}/address`,
       primary: `${own}/primary`,
     };
+    this.#registry = new Registry(this.#writer, this.#keys.services, options);
     this.directories = [this.#keys.services, this.#keys.settings];
     this.claimedKey = `${own}/lock`;
   }
@@ -111,12 +110,15 @@ export class Site {
 
   /** Writes the initial state, and starts all programs. */
   async start(): Promise<void> {
-    const { services: count, relay, claimants } = this.#options;
-    const all = Array.from({ length: count }, (_, at) => this.#registration(at));
-    for (let at = 0; at < count; at += batchSize) await this.#writer.write(all.slice(at, at + batchSize));
+    const { relay, claimants } = this.#options;
+    await this.#registry.fill();
     this.#startWriters();
     this.#startReaders();
-    for (const client of claimants) this.#contend(this.#recorder(client));
+    for (const claimant of claimants.map((client) => this.#recorder(client))) {
+      this.#contend(claimant);
+      for (const lifetime of ['endless', 'long', 'kept'] as const)
+        this.#takeTurns(claimant, `${this.claimedKey}-${lifetime}`, ttlsMs[lifetime]);
+    }
     if (relay !== undefined) this.#startOnNode(relay);
   }
 
@@ -128,30 +130,23 @@ export class Site {
   }
 
   #startWriters(): void {
-    const { services: count, renewals } = this.#options;
-    const { services, settings } = this.#keys;
-    const writer = this.#writer;
-    // Service 0 is the key that changes all the time. The last ten come and go.
-    const renewed = (): number[] => [
-      0,
-      ...Array.from({ length: renewals - 1 }, () => this.#below(count - 10)),
-    ];
-    this.#repeat(100, () =>
-      writer.write([...new Set(renewed())].map((at) => touchOperation(`${services}/${at}`, dayMs))),
-    );
-    this.#repeat(700, () => {
-      const at = count - 1 - this.#below(10);
-      return writer.write([
-        this.#below(2) === 0 ? deleteOperation(`${services}/${at}`) : this.#registration(at),
-      ]);
-    });
+    const { settings } = this.#keys;
+    const [writer, registry] = [this.#writer, this.#registry];
+    this.#repeat(100, () => registry.renewSome());
+    this.#repeat(150, () => registry.renewNextShift());
+    this.#repeat(700, () => registry.addOrRemove());
+    this.#repeat(1000, () => registry.publishCarelessly());
     this.#repeat(400, () =>
-      writer.write(['certificate', 'key'].map((name) => this.#replacement(`${settings}/${name}`))),
+      writer.write([
+        this.#replacement(`${settings}/certificate`),
+        this.#replacement(`${settings}/key`, 'secret'),
+      ]),
     );
     this.#repeat(500, () => {
-      const key = `${settings}/leases/${this.#below(leases)}`;
+      const lease = this.#below(leases);
+      const [key, protection] = [`${settings}/leases/${lease}`, protections[lease % protections.length]];
       return writer.write([
-        this.#below(4) === 0 ? touchOperation(key, leaseMs) : this.#replacement(key, leaseMs),
+        this.#below(4) === 0 ? touchOperation(key, leaseMs) : this.#replacement(key, protection, leaseMs),
       ]);
     });
     this.#repeat(3000, () => writer.write([this.#replacement(this.#keys.address)]));
@@ -163,6 +158,7 @@ export class Site {
     const reader = this.#recorder(this.#options.reader);
     const distant = this.#recorder(this.#options.distant);
     this.followers.push(
+      followSubscription(reader, `${services}/*`),
       followSubscription(reader, `${services}/*`, { pauseMs: slowReaderMs }),
       followSubscription(reader, `${settings}/**`, { pauseMs: leaseMs / 2 }),
       followSubscription(distant, `${settings}/**`),
@@ -173,7 +169,11 @@ export class Site {
     );
     for (const { done } of this.followers) done.catch(onError);
     const visitor = this.#recorder(this.#options.visitor);
-    this.#repeat(3000, () => followSubscription(visitor, `${services}/*`, { isBrief: true }).done);
+    this.#repeat(3000, async () => {
+      await followSubscription(visitor, `${services}/*`, { isBrief: true }).done;
+      this.visits += 1;
+    });
+    this.#repeat(2000, () => reader.list(`${settings}/**`, 5));
     this.#followAddress(reader).catch(onError);
     for (const recorder of pinned.map((client) => this.#recorder(client)))
       this.#repeat(300, () =>
@@ -208,8 +208,19 @@ export class Site {
   #contend(claimant: Recorder | RelayRecorder): void {
     const name = `claimant ${this.#value()}`;
     this.#repeat(300, async () => {
-      const hasWon = await claimant.claim(this.claimedKey, name, claimMs);
+      const hasWon = (await claimant.claim(this.claimedKey, name, claimMs)) !== undefined;
       if (hasWon && this.#below(4) === 0) await this.#stage.sleep(1.5 * claimMs);
+    });
+  }
+
+  /** A winner renews its claim a few times, and then hands over. So a snapshot has a holder whom another one follows before the restore. */
+  #takeTurns(claimant: Recorder, key: string, ttlMs: number | undefined): void {
+    const name = `claimant ${this.#value()}`;
+    this.#repeat(600, async () => {
+      const generation = await claimant.claim(key, name, ttlMs);
+      if (generation === undefined || this.#below(3) > 0) return;
+      await claimant.release(key, name, generation);
+      await this.#stage.sleep(1000);
     });
   }
 
@@ -232,7 +243,7 @@ export class Site {
   }
 
   #recorder(client: Client): Recorder {
-    return new Recorder(this.#stage, client, (this.#clients += 1));
+    return new Recorder(this.#stage, client, (this.#clients += 1), this.#options.linksMs?.get(client));
   }
 
   #below(bound: number): number {
@@ -244,12 +255,7 @@ export class Site {
     return `v${(this.#values += 1)}`;
   }
 
-  #replacement(key: string, ttlMs?: number): Operation {
-    return resolveOperation(key, this.#value(), { supersede: true, ...(ttlMs !== undefined && { ttlMs }) });
-  }
-
-  #registration(service: number): Operation {
-    const value = this.#value().padEnd(this.#options.serviceBytes, '.');
-    return resolveOperation(`${this.#keys.services}/${service}`, value, { supersede: true, ttlMs: dayMs });
+  #replacement(key: string, protection: Protection = 'plain', ttlMs?: number): Operation {
+    return publication(key, this.#value(), { protection, ttlMs });
   }
 }

@@ -45,7 +45,9 @@ export const checkExpiry = (evidence: Evidence, findings: Findings): void => {
     const endMs = lateSlackMs === Infinity ? undefined : lifetimes.endOf(key, seen.generation, atMs);
     // An event answers no request, so it may only be as old as its way to the reader takes.
     const askedMs =
-      source.kind === 'subscription' ? Math.max(source.callMs, atMs - deliveryMs) : source.callMs;
+      source.kind === 'subscription'
+        ? Math.max(source.callMs, atMs - deliveryMs - (source.linkMs ?? 0))
+        : source.callMs;
     if (endMs !== undefined && endMs + lateSlackMs < askedMs)
       findings.judged(
         rule,

@@ -19,6 +19,7 @@ class MirrorCheck {
   readonly #mirror: HistoryMirror;
   readonly #name: string;
   readonly #matcher: RegExp;
+  readonly #deliveryMs: number;
   readonly #values = new Map<string, Shown>();
   /** For each value with a TTL: when to look at it again. */
   readonly #dueMs = new Map<string, number>();
@@ -29,6 +30,7 @@ class MirrorCheck {
     this.#findings = findings;
     this.#lifetimes = lifetimes;
     this.#mirror = mirror;
+    this.#deliveryMs = evidence.tolerances.deliveryMs + (mirror.linkMs ?? 0);
     this.#name = `the mirror of client ${mirror.client} from ${Math.round(mirror.callMs)}`;
     this.#matcher = matcherOf(mirror.patterns);
   }
@@ -112,18 +114,18 @@ class MirrorCheck {
 
   /** A client knows cluster time only as well as its link allows. */
   #mayHaveExpired({ mayLapse, write }: Version, atMs: number): boolean {
-    const { earlySlackMs, deliveryMs } = this.#evidence.tolerances;
+    const { earlySlackMs } = this.#evidence.tolerances;
     if (write?.input.ttlMs === undefined) return mayLapse;
-    return write.source.callMs + write.input.ttlMs - earlySlackMs - deliveryMs <= atMs;
+    return write.source.callMs + write.input.ttlMs - earlySlackMs - this.#deliveryMs <= atMs;
   }
 
   #checkExpiry(atMs: number): void {
     const rule = 'mirrors drop expired values';
-    const { lateSlackMs, deliveryMs } = this.#evidence.tolerances;
+    const { lateSlackMs } = this.#evidence.tolerances;
     for (const [key, dueMs] of this.#dueMs) {
       if (atMs <= dueMs) continue;
       const endMs = this.#lifetimes.endOf(key, this.#values.get(key)?.generation ?? 0, atMs) ?? Infinity;
-      const lastMs = endMs + lateSlackMs + deliveryMs;
+      const lastMs = endMs + lateSlackMs + this.#deliveryMs;
       this.#dueMs.set(key, lastMs);
       if (lastMs === Infinity) this.#findings.undecided(rule);
       else if (atMs <= lastMs) this.#findings.judged(rule);

@@ -39,9 +39,7 @@ const readsOf = ({ operations }: Evidence, key: string): { pendingMs: number; lo
 };
 
 export const checkProducers = (evidence: Evidence, findings: Findings): void => {
-  const outages = recordsOf(evidence.history, 'fault')
-    .filter(({ isOutage }) => isOutage)
-    .sort((a, b) => a.beginMs - b.beginMs);
+  const outages = evidence.faults.filter(({ isOutage }) => isOutage).sort((a, b) => a.beginMs - b.beginMs);
   for (const producer of recordsOf(evidence.history, 'producer')) {
     const { key, graceMs, awayMs, diedMs } = producer;
     const { pendingMs, lostMs } = readsOf(evidence, key);

@@ -27,7 +27,7 @@ const serverAnswersOf = ({ operations }: Evidence, relay: string | undefined): S
 /** An outage lasts until the relay shows that it is connected again, by an answer from a server. */
 const outagesOf = (evidence: Evidence, reads: readonly HistoryRead[], answers: readonly Span[]): Span[] => {
   const causes: Span[] = [
-    ...recordsOf(evidence.history, 'fault').filter(({ isOutage }) => isOutage),
+    ...evidence.faults.filter(({ isOutage }) => isOutage),
     ...evidence.eras.restores.map(({ lostMs, startMs }) => ({ beginMs: lostMs, endMs: startMs })),
     // A relay that has kept a program waiting for so long has an outage, even if no fault explains it.
     ...reads

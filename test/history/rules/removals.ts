@@ -2,7 +2,7 @@
 import { isDeletion, type Evidence } from '../evidence.ts';
 import type { Findings } from '../findings.ts';
 import { describeSource, type Sighting } from '../sightings.ts';
-import type { Timeline } from '../timeline.ts';
+import type { Timeline, Version } from '../timeline.ts';
 
 const checkDeleted = (
   evidence: Evidence,
@@ -22,6 +22,29 @@ const checkDeleted = (
     );
 };
 
+/**
+ * Until when the key certainly had a value, from this version on. A value that is renewed or replaced in time never expires, however late a
+ * reader gets to it. Undefined if the history does not tell.
+ */
+const aliveUntilMs = (
+  timeline: Timeline,
+  first: Version | undefined,
+  slackMs: number,
+  byMs: number,
+): number | undefined => {
+  for (let version = first; version?.write !== undefined;) {
+    const { source, input } = version.write;
+    if (version !== first && version.state !== 'resolved') return source.callMs;
+    const endMs = source.callMs + (input.ttlMs === undefined ? Infinity : input.ttlMs - slackMs);
+    const next = timeline.after(version.key, version.revision);
+    if (next === undefined || next.state === 'expired' || (next.write?.source.callMs ?? 0) > byMs)
+      return endMs;
+    if (endMs <= Math.min(next.firstSeenMs, byMs)) return endMs;
+    version = next;
+  }
+  return undefined;
+};
+
 const checkExpired = (
   evidence: Evidence,
   findings: Findings,
@@ -33,10 +56,9 @@ const checkExpired = (
   let version = timeline.upTo(key, revision);
   // An expiry gets a revision of its own, some time after the TTL has ended.
   if (version?.state === 'expired') version = timeline.upTo(key, revision - 1);
-  if (version?.write === undefined) return findings.undecided(rule);
-  const { source, input } = version.write;
-  const endMs = source.callMs + (input.ttlMs ?? Infinity);
-  if (endMs <= atMs + evidence.tolerances.earlySlackMs) findings.judged(rule);
+  const endMs = aliveUntilMs(timeline, version, evidence.tolerances.earlySlackMs, atMs);
+  if (endMs === undefined) findings.undecided(rule);
+  else if (endMs <= atMs) findings.judged(rule);
   else if (evidence.mayHaveUnseen(key, atMs)) findings.undecided(rule);
   else
     findings.judged(

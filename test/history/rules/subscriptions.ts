@@ -14,9 +14,15 @@ type Change = Extract<HistoryEvent, { readonly key: string }>;
 
 /**
  * How many events a reader may get while it waits for `caught_up` or for one key. Progress is measured in events, because time depends
- * on the reader. One round through all keys is needed; the rest allows for what is buffered along the way.
+ * on the reader. One round through all keys is needed, and a few more if TTLs end meanwhile. The rest allows for what is buffered.
  */
-const patienceOf = ({ keys }: Selection): number => 3 * keys.length + 100;
+const patienceOf = ({ keys }: Selection): number => 4 * keys.length + 100;
+
+/** It is above the change's own revision if the reader has got a later version in place of a value whose TTL had ended. */
+const shownRevision = (change: Change | undefined): number =>
+  change?.kind === 'future' && change.seen.state !== 'absent'
+    ? change.seen.revision
+    : (change?.revision ?? 0);
 
 /** The events from the start of a subscription, or from a reset, up to the next reset. */
 class Pass {
@@ -33,8 +39,12 @@ class Pass {
   /** A revision that existed before this pass began. */
   readonly #existed: number;
   readonly #view = new Map<string, Change>();
-  /** The keys of which a version was skipped, with the number of events at that time, oldest first. */
-  readonly #owed = new Map<string, number>();
+  /** The first skipped version of each key, with the number of events at that time, oldest first. */
+  readonly #owed = new Map<string, { readonly version: Version; readonly since: number }>();
+  /** The beginnings and ends of faults that the reader has not reached yet, latest first. */
+  readonly #faultsMs: number[];
+  /** The number of events before the last of those. A reader that has to reconnect starts its rounds again. */
+  #calmSince = 0;
   /** The index of the first version in the selection that the reader has not passed. */
   #nextVersion: number;
   #events = 0;
@@ -52,6 +62,7 @@ class Pass {
     this.#subscription = subscription;
     this.#name = `the subscription of client ${subscription.client} from ${Math.round(subscription.callMs)}`;
     this.#matcher = matcherOf(subscription.patterns);
+    this.#faultsMs = evidence.faults.flatMap(({ beginMs, endMs }) => [beginMs, endMs]).sort((a, b) => b - a);
     this.era = start.era;
     this.#from = start.from;
     this.#existed = start.existed;
@@ -69,8 +80,9 @@ class Pass {
     this.revision = Math.max(this.revision, revision);
     this.#view.set(key, change);
     if (this.#owed.delete(key)) this.#findings.judged('busy keys arrive');
+    for (; (this.#faultsMs.at(-1) ?? Infinity) <= atMs; this.#faultsMs.pop()) this.#calmSince = this.#events;
     this.#events += 1;
-    this.#checkProgress();
+    this.#checkProgress(atMs);
   }
 
   caughtUp(revision: number, atMs: number): void {
@@ -99,16 +111,29 @@ class Pass {
     }
   }
 
-  #orderProblem({ key, revision }: Change): string | undefined {
+  #orderProblem(change: Change): string | undefined {
+    const { key, revision } = change;
     const what = (): string => `${this.#name} got ${key} at revision ${revision}`;
     if (!this.#matcher.test(key)) return `${what()}, which none of its patterns matches`;
     if (revision < this.revision) return `${what()} after revision ${this.revision}`;
+    const [shown, had] = [shownRevision(change), shownRevision(this.#view.get(key))];
+    if (shown < had) return `${what()}, after its version of revision ${had}`;
+    if (shown < revision || (shown > revision && !this.#mayHaveLapsed(change, change.atMs)))
+      return `${what()}, but with its version of revision ${shown}`;
     const before = this.#view.get(key)?.revision ?? this.#from;
     return revision <= before ? `${what()}, and already had it up to revision ${before}` : undefined;
   }
 
+  #mayHaveLapsed({ key, revision }: Change | Version, atMs: number): boolean {
+    const version = this.#timeline.upTo(key, revision);
+    if (version?.revision !== revision || version.write === undefined)
+      return version?.mayLapse === true || this.#evidence.mayHaveUnseen(key, atMs);
+    const { source, input } = version.write;
+    return source.callMs + (input.ttlMs ?? Infinity) <= atMs + this.#evidence.tolerances.earlySlackMs;
+  }
+
   #has({ key, revision }: Version): boolean {
-    return (this.#view.get(key)?.revision ?? 0) >= revision;
+    return shownRevision(this.#view.get(key)) >= revision;
   }
 
   /** A reader that does not have a key need not be told of its deletion. */
@@ -146,7 +171,7 @@ class Pass {
       if (this.#has(next)) this.#findings.judged(rule);
       else if (next.state === 'deleted' && this.#lacks(key)) this.#owed.delete(key);
       else {
-        if (!this.#owed.has(key)) this.#owed.set(key, this.#events);
+        if (!this.#owed.has(key)) this.#owed.set(key, { version: next, since: this.#events });
         if ((this.#timeline.after(key, next.revision)?.revision ?? Infinity) < notReached) continue;
         if (next.mayLapse || this.#evidence.mayHaveUnseen(key, atMs)) this.#findings.undecided(rule);
         else
@@ -158,14 +183,15 @@ class Pass {
     }
   }
 
-  #checkProgress(): void {
+  #checkProgress(atMs: number): void {
     const patience = patienceOf(this.#selection);
     const waited = (what: string): string =>
       `${this.#name} got ${patience} changes of its ${this.#selection.keys.length} keys, but not ${what}`;
-    if (!this.#isCaughtUp && this.#events === patience)
+    if (!this.#isCaughtUp && this.#events - this.#calmSince === patience)
       this.#findings.judged('caught_up arrives', waited('caught_up'));
-    for (const [key, since] of this.#owed) {
+    for (const [key, { version, since }] of this.#owed) {
       if (this.#events - since < patience) return;
+      if (this.#events - this.#calmSince < patience && this.#mayHaveLapsed(version, atMs)) continue;
       this.#owed.delete(key);
       if (this.#lacks(key) && this.#evidence.writes(key).some(({ input }) => isDeletion(input)))
         this.#findings.undecided('busy keys arrive');
@@ -178,7 +204,11 @@ class Pass {
     const actual = this.#timeline.upTo(key, revision);
     const shown = this.#view.get(key);
     if (shown === undefined && (actual?.revision ?? 0) <= this.#from) return;
-    if (shown?.revision === actual?.revision || (this.#lacks(key) && actual?.state === 'deleted'))
+    const hasActual = actual === undefined || this.#has(actual);
+    if (
+      (hasActual && (shown?.revision ?? 0) <= revision) ||
+      (this.#lacks(key) && actual?.state === 'deleted')
+    )
       return this.#findings.judged(rule);
     if (this.#lacks(key) && this.#evidence.mayHaveUnseen(key, atMs, isDeletion))
       return this.#findings.undecided(rule);

@@ -157,6 +157,14 @@ export const event = (atMs: number, shown: Value): HistoryEvent => ({
   ...futureOf(shown),
 });
 
+/** The change of `lapsed`, with a later version in its place. */
+export const substitute = (atMs: number, lapsed: Value, shown: Value): HistoryEvent => ({
+  kind: 'future',
+  atMs,
+  revision: lapsed.revision,
+  ...futureOf(shown),
+});
+
 export const expiry = (atMs: number, { key, generation, revision }: Value): HistoryEvent => ({
   kind: 'future',
   atMs,

@@ -5,3 +5,4 @@ export { ConsensusChecks } from './consensus-checks.ts';
 export { ServingChecks } from './serving-checks.ts';
 export { StateChecks } from './state-checks.ts';
 export { SafetyViolation } from './violation.ts';
+export { watchForPlaintext } from './plaintext-checks.ts';

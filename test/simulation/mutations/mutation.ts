@@ -1,7 +1,7 @@
 import type { FleetTheme } from '../fleet/themes.ts';
 import type { LastingFault, LivenessPlan } from '../liveness/plan.ts';
 import type { AgentPlan, FaultKind, FleetPlan, NodeFault, Plan, StoreTheme } from '../plan.ts';
-import type { Episode } from '../readers/plan.ts';
+import type { Episode, ReadersPlan } from '../readers/plan.ts';
 
 /** Something that a scenario may have: a theme, a kind of fault, or an option that is set. */
 export type Feature =
@@ -13,6 +13,7 @@ export type Feature =
   | keyof FleetPlan
   | LastingFault['kind']
   | keyof LivenessPlan
+  | keyof ReadersPlan
   | Episode;
 
 export interface Mutation {

@@ -11,6 +11,7 @@ const hasFeature = (plan: Plan, feature: Feature): boolean => {
     ...plan.agents[0],
     ...plan.fleet,
     ...plan.liveness,
+    ...plan.readers,
     ...plan,
   };
   const faults = [...plan.faults, ...(plan.fleet?.faults ?? []), ...(plan.liveness?.faults ?? [])];

@@ -17,6 +17,8 @@ export interface ReadersPlan {
   readonly episodes: readonly Episode[];
   /** The speed of the distant reader's link. The registry changes by about 100 KB a second. */
   readonly distantBytesPerSecond: number;
+  /** After the faults, the writers continue until the slowest reader has caught up. */
+  readonly hasCalm: boolean;
 }
 
 /** One in this many seeds of the other modes ends with such a run. It has its own cluster, so it changes nothing before it. */
@@ -28,7 +30,7 @@ export const withReadersSequel = (plan: Plan): Plan =>
 export const drawReadersPlan = (seed: number): Plan => {
   const random = new Random(seed, 'readers');
   const drawn = random.shuffled(episodes).slice(0, 4);
-  return {
+  const plan: Plan = {
     seed,
     durationMs: 0,
     servers: Array.from({ length: 3 }, () => ({
@@ -54,9 +56,14 @@ export const drawReadersPlan = (seed: number): Plan => {
     valueBytesMax: 0,
     agents: [],
     faults: [],
+  };
+  return {
+    ...plan,
     readers: {
       episodes: random.chance(0.6) ? [...drawn, 'restore'] : drawn,
       distantBytesPerSecond: random.pick([60_000, 90_000, 300_000]),
+      // A store that forgets deletions within a second resets the slowest reader for as long as keys are deleted.
+      hasCalm: random.chance(0.5) && plan.store.tombstonesMax === undefined,
     },
   };
 };

@@ -11,10 +11,14 @@ import type { World } from '../world.ts';
 import { Episodes } from './episodes.ts';
 import type { ReadersPlan } from './plan.ts';
 
-/** The clocks of these servers are nearly right. A message waits longest on the distant reader's link, or for an election. */
+/** The clocks of these servers are nearly right. A message waits longest for an election. */
 const tolerances: Tolerances = { earlySlackMs: 100, lateSlackMs: 500, deliveryMs: 3000 };
 /** The registry changes faster than the visitor can receive it. */
 const visitorBytesPerSecond = 35_000;
+/** What a server has sent can wait behind this much on a narrow link. */
+const linkBytes = 256 * 1024;
+/** By then, the checker has lost patience with a visitor that does not catch up. */
+const calmMsMax = 60_000;
 const withinMs = 400_000;
 const stepMs = 200;
 
@@ -59,18 +63,25 @@ const play = async (world: World, plan: ReadersPlan): Promise<void> => {
   const node = startNode(world);
   const [writer, distant, visitor] = [start('writer'), start('distant'), start('visitor')];
   const claimants = [start('claimant 1'), start('claimant 2')];
-  world.agentNetwork.bytesPerSecond.set(distant.agent, plan.distantBytesPerSecond);
-  world.agentNetwork.bytesPerSecond.set(visitor.agent, visitorBytesPerSecond);
+  const narrow = ({ agent, client }: Program, bytesPerSecond: number): [Client, number] => {
+    world.agentNetwork.bytesPerSecond.set(agent, bytesPerSecond);
+    return [client, (1000 * linkBytes) / bytesPerSecond];
+  };
+  const linksMs = new Map([
+    narrow(distant, plan.distantBytesPerSecond),
+    narrow(visitor, visitorBytesPerSecond),
+  ]);
   const site = new Site(stage, {
     name: 'site',
     services: 120,
     serviceBytes: 2000,
-    renewals: 5,
+    renewals: 3,
     slowReaderMs: 40,
     writer: writer.client,
     reader: start('reader').client,
     distant: distant.client,
     visitor: visitor.client,
+    linksMs,
     claimants: clientsOf(claimants),
     pinned: clientsOf(machines.map(({ id }) => start(`pinned ${id}`, [AgentNetwork.endpointOf(id)]))),
     relay: portOf(node),
@@ -88,6 +99,10 @@ const play = async (world: World, plan: ReadersPlan): Promise<void> => {
     await episodes.play(episode);
   }
   await stage.sleep(2000);
+  if (plan.hasCalm) {
+    const [visits, endMs] = [site.visits, time.nowMs + calmMsMax];
+    while (site.visits === visits && time.nowMs < endMs) await stage.sleep(stepMs);
+  }
   isOver = true;
   await site.finish();
   await rest(

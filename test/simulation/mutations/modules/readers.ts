@@ -1,4 +1,4 @@
-/** Wrong answers that leave the log intact, in any module. Only the checker of client histories can notice them. */
+/** Bugs that leave the log consistent, in any module. Only the programs of a site reveal them. */
 import type { Mutation } from '../mutation.ts';
 
 const faults: readonly Mutation[] = [
@@ -15,6 +15,7 @@ const faults: readonly Mutation[] = [
     file: 'store/feed/catch-up.ts',
     find: 'progress.pin = source.pin(patterns, subscription.cursor);',
     replace: 'progress.pin = undefined;',
+    needs: ['hasCalm'],
   },
   {
     name: 'busy-key-overtakes-itself',
@@ -100,6 +101,42 @@ const faults: readonly Mutation[] = [
     find: 'Math.max(lastGeneration, restoreFloor) + 1',
     replace: 'lastGeneration + 1',
     needs: ['restore'],
+  },
+  {
+    name: 'restored-claim-keeps-its-number',
+    rule: 'After a restore, the holder in the snapshot gets a higher fencing number than its successors had.',
+    file: 'client/claims.ts',
+    find: '(held?.generation ?? Infinity) <= floor',
+    replace: 'floor < 0',
+    needs: ['restore'],
+  },
+  {
+    name: 'slow-pass-expires-live-keys',
+    rule: 'A reader on a narrow link is not told that a key has expired whose value was replaced in time.',
+    file: 'store/feed/shown.ts',
+    find: 'if (isReplaced && ',
+    replace: 'if (false && ',
+  },
+  {
+    name: 'buffer-expires-live-keys',
+    rule: 'A slow consumer is not told that a key has expired whose value was replaced in time.',
+    file: 'client/lapsed-values.ts',
+    find: "if (latest === undefined || latest.state === 'expired') return",
+    replace: 'if (lapsed.revision > 0) return',
+  },
+  {
+    name: 'caught-up-despite-skipped-keys',
+    rule: 'A pass that has skipped a key does not end with caught_up.',
+    file: 'store/feed/catch-up.ts',
+    find: 'endsPass && target >= progress.exactFrom',
+    replace: 'endsPass',
+  },
+  {
+    name: 'refused-plaintext-is-logged',
+    rule: 'A value that lacks the protection of its key reaches no disk, even without supersede.',
+    file: 'store/server/requests/protection.ts',
+    find: 'return store.failureOf(operations, principal, nowMs);',
+    replace: 'return undefined;',
   },
 ];
 
