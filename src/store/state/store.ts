@@ -17,10 +17,11 @@ import {
   wasLastAttachedTo,
 } from './connection-history.ts';
 import { changesAfter, expiredAfter, list } from './queries.ts';
+import { hasRoomForAny, limitFailure } from './commands/limit-trial.ts';
 import { dropServer } from './commands/server-commands.ts';
 import { recordSubject, startGracePeriod, logPositionOf } from './commands/session-commands.ts';
 import { rememberedAnswer, type SessionWrite } from './commands/session-writes.ts';
-import { failureOf } from './commands/writes.ts';
+import { stageBatch } from './commands/writes.ts';
 import type { Answer } from './records/remembered-answers.ts';
 import type { Attachment } from './records/sessions.ts';
 import { Tables } from './records/tables.ts';
@@ -44,6 +45,7 @@ import type {
   StateRecords,
   StateWrite,
   StoreOptions,
+  WriteLimits,
 } from './types.ts';
 
 const sessionsPerPrincipalMaxDefault = 4096;
@@ -371,7 +373,7 @@ export class Store {
   /** Why the operations would fail in the present state, apart from policies and limits. */
   failureOf(operations: readonly Operation[], principal: string, nowMs: number): Failure | undefined {
     const { futures, counters } = this.#tables;
-    return failureOf(futures, counters.generationFloor, operations, {
+    const batch = stageBatch(futures, counters.generationFloor, operations, {
       nowMs,
       revision: this.revision + 1,
       principal,
@@ -379,6 +381,7 @@ export class Store {
       strictQuotas: false,
       restoreFloor: this.restoreFloor,
     });
+    return batch.kind === 'failed' ? batch.failure : undefined;
   }
 
   // ---- sessions and their connections ----
@@ -396,6 +399,16 @@ export class Store {
   /** What a retry of the write would get. Undefined if its session remembers no answer for its number. */
   rememberedAnswer(write: SessionWrite): Answer | undefined {
     return rememberedAnswer(this.#tables, write);
+  }
+
+  /** Whether the limits allow any writes of the principal that add at most this much. */
+  hasRoomForAny(principal: string, limits: WriteLimits, growthBytesMax: number): boolean {
+    return hasRoomForAny(this.#tables.futures.usage, principal, limits, growthBytesMax);
+  }
+
+  /** Why the limits would refuse the write now. */
+  limitFailure(write: SessionWrite, limits: WriteLimits, nowMs: number): Failure | undefined {
+    return limitFailure(this.#tables, write, limits, nowMs);
   }
 
   /** Whether the session is attached to this connection, which is identified by its server, that server's process, and its number there. */
