@@ -82,10 +82,7 @@ class Outages {
         for (const { disk } of machines) disk.hungUntilMs = beginMs + graceMs + forMs;
         // Servers notice a hung disk only when they write.
         this.#producers.startWrite();
-        // No server could have recorded an earlier return of the living producer.
-        await this.#sleep(graceMs + this.#random.whole(graceMs, forMs));
-        agentNetwork.unblockAll();
-        await this.#sleep(beginMs + graceMs + forMs - time.nowMs);
+        await this.#sleep(graceMs + forMs);
         return record(beginMs, electionMs);
       case 'all servers down':
         for (const machine of machines) machine.crash({ silent: false, keepSome: true });
