@@ -19,7 +19,8 @@ interface Service extends Traits {
 /** Starts each value that lacks the protection of its key. No server may store it. */
 export const carelessMark = 'forgot to protect';
 
-const batchSize = 10;
+/** The registry is filled in this many writes. */
+const fillings = 12;
 const transients = 10;
 /** The kept services take turns in this many groups. */
 const shifts = 8;
@@ -47,6 +48,7 @@ export class Registry {
 
   async fill(): Promise<void> {
     const all = [...this.#permanent, ...this.#transient].map((service) => this.#registration(service));
+    const batchSize = Math.ceil(all.length / fillings);
     for (let at = 0; at < all.length; at += batchSize)
       await this.#writer.write(all.slice(at, at + batchSize));
   }

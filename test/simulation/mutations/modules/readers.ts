@@ -116,6 +116,7 @@ const faults: readonly Mutation[] = [
     file: 'store/feed/shown.ts',
     find: 'if (isReplaced && ',
     replace: 'if (false && ',
+    likelySeed: 3,
   },
   {
     name: 'buffer-expires-live-keys',
