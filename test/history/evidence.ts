@@ -40,10 +40,9 @@ export class Evidence {
     this.operations = history.filter(isOperation);
     this.faults = recordsOf(history, 'fault');
     this.rest = recordsOf(history, 'rest').at(-1);
-    for (const write of this.operations.flatMap(writesOf)) {
+    for (const write of this.operations.flatMap((operation) => this.#attemptsOf(operation))) {
       append(this.#writes, write.input.key, write);
-      if (write.output === 'unknown' || this.eras.ofAnswer(write.source) === undefined)
-        append(this.#unplaced, write.input.key, write);
+      if (write.output === 'unknown') append(this.#unplaced, write.input.key, write);
       if (tolerances.mayEvict === true && write.input.ttlMs !== undefined) this.#addEviction(write);
     }
     const eras = Array.from({ length: this.eras.last + 1 }, () => new Versions());
@@ -54,6 +53,13 @@ export class Evidence {
       if (previous !== undefined && restore !== undefined) versions.inherit(previous, restore.revision);
       return new Timeline(versions);
     });
+  }
+
+  /** A write that was open during a restore may have happened in the lost cluster, whatever the restored one has answered. */
+  #attemptsOf(operation: HistoryOperation): KeyWrite[] {
+    if (operation.output === 'unknown' || this.eras.ofAnswer(operation) !== undefined)
+      return writesOf(operation);
+    return [...writesOf({ ...operation, output: 'unknown' }), ...writesOf(operation)];
   }
 
   /** To a reader, the store's deletion of an expired key is like a deletion whose answer was lost. */

@@ -175,6 +175,21 @@ const cases: Readonly<
     ],
   ],
   'only written values': [
+    [
+      'a value is shown that the same cluster has refused',
+      [
+        put(0, a1),
+        { ...refused, returnMs: 200 },
+        staleGet(30, a3),
+        restore({ saveMs: 15, revision: 1, lostMs: 100 }),
+      ],
+      [
+        put(0, a1),
+        { ...refused, returnMs: 90 },
+        staleGet(30, a3),
+        restore({ saveMs: 15, revision: 1, lostMs: 100 }),
+      ],
+    ],
     ['a value is shown before it is written', [...writes, staleGet(30, a3)], [...writes, staleGet(5, a3)]],
   ],
   'only requested deletions': [
