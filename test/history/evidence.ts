@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { Eras } from './eras.ts';
 import { append } from './lists.ts';
 import { isOperation, recordsOf } from './records.ts';
-import type { History, HistoryOperation, HistoryRest, HistoryWrite } from './records.ts';
+import type { History, HistoryFault, HistoryOperation, HistoryRest, HistoryWrite } from './records.ts';
 import { allSightings, writesOf, type KeyWrite, type Sighting } from './sightings.ts';
 import { Timeline, Versions } from './timeline.ts';
 
@@ -26,6 +26,7 @@ export class Evidence {
   readonly tolerances: Tolerances;
   readonly eras: Eras;
   readonly operations: readonly HistoryOperation[];
+  readonly faults: readonly HistoryFault[];
   readonly rest: HistoryRest | undefined;
   readonly #writes = new Map<string, KeyWrite[]>();
   /** The writes whose revision is in no timeline. */
@@ -37,11 +38,11 @@ export class Evidence {
     this.tolerances = tolerances;
     this.eras = new Eras(history);
     this.operations = history.filter(isOperation);
+    this.faults = recordsOf(history, 'fault');
     this.rest = recordsOf(history, 'rest').at(-1);
-    for (const write of this.operations.flatMap(writesOf)) {
+    for (const write of this.operations.flatMap((operation) => this.#attemptsOf(operation))) {
       append(this.#writes, write.input.key, write);
-      if (write.output === 'unknown' || this.eras.ofAnswer(write.source) === undefined)
-        append(this.#unplaced, write.input.key, write);
+      if (write.output === 'unknown') append(this.#unplaced, write.input.key, write);
       if (tolerances.mayEvict === true && write.input.ttlMs !== undefined) this.#addEviction(write);
     }
     const eras = Array.from({ length: this.eras.last + 1 }, () => new Versions());
@@ -52,6 +53,13 @@ export class Evidence {
       if (previous !== undefined && restore !== undefined) versions.inherit(previous, restore.revision);
       return new Timeline(versions);
     });
+  }
+
+  /** A write that was open during a restore may have happened in the lost cluster, whatever the restored one has answered. */
+  #attemptsOf(operation: HistoryOperation): KeyWrite[] {
+    if (operation.output === 'unknown' || this.eras.ofAnswer(operation) !== undefined)
+      return writesOf(operation);
+    return [...writesOf({ ...operation, output: 'unknown' }), ...writesOf(operation)];
   }
 
   /** To a reader, the store's deletion of an expired key is like a deletion whose answer was lost. */

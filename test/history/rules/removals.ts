@@ -1,0 +1,77 @@
+/** Nobody is told that a key was deleted or has expired, unless that has happened. Counts such reports. */
+import { isDeletion, type Evidence } from '../evidence.ts';
+import type { Findings } from '../findings.ts';
+import { describeSource, type Sighting } from '../sightings.ts';
+import type { Timeline, Version } from '../timeline.ts';
+
+const checkDeleted = (
+  evidence: Evidence,
+  findings: Findings,
+  timeline: Timeline,
+  sighting: Sighting,
+): void => {
+  const rule = 'only requested deletions';
+  const { key, revision, atMs } = sighting;
+  const write = timeline.upTo(key, revision)?.write;
+  if (write !== undefined && isDeletion(write.input) && write.source.callMs <= atMs) findings.judged(rule);
+  else if (evidence.mayHaveUnseen(key, atMs, isDeletion)) findings.undecided(rule);
+  else
+    findings.judged(
+      rule,
+      `${key} was deleted at revision ${revision} for ${describeSource(sighting)}, but nobody had asked for that`,
+    );
+};
+
+/**
+ * Until when the key certainly had a value, from this version on. A value that is renewed or replaced in time never expires, however late a
+ * reader gets to it. Undefined if the history does not tell.
+ */
+const aliveUntilMs = (
+  timeline: Timeline,
+  first: Version | undefined,
+  slackMs: number,
+  byMs: number,
+): number | undefined => {
+  for (let version = first; version?.write !== undefined;) {
+    const { source, input } = version.write;
+    if (version !== first && version.state !== 'resolved') return source.callMs;
+    const endMs = source.callMs + (input.ttlMs === undefined ? Infinity : input.ttlMs - slackMs);
+    const next = timeline.after(version.key, version.revision);
+    if (next === undefined || next.state === 'expired' || (next.write?.source.callMs ?? 0) > byMs)
+      return endMs;
+    if (endMs <= Math.min(next.firstSeenMs, byMs)) return endMs;
+    version = next;
+  }
+  return undefined;
+};
+
+const checkExpired = (
+  evidence: Evidence,
+  findings: Findings,
+  timeline: Timeline,
+  sighting: Sighting,
+): void => {
+  const rule = 'no early expiry';
+  const { key, revision, atMs } = sighting;
+  let version = timeline.upTo(key, revision);
+  // An expiry gets a revision of its own, some time after the TTL has ended.
+  if (version?.state === 'expired') version = timeline.upTo(key, revision - 1);
+  const endMs = aliveUntilMs(timeline, version, evidence.tolerances.earlySlackMs, atMs);
+  if (endMs === undefined) findings.undecided(rule);
+  else if (endMs <= atMs) findings.judged(rule);
+  else if (evidence.mayHaveUnseen(key, atMs)) findings.undecided(rule);
+  else
+    findings.judged(
+      rule,
+      `${key} was expired at revision ${revision} for ${describeSource(sighting)}, but it had a value until ${Math.round(endMs)}`,
+    );
+};
+
+export const checkRemovals = (evidence: Evidence, findings: Findings): void => {
+  for (const sighting of evidence.sightings()) {
+    const { state, era, write } = sighting;
+    if (era === undefined || write !== undefined) continue;
+    if (state === 'deleted') checkDeleted(evidence, findings, evidence.timeline(era), sighting);
+    if (state === 'expired') checkExpired(evidence, findings, evidence.timeline(era), sighting);
+  }
+};
