@@ -51,7 +51,7 @@ class futurestore::server_data (
   } elsif $restores and !$restore['source'] {
     $problem = @("END"/L)
       futurestore::server::restore has no source: add it. If only ${trusted['certname']} has lost its data, run \
-      futurestore member replace ${configuration['member']} instead
+      futurestore member replace ${trusted['certname']} instead
       |-END
   } else {
     $problem = undef

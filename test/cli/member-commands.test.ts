@@ -134,7 +134,7 @@ describe('member add', () => {
     const file = join(cluster, 'server-4', 'server.yaml');
     expect(outcome.stdout).toContain('server 4 (server-4) was added as a learner');
     expect(outcome.stdout).toContain(`\n  futurestore server --config ${file} --join\n`);
-    expect(outcome.stdout).toContain('\n  futurestore member promote 4\n');
+    expect(outcome.stdout).toContain('\n  futurestore member promote server-4\n');
     const configuration = readServerConfiguration(file);
     expect(configuration).toMatchObject({
       clusterId,
@@ -447,6 +447,41 @@ describe('member remove', () => {
     });
     const outcome = await runCommand(['member', 'remove', '1'], { client });
     expect(outcome.calls[1]?.[1]).toBe(1);
+  });
+});
+
+describe("a number that is one server's id and part of another's name", () => {
+  const replaced = listOf([
+    member(1),
+    member(4, { name: 'server-3' }),
+    member(5, { name: 'fs04.dc1.example.com' }),
+  ]);
+  const warning =
+    '4 is the id of server-3, so this command acts on server-3. For fs04.dc1.example.com, use its name.\n';
+  const remove = (who: string, typed?: string) =>
+    runCommand(['member', 'remove', who, '--no-wait'], {
+      client: clientWith([replaced], { removeMember: done }),
+      ...(typed !== undefined && { typed }),
+    });
+
+  test.each(['member remove', 'member replace', 'member promote', 'transfer-leader', 'drain'])(
+    '%s changes nothing on a terminal without a yes',
+    async (command) => {
+      const client = clientWith([replaced]);
+      const outcome = await runCommand([...command.split(' '), '4'], { ...here, client, typed: '\n' });
+      expect(outcome).toMatchObject({ code: 1, stderr: `${warning}Continue? [y/N] Nothing was changed.\n` });
+      expect(outcome.calls.map(([name]) => name).filter((name) => name !== 'close')).toEqual(['members']);
+    },
+  );
+
+  test('is the id after a yes, and in a script', async () => {
+    const stdout = 'server 4 (server-3) will be removed\n';
+    expect(await remove('4', 'y\n')).toMatchObject({ code: 0, stdout });
+    expect(await remove('4')).toMatchObject({ code: 0, stdout, stderr: warning });
+  });
+
+  test.each(['1', '5', 'server-3'])('%s needs no question', async (who) => {
+    expect(await remove(who, '\n')).toMatchObject({ code: 0, stderr: '' });
   });
 });
 

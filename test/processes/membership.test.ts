@@ -159,7 +159,7 @@ describe('the members of a cluster change while agents write', () => {
     const added = await done('member', 'add', 'server-4');
     expect(added).toContain('server 4 (server-4) was added as a learner');
     expect(added).toContain(`futurestore server --config ${cluster.path('server-4', 'server.yaml')} --join`);
-    expect(added).toContain('futurestore member promote 4');
+    expect(added).toContain('futurestore member promote server-4');
     fourth = serve(cluster.path('server-4'), '--join');
     expect(await done('member', 'promote', 'server-4')).toBe('server 4 (server-4) is now a voter\n');
     // Once it votes, it can win an election that a busy machine causes.

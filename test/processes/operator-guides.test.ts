@@ -161,7 +161,7 @@ test.skipIf(missing !== undefined)(
       `ssh root@fs3.example.com 'systemctl stop futurestore-server && rm -r /var/lib/futurestore-server/data'`,
     );
     await eventually(voters).toBe('1:server-1 2:server-2');
-    await follow(printed('members', 'member replace 3'));
+    await follow(printed('members', 'member replace server-3'));
     await follow(printed('members', 'host-files server-3'));
     await eventually(voters).toBe('1:server-1 2:server-2 4:server-3');
 

@@ -20,7 +20,7 @@ import { UsageError } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 import { withProgress } from '../command/progress.ts';
 import type { Progress } from '../command/progress.ts';
-import { Deadline, memberByIdOrName, serverLabel } from './member-changes.ts';
+import { chooseMember, Deadline, serverLabel } from './member-changes.ts';
 
 interface GraceOptions extends ClientOptions {
   readonly grace?: string;
@@ -104,7 +104,7 @@ const drain = async (
     throw new UsageError('--end takes effect immediately: omit --grace and --wait');
   await withClient(environment, options, async (client) => {
     const list = await client.members(deadline.remainingTimeout);
-    const target = memberByIdOrName(list, idOrName);
+    const target = await chooseMember(environment, list, idOrName, deadline);
     const drainStatus = await client.drainServer(target.id, { ...grace, end, ...deadline.remainingTimeout });
     if (wait) {
       const waitMs = drainStatus.graceMs + deadline.timeoutMs;

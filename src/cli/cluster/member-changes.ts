@@ -7,6 +7,7 @@ import { UsageError } from '../command/exit-codes.ts';
 import { escapeForTerminal } from '../command/output.ts';
 import { withProgress } from '../command/progress.ts';
 import type { Progress } from '../command/progress.ts';
+import { confirm } from '../runs/confirm.ts';
 
 const pollIntervalMs = 200;
 
@@ -14,7 +15,7 @@ export const serverLabel = ({ id, name }: Pick<Member, 'id' | 'name'>): string =
   name === '' ? `server ${id}` : `server ${id} (${escapeForTerminal(name)})`;
 
 /** `who` is an id or a name. Throws UsageError if no member has it, or several do. */
-export const memberByIdOrName = ({ members }: MemberList, who: string): Member => {
+const memberByIdOrName = ({ members }: MemberList, who: string): Member => {
   const byId = /^[0-9]{1,10}$/.test(who) ? members.find(({ id }) => id === Number(who)) : undefined;
   if (byId !== undefined) return byId;
   const matches = members.filter(({ name }) => name === who);
@@ -32,16 +33,43 @@ export const memberByIdOrName = ({ members }: MemberList, who: string): Member =
   return match;
 };
 
+/** 3 for `server-3` and for `fs03.dc1.example.com`. */
+const numberInName = (name: string): number => Number(/^[^.]*?(\d+)[^\d.]*(?:\.|$)/.exec(name)?.[1]);
+
+/**
+ * The member that a command acts on. After a replacement, one server's id can be the number in another's name. Such a
+ * number gets a warning, and on a terminal a question.
+ */
+export const chooseMember = async (
+  environment: CommandEnvironment,
+  list: MemberList,
+  who: string,
+  deadline: Deadline,
+): Promise<Member> => {
+  const member = memberByIdOrName(list, who);
+  const namesake = list.members.find(({ name }) => numberInName(name) === member.id);
+  if (who === member.name || namesake === undefined || numberInName(member.name) === member.id) return member;
+  const warning = `${who} is the id of ${member.name}, so this command acts on ${member.name}. For ${namesake.name}, use its name.`;
+  await confirm(environment, [warning], false, 'Nothing was changed.');
+  deadline.restart();
+  return member;
+};
+
 /** The time limit of one command, over all its requests. */
 export class Deadline {
   readonly #environment: CommandEnvironment;
-  readonly #atMs: number;
+  #atMs: number;
   readonly timeoutMs: number;
 
   constructor(environment: CommandEnvironment, timeoutMs: number) {
     this.#environment = environment;
     this.timeoutMs = timeoutMs;
     this.#atMs = environment.now() + timeoutMs;
+  }
+
+  /** The time that a person takes to answer does not count. */
+  restart(): void {
+    this.#atMs = this.#environment.now() + this.timeoutMs;
   }
 
   get hasPassed(): boolean {

@@ -11,7 +11,7 @@ import type { Member, MemberList } from '../../protocol/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import { clientCommand, failure, timeoutOf, withClient, writeJson } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
-import { Deadline, memberByIdOrName, serverLabel, waitForMembers } from './member-changes.ts';
+import { chooseMember, Deadline, serverLabel, waitForMembers } from './member-changes.ts';
 import type { AddedServer, JoinRequest, Provisioning } from './member-join.ts';
 import { writeMembers } from '../command/output.ts';
 import type { Progress } from '../command/progress.ts';
@@ -88,7 +88,7 @@ const add = async (
     );
     writeInstructions(environment, newServer);
     environment.stdout.write(
-      `once it is running, promote it to a voter:\n  futurestore member promote ${newServer.member}\n`,
+      `once it is running, promote it to a voter:\n  futurestore member promote ${newServer.name}\n`,
     );
   });
 };
@@ -152,7 +152,12 @@ const promote = async (
 ): Promise<void> => {
   const deadline = new Deadline(environment, await timeoutOf(options));
   await withClient(environment, options, async (client) => {
-    const target = memberByIdOrName(await client.members(deadline.remainingTimeout), idOrName);
+    const target = await chooseMember(
+      environment,
+      await client.members(deadline.remainingTimeout),
+      idOrName,
+      deadline,
+    );
     await withProgress(environment, (progress) =>
       promoteWhenReady(client, target.id, deadline, options, progress),
     );
@@ -194,7 +199,7 @@ const remove = async (
   const deadline = new Deadline(environment, await timeoutOf(options));
   await withClient(environment, options, async (client) => {
     const membersBefore = await client.members(deadline.remainingTimeout);
-    const target = memberByIdOrName(membersBefore, idOrName);
+    const target = await chooseMember(environment, membersBefore, idOrName, deadline);
     const profile = locateProfile(options.profile, environment);
     const isManagedByPuppet = await isPuppetSite(client, {
       members: membersBefore.members,
@@ -287,7 +292,7 @@ const replace = async (
       requestedProvisioning.kind === 'directory'
         ? await findReplacedMember(requestedProvisioning.directory, membersBefore, idOrName, newName)
         : undefined;
-    const target = alreadyReplaced ?? memberByIdOrName(membersBefore, idOrName);
+    const target = alreadyReplaced ?? (await chooseMember(environment, membersBefore, idOrName, deadline));
     // After a successful `member replace NAME`, the name belongs to the new server. Repeating the command must not replace that one too.
     const hasNeverStarted = !target.joined;
     const isChosenByName = idOrName !== String(target.id);
@@ -334,7 +339,8 @@ const transferLeader = async (
   const deadline = new Deadline(environment, await timeoutOf(options));
   await withClient(environment, options, async (client) => {
     const membersBefore = await client.members(deadline.remainingTimeout);
-    const target = idOrName === undefined ? undefined : memberByIdOrName(membersBefore, idOrName);
+    const target =
+      idOrName === undefined ? undefined : await chooseMember(environment, membersBefore, idOrName, deadline);
     const isAlreadyLeader = target !== undefined && membersBefore.leader === target.id;
     const leader = isAlreadyLeader
       ? target.id
@@ -351,7 +357,7 @@ const transferLeader = async (
   });
 };
 
-const whoHelp = 'the server: its id or its name';
+const whoHelp = 'the server: its name or its id';
 
 const withWait = (command: Command): Command =>
   command.option('--no-wait', 'do not wait for the change to complete');
@@ -375,7 +381,7 @@ export const addMemberCommands = (program: Command, environment: CommandEnvironm
     .action((idOrName: string, options: ChangeOptions) => remove(environment, idOrName, options));
   withWait(withProvisioningOptions(clientCommand(member, 'replace')))
     .description('replace a lost server with a new, empty one')
-    .argument('<who>', 'the lost server: its id or its name')
+    .argument('<who>', 'the lost server: its name or its id')
     .argument('[name]', 'the name of the new server (default: the same)')
     .action((idOrName: string, name: string | undefined, options: ProvisioningOptions & ChangeOptions) =>
       replace(environment, idOrName, name, options),

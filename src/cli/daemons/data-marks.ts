@@ -122,7 +122,7 @@ export const refuseIfDataIsMissing = (server: MarkedServer): void => {
     fail(
       `see the marker file ${marker}`,
       `Mount its disk, or correct the data setting in ${file}. If the data is lost, ` +
-        `replace the member (futurestore member replace ${self.id}); if all servers lost their data, ` +
+        `replace the member (futurestore member replace ${self.name}); if all servers lost their data, ` +
         'restore a snapshot. To bootstrap the cluster again without any data, remove the marker file.',
     );
   }

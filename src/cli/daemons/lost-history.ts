@@ -46,7 +46,7 @@ export class DataLossDetector {
     throw new FuturestoreError(
       'DATA_OUTDATED',
       `The data directory ${dataDirectory} is empty, but ${self.name} previously had data: see its backup ${newest}. ` +
-        `If the other servers have the data, replace the member (futurestore member replace ${self.id}). Otherwise ${restoreAdvice}. ` +
+        `If the other servers have the data, replace the member (futurestore member replace ${self.name}). Otherwise ${restoreAdvice}. ` +
         'To start empty on purpose, give all servers a new cluster.id (futurestore::cluster in Hiera).',
     );
   }

@@ -90,7 +90,7 @@ const checkIdentity = (where: string, found: DiskIdentity, expected: StorageIden
 export const outdatedDataAdvice = (member: number): string =>
   `Move the data directory aside, and run futurestore member list. If member ${member} is reachable, it runs on another host: ` +
   "keep it, and install this host's own files (futurestore host-files NAME). " +
-  `Otherwise replace the member (futurestore member replace ${member}); the other servers have the data.`;
+  'Otherwise replace the member (futurestore member replace NAME); the other servers have the data.';
 
 const checkNotOutdated = (where: string, { member }: StorageIdentity, why: string | undefined): void => {
   if (why === undefined) return;

@@ -106,7 +106,7 @@ const openingContract = (disk: () => Disk): void => {
     for (let again = 0; again < 2; again += 1) {
       const refused = disk().open();
       await expect(refused).rejects.toMatchObject({ code: 'DATA_OUTDATED' });
-      await expect(refused).rejects.toThrow(/it lacks what it had told\. Move .* member replace 1\)/);
+      await expect(refused).rejects.toThrow(/it lacks what it had told\. Move .* member replace NAME\)/);
     }
     await expect(disk().open({ clusterId: 'other', member: 1 })).rejects.toMatchObject({
       code: 'DATA_FOREIGN',
