@@ -13,6 +13,7 @@ import { manyKeysWorkloads } from './many-keys.ts';
 import { matcherWorkload } from './matcher.ts';
 import { readWorkloads } from './read.ts';
 import { relayWorkload } from './relay.ts';
+import { diskWorkload } from './disk.ts';
 import { replaceWorkload } from './replace.ts';
 import { returningWorkload } from './returning.ts';
 import { sameJobWorkloads } from './same-job.ts';
@@ -41,6 +42,7 @@ export const workloads: readonly Workload[] = [
   catchUpWorkload,
   growthWorkload,
   replaceWorkload,
+  diskWorkload,
   serversWorkload,
   matcherWorkload,
 ];

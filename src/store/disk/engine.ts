@@ -49,6 +49,11 @@ export interface Engine {
   /** Removes a range, in any number of batches without a sync. */
   clear(range: KeyRange): Promise<void>;
   /**
+   * Frees the space of removed and replaced rows, if the range uses much more than `liveBytes`. It changes no row, and
+   * writes may continue. Returns the bytes that the range still uses, or undefined if there was too little to free.
+   */
+  reclaim(range: KeyRange, liveBytes: number): Promise<number | undefined>;
+  /**
    * The last batch number that was passed to `markSynced` before the engine was opened, if any. It is stored apart from the rows, so that
    * recovery can detect that synced batches were lost.
    */

@@ -27,6 +27,7 @@ import {
   encodeStateRecord,
   formatVersion,
 } from './records.ts';
+import { Reclaimer } from './reclaimer.ts';
 import { readDisk, emptyLogPosition } from './recovery.ts';
 import type { DiskContents, Position } from './recovery.ts';
 import { withChecksum } from './sealed.ts';
@@ -103,9 +104,11 @@ export class KeyValueStorage implements Storage {
   #startupView: View | undefined;
   /** Removals of old generations that are under way. */
   readonly #generationRemovals = new Set<Promise<void>>();
+  readonly #reclaimer: Reclaimer;
 
   private constructor(engine: Engine, disk: DiskContents, view: View) {
     this.#engine = engine;
+    this.#reclaimer = new Reclaimer(engine, (error) => void this.#fail(error));
     this.#startupView = view;
     this.#writes = disk.writes;
     this.#stagingChain = disk.staging;
@@ -217,7 +220,7 @@ export class KeyValueStorage implements Storage {
     // Only a synced batch gets a number in the chain, because losing an unsynced one is not damage.
     const number = sync ? this.#writes.link(engineBatch, this.#last) : undefined;
     if (sync) this.#unsynced.clear();
-    this.#writeInProgress = this.#awaitWrite(engineBatch.write(sync), number, oldGeneration);
+    this.#writeInProgress = this.#awaitWrite(engineBatch.write(sync), number, oldGeneration, batch);
     return this.#writeInProgress;
   }
 
@@ -226,6 +229,7 @@ export class KeyValueStorage implements Storage {
     written: Promise<void>,
     syncedNumber: number | undefined,
     oldGeneration: number,
+    { compactTo, stateBytes }: WriteBatch,
   ): Promise<void> {
     try {
       await written;
@@ -236,6 +240,7 @@ export class KeyValueStorage implements Storage {
       this.#writeInProgress = undefined;
     }
     if (oldGeneration !== this.#generation) this.#clearInBackground(oldGeneration);
+    if (compactTo !== undefined) this.#reclaimer.logCut(compactTo.index, stateBytes);
   }
 
   /** Adds the changes on which later batches depend. Without a sync, a later batch could survive a crash that loses them. */
@@ -447,6 +452,7 @@ export class KeyValueStorage implements Storage {
     await this.#writeInProgress?.catch(() => undefined);
     await this.#staging?.whenIdle();
     await Promise.all(this.#generationRemovals);
+    await this.#reclaimer.whenIdle();
     await this.#startupView?.close();
     await this.#engine.close();
   }

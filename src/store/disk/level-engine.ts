@@ -10,7 +10,7 @@ import type { Cursor, Engine, EngineBatch, View } from './engine.ts';
 import type { KeyRange } from './keyspaces.ts';
 import { LevelCursor } from './level-cursor.ts';
 import { checkLevelFiles, discardHalfCreatedDatabase } from './level-files.ts';
-import { LevelFlusher } from './level-flush.ts';
+import { LevelFlusher, type NativeDatabase } from './level-flush.ts';
 import { openLevelView } from './level-view.ts';
 import { SyncedMark } from './synced-mark.ts';
 
@@ -45,6 +45,11 @@ const blockBytes = 64 * 1024;
  * is read once.
  */
 const filesOpenMax = 74;
+/**
+ * A range is compacted when it uses this many times the size of its live rows plus one buffer. LevelDB merges its
+ * tables after four buffers anyway, so that adds little work. The buffers differ, so servers do it at different times.
+ */
+const spaceFactorMax = 3;
 
 class LevelBatch implements EngineBatch {
   readonly #batch: ReturnType<Database['batch']>;
@@ -143,14 +148,16 @@ const throwIfLocked = async (directory: string): Promise<void> => {
 
 export class LevelEngine implements Engine {
   readonly where: string;
-  readonly #database: Database;
+  readonly #database: NativeDatabase;
+  readonly #bufferBytes: number;
   readonly #flusher: LevelFlusher;
   /** A file beside the database with the number of the last synced batch, to detect lost writes. A new directory has none. */
   readonly #mark: SyncedMark;
 
-  private constructor(directory: string, database: Database, mark: SyncedMark) {
+  private constructor(directory: string, database: Database, mark: SyncedMark, bufferBytes: number) {
     this.where = directory;
-    this.#database = database;
+    this.#database = database as NativeDatabase;
+    this.#bufferBytes = bufferBytes;
     this.#flusher = new LevelFlusher(database);
     this.#mark = mark;
   }
@@ -193,7 +200,7 @@ export class LevelEngine implements Engine {
       if (isLocked(error)) throw inUse(directory, error);
       throw openError(directory, error);
     }
-    return new LevelEngine(directory, database, mark);
+    return new LevelEngine(directory, database, mark, bufferBytes);
   }
 
   get syncedMark(): number | undefined {
@@ -228,6 +235,13 @@ export class LevelEngine implements Engine {
     return withoutSnapshot(this.#database, (snapshot) =>
       this.#database.clear({ gte: from, lt: below, snapshot }),
     );
+  }
+
+  async reclaim({ from, below }: KeyRange, liveBytes: number): Promise<number | undefined> {
+    const usedBytes = await this.#database.approximateSize(from, below);
+    if (usedBytes <= spaceFactorMax * (liveBytes + this.#bufferBytes)) return undefined;
+    await this.#database.compactRange(from, below);
+    return this.#database.approximateSize(from, below);
   }
 
   markSynced(batchNumber: number): void {

@@ -13,8 +13,11 @@ import { rangeOf } from './keyspaces.ts';
 
 type Database = Level<string, Buffer>;
 
-/** The types of `level` omit `compactRange`, because databases in a browser do not have it. */
-type NativeDatabase = Database & { compactRange(start: string, end: string): Promise<void> };
+/** The types of `level` omit these methods, because databases in a browser do not have them. */
+export type NativeDatabase = Database & {
+  compactRange(start: string, end: string): Promise<void>;
+  approximateSize(start: string, end: string): Promise<number>;
+};
 
 /** A key that sorts after all stored keys. */
 const beyondAllKeys = rangeOf('').below;

@@ -291,6 +291,7 @@ export class MemoryDisk {
         });
       },
       flush: () => writeIfAlive({ operations: [], sync: true, isFlush: true }),
+      reclaim: () => Promise.resolve(undefined),
       clear: (range) => {
         if (!alive()) return neverSettled();
         const operations = keysIn(this.#current, range).map((key) => [key, undefined] as const);

@@ -34,6 +34,8 @@ export interface WriteBatch {
   readonly applied?: { readonly index: LogIndex; readonly term: Term } | undefined;
   /** Deletes the log up to this index, inclusive. The log then begins after this point. */
   readonly compactTo?: SnapshotPoint | undefined;
+  /** With `compactTo`: about how large the state is, which shows how much of its space on disk can be freed. */
+  readonly stateBytes?: number | undefined;
   /**
    * The incarnations (process lifetimes) that have used this directory, including the present one. Replaces the earlier list. Peers use it
    * to recognise an outdated copy of the disk.

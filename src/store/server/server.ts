@@ -543,10 +543,8 @@ export class Server {
   #compact(): void {
     const cutPoint = this.#parts.compaction.takeCutPoint();
     if (cutPoint === undefined) return;
-    this.#parts.writer.addCompaction({
-      ...cutPoint,
-      configuration: this.#raft.configurationAt(cutPoint.index),
-    });
+    const point = { ...cutPoint, configuration: this.#raft.configurationAt(cutPoint.index) };
+    this.#parts.writer.addCompaction(point, this.#parts.state.store.usage.sizeBytes);
   }
 
   // ---- failures ----

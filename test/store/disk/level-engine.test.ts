@@ -1,9 +1,10 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { allRows } from '../../../src/store/disk/engine.ts';
 import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
+import { asLogIndex, asTerm } from '../../../src/store/raft/index.ts';
 import { temporaryDirectory } from './directories.ts';
 import { batch as changes, hardState, identity, point, snapshotParts } from './support.ts';
 
@@ -86,4 +87,45 @@ test('LevelDB merges no tables of a received snapshot', async () => {
   const log = readFileSync(join(directory, 'LOG'), 'latin1');
   expect(log.match(/table #\d+: started/g)?.length).toBeGreaterThan(10);
   expect(log).not.toContain('Compacted');
+});
+
+test.each([
+  ['log entries', 100_000, 10],
+  ['records whose keys are never used again', 10, 100_000],
+])('removed %s leave the disk, and the others stay', async (_, entryBytes, recordBytes) => {
+  const directory = temporaryDirectory();
+  const open = async (): Promise<KeyValueStorage> =>
+    KeyValueStorage.open(
+      await LevelEngine.open(directory, 1, 128 * 1024),
+      identity,
+      () => new Uint8Array(16),
+    );
+  const [written, kept] = [100, 10];
+  const storage = await open();
+  const sizeBytes = (): number =>
+    readdirSync(directory).reduce(
+      (sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0),
+      0,
+    );
+  const remove = (index: number) => ({ key: `order/${1000 + index}`, value: undefined });
+  for (let index = 1; index <= written; index += 1) {
+    const applied = { index: asLogIndex(index), term: asTerm(1) };
+    await storage.write({
+      hardState: hardState(1, index),
+      entries: [{ ...applied, kind: 'commands', payload: Buffer.alloc(entryBytes) }],
+      stateWrites: [{ key: `order/${1000 + index}`, value: Buffer.alloc(recordBytes) }],
+      applied,
+      sync: true,
+    });
+  }
+  expect(sizeBytes()).toBeGreaterThan(written * 100_000);
+  const stateWrites = Array.from({ length: written - kept }, (_item, at) => remove(at + 1));
+  await storage.write(
+    changes({ stateWrites, compactTo: point(written - kept, 1), stateBytes: kept * recordBytes }),
+  );
+  await storage.close();
+  expect(sizeBytes()).toBeLessThan(2 * kept * 100_000);
+  const reopened = await open();
+  expect(reopened.recovered.entries).toHaveLength(kept);
+  await reopened.close();
 });

@@ -71,6 +71,7 @@ class NextBatch implements WriteBatch {
   applied: WriteBatch['applied'];
   revision = 0;
   compactTo: SnapshotPoint | undefined;
+  stateBytes: number | undefined;
   peerWrites: PeerWrite[] = [];
   sync = false;
   sequence: number | undefined;
@@ -195,9 +196,10 @@ export class DiskWriter {
     return this.#nextBatch.activate === undefined && !this.#isInstallingSnapshot;
   }
 
-  addCompaction(point: SnapshotPoint): void {
+  addCompaction(point: SnapshotPoint, stateBytes?: number): void {
     this.#nextBatch.empty = false;
     this.#nextBatch.compactTo = point;
+    this.#nextBatch.stateBytes = stateBytes;
     // The log must not begin after the state that is on disk.
     this.markStateDue();
   }
