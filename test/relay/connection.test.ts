@@ -70,3 +70,30 @@ test('The store records when a node went offline, keeps that time, and records i
   await site.relay(options);
   await expect.poll(connection).toEqual({ kind: 'connected' });
 });
+
+test.each([
+  ['was forgotten', 0],
+  ['was suspended for eight days', 8],
+  ['was suspended until just before its record expires', 6.9],
+])('A node that %s registers again when it returns', async (_, days) => {
+  const dayMs = 24 * 3600 * 1000;
+  const own = await Site.start();
+  site = own;
+  const relay = await own.relay(new Node(own).with({ certificate: () => own.agent.cert }));
+  const client = own.connect();
+  const keys = ['nodes/web1/relay', 'nodes/web1/relay/certificate', 'nodes/web1/relay/connection'];
+  const statesTomorrow = async (): Promise<unknown> => {
+    const tomorrowMs = (await client.clock()) + dayMs;
+    const futures = await Promise.all(keys.map((key) => client.get(key)));
+    return futures.map((future) =>
+      (future?.expiresAtMs ?? Infinity) > tomorrowMs ? future?.state : 'expired',
+    );
+  };
+  await expect.poll(statesTomorrow).toEqual(['resolved', 'resolved', 'pending']);
+  if (days === 0) for (const key of keys) await client.delete(key);
+  await own.away();
+  await relay.connected(false);
+  own.passes(days * dayMs);
+  await own.back();
+  await expect.poll(statesTomorrow).toEqual(['resolved', 'resolved', 'pending']);
+});

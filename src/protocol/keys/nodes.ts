@@ -36,6 +36,9 @@ export const withNode = (pattern: string, node: string): string =>
 /** The node record, which the node's relay publishes. */
 export const nodeRecordKey = (node: string): string => `nodes/${node}/relay`;
 
+/** After this long offline, a node is gone: selectors such as `web*` no longer match it, until it reconnects. */
+export const nodeGoneAfterMs = 7 * 24 * 3600 * 1000;
+
 /** The node's Puppet classes, which the module publishes after each regular run. */
 export const nodeClassesKey = (node: string): string => `nodes/${node}/classes`;
 

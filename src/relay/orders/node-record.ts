@@ -6,7 +6,7 @@ import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { recordContentType, writeNodeRecord } from '../../orchestration/plans/index.ts';
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
-import { certificateKey, connectionKey, nodeRecordKey } from '../../protocol/keys/index.ts';
+import { certificateKey, connectionKey, nodeGoneAfterMs, nodeRecordKey } from '../../protocol/keys/index.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { Connected, Uplink } from '../uplink.ts';
 import { systemTimers } from '../timers.ts';
@@ -20,8 +20,6 @@ const retryMs = 60_000;
 const pauseMaxMs = 3600 * 1000;
 
 const dayMs = 24 * 3600 * 1000;
-/** After this long offline, a node's record expires and selectors such as `web*` no longer match it, until it reconnects. */
-const nodeRecordTtlMs = 7 * dayMs;
 
 type Identity = Pick<Connected, 'principal' | 'variables'>;
 
@@ -37,6 +35,8 @@ interface IdentitySource {
 type Write = (operation: Operation) => Promise<{ readonly state: string }>;
 
 interface RefreshOptions {
+  /** Grows when the node's futures were found missing. `uplink.changed` notifies of that. */
+  readonly losses?: () => number;
   readonly timers?: Timers;
   /** The first delay after a failed write. */
   readonly firstRetryMs?: number;
@@ -46,6 +46,11 @@ interface RefreshOptions {
   /** Each notifies when there may be something else to write. */
   readonly changeNotifiers?: readonly Notifier[];
 }
+
+const lossCount = (
+  { rewinds = 0 }: Pick<IdentitySource, 'rewinds'>,
+  losses: RefreshOptions['losses'],
+): number => rewinds + (losses?.() ?? 0);
 
 /** Writes the node record after the start, whenever it has changed or the store has gone back, and once a day. Runs until `signal` aborts. */
 export const maintainNodeRecord = (
@@ -66,9 +71,9 @@ export const maintainCertificate = (
   write: Write,
   read: () => string | undefined,
   signal: AbortSignal,
-  timers: Timers,
+  options: RefreshOptions,
 ): Promise<never> =>
-  keepWritten(uplink, write, (identity) => certificateOf(identity, read()), signal, { timers });
+  keepWritten(uplink, write, (identity) => certificateOf(identity, read()), signal, options);
 
 /** How soon a renewed certificate is noticed. */
 const pollMs = 60_000;
@@ -83,12 +88,13 @@ const keepWritten = async (
     firstRetryMs = retryMs,
     renewAfterMs = dayMs,
     renewals,
+    losses,
     changeNotifiers = [],
     timers = systemTimers,
   }: RefreshOptions,
 ): Promise<never> => {
   let lastWrittenJson: string | undefined;
-  let rewindsAtLastWrite = uplink.rewinds;
+  let lossesAtLastWrite = lossCount(uplink, losses);
   const forceRewrite = (): void => {
     lastWrittenJson = undefined;
   };
@@ -108,7 +114,7 @@ const keepWritten = async (
   const dueOperation = (): Operation | undefined => {
     const { connected } = uplink;
     // `acl revoke` deletes the certificate from the store. So a refused relay writes again once it is accepted.
-    if (uplink.refusal !== undefined || uplink.rewinds !== rewindsAtLastWrite) forceRewrite();
+    if (uplink.refusal !== undefined || lossCount(uplink, losses) !== lossesAtLastWrite) forceRewrite();
     if (connected === undefined) return undefined;
     const operation = build(connected);
     if (operation === undefined) return undefined;
@@ -118,7 +124,7 @@ const keepWritten = async (
   for (;;) {
     // `until` calls `dueOperation` again after each notification, until it returns a value.
     const operation = await until([uplink.changed, timerFired, ...changeNotifiers], dueOperation, signal);
-    rewindsAtLastWrite = uplink.rewinds;
+    lossesAtLastWrite = lossCount(uplink, losses);
     const { state } = await write(operation);
     if (state === 'failed') {
       await timers.sleep(pauseMs, signal);
@@ -139,21 +145,25 @@ export const maintainConnectionStatus = async (
   uplink: Pick<Uplink, 'connected' | 'session' | 'changed'> & Pick<IdentitySource, 'rewinds'>,
   write: Write,
   signal: AbortSignal,
-  { firstRetryMs = retryMs, timers = systemTimers }: Pick<RefreshOptions, 'firstRetryMs' | 'timers'> = {},
+  {
+    firstRetryMs = retryMs,
+    timers = systemTimers,
+    losses,
+  }: Pick<RefreshOptions, 'firstRetryMs' | 'timers' | 'losses'> = {},
 ): Promise<never> => {
   let pauseMs = firstRetryMs;
   let declaredInSession: string | undefined;
-  let rewindsAtLastWrite = uplink.rewinds;
+  let lossesAtLastWrite = lossCount(uplink, losses);
   const newSession = (): { readonly session: string; readonly principal: string } | undefined => {
-    const { session, connected, rewinds } = uplink;
+    const { session, connected } = uplink;
     // A backup can have the session without the future.
-    if (rewinds !== rewindsAtLastWrite) declaredInSession = undefined;
+    if (lossCount(uplink, losses) !== lossesAtLastWrite) declaredInSession = undefined;
     if (session === undefined || session === declaredInSession || connected === undefined) return undefined;
     return { session, principal: connected.principal };
   };
   for (;;) {
     const { session, principal } = await until([uplink.changed], newSession, signal);
-    rewindsAtLastWrite = uplink.rewinds;
+    lossesAtLastWrite = lossCount(uplink, losses);
     const { state } = await write(declareOperation(connectionKey(nodeOf(principal)), { renew: true }));
     if (state === 'failed') {
       await timers.sleep(pauseMs, signal);
@@ -165,6 +175,58 @@ export const maintainConnectionStatus = async (
   }
 };
 
+/** Whether the store has a relay's record of this node that will outlast the next daily renewal. */
+const isRegistered = async (
+  { client }: Pick<Uplink, 'client'>,
+  node: string,
+  signal: AbortSignal,
+): Promise<boolean> => {
+  const [record, nowMs] = await Promise.all([
+    client.get(nodeRecordKey(node), { signal }),
+    client.clock({ signal }),
+  ]);
+  return record?.state === 'resolved' && (record.expiresAtMs ?? 0) > nowMs + 2 * dayMs;
+};
+
+/**
+ * Calls `onLost` if the node was forgotten, or its record has aged, while the relay was disconnected. Timers cannot tell,
+ * because they stand still on a suspended machine. Reading first spares the servers the writes of all nodes after a failover.
+ */
+export const watchRegistration = async (
+  uplink: Pick<Uplink, 'client' | 'connected' | 'changed'>,
+  onLost: () => void,
+  signal: AbortSignal,
+  timers: Timers,
+): Promise<never> => {
+  await until([uplink.changed], () => uplink.connected, signal);
+  let isDue = false;
+  const timerFired = new Notifier();
+  let checksLeft = 0;
+  const stopListening = uplink.changed.listen(() => {
+    if (uplink.connected !== undefined) return;
+    isDue = true;
+    // The second check notices a `nodes --forget` that was in progress during the first.
+    checksLeft = 2;
+  });
+  const stopPolling = timers.every(pollMs, () => {
+    isDue = checksLeft > 0;
+    timerFired.notify();
+  });
+  const connectedIfDue = (): Identity | undefined => (isDue ? uplink.connected : undefined);
+  try {
+    for (;;) {
+      const { principal } = await until([uplink.changed, timerFired], connectedIfDue, signal);
+      isDue = false;
+      checksLeft -= 1;
+      // If the record cannot be read, writing it again does no harm.
+      if (!(await isRegistered(uplink, nodeOf(principal), signal).catch(() => false))) onLost();
+    }
+  } finally {
+    stopListening();
+    stopPolling();
+  }
+};
+
 const nodeRecordOf = (
   { principal, variables = {} }: Identity,
   recordFields: Omit<NodeRecord, 'variables'>,
@@ -172,7 +234,7 @@ const nodeRecordOf = (
   resolveOperation(nodeRecordKey(nodeOf(principal)), writeNodeRecord({ ...recordFields, variables }), {
     contentType: recordContentType,
     supersede: true,
-    ttlMs: nodeRecordTtlMs,
+    ttlMs: nodeGoneAfterMs,
   });
 
 const certificateOf = ({ principal }: Identity, certificate: string | undefined): Operation | undefined =>
@@ -181,5 +243,5 @@ const certificateOf = ({ principal }: Identity, certificate: string | undefined)
     : resolveOperation(certificateKey(nodeOf(principal)), certificate, {
         contentType: 'application/pem-certificate-chain',
         supersede: true,
-        ttlMs: nodeRecordTtlMs,
+        ttlMs: nodeGoneAfterMs,
       });

@@ -13,7 +13,12 @@ import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { parseNodeKey, parseOrderKey } from '../../protocol/keys/index.ts';
 import { Heartbeats } from './heartbeats.ts';
-import { maintainNodeRecord, maintainCertificate, maintainConnectionStatus } from './node-record.ts';
+import {
+  maintainNodeRecord,
+  maintainCertificate,
+  maintainConnectionStatus,
+  watchRegistration,
+} from './node-record.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { OrderServices } from './order-parts.ts';
 import type { OrderResultWriter } from './results.ts';
@@ -29,6 +34,8 @@ export class NodeReporter {
   readonly #relay: OrderServices;
   readonly #facts: NodeFacts;
   readonly #heartbeats: Heartbeats;
+  #lossCount = 0;
+  readonly #losses = (): number => this.#lossCount;
   readonly #write = (operation: Operation): ReturnType<OrderResultWriter['write']> =>
     this.#relay.results.write(operation);
 
@@ -62,6 +69,7 @@ export class NodeReporter {
       changeNotifiers: [facts.changed],
       renewals: this.#heartbeats.due,
       timers: host,
+      losses: this.#losses,
     });
   }
 
@@ -90,11 +98,24 @@ export class NodeReporter {
 
   async maintainCertificate(): Promise<void> {
     const { uplink, certificate, stopping, host } = this.#relay;
-    await maintainCertificate(uplink, this.#write, certificate, stopping, host);
+    await maintainCertificate(uplink, this.#write, certificate, stopping, {
+      timers: host,
+      losses: this.#losses,
+    });
   }
 
   maintainConnectionStatus(): Promise<unknown> {
     const { uplink, stopping, host } = this.#relay;
-    return maintainConnectionStatus(uplink, this.#write, stopping, { timers: host });
+    return maintainConnectionStatus(uplink, this.#write, stopping, { timers: host, losses: this.#losses });
+  }
+
+  /** Has all three futures written again if the store has lost them. */
+  maintainRegistration(): Promise<unknown> {
+    const { uplink, stopping, host } = this.#relay;
+    const onLost = (): void => {
+      this.#lossCount += 1;
+      uplink.changed.notify();
+    };
+    return watchRegistration(uplink, onLost, stopping, host);
   }
 }

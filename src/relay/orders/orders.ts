@@ -72,6 +72,7 @@ export class Orders {
       this.#keepRunning(() => this.#reporter.maintainNodeRecord()),
       this.#keepRunning(() => this.#reporter.maintainCertificate()),
       this.#keepRunning(() => this.#reporter.maintainConnectionStatus()),
+      this.#keepRunning(() => this.#reporter.maintainRegistration()),
       this.#keepRunning(() => this.#subscribeToOrders()),
       this.#keepRunning(() => intake.processQueue()),
       this.#keepRunning(() => intake.processParallelOrders()),
