@@ -5,6 +5,7 @@
  * instance of the job after an exception.
  */
 import { compilePolicies, type PolicyDocument } from '../../protocol/scopes/index.ts';
+import { forgetGoneNodes } from './gone-nodes.ts';
 import { RequestsJob } from './requests/requests-job.ts';
 import { startReruns } from './reruns/reruns-switch.ts';
 import type { ReportSummary } from './reruns/summary.ts';
@@ -84,6 +85,10 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
     startJob('requests', (context) => new RequestsJob(context)),
     startJob('turns', (context) => new TurnsJob(context, (runId) => runsJob.actorOfRun(runId))),
     startReruns(startJob, options.onRerunSummary ?? (() => undefined)),
+    startJob('nodes', (context) => {
+      context.driver.spawn(forgetGoneNodes(context));
+      return { patterns: [], changed: () => undefined };
+    }),
   ];
 
   return {

@@ -7,6 +7,7 @@ import { compilePolicies, type PolicyDocument } from '../../protocol/scopes/inde
 import { turnsGrantedPattern, waitingRecordsPattern } from '../../protocol/waiting/index.ts';
 import { planRunsPattern, schedulesPattern } from '../plans/index.ts';
 import type { Orchestrator, OrchestratorOptions } from './orchestrator.ts';
+import { forgetGoneNodes } from './gone-nodes.ts';
 import { OpenConnections } from './open-connections.ts';
 import { Backoff } from './runtime/backoff.ts';
 import { sleep } from './runtime/coroutines.ts';
@@ -125,19 +126,23 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
       environment,
       logger,
       policies: () => compilePolicies(this.#policies),
-      create: () => ({
-        patterns: [
-          waitingRecordsPattern,
-          planRunsPattern,
-          schedulesPattern,
-          requestsPattern,
-          turnsGrantedPattern,
-          rerunSettingsKey,
-        ],
-        changed: (changes) => {
-          if (changes.some(({ kind }) => kind === 'future')) this.#start();
-        },
-      }),
+      create: ({ driver, store }) => {
+        // This is too little work to start a thread for.
+        driver.spawn(forgetGoneNodes({ store, logger }));
+        return {
+          patterns: [
+            waitingRecordsPattern,
+            planRunsPattern,
+            schedulesPattern,
+            requestsPattern,
+            turnsGrantedPattern,
+            rerunSettingsKey,
+          ],
+          changed: (changes) => {
+            if (changes.some(({ kind }) => kind === 'future')) this.#start();
+          },
+        };
+      },
     });
   }
 

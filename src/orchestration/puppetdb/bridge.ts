@@ -181,6 +181,7 @@ export class Bridge {
     const { client, puppetDb, nodes, version } = this.#options;
     const agents = await puppetDb.nodes(nodes, signal);
     const aheadMs = await this.#measureClock(signal);
+    const nowMs = await client.clock({ signal });
     while (!this.#view.isCurrent) await this.#waitForChangeAfter(this.#changeCount, signal);
     const { nodeRecords } = this.#view;
     await writeEach(
@@ -191,6 +192,7 @@ export class Bridge {
         nodeRecords,
         principal: this.#principal,
         aheadMs,
+        nowMs,
         version,
       }),
       signal,

@@ -5,7 +5,7 @@
  * store.
  */
 import { deleteOperation, resolveOperation } from '../../client/index.ts';
-import { nodeRecordKey } from '../../protocol/keys/index.ts';
+import { nodeGoneAfterMs, nodeRecordKey } from '../../protocol/keys/index.ts';
 import { recordContentType, defaultFacts, writeNodeRecord } from '../plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
@@ -27,6 +27,8 @@ export interface NodeRecordInputs {
   readonly principal: string;
   /** How far PuppetDB's clock is ahead of the cluster's. */
   readonly aheadMs: number;
+  /** Cluster time. */
+  readonly nowMs: number;
   readonly version: string;
 }
 
@@ -42,6 +44,7 @@ const updates = ({
   nodeRecords,
   principal,
   aheadMs,
+  nowMs,
   version,
 }: NodeRecordInputs): readonly Operation[] => {
   const operations: Operation[] = [];
@@ -51,6 +54,8 @@ const updates = ({
     const nodeRecord = nodeRecords.get(name);
     const reportedAtClusterMs =
       lastReportMs === undefined ? undefined : Math.max(0, Math.round(lastReportMs - aheadMs));
+    // PuppetDB may know a node for longer than the servers, which have deleted its expired record.
+    if (nodeRecord === undefined && nowMs - (reportedAtClusterMs ?? nowMs) >= nodeGoneAfterMs) continue;
     if (!needsWrite(nodeRecord, principal, reportedAtClusterMs, facts)) continue;
     const value = writeNodeRecord({
       version,

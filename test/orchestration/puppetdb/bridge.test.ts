@@ -473,6 +473,17 @@ describe('the bridge', () => {
     await claimed(await give('web2'));
   });
 
+  test('does not bring back a node that has been silent for a week', async () => {
+    const eightDaysMs = 8 * 24 * 3_600_000;
+    mock.run('web1');
+    site.passes(eightDaysMs);
+    mock.aheadMs = eightDaysMs;
+    mock.run('web2', { nodeAheadMs: eightDaysMs });
+    bridge();
+    await known('web2');
+    expect(await nodeRecordOf('web1')).toBeUndefined();
+  });
+
   test('forgets a node that PuppetDB has forgotten', async () => {
     mock.add('web1', 'web2');
     bridge();

@@ -62,6 +62,7 @@ export class JobRunner {
     const { driver, store } = incarnation;
     const job = this.#options.create({ driver, store });
     incarnation.job = job;
+    if (job.patterns.length === 0) return;
     const answer = yield* job.resubscribes === true
       ? store.subscribeReplaceably(job.patterns)
       : store.subscribe(job.patterns, job.onlyNew === true ? 'only_new' : 'present_state');

@@ -1,0 +1,114 @@
+/** The servers forget nodes that have been offline for a week. */
+import { afterEach, expect, test } from 'vitest';
+import type { Operation } from '../../../src/protocol/index.ts';
+import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { resolveOperation, ServerCluster, type Agent } from '../../store/server/support/server-cluster.ts';
+import { declareOperation } from './support/nodes.ts';
+import { orchestrate } from './support/orchestrate.ts';
+import { openPolicies } from './support/plan-cluster.ts';
+
+const dayMs = 24 * 3600 * 1000;
+const week = { ttlMs: 7 * dayMs, supersede: true };
+let cluster: ServerCluster;
+let logged: string[];
+
+const begin = async (policies: PolicyDocument = openPolicies): Promise<void> => {
+  cluster = await ServerCluster.start({ servers: 1 });
+  logged = [];
+  orchestrate(cluster, 1, policies, logged);
+};
+afterEach(() => expect(cluster.fatal).toEqual([]));
+
+/** The server sleeps through most of each day, because its ticks would take too long. */
+const passDays = async (days: number): Promise<void> => {
+  await cluster.time.run(100);
+  for (let day = 0; day < days; day += 1) {
+    for (const clock of cluster.clocks.values()) clock.stoppedUntilMs = cluster.time.nowMs + dayMs - 1000;
+    await cluster.time.run(dayMs);
+  }
+};
+
+const write = async (agent: Agent, ...operations: Operation[]): Promise<void> =>
+  expect(await cluster.answer(agent, agent.write(operations))).toMatchObject({ kind: 'written' });
+
+/** Writes what a relay and the Puppet module write. */
+const join = async (name: string): Promise<Agent> => {
+  const agent = await cluster.node(1, name);
+  await write(
+    agent,
+    declareOperation(`nodes/${name}/relay/connection`, true),
+    ...['relay', 'relay/certificate'].map((path) => resolveOperation(`nodes/${name}/${path}`, '{}', week)),
+    ...['classes', 'run', 'runs/1', 'out/address'].map((path) =>
+      resolveOperation(`nodes/${name}/${path}`, '{}', { supersede: true }),
+    ),
+    declareOperation(`nodes/${name}/runs/2`, true),
+  );
+  return agent;
+};
+
+const keys = async (pattern = '**'): Promise<readonly string[]> => {
+  const agent = cluster.agent(1);
+  const answer = await cluster.answer(
+    agent,
+    agent.send({ kind: 'list', pattern, after: '', limit: 1000, values: false, stale: false }),
+  );
+  if (answer.kind !== 'listed' || answer.next !== undefined) throw new Error('the keys do not fit one page');
+  return answer.futures.map(({ key }) => key);
+};
+
+test('with nodes that come and go every day, there are as many of our keys after twelve months as after two', async () => {
+  await begin();
+  const ownKeys = async (): Promise<number> => (await keys()).filter((key) => !key.includes('/out/')).length;
+  const running: Agent[] = [];
+  let afterTwoMonths = 0;
+  for (let day = 1; day <= 365; day += 1) {
+    const agent = await join(`web${day}`);
+    await write(agent, resolveOperation(`nodes/web${day}/waiting/1`, '{}', { ttlMs: 60_000 }));
+    if (running.push(agent) > 3) running.shift()?.close();
+    await passDays(1);
+    if (day === 61) afterTwoMonths = await ownKeys();
+  }
+  expect(await ownKeys()).toBe(afterTwoMonths);
+  expect(await keys('nodes/*/out/address')).toHaveLength(365);
+});
+
+test('a node is forgotten after a week offline, even if it is revoked, but not while it is connected', async () => {
+  await begin();
+  const connected = await join('connected');
+  (await join('gone')).close();
+  const revocation = { kind: 'principal', realm: 'agents', name: 'gone' } as const;
+  expect(
+    await cluster.answer(connected, connected.send({ kind: 'acl_revoke', revocation })),
+  ).not.toHaveProperty('failure');
+  const late = await join('late');
+  await passDays(4);
+  late.close();
+  await passDays(6);
+  expect(await keys('nodes/gone/**')).toEqual(['nodes/gone/out/address']);
+  expect(await keys('nodes/late/**')).toHaveLength(8);
+  expect(await keys('nodes/connected/**')).toHaveLength(8);
+});
+
+test('a kept turn stays until an operator releases it, and so does what others wrote for the node', async () => {
+  await begin();
+  const [node, operator] = [await join('db1'), await cluster.node(1, 'operator')];
+  const turn = ['nodes/db1/turns/db', 'nodes/db1/turns/db/granted'] as const;
+  await write(node, ...turn.map((key) => resolveOperation(key, '{"at_most":1}')));
+  await write(operator, resolveOperation('nodes/db1/config/workers', '4'));
+  node.close();
+  await passDays(10);
+  const values = ['nodes/db1/config/workers', 'nodes/db1/out/address'];
+  expect(await keys()).toEqual([...values, ...turn]);
+  const rejection = { code: 'TURN_RELEASED', message: 'gone' };
+  await write(operator, { kind: 'reject', key: turn[1], preconditions: {}, rejection, ...week });
+  await passDays(9);
+  expect(await keys()).toEqual(values);
+});
+
+test('records that the node itself may not delete stay, with advice in the log', async () => {
+  await begin({ ...openPolicies, bindings: [] });
+  (await join('gone')).close();
+  await passDays(10);
+  expect(await keys()).toHaveLength(8);
+  expect(logged.at(-1)).toContain('nodes --forget');
+});
