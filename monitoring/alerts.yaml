@@ -51,12 +51,12 @@ groups:
           summary: The revocation list of the realm {{ $labels.realm }} on {{ $labels.instance }} expires within a day
           description: Replace it. The realm's agents are refused once it has expired.
       - alert: FuturestoreClockIsWrong
-        expr: abs(futurestore_clock_ahead_seconds) > 60
+        expr: abs(futurestore_clock_ahead_seconds) > 60 or abs(futurestore_cluster_time_ahead_seconds) > 60
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The clock of {{ $labels.instance }} differs from those of the other servers
-          description: Check the time synchronisation of that machine.
+          summary: The clock of {{ $labels.instance }} differs from those of the other servers, or from cluster time
+          description: Check the time synchronisation of that machine. If its clock is right, futurestore status gives the fix.
       - alert: FuturestoreDiskFillsUp
         expr: futurestore_disk_available_bytes < 2 * futurestore_data_bytes or futurestore_disk_available_bytes < 1e9
         for: 5m

@@ -199,6 +199,7 @@ export function memberIdFromMessage(member: number | null | undefined, field: st
 // ---- snapshots ----
 
 export function snapshotPartToMessage(part: SnapshotReadPart): SnapshotPartMessage {
+  const { timeAheadMs = 0 } = part;
   return {
     snapshot: numberToSend(part.snapshot),
     part: numberToSend(part.part),
@@ -211,6 +212,8 @@ export function snapshotPartToMessage(part: SnapshotReadPart): SnapshotPartMessa
     revision: numberToSend(part.revision),
     index: numberToSend(part.index),
     term: numberToSend(part.term),
+    ...(timeAheadMs > 0 && { timeAheadMs: numberToSend(timeAheadMs) }),
+    ...(timeAheadMs < 0 && { timeBehindMs: numberToSend(-timeAheadMs) }),
   };
 }
 
@@ -218,6 +221,9 @@ export function snapshotPartFromMessage(message: SnapshotPartMessage): SnapshotR
   const field = 'answer.snapshot_part';
   const snapshot = receivedNumber(message.snapshot, `${field}.snapshot`);
   if (snapshot === 0) throw malformed(`${field}.snapshot`, 'is missing');
+  const timeAheadMs =
+    receivedNumber(message.timeAheadMs, `${field}.time_ahead_ms`) -
+    receivedNumber(message.timeBehindMs, `${field}.time_behind_ms`);
   return {
     snapshot,
     part: receivedNumber(message.part, `${field}.part`),
@@ -230,5 +236,6 @@ export function snapshotPartFromMessage(message: SnapshotPartMessage): SnapshotR
     revision: receivedNumber(message.revision, `${field}.revision`),
     index: receivedNumber(message.index, `${field}.index`),
     term: receivedNumber(message.term, `${field}.term`),
+    ...(timeAheadMs !== 0 && { timeAheadMs }),
   };
 }

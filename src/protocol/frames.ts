@@ -255,6 +255,8 @@ export interface SnapshotReadPart {
   /** Index and term of the last log entry that the snapshot includes. */
   readonly index: number;
   readonly term: number;
+  /** How far cluster time is ahead of the servers' clocks; negative if it is behind. Absent below a minute. */
+  readonly timeAheadMs?: number;
 }
 
 export interface RevocationRecord {

@@ -71,7 +71,15 @@ export interface MemberSettings {
 
 export interface StartMemberOptions extends Pick<
   StartServerOptions,
-  'version' | 'join' | 'onFatal' | 'onRemoved' | 'onData' | 'onOtherHistory' | 'warnings' | 'backupAtMs'
+  | 'version'
+  | 'join'
+  | 'catchUpTime'
+  | 'onFatal'
+  | 'onRemoved'
+  | 'onData'
+  | 'onOtherHistory'
+  | 'warnings'
+  | 'backupAtMs'
 > {
   readonly settings: MemberSettings;
   /** The content of the files that the settings name. */
@@ -201,6 +209,7 @@ class MemberParts {
       self: descriptionOf(self),
       members: members.map(descriptionOf),
       ...(join !== undefined && { join }),
+      catchUpTime: this.#options.catchUpTime,
       foundWith: settings.foundWith,
       sharesCaWithClients: () =>
         [files.policies.document, this.#server?.status().policies].some(
@@ -297,6 +306,7 @@ class MemberParts {
         pendingCommands,
         draining = false,
         clockAheadMs,
+        clusterTimeAheadMs,
         ...otherGauges
       } = server.status();
       return {
@@ -308,6 +318,7 @@ class MemberParts {
         connections: this.#gateway?.connections ?? 0,
         draining,
         clockAheadSeconds: clockAheadMs / 1000,
+        clusterTimeAheadSeconds: clusterTimeAheadMs / 1000,
       };
     });
     this.#metrics.addGauge({

@@ -21,6 +21,7 @@ const healthy: Series = {
   certificate_expiration_timestamp_seconds: 22 * day,
   revocation_list_expiration_timestamp_seconds: 2 * day,
   clock_ahead_seconds: -59,
+  cluster_time_ahead_seconds: 59,
   disk_available_bytes: 5e9,
   data_bytes: 2e9,
   policy_drift: 0,
@@ -73,6 +74,7 @@ const cases: readonly (readonly [what: string, series: Series, alert?: string])[
       [`a ${kind} for a day has expired`, validFor(-25, -1), alert],
     ] as const;
   }),
+  ['cluster time is ahead', { cluster_time_ahead_seconds: 61 }, 'ClockIsWrong'],
   ['a clock is behind', { clock_ahead_seconds: -61 }, 'ClockIsWrong'],
   ['the data are large', { data_bytes: 3e9 }, 'DiskFillsUp'],
   ['the disk is small', { disk_available_bytes: 9e8, data_bytes: 1 }, 'DiskFillsUp'],

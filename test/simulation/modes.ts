@@ -5,6 +5,7 @@ import type { Plan } from './plan.ts';
 import { withProducers } from './producers/plan.ts';
 import { drawReadersPlan, withReadersSequel } from './readers/plan.ts';
 import { drawPlan, drawRelaysPlan } from './scenario.ts';
+import { withClocksSequel } from './wrong-clocks.ts';
 
 export interface Mode {
   readonly liveness?: boolean | undefined;
@@ -16,7 +17,9 @@ export interface Mode {
 export const planOf = (seed: number, { liveness, readers, relays, theme }: Mode): Plan => {
   if (liveness === true) return drawLivenessPlan(seed);
   if (readers === true) return drawReadersPlan(seed);
-  return withReadersSequel(relays === true ? drawRelaysPlan(seed, theme) : withProducers(drawPlan(seed)));
+  return withReadersSequel(
+    relays === true ? drawRelaysPlan(seed, theme) : withClocksSequel(withProducers(drawPlan(seed))),
+  );
 };
 
 /** The options of `npm run simulate` that choose the mode. */

@@ -6,6 +6,7 @@
 import type { LivenessPlan } from './liveness/plan.ts';
 import type { Outage } from './producers/plan.ts';
 import type { ReadersPlan } from './readers/plan.ts';
+import type { ClockTrouble } from './wrong-clocks.ts';
 
 /**
  * A server, by its id or by its role when the fault begins. `newest` is the one that was added last, `damaged` one whose data
@@ -398,6 +399,9 @@ export interface Plan {
   readonly outages?: readonly Outage[];
   /** Whether the run is followed by the run for producers of the same seed. */
   readonly hasProducersSequel?: true;
+  /** With it, the run is that of wrong-clocks.ts. */
+  readonly clockTroubles?: readonly ClockTrouble[];
+  readonly hasClocksSequel?: true;
   /** When a producer dies, which must be reported after the healing. */
   readonly producerDiesAtMs?: number;
   /** Nodes that take turns: see turn-takers.ts. */

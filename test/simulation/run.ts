@@ -23,6 +23,7 @@ import { runReaders } from './readers/run.ts';
 import { unrestOf } from './rest.ts';
 import { withSequel, type Statistics } from './statistics.ts';
 import { World, type Failure } from './world.ts';
+import { drawClocksPlan, runClockTroubles } from './wrong-clocks.ts';
 
 export interface RunOptions {
   /** Gets each line of the trace as it is made. */
@@ -51,8 +52,11 @@ const tracedLines = 400;
 
 export const run = async (plan: Plan, options: RunOptions = {}): Promise<RunResult> => {
   const first = await inOwnTurn(() => runNow(plan, options));
-  if (!first.ok || (plan.hasReadersSequel ?? plan.hasProducersSequel) !== true) return first;
-  const drawSequel = plan.hasReadersSequel === true ? drawReadersPlan : drawProducersPlan;
+  const drawSequel =
+    (plan.hasReadersSequel && drawReadersPlan) ??
+    (plan.hasProducersSequel && drawProducersPlan) ??
+    (plan.hasClocksSequel && drawClocksPlan);
+  if (!first.ok || drawSequel === undefined) return first;
   const sequel = await inOwnTurn(() => runNow(drawSequel(plan.seed), options));
   return { ...(sequel.ok ? first : sequel), statistics: withSequel(first.statistics, sequel.statistics) };
 };
@@ -112,6 +116,7 @@ const processorMs = (since: NodeJS.CpuUsage): number => {
 const phases = (world: World, healing: () => void): void => {
   world.begin();
   if (world.plan.readers !== undefined) return runReaders(world, world.plan.readers);
+  if (world.plan.clockTroubles !== undefined) return runClockTroubles(world, world.plan.clockTroubles);
   const { outages, producerDiesAtMs } = world.plan;
   if (outages !== undefined) return runProducers(world, outages);
   const awaitLostProducer =

@@ -388,7 +388,7 @@ export class World {
   }
 
   /** All servers are lost, and a new cluster is restored from the snapshot. Only the nodes and their operators use it. */
-  restore(snapshot: readonly SnapshotReadPart[]): void {
+  restore(snapshot: readonly SnapshotReadPart[], wallOffsetMs?: number): void {
     this.trace.say('RESTORE');
     this.faultCounts.add('restore from a snapshot');
     for (const machine of this.#machines) {
@@ -403,8 +403,12 @@ export class World {
     hold(
       this.programs,
       'restore',
-      startRestoredServer(this.#machineWorld, member, snapshot, (entry, commands) =>
-        this.fleet?.applied(entry, commands, this.time.nowMs),
+      startRestoredServer(
+        this.#machineWorld,
+        member,
+        snapshot,
+        (entry, commands) => this.fleet?.applied(entry, commands, this.time.nowMs),
+        wallOffsetMs,
       ),
     );
   }

@@ -128,7 +128,8 @@ export const launchServer = (
   configuration: ServerConfiguration,
 ): RunningServer => {
   const logFile = join(dirname(configuration.file), 'server.log');
-  const args = ['server', '--config', configuration.file];
+  // Each suspension of a laptop leaves cluster time further behind.
+  const args = ['server', '--config', configuration.file, '--catch-up-time'];
   const process = machine.launch(args, { ...serverMallocVariables, ...variables }, logFile);
   return { configuration, logFile, process };
 };

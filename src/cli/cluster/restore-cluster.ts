@@ -17,6 +17,7 @@ import type { AdmittedAdministrator, NewCluster } from '../../store/gateway/inde
 import {
   detachTurns,
   dropRequests,
+  dropRerunRecords,
   haltWork,
   nothingHalted,
   type HaltedWork,
@@ -42,17 +43,22 @@ export interface RestoreSettings {
   readonly onProgress?: (share: number) => void;
 }
 
+type SnapshotTime = Pick<Restored['snapshot'], 'timeAheadMs'>;
 type WorkSettings = Pick<RestoreSettings, 'keepRunning' | 'keepNumbers'>;
 
 /** Keeps the new cluster from repeating work that was done after the snapshot. */
 export const preventRepeatedWork = (
   futures: RestoredFutures,
   { keepRunning, keepNumbers }: WorkSettings,
+  { timeAheadMs = 0 }: SnapshotTime,
 ): HaltedWork => {
   // Always treat programs that held turns as lost, and delete the unanswered requests for published plans.
   detachTurns(futures, { keepNumbers });
   dropRequests(futures);
-  return keepRunning ? nothingHalted : haltWork(futures);
+  // Runs, schedules and reruns would wait for the times that they have recorded.
+  const isTimeSetBack = timeAheadMs > 0;
+  if (isTimeSetBack) dropRerunRecords(futures);
+  return keepRunning && !isTimeSetBack ? nothingHalted : haltWork(futures);
 };
 
 /** Copies the CA files, agent profiles and policies from the old cluster's directory. */
@@ -110,8 +116,8 @@ class SnapshotChanges {
     return document === undefined ? undefined : Buffer.from(canonicalJson(document));
   };
 
-  readonly changeFutures = (futures: RestoredFutures): void => {
-    this.halted = preventRepeatedWork(futures, this.#settings);
+  readonly changeFutures = (futures: RestoredFutures, snapshot: SnapshotTime): void => {
+    this.halted = preventRepeatedWork(futures, this.#settings, snapshot);
   };
 }
 

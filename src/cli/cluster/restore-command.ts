@@ -101,8 +101,14 @@ const haltedLines = ({ cancelledRuns, pausedSchedules, pausedReruns }: HaltedWor
   );
 };
 
+const timeLine = ({ timeAheadMs }: Restored['snapshot']): string =>
+  timeAheadMs === undefined
+    ? ''
+    : `cluster time was set ${timeAheadMs > 0 ? 'back' : 'forward'} by ${Math.round(Math.abs(timeAheadMs) / 1000)} s, to the servers' clocks\n`;
+
 const summaryLine = (clusterId: string, { epoch, snapshot, keys }: Restored): string =>
-  `restored cluster ${clusterId} (epoch ${epoch}) from revision ${snapshot.revision} of cluster ${snapshot.clusterId}, with ${keys === 1 ? '1 key' : `${keys} keys`}\n`;
+  `restored cluster ${clusterId} (epoch ${epoch}) from revision ${snapshot.revision} of cluster ${snapshot.clusterId}, with ${keys === 1 ? '1 key' : `${keys} keys`}\n` +
+  timeLine(snapshot);
 
 /** Runs a restore that shows its progress and can be interrupted. */
 const withRestoreSettings = async <T>(

@@ -48,8 +48,8 @@ export const restoreServer = async (
     keepAccess,
     keepNumbers,
     // Cancels runs and pauses schedules and reruns, which could otherwise repeat work that was done after the snapshot.
-    changeFutures: (futures) => {
-      halted = preventRepeatedWork(futures, { keepRunning, keepNumbers });
+    changeFutures: (futures, snapshot) => {
+      halted = preventRepeatedWork(futures, { keepRunning, keepNumbers }, snapshot);
     },
     ...(onProgress && { onRead: onProgress }),
     directory: dataDirectory,

@@ -92,8 +92,8 @@ const trySaving = async (
   let writer: Awaited<ReturnType<typeof SnapshotFileWriter.create>> | undefined;
   try {
     for await (const part of client.readSnapshot(readOptions)) {
-      const { clusterId, epoch, revision, index, term } = part;
-      const info = { clusterId, epoch, revision, index, term, savedAtMs: environment.now() };
+      const { clusterId, epoch, revision, index, term, timeAheadMs } = part;
+      const info = { clusterId, epoch, revision, index, term, timeAheadMs, savedAtMs: environment.now() };
       writer ??= await SnapshotFileWriter.create(file, info, publicKeys);
       const { records, checksum, last, recordsTotal } = part;
       await writer.add({ number: part.part, records, checksum, last, recordsTotal });

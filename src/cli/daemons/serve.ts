@@ -102,6 +102,7 @@ const stopTimeoutMs = 15_000;
 export interface ServeOptions {
   /** With an empty data directory, get the data from the running cluster instead of founding a new one. */
   readonly join?: boolean;
+  readonly catchUpTime?: boolean;
   /** The directory against which a relative `data` setting is resolved. */
   readonly dataIn?: string | undefined;
   /** Registers a listener for SIGHUP, which asks to reload files. */
@@ -196,7 +197,7 @@ const logListening = (configuration: ServerConfiguration, logger: Logger): void 
 export const serve = async (
   file: string,
   interruption: AbortSignal,
-  { join = false, dataIn, onHangup, notifySocket }: ServeOptions = {},
+  { join = false, catchUpTime, dataIn, onHangup, notifySocket }: ServeOptions = {},
 ): Promise<void> => {
   tuneMemoryManagement();
   const configuration = readServerConfiguration(file, dataIn);
@@ -241,6 +242,7 @@ export const serve = async (
       files,
       version: packageVersion(),
       join: join || configuration.join,
+      catchUpTime,
       logger,
       warnings: () => [
         ...dataLoss.warnings,

@@ -13,6 +13,7 @@ interface ServerOptions {
   readonly dataIn?: string;
   readonly printSettings?: true;
   readonly join?: true;
+  readonly catchUpTime?: true;
   readonly json?: true;
 }
 
@@ -27,6 +28,7 @@ const server = async (environment: CommandEnvironment, options: ServerOptions): 
   const file = installedSettings(resolve(environment.workingDirectory, options.config));
   await serve(file, environment.interruption(), {
     join: options.join === true,
+    catchUpTime: options.catchUpTime === true,
     dataIn: options.dataIn === undefined ? undefined : resolve(environment.workingDirectory, options.dataIn),
     onHangup: (listener) => environment.onHangup(listener),
     notifySocket: environment.variables['NOTIFY_SOCKET'],
@@ -40,6 +42,7 @@ export const addServerCommand = (program: Command, environment: CommandEnvironme
     .option('--config <file>', 'path to server.yaml')
     .option('--data-in <dir>', 'base for a relative data directory (default: the directory of server.yaml)')
     .option('--join', 'join a running cluster and fetch the data from its servers (same as join: true)')
+    .option('--catch-up-time', 'after all servers were stopped, let cluster time catch up; shortens TTLs')
     .option('--print-settings', 'print all settings with their defaults and descriptions')
     .option('--json', 'print the settings as JSON')
     .action((options: ServerOptions) => server(environment, options));

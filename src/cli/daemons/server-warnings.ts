@@ -147,8 +147,12 @@ const clockProblem = (aheadMs: number, nowMs: number): string | undefined => {
 const clusterTimeProblem = (aheadMs: number): string | undefined => {
   if (Math.abs(aheadMs) < clockDifferenceMsMax) return undefined;
   const seconds = Math.round(Math.abs(aheadMs) / 1000);
-  // Cluster time never goes back, so only a cluster that is behind can be set right by a restart.
-  return aheadMs > 0
-    ? `cluster time is ${seconds} s ahead of the servers' clocks, so schedules and windows are early: check the clocks; if they are right, the difference shrinks by 86 s a day`
-    : `cluster time is ${seconds} s behind the servers' clocks, so schedules and windows are late: check the clocks; if they are right, stop all servers, then start them again`;
+  const problem =
+    aheadMs > 0
+      ? "ahead of the servers' clocks, so schedules and windows are early, and revocations end early"
+      : "behind the servers' clocks, so schedules and windows are late";
+  return (
+    `cluster time is ${seconds} s ${problem}: check the clocks; if they are right, the difference shrinks by 86 s a day, ` +
+    'or at once if you restore a new snapshot: see "Correct cluster time" in the backup guide'
+  );
 };

@@ -20,5 +20,12 @@
  */
 export { startOrchestrator, type Orchestrator, type OrchestratorOptions } from './orchestrator.ts';
 export { superviseOrchestrator, type Supervisor } from './supervisor.ts';
-export { detachTurns, dropRequests, haltWork, nothingHalted, type HaltedWork } from './restored-work.ts';
+export {
+  detachTurns,
+  dropRequests,
+  dropRerunRecords,
+  haltWork,
+  nothingHalted,
+  type HaltedWork,
+} from './restored-work.ts';
 export type { RerunSummary } from './reruns/summary.ts';

@@ -21,8 +21,10 @@ import {
   orderResultKey,
   ordersOfRunPattern,
   parsePlanKey,
+  parseRerunKey,
   planRunsPattern,
   requestsPattern,
+  rerunKeysPattern,
   rerunPauseKey,
   rerunSettingsKey,
   resultKeyOfRun,
@@ -122,6 +124,13 @@ export const detachTurns = ({ list, get, write }: RestoredFutures, { keepNumbers
 export const dropRequests = ({ list, write }: RestoredFutures): void => {
   for (const { key } of list(requestsPattern).filter(isOpenRequest))
     write({ kind: 'delete', key, preconditions: {} });
+};
+
+/** For a restore that sets cluster time back: what reruns have recorded has later times, and would outrank all new runs. */
+export const dropRerunRecords = ({ list, write }: RestoredFutures): void => {
+  const keptKinds = new Set([undefined, 'settings', 'fence', 'site_pause', 'pause']);
+  for (const { key } of list(rerunKeysPattern))
+    if (!keptKinds.has(parseRerunKey(key)?.kind)) write({ kind: 'delete', key, preconditions: {} });
 };
 
 /** Returns the run if it was cancelled. A run that can't be read is left to the servers, which fail it without issuing an order. */

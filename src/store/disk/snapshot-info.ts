@@ -12,6 +12,8 @@ export interface SnapshotFileInfo {
   readonly term: Term;
   /** When the file was written, by the writer's clock, in milliseconds since 1970. */
   readonly savedAtMs: number;
+  /** How far cluster time was ahead of the servers' clocks; negative if it was behind. Absent if it was about right. */
+  readonly timeAheadMs?: number | undefined;
 }
 
 /** The same as plain numbers, which the writer checks. */
@@ -47,5 +49,8 @@ export const checkedInfo = (value: unknown): SnapshotFileInfo => {
     index: asLogIndex(number('index', 1)),
     term: asTerm(number('term', 1)),
     savedAtMs: number('savedAtMs', 0),
+    ...(fields.get('timeAheadMs') !== undefined && {
+      timeAheadMs: number('timeAheadMs', Number.MIN_SAFE_INTEGER),
+    }),
   };
 };

@@ -31,6 +31,7 @@ interface ServerGauges {
   readonly streamedBytes: number;
   readonly draining: boolean;
   readonly clockAheadSeconds: number;
+  readonly clusterTimeAheadSeconds: number;
 }
 
 /** A gauge of another part of the process, read at every scrape. It is omitted while it has no value. */
@@ -90,6 +91,10 @@ const gaugeTexts: Readonly<Record<GaugeName, readonly [name: string, help: strin
   clockAheadSeconds: [
     'clock_ahead_seconds',
     "How far this server's clock is ahead of the majority's; negative if it is behind",
+  ],
+  clusterTimeAheadSeconds: [
+    'cluster_time_ahead_seconds',
+    "On the leader, how far cluster time is ahead of the servers' clocks; negative if it is behind",
   ],
 };
 

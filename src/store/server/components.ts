@@ -12,6 +12,7 @@ import { asMemberId, type Message, type Raft, type SoftState } from '../raft/ind
 import { AccessRequests } from './requests/access-requests.ts';
 import { AgentsRequests } from './agents/agents-requests.ts';
 import { AppliedState } from './state/applied-state.ts';
+import { ClockOffset } from './state/clock-offset.ts';
 import { ClusterClock } from './state/cluster-clock.ts';
 import { ClusterVersion } from './members/cluster-version.ts';
 import { Commands } from './requests/commands.ts';
@@ -79,6 +80,7 @@ export class Components {
   readonly state: AppliedState;
   readonly feed: Feed;
   readonly clock: ClusterClock;
+  readonly clockOffset: ClockOffset;
   readonly writer: DiskWriter;
   /** Sends messages to the other servers. */
   readonly outgoing: Outgoing;
@@ -140,7 +142,8 @@ export class Components {
     // The state gets `this` to notify the other components. It uses them only after this constructor has returned.
     this.state = new AppliedState(options, parts, loop.raftState, this);
     this.feed = new Feed({ source: parts.store });
-    this.clock = new ClusterClock(options.environment);
+    this.clockOffset = new ClockOffset(parts.storage.recovered.peerRecords);
+    this.clock = new ClusterClock(options.environment, options.catchUpTime ? 0 : this.clockOffset.behindMs);
     const limits = healthLimitsOf(options.electionTimeoutMs);
     this.contacts = new Contacts({
       self: options.self.id,
@@ -457,6 +460,7 @@ export class Components {
       logger,
       clusterId,
       epoch: () => this.state.store.epoch,
+      timeAheadMs: () => this.clockOffset.errorMs,
       configurationAt: raft.configurationAt,
       whenOnDisk: () => this.writer.whenOnDisk(),
       revisionAt: (index) => this.writer.revisionAt(index),

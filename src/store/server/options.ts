@@ -19,6 +19,8 @@ export interface ServerOptions {
   readonly members: readonly MemberDescription[];
   /** The server never founds a cluster, and leaves its addition and promotion to the operator. */
   readonly join?: boolean;
+  /** If all servers have restarted, cluster time starts at the time of day even if it was behind. That shortens TTLs. */
+  readonly catchUpTime?: boolean | undefined;
   /** Default: 'majority'. */
   readonly foundWith?: FoundWith;
   /** Whether a client's certificate passes the TLS handshake between servers, so that only a known name identifies a server. Default: no. */

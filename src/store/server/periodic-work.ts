@@ -91,12 +91,21 @@ export class PeriodicWork {
     );
   }
 
+  #saveClockOffset(nowMs: number): void {
+    const { clockOffset, peerStatuses, membership, writer } = this.#parts;
+    const wallMs = this.#options.environment.wallMs();
+    const wallClocksMs = [0, ...peerStatuses.clocksAheadMs(nowMs)].map((aheadMs) => wallMs + aheadMs);
+    const memberCount = membership.otherMemberIds.length + 1;
+    writer.addPeerWrites(clockOffset.measure(this.#parts.clusterMs(), wallClocksMs, memberCount));
+  }
+
   /** Logs this server's progress if it is catching up, and sends its status to the peers. */
   #reportStatus(nowMs: number): void {
     const { peerStatuses, outgoing, membership, description } = this.#parts;
     const { commit, applied } = this.#raft.status();
     this.#statusSentMs = nowMs;
     this.#parts.sizeLimit.refresh();
+    if (this.#parts.clock.isKnown) this.#saveClockOffset(nowMs);
     const entriesBehind = Math.max(peerStatuses.commitMax, commit) - applied;
     this.#catchUpLog.tick(entriesBehind);
     this.#parts.policyAgreement.logChange();

@@ -62,3 +62,4 @@ export type {
   WriteEvents,
   WriteLimits,
 } from './types.ts';
+export { withCorrectedTimes, type TimeCorrection } from './records/time-correction.ts';

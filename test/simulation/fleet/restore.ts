@@ -18,13 +18,17 @@ export const saveSnapshot = async (client: Client): Promise<readonly SnapshotRea
 };
 
 /** As `futurestore snapshot restore` does, without the file. */
-const restoredDisk = async (parts: readonly SnapshotReadPart[], diskId: Uint8Array): Promise<MemoryDisk> => {
+const restoredDisk = async (
+  parts: readonly SnapshotReadPart[],
+  diskId: Uint8Array,
+  savedAtMs: number,
+): Promise<MemoryDisk> => {
   const disk = new MemoryDisk('restored');
   const identity = { clusterId: restoredClusterId, member: 1 };
   const storage = await openMemoryStorage({ identity, disk, makeDiskId: () => diskId });
   const left = parts.map((part) => ({ ...part, number: part.part }));
   const reader = {
-    info: parts[0],
+    info: { ...parts[0], savedAtMs },
     next: () => Promise.resolve(left.shift()),
   } as unknown as SnapshotFileReader;
   await restoreInto(storage, reader, {
@@ -49,6 +53,7 @@ export const startRestoredServer = async (
   member: MachineMember,
   parts: readonly SnapshotReadPart[],
   onApplied: (entry: AppliedChanges, commands: readonly Command[]) => void,
+  wallOffsetMs?: number,
 ): Promise<void> => {
   const { time, trace, counts, plan } = old;
   const random = (name: string): ReturnType<MachineWorld['random']> => old.random(`restored/${name}`);
@@ -83,6 +88,7 @@ export const startRestoredServer = async (
     started: nothing,
     ended: nothing,
   });
-  machine.disk.replace(await restoredDisk(parts, random('disk').bytes(16)));
+  if (wallOffsetMs !== undefined) machine.clock.wallOffsetMs = wallOffsetMs;
+  machine.disk.replace(await restoredDisk(parts, random('disk').bytes(16), machine.clock.wallMs()));
   machine.start();
 };

@@ -171,6 +171,7 @@ describe('metrics', () => {
     sessions: 50,
     draining: true,
     clockAheadSeconds: -61.5,
+    clusterTimeAheadSeconds: 3600,
   };
 
   let metrics: Metrics;
@@ -207,6 +208,7 @@ describe('metrics', () => {
       sessions: 50,
       draining: 1,
       clock_ahead_seconds: -61.5,
+      cluster_time_ahead_seconds: 3600,
     };
     for (const [name, value] of Object.entries(expected))
       expect(await valueOf(`futurestore_${name}`), name).toBe(value);

@@ -50,7 +50,10 @@ class Source {
   }
 
   /** Saves the present state as a snapshot file. `header` replaces fields of its header, to make it wrong. */
-  async save(path: string, header: { readonly revision?: number } = {}): Promise<void> {
+  async save(
+    path: string,
+    header: { readonly revision?: number; readonly timeAheadMs?: number } = {},
+  ): Promise<void> {
     const storage = await openMemoryStorage({
       disk: new MemoryDisk(),
       identity: { clusterId: oldCluster, member: 1 },
@@ -150,6 +153,42 @@ const opened = async <Result>(
 };
 
 describe('a restored data directory', () => {
+  test('has the right time if cluster time was a year ahead, and what was left of TTLs and deadlines', async () => {
+    const yearMs = 365 * 24 * 3600 * 1000;
+    source.apply(
+      source.write(1, resolveOperation('old', 'v'), resolveOperation('lapsed', 'v', { ttlMs: 10 })),
+    );
+    source.nowMs = startMs + yearMs;
+    const pending = {
+      kind: 'declare',
+      key: 'pending',
+      preconditions: {},
+      renew: false,
+      tied: true,
+      deadlineMs: 7000,
+    } as const;
+    source.apply(
+      { kind: 'expire', ...source.store.due(source.nowMs, 10) },
+      source.write(2, resolveOperation('new', '', { ttlMs: 5000, sensitive: true }), pending),
+      { kind: 'server_lost', member: 1, incarnation: 7 },
+    );
+    await source.save(file, { timeAheadMs: yearMs });
+    await restoreSnapshotFile(options());
+    await opened(1, (_, store) => {
+      expect(store.timeMs).toBe(startMs);
+      expect(plain(store, 'old')).toEqual(plain(source.store, 'old'));
+      expect(plain(store, 'lapsed')).toMatchObject({ state: 'expired', changedAtMs: startMs });
+      expect(plain(store, 'new')).toMatchObject({
+        value: '',
+        sensitive: true,
+        changedAtMs: startMs,
+        expiresAtMs: startMs + 5000,
+      });
+      expect(store.get('pending')?.deadlineAtMs).toBe(startMs + 7000);
+      expect(store.due(startMs + 60_000, 10).sessions).toEqual([{ session, atMs: startMs + 60_000 }]);
+    });
+  });
+
   test('opens like any other, with the state of the snapshot and an empty log', async () => {
     source.apply(source.write(1, resolveOperation('k', 'v'), resolveOperation('l', 'w', { ttlMs: 5000 })));
     await source.save(file);

@@ -231,6 +231,23 @@ describe('a revocation', () => {
     expect(cluster.copy().digest()).toBe(cluster.store.digest());
   });
 
+  test('that has ended changes no result, and the records of such revocations are bounded', () => {
+    const named = (name: string): Revocation => ({ kind: 'principal', realm: 'puppet', name });
+    for (let at = 0; at < 4096; at += 1) cluster.revoke(named(`n${at}`), startMs + 1000);
+    expect(cluster.revoke(named('late'))).toMatchObject({ failure: { code: 'LIMIT_EXCEEDED' } });
+    cluster.later(1000);
+    expect(cluster.revoke(named('late'), startMs + 2000)).toMatchObject({ unchanged: false });
+    cluster.store.takeStateWrites();
+    cluster.later(1000);
+    expect(cluster.restore(named('late'))).toMatchObject({ unchanged: true });
+    const dropped = cluster.store
+      .takeStateWrites()
+      .filter(({ key, value }) => key.startsWith('r/') && !value);
+    // The one that was taken back, and one of those that ended first.
+    expect(dropped).toHaveLength(2);
+    expect(cluster.store.access?.revocations).toEqual([]);
+  });
+
   test('repeated unchanged has no effect and takes no revision', () => {
     const alices: Revocation = { kind: 'principal', realm: 'puppet', name: 'alice' };
     cluster.revoke(alices);

@@ -38,8 +38,8 @@ export const saveBackup = async (client: Pick<InProcessClient, 'ask'>, job: Back
   if (sharesDisk) await requireFreeSpace(directory, 0);
   // A snapshot is read in numbered parts. Reading part 0 opens it, and returns the id (`snapshot`) for the later reads.
   let { part } = await client.ask({ kind: 'snapshot_read', part: 0 }, 'snapshot_part');
-  const { snapshot, clusterId, epoch, revision, index, term } = part;
-  const info = { clusterId, epoch, revision, index, term, savedAtMs };
+  const { snapshot, clusterId, epoch, revision, index, term, timeAheadMs } = part;
+  const info = { clusterId, epoch, revision, index, term, timeAheadMs, savedAtMs };
   const writer = await SnapshotFileWriter.create(file, info, publicKeys);
   try {
     let savedBytes = 0;

@@ -11,6 +11,7 @@
  * - The leader's time drifts towards its wall clock by at most one part in a thousand. That keeps it near the time of day.
  * - After all servers have restarted, none knows cluster time, so the new leader starts from the median of their wall clocks. If the
  *   clocks disagree, that start is only a guess. `correctGuess` moves it forward once if a majority of the clocks turns out to be ahead.
+ *   If cluster time was behind the wall clocks before the restart, it stays behind by as much (`clock-offset.ts`).
  */
 import type { PeerBatch } from '../../peers/index.ts';
 import type { Environment } from '../environment.ts';
@@ -55,8 +56,11 @@ export class ClusterClock {
   #guess: Guess | undefined;
   /** The corrected time that this leader proposes. No server uses it before an entry with it is committed. */
   #proposedCorrectionMs = 0;
+  /** How far cluster time was behind the wall clocks when this server last ran. */
+  #behindMs: number;
 
-  constructor(environment: Environment) {
+  constructor(environment: Environment, behindMs = 0) {
+    this.#behindMs = behindMs;
     this.#environment = environment;
   }
 
@@ -131,6 +135,8 @@ export class ClusterClock {
     this.#leading = true;
     this.#isFromLeader = true;
     const startsFromWallClocks = this.#timeMs === undefined;
+    // If the wall clocks have been set back by most of the difference, it was they that were wrong.
+    if (startsFromWallClocks && floorMs - this.#medianOfWallClocks() > this.#behindMs / 2) this.#behindMs = 0;
     this.#set(Math.max(floorMs, this.#timeMs ?? this.#medianOfWallClocks()));
     if (startsFromWallClocks) this.#recordGuessIfClocksDisagree(floorMs);
   }
@@ -169,7 +175,7 @@ export class ClusterClock {
     const guess = this.#guess;
     const timeMs = this.#timeMs;
     if (guess === undefined || timeMs === undefined || !this.#leading) return 0;
-    const wallMs = this.#environment.wallMs();
+    const wallMs = this.#environment.wallMs() - this.#behindMs;
     const wallClocksMs = [wallMs, ...othersAheadMs.map((aheadMs) => wallMs + aheadMs)];
     // How far each wall clock is ahead of cluster time, furthest first.
     const clocksAheadMs = wallClocksMs.map((clockMs) => clockMs - timeMs).sort((a, b) => b - a);
@@ -202,7 +208,9 @@ export class ClusterClock {
   #sortedWallClocks(): readonly number[] {
     const nowMs = this.#environment.monotonicMs();
     const peerClocks = [...this.#wallClockOffsetsMs.values()].map((offsetMs) => nowMs + offsetMs);
-    return [this.#environment.wallMs(), ...peerClocks].sort((a, b) => a - b);
+    return [this.#environment.wallMs(), ...peerClocks]
+      .map((wallMs) => wallMs - this.#behindMs)
+      .sort((a, b) => a - b);
   }
 
   #set(timeMs: number): void {

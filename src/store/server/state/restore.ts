@@ -4,13 +4,19 @@
  * The file's records are first staged: copied to the disk, but not in use yet. They are also loaded into a `Store`, which adapts them to
  * the new cluster. Then they are activated, and the store's changes are written on top. The epoch grows with each restore.
  */
-import { FuturestoreError, type Future, type Operation } from '../../../protocol/index.ts';
+import {
+  FuturestoreError,
+  PackedCursor,
+  type Future,
+  type Operation,
+  type PackedRecords,
+} from '../../../protocol/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
 import { initialConfiguration, type SnapshotPoint } from '../../raft/index.ts';
 import { makeDataDirectory, SnapshotFileReader } from '../../disk/index.ts';
 import type { SnapshotFileInfo, SnapshotFileSummary, Storage, StorageIdentity } from '../../disk/index.ts';
-import { restoreWriteRecords, Store } from '../../state/index.ts';
-import type { Access, StateWrite } from '../../state/index.ts';
+import { restoreWriteRecords, Store, withCorrectedTimes } from '../../state/index.ts';
+import type { Access, StateWrite, TimeCorrection } from '../../state/index.ts';
 
 /** The futures of a snapshot, before the first server has them. */
 export interface RestoredFutures {
@@ -34,7 +40,7 @@ export interface RestoreOptions {
    */
   readonly changePolicies?: (kept: Access, snapshot: SnapshotFileInfo) => Uint8Array | undefined;
   /** May change futures. It must do the same for each server. */
-  readonly changeFutures?: (futures: RestoredFutures) => void;
+  readonly changeFutures?: (futures: RestoredFutures, snapshot: SnapshotFileInfo) => void;
   /** A snapshot file. */
   readonly file: string;
   /** The keys for an encrypted file. Absent: the file must be unencrypted. */
@@ -90,6 +96,22 @@ const invalidState = (file: string, why: string, cause?: unknown): FuturestoreEr
     cause === undefined ? undefined : { cause },
   );
 
+/** Appends the records that it has changed to `corrections`. */
+const loadCorrected = (
+  store: Store,
+  records: PackedRecords,
+  correction: TimeCorrection,
+  corrections: StateWrite[],
+): void => {
+  for (const cursor = new PackedCursor(records); cursor.next();) {
+    const key = cursor.key();
+    const stored = Buffer.from(cursor.bytes.subarray(cursor.from, cursor.to));
+    const value = withCorrectedTimes(key, stored, correction);
+    if (value !== undefined) corrections.push({ key, value });
+    store.load([{ key, value: value ?? stored }]);
+  }
+};
+
 /** Copies the file's records into the storage without activating them, and loads them into a store. Checks every byte. */
 const stageRecords = async (
   storage: Storage,
@@ -97,7 +119,7 @@ const stageRecords = async (
   file: string,
   point: SnapshotPoint,
   onRead: RestoreOptions['onRead'],
-): Promise<Store> => {
+): Promise<{ readonly store: Store; readonly corrections: readonly StateWrite[] }> => {
   const store = new Store({ clusterId: reader.info.clusterId });
   const withStateErrors = (read: () => void): void => {
     try {
@@ -106,13 +128,19 @@ const stageRecords = async (
       throw error instanceof FuturestoreError ? invalidState(file, `${error.message}.`, error) : error;
     }
   };
+  const { timeAheadMs, savedAtMs } = reader.info;
+  const corrections: StateWrite[] = [];
+  const load = (records: PackedRecords): void =>
+    timeAheadMs === undefined
+      ? store.load(records)
+      : loadCorrected(store, records, { timeAheadMs, savedAtMs }, corrections);
   const staging = await storage.stageSnapshot(point);
   for (let part = await reader.next(); part !== undefined; part = await reader.next()) {
-    await staging.add(part, (records) => withStateErrors(() => store.load(records)));
+    await staging.add(part, (records) => withStateErrors(() => load(records)));
     onRead?.(reader.shareRead);
   }
   withStateErrors(() => store.finishLoad());
-  return store;
+  return { store, corrections };
 };
 
 /** Appends the operations that change something to `written`. */
@@ -138,15 +166,16 @@ const restoredFuturesOf = (store: Store, written: Operation[]): RestoredFutures 
 const changedRecords = (
   store: Store,
   { changeFutures, keepNumbers }: Pick<RestoreOptions, 'changeFutures' | 'keepNumbers'>,
+  info: SnapshotFileInfo,
 ): readonly StateWrite[] => {
   const written: Operation[] = [];
   if (keepNumbers === true) {
-    changeFutures?.(restoredFuturesOf(store, written));
+    changeFutures?.(restoredFuturesOf(store, written), info);
     return store.takeStateWrites();
   }
   // The new revisions are not known yet. So the changes to this store are only a rehearsal, which the first log entry repeats.
   const prepared = store.takeStateWrites();
-  changeFutures?.(restoredFuturesOf(store, written));
+  changeFutures?.(restoredFuturesOf(store, written), info);
   return [...prepared, ...restoreWriteRecords(written)];
 };
 
@@ -178,7 +207,7 @@ export const restoreInto = async (
   checkOptions(options, info);
   const { index, term, epoch, revision } = info;
   const point: SnapshotPoint = { index, term, configuration: initialConfiguration(members) };
-  const store = await stageRecords(storage, reader, file, point, options.onRead);
+  const { store, corrections } = await stageRecords(storage, reader, file, point, options.onRead);
   if (store.epoch !== epoch || store.revision !== revision) {
     throw invalidState(
       file,
@@ -193,7 +222,7 @@ export const restoreInto = async (
     keepNumbers: options.keepNumbers ?? false,
     ...(policies && { policies }),
   });
-  const [first = [], ...others] = splitIntoBatches(changedRecords(store, options));
+  const [first = [], ...others] = splitIntoBatches([...corrections, ...changedRecords(store, options, info)]);
   await storage.write({
     hardState: { term, vote: undefined, commit: index },
     activate: point,

@@ -26,7 +26,8 @@ export async function* snapshotFutures(
         const recordKey = cursor.key();
         if (!recordKey.startsWith(keyRecordPrefix) || !isWanted(cursor.key(keyRecordPrefix.length))) continue;
         const { future } = decodeKeyRecord(recordKey, cursor.bytes.subarray(cursor.from, cursor.to));
-        if (future !== undefined) futures.push(visibleAt(future, reader.info.savedAtMs));
+        if (future !== undefined)
+          futures.push(visibleAt(future, reader.info.savedAtMs + (reader.info.timeAheadMs ?? 0)));
       }
       yield { futures, shareRead: reader.shareRead };
     }

@@ -58,6 +58,8 @@ export interface SnapshotViewsOptions {
   readonly whenOnDisk: () => Promise<void>;
   /** The revision of a recently written state, by its last applied index. */
   readonly revisionAt: (index: LogIndex) => number | undefined;
+  /** See `SnapshotReadPart.timeAheadMs`. */
+  readonly timeAheadMs?: () => number | undefined;
   /** Without a leader, a new snapshot begins after at most this time. */
   readonly leaderlessMsMax: number;
   readonly answer: (inFlight: InFlight, body: AnswerBody) => void;
@@ -199,6 +201,7 @@ export class SnapshotViews {
       const part = await view.reader.next();
       if (part === undefined) throw new Error(`snapshot ${view.id} has ended without a last part`);
       const { point } = view.reader;
+      const timeAheadMs = this.#options.timeAheadMs?.();
       view.latestPart = {
         snapshot: view.id,
         part: part.number,
@@ -211,6 +214,7 @@ export class SnapshotViews {
         revision: view.revision,
         index: point.index,
         term: point.term,
+        ...(timeAheadMs !== undefined && { timeAheadMs }),
       };
       if (isViewFinished(view)) await this.#finish(view);
     } catch (error) {

@@ -3,6 +3,9 @@
  *
  * Until the first such command, only the gateways check permissions, each with its own policy file. From then on, every write is also
  * checked here, against the policies and revocations in force at its position in the log.
+ *
+ * A revocation that has ended has no effect, but its record stays. If a wrong clock has ended it, it applies again once a restore has set
+ * cluster time back. Older servers drop such records, which changes no result.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import {
@@ -49,12 +52,16 @@ export class AccessControl {
   readonly #policies: PolicyTable;
   readonly #revocations: RevocationTable;
   readonly #revocationIndex = new CachedByVersion(
-    () => new Revocations([...this.#revocations.values()].map(({ revocation }) => revocation)),
+    () => new Revocations(this.#inForce(this.#revocations.values()).map(({ revocation }) => revocation)),
   );
+  /** The cluster time at which revocations last ended, and how often that has happened in this process. */
+  #lastEndMs = 0;
+  #endings = 0;
   /** When the next revocation ends. Infinity if none ends. */
   readonly #nextEndMs = new CachedByVersion(() => {
     let nextEndMs = Infinity;
-    for (const { untilMs = Infinity } of this.#revocations.values()) nextEndMs = Math.min(nextEndMs, untilMs);
+    for (const { untilMs = Infinity } of this.#revocations.values())
+      if (untilMs > this.#lastEndMs) nextEndMs = Math.min(nextEndMs, untilMs);
     return nextEndMs;
   });
   readonly #current = new CachedByVersion<Access>(() => ({
@@ -62,7 +69,7 @@ export class AccessControl {
     revision: this.revision,
     document: this.#policies.current?.document ?? noBytes,
     policies: this.#policies.current?.policies,
-    revocations: this.#revocations.sorted,
+    revocations: this.#inForce(this.#revocations.sorted),
   }));
 
   constructor(counters: Counters, policies: PolicyTable, revocations: RevocationTable) {
@@ -78,7 +85,7 @@ export class AccessControl {
 
   /** Identifies cached values: it grows with every change of policies or revocations. */
   get version(): number {
-    return this.#policies.version + this.#revocations.version;
+    return this.#policies.version + this.#revocations.version + this.#endings;
   }
 
   /** The store's revision at which the policies were applied. 0 if none were applied. */
@@ -106,7 +113,7 @@ export class AccessControl {
       version: this.version,
       scope,
       limits: scope?.limits,
-      revoked: this.#revocationIndex.at(this.#revocations.version).find(subject.credential) !== undefined,
+      revoked: this.#revocationIndex.at(this.version).find(subject.credential) !== undefined,
     };
   }
 
@@ -193,10 +200,10 @@ export class AccessControl {
         'INVALID_ARGUMENT',
         'the revocation would already have expired: set a later end time, or none',
       );
-    const existing = this.#revocations.get(revocationId(revocation));
+    const existing = this.#findInForce(revocation);
     const requested = { revocation, untilMs };
     if (existing !== undefined && !strengthens(requested, existing)) return this.#unchangedResult;
-    if (existing === undefined && this.#revocations.size >= limits.revocationsMax) {
+    if (existing === undefined && this.#isFull) {
       return failed(
         'LIMIT_EXCEEDED',
         `there are ${limits.revocationsMax} revocations, which is the maximum: remove some, or revoke everything issued before a given time`,
@@ -208,14 +215,36 @@ export class AccessControl {
   }
 
   #removeRevocation(revocation: Revocation): CommandResult {
-    return this.#revocations.delete(revocationId(revocation)) ? this.#finishChange() : this.#unchangedResult;
+    const wasInForce = this.#findInForce(revocation) !== undefined;
+    this.#revocations.delete(revocationId(revocation));
+    return wasInForce ? this.#finishChange() : this.#unchangedResult;
   }
 
-  /** Drops the revocations that have ended. */
+  #inForce(records: Iterable<RevocationRecord>): readonly RevocationRecord[] {
+    return [...records].filter((record) => endOf(record) > this.#counters.timeMs);
+  }
+
+  #findInForce(revocation: Revocation): RevocationRecord | undefined {
+    const record = this.#revocations.get(revocationId(revocation));
+    return record !== undefined && endOf(record) > this.#counters.timeMs ? record : undefined;
+  }
+
+  get #isFull(): boolean {
+    const { revocationsMax } = limits;
+    return (
+      this.#revocations.size >= revocationsMax &&
+      this.#inForce(this.#revocations.values()).length >= revocationsMax
+    );
+  }
+
+  /** Notes that revocations have ended, and keeps only as many of those as can be in force at once. */
   expire(timeMs: number): void {
-    if (timeMs < this.#nextEndMs.at(this.#revocations.version)) return;
-    for (const { revocation, untilMs = Infinity } of this.#revocations.values())
-      if (untilMs <= timeMs) this.#revocations.delete(revocationId(revocation));
+    if (timeMs < this.#nextEndMs.at(this.version)) return;
+    this.#lastEndMs = timeMs;
+    this.#endings += 1;
+    const ended = this.#revocations.sorted.filter((record) => endOf(record) <= timeMs);
+    for (const { revocation } of ended.sort((a, b) => endOf(b) - endOf(a)).slice(limits.revocationsMax))
+      this.#revocations.delete(revocationId(revocation));
   }
 
   /** Undefined if there are none, or only the empty record that `#finishChange` stores. */
@@ -257,8 +286,10 @@ const revokedFailure = (principal: string): Failure => ({
 
 type TimedRevocation = Pick<RevocationRecord, 'revocation' | 'untilMs'>;
 
+const endOf = ({ untilMs = Infinity }: TimedRevocation): number => untilMs;
+
 const endsLater = (requested: TimedRevocation, existing: TimedRevocation): boolean =>
-  (requested.untilMs ?? Infinity) > (existing.untilMs ?? Infinity);
+  endOf(requested) > endOf(existing);
 
 const coversMore = (requested: Revocation, existing: Revocation): boolean =>
   requested.kind === 'issued_before' && existing.kind === 'issued_before' && requested.atMs > existing.atMs;

@@ -29,10 +29,10 @@ export interface Counters {
   clusterVersion: number;
 }
 
-const recordKey = 'state';
+export const countersKey = 'state';
 
 export class CounterTable implements StateTable {
-  readonly prefix = recordKey;
+  readonly prefix = countersKey;
   /** The same object always, so other tables may keep it. Whoever changes it also sets `hasChanged`. */
   readonly values: Counters = {
     revision: 0,
@@ -53,7 +53,7 @@ export class CounterTable implements StateTable {
   }
 
   load(key: string, value: Uint8Array): void {
-    checkRecord(key, key === recordKey, 'is of no kind that this version knows');
+    checkRecord(key, key === countersKey, 'is of no kind that this version knows');
     checkRecord(key, !this.#isLoaded, 'is there twice');
     Object.assign(this.values, decodeOrThrowDamaged(key, value, decodeCounters));
     this.#isLoaded = true;
@@ -65,7 +65,7 @@ export class CounterTable implements StateTable {
   }
 
   writeAll(write: WriteRecord): void {
-    write(recordKey, encodeCounters(this.values));
+    write(countersKey, encodeCounters(this.values));
   }
 }
 
@@ -97,15 +97,19 @@ const decodeCounters = (value: Buffer): Counters => {
     members: message.members.map((member) => receivedNumber(member, 'members')),
     clusterVersion: receivedNumber(message.clusterVersion, 'cluster_version'),
   };
-  checkRecord(recordKey, counters.epoch > 0, 'has no epoch');
+  checkRecord(countersKey, counters.epoch > 0, 'has no epoch');
   checkRecord(
-    recordKey,
+    countersKey,
     counters.forgottenUpTo <= counters.revision,
     'has forgotten deletions of later revisions',
   );
   let memberMin = 1;
   for (const member of counters.members) {
-    checkRecord(recordKey, member >= memberMin && member <= counters.lastMember, 'has members out of order');
+    checkRecord(
+      countersKey,
+      member >= memberMin && member <= counters.lastMember,
+      'has members out of order',
+    );
     memberMin = member + 1;
   }
   return counters;

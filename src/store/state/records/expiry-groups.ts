@@ -16,8 +16,10 @@ import {
   type WriteRecord,
 } from './state-table.ts';
 
+export const expiryPrefix = 'e/';
+
 export class ExpiryGroups implements StateTable {
-  readonly prefix = 'e/';
+  readonly prefix = expiryPrefix;
   /** Records to be rewritten, oldest first. Some have left their group since and are skipped. */
   #rewriteQueue: KeyRecord[] = [];
   /** The place in `#rewriteQueue` of the next record to look at. */

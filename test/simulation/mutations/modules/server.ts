@@ -29,6 +29,22 @@ export const serverMutations: readonly Mutation[] = [
     needs: ['wrong-clock-elected'],
   },
   {
+    name: 'restart-catches-up',
+    rule: 'A restart of all servers adds only the outage to cluster time.',
+    file: 'store/server/state/clock-offset.ts',
+    find: 'Math.max(0, -this.#aheadMs)',
+    replace: '0',
+    likelySeed: 9,
+  },
+  {
+    name: 'ended-revocation-dropped',
+    rule: 'A revocation that a wrong clock has ended applies again after a restore.',
+    file: 'store/state/records/access.ts',
+    find: '.slice(limits.revocationsMax)',
+    replace: '',
+    likelySeed: 9,
+  },
+  {
     name: 'time-of-followers-ignored',
     rule: 'A new leader that does not know cluster time takes it from any server that does.',
     file: 'store/server/state/cluster-clock.ts',
