@@ -158,7 +158,7 @@ export class World {
       counts: this.happenings,
       peers: this.peers,
       agents: this.agentNetwork,
-      policies: compilePolicies(restores ? withSnapshots(document) : document),
+      policies: compilePolicies(restores || plan.clockTroubles ? withSnapshots(document) : document),
       fileOf: (machine) => this.#fileOf(machine),
       random,
       fail,

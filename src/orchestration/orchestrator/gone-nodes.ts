@@ -55,7 +55,7 @@ const leftoversOf = (node: string, status: ReadonlyMap<string, Future>, nowMs: n
   return leftovers.some(isRecent) ? [] : leftovers;
 };
 
-/** Returns the reason if the policies do not allow it. */
+/** Deletes with the node's own permissions. Returns the reason if it has lost them. */
 function* forgetIfGone(
   { store, logger }: Context,
   node: string,
@@ -74,7 +74,7 @@ function* forgetIfGone(
       preconditions: { ifRevision: revision },
     }));
   for (const batch of inBatches(deletions, limits.operationsPerWriteMax)) {
-    const outcome = yield* store.cleanUpAfter(trace.producer, batch);
+    const outcome = yield* store.write(trace.producer, batch);
     if (outcome.kind !== 'written') return outcome.kind === 'refused' ? outcome.failure.message : undefined;
   }
   if (deletions.length > 0) logger.info({ node }, 'forgot a node that has been offline for a week');

@@ -1,7 +1,7 @@
 /** The servers forget nodes that have been offline for a week. */
 import { afterEach, expect, test } from 'vitest';
-import type { Operation } from '../../../src/protocol/index.ts';
-import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { nodeStates, type StoreReader } from '../../../src/orchestration/operations/index.ts';
+import type { Future, Operation } from '../../../src/protocol/index.ts';
 import { resolveOperation, ServerCluster, type Agent } from '../../store/server/support/server-cluster.ts';
 import { declareOperation } from './support/nodes.ts';
 import { orchestrate } from './support/orchestrate.ts';
@@ -12,10 +12,10 @@ const week = { ttlMs: 7 * dayMs, supersede: true };
 let cluster: ServerCluster;
 let logged: string[];
 
-const begin = async (policies: PolicyDocument = openPolicies): Promise<void> => {
+const begin = async (): Promise<void> => {
   cluster = await ServerCluster.start({ servers: 1 });
   logged = [];
-  orchestrate(cluster, 1, policies, logged);
+  orchestrate(cluster, 1, openPolicies, logged);
 };
 afterEach(() => expect(cluster.fatal).toEqual([]));
 
@@ -46,14 +46,29 @@ const join = async (name: string): Promise<Agent> => {
   return agent;
 };
 
-const keys = async (pattern = '**'): Promise<readonly string[]> => {
+const list = async (pattern: string): Promise<{ readonly futures: readonly Future[] }> => {
   const agent = cluster.agent(1);
   const answer = await cluster.answer(
     agent,
     agent.send({ kind: 'list', pattern, after: '', limit: 1000, values: false, stale: false }),
   );
   if (answer.kind !== 'listed' || answer.next !== undefined) throw new Error('the keys do not fit one page');
-  return answer.futures.map(({ key }) => key);
+  return answer;
+};
+
+const keys = async (pattern = '**'): Promise<readonly string[]> =>
+  (await list(pattern)).futures.map(({ key }) => key);
+
+/** What `futurestore nodes` and the metrics see. */
+const listedNodes = async (): Promise<readonly string[]> => {
+  const { futures } = await list('**');
+  const matching = (pattern: string) =>
+    futures.filter(({ key }) => new RegExp(`^${pattern.replaceAll('*', '[^/]+')}$`).test(key));
+  const reader = {
+    list: (pattern: string) => Promise.resolve({ futures: matching(pattern) }),
+  } as unknown as StoreReader;
+  const nowMs = cluster.status(1).wallTimeMs ?? 0;
+  return [...(await nodeStates(reader, '*', { timeoutMs: 1000, nowMs, records: [] })).keys()];
 };
 
 test('with nodes that come and go every day, there are as many of our keys after twelve months as after two', async () => {
@@ -72,14 +87,10 @@ test('with nodes that come and go every day, there are as many of our keys after
   expect(await keys('nodes/*/out/address')).toHaveLength(365);
 });
 
-test('a node is forgotten after a week offline, even if it is revoked, but not while it is connected', async () => {
+test('a node is forgotten after a week offline, but not while it is connected', async () => {
   await begin();
-  const connected = await join('connected');
+  await join('connected');
   (await join('gone')).close();
-  const revocation = { kind: 'principal', realm: 'agents', name: 'gone' } as const;
-  expect(
-    await cluster.answer(connected, connected.send({ kind: 'acl_revoke', revocation })),
-  ).not.toHaveProperty('failure');
   const late = await join('late');
   await passDays(4);
   late.close();
@@ -105,10 +116,18 @@ test('a kept turn stays until an operator releases it, and so does what others w
   expect(await keys()).toEqual(values);
 });
 
-test('records that the node itself may not delete stay, with advice in the log', async () => {
-  await begin({ ...openPolicies, bindings: [] });
+test('a revoked node is no longer listed after a week, and the log says how to delete its records', async () => {
+  await begin();
   (await join('gone')).close();
-  await passDays(10);
+  const operator = await cluster.node(1, 'operator');
+  const revocation = { kind: 'principal', realm: 'agents', name: 'gone' } as const;
+  expect(
+    await cluster.answer(operator, operator.send({ kind: 'acl_revoke', revocation })),
+  ).not.toHaveProperty('failure');
+  await passDays(6);
+  expect(await listedNodes()).toEqual(['gone']);
+  await passDays(4);
+  expect(await listedNodes()).toEqual([]);
   expect(await keys()).toHaveLength(8);
   expect(logged.at(-1)).toContain('nodes --forget');
 });

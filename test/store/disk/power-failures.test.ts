@@ -108,6 +108,7 @@ class Machine {
         };
       },
       flush: () => this.#inTurn(() => engine.flush()),
+      reclaim: () => Promise.resolve(undefined),
       clear: (range) => this.#inTurn(() => engine.clear(range)),
       cursor: (range) => engine.cursor(range),
       lastKey: (range) => engine.lastKey(range),

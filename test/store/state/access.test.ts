@@ -233,7 +233,21 @@ describe('a revocation', () => {
 
   test('that has ended changes no result, and the records of such revocations are bounded', () => {
     const named = (name: string): Revocation => ({ kind: 'principal', realm: 'puppet', name });
-    for (let at = 0; at < 4096; at += 1) cluster.revoke(named(`n${at}`), startMs + 1000);
+    // Loaded as records, because each command would rebuild the index of all revocations.
+    cluster.revoke(named('n0000'), startMs + 1000);
+    const records = cluster.store.takeStateWrites().flatMap(({ key, value = new Uint8Array() }) =>
+      Array.from({ length: key.startsWith('r/') ? 4096 : 1 }, (_, at) => {
+        const renamed = (text: string): string => text.replace('n0000', `n${1000 + at}`);
+        return {
+          key: renamed(key),
+          value: Buffer.from(renamed(Buffer.from(value).toString('latin1')), 'latin1'),
+        };
+      }),
+    );
+    const store = new Store({ clusterId: cluster.store.clusterId });
+    store.load(records);
+    store.finishLoad();
+    Object.assign(cluster, { store });
     expect(cluster.revoke(named('late'))).toMatchObject({ failure: { code: 'LIMIT_EXCEEDED' } });
     cluster.later(1000);
     expect(cluster.revoke(named('late'), startMs + 2000)).toMatchObject({ unchanged: false });

@@ -7,6 +7,7 @@
 import type { Future } from '../../../protocol/index.ts';
 import {
   connectionKey,
+  nodeGoneAfterMs,
   nodeRecordKey,
   nodeOfKey,
   nodeRunKey,
@@ -103,6 +104,9 @@ export const nodeStates = async (
     const nodeRecord = recordFuture && nodeRecordOf(recordFuture);
     const connection = connectionByNode.get(node);
     const connectionHint = hintByNode.get(node);
+    // The servers cannot delete the records of a gone node that has lost its permissions.
+    const isGone = connection?.state === 'rejected' && nowMs - connection.changedAtMs >= nodeGoneAfterMs;
+    if (isGone && recordFuture === undefined && connectionHint === undefined) continue;
     const facts = {
       node,
       runs: runsByNode.get(node) ?? [],

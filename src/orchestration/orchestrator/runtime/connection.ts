@@ -51,12 +51,7 @@ export class Connection {
   /**
    * Each write reopens the session for its `subject`, so the store applies that principal's policies, and refuses a revoked principal.
    */
-  *write(
-    subject: Principal,
-    operations: readonly Operation[],
-    author?: string,
-    credential: Principal = subject,
-  ): Coroutine<AnswerBody> {
+  *write(subject: Principal, operations: readonly Operation[], author?: string): Coroutine<AnswerBody> {
     this.#session ??= Buffer.from(this.#options.environment.randomBytes(16)).toString('hex');
     this.#sequence += 1;
     const session = this.#session;
@@ -68,7 +63,7 @@ export class Connection {
       graceMs: sessionGraceMs,
       resume: sequence > 1,
       // The subject's certificate or token is unknown here, so its name stands in. Revoking a single credential therefore has no effect.
-      subject: { principal: subject, credential },
+      subject: { principal: subject, credential: subject },
     };
     // The answer is not awaited: the write must follow directly, before another write reopens the session for a different subject.
     this.#requests.send(open, ({ kind }) => {

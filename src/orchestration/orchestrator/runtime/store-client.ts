@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { expectAnswer, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, AnswerOfKind, Future, Operation, Position } from '../../../protocol/index.ts';
-import { parsePrincipal, type Policies, type Principal } from '../../../protocol/scopes/index.ts';
+import type { Policies, Principal } from '../../../protocol/scopes/index.ts';
 import { orchestratorName } from '../../plans/index.ts';
 import type { ServerEvent, ServerRequestBody } from '../server-port.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
@@ -169,18 +169,6 @@ export class StoreClient {
    */
   *writeAsSubject(subject: Principal, operations: readonly Operation[]): Coroutine<WriteOutcome> {
     return writeOutcomeOf(yield* this.#main.write(subject, operations));
-  }
-
-  /** Deletes what `actor` has left behind. Its policies apply, but not its revocation: retired nodes are often revoked. */
-  *cleanUpAfter(actor: Actor, deletions: readonly Operation[]): Coroutine<WriteOutcome> {
-    assert(
-      deletions.every(({ kind }) => kind === 'delete'),
-      'a clean-up does more than delete',
-    );
-    const authorized = authorizeWrite(this.#options.policies(), actor, deletions);
-    if ('failure' in authorized) return { kind: 'refused', failure: authorized.failure };
-    const credential = parsePrincipal(orchestratorName);
-    return writeOutcomeOf(yield* this.#main.write(authorized.subject, deletions, undefined, credential));
   }
 
   receive(answer: Extract<ServerEvent, { kind: 'answer' }>): void {

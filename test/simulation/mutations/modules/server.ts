@@ -35,6 +35,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'Math.max(0, -this.#aheadMs)',
     replace: '0',
     likelySeed: 9,
+    needs: ['hasClocksSequel'],
   },
   {
     name: 'ended-revocation-dropped',
@@ -42,6 +43,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/state/records/access.ts',
     find: '.slice(limits.revocationsMax)',
     replace: '',
+    needs: ['hasClocksSequel'],
     likelySeed: 9,
   },
   {

@@ -108,8 +108,8 @@ export class VirtualNetwork {
       if (this.#sides.get(self) !== side || !side.events) return;
       side.endpoint.takesUp(() => {
         for (const other of side.members) if (!side.up.has(other)) this.#look(self, other);
+        this.#lookAgain(self, side);
       });
-      this.#lookAgain(self, side);
     });
   }
 
