@@ -1,4 +1,4 @@
-"""An agent that prints its settings after each change. It speaks the JSON protocol, and needs only the package websockets.
+"""An agent that prints its settings after each change. It speaks the JSON protocol, and needs only websockets 10 or later.
 
 With `npm start` running, and after `npx futurestore cert web1`:
 
@@ -8,6 +8,10 @@ With `npm start` running, and after `npx futurestore cert web1`:
 import asyncio, base64, itertools, json, random, ssl, sys
 import websockets
 
+if len(sys.argv) < 4:
+    sys.exit(f'usage: agent.py IDENTITY PATTERN SERVER...\n\n{__doc__}')
+if int(websockets.__version__.split('.')[0]) < 10:
+    sys.exit(f'websockets {websockets.__version__} is too old: install version 10 or later')
 identity, pattern, *servers = sys.argv[1:]
 tls = ssl.create_default_context(cafile=f'{identity}.ca')
 tls.load_cert_chain(f'{identity}.pem', f'{identity}.key')
@@ -39,7 +43,7 @@ async def states(server):
 
 async def main():
     shown, pause = None, 0.1
-    for server in itertools.cycle(servers):
+    for attempt, server in enumerate(itertools.cycle(servers), 1):
         try:
             async for values in states(server):
                 if values != shown:
@@ -48,7 +52,9 @@ async def main():
         except (OSError, EOFError, asyncio.TimeoutError, websockets.WebSocketException) as error:
             if isinstance(error, websockets.ConnectionClosed) and error.rcvd and error.rcvd.code >= 4500:
                 sys.exit(f'{server} refuses this agent: {error}')
-            print(f'lost {server}: {error!r}', file=sys.stderr)
+            print(f'no connection to {server}: {error!r}', file=sys.stderr)
+        if shown is None and attempt == len(servers):  # Once it has been served, it retries for ever.
+            sys.exit(f'no server answers at {", ".join(servers)}: check the addresses, and that the servers are running')
         await asyncio.sleep(random.uniform(0, pause))
         pause = min(2 * pause, 10)
 

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { loadProfile, textOf } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
 import { ask } from '../relay/support/site.ts';
-import { command, ProcessCluster, run } from '../support/process-cluster.ts';
+import { command, freeBasePort, ProcessCluster, run } from '../support/process-cluster.ts';
 
 const works = (program: string, ...args: string[]): boolean => spawnSync(program, args).status === 0;
 const python = ['python3', '/usr/bin/python3'].find((program) => works(program, '-c', 'import websockets'));
@@ -88,10 +88,8 @@ describe.each([
 });
 
 describe.skipIf(python === undefined)('the Python agent', () => {
-  const startAgent = (pattern: string) => {
-    const { endpoints } = loadProfile(cluster.path('admin.yaml'));
-    return start(python ?? '', ['examples/agent.py', cluster.path('agents', 'web1'), pattern, ...endpoints]);
-  };
+  const startAgent = (pattern: string, endpoints = loadProfile(cluster.path('admin.yaml')).endpoints) =>
+    start(python ?? '', ['examples/agent.py', cluster.path('agents', 'web1'), pattern, ...endpoints]);
 
   test('prints whole batches, and survives the loss of its server, twice', async () => {
     const publish = (value: string) =>
@@ -130,6 +128,21 @@ describe.skipIf(python === undefined)('the Python agent', () => {
       batch.delete('nodes/web1/tls/cert').reject('nodes/web1/tls/key', { supersede: true }),
     );
     await expectNext({});
+  });
+
+  test('prints its usage if an argument is missing', async () => {
+    const agent = startAgent('nodes/web1/tls/*', []);
+    expect(await agent.exited).toBe(1);
+    expect(agent.stderr).toMatch(/^usage: agent.py IDENTITY PATTERN SERVER/);
+  });
+
+  test('exits at its start only if no server answers', async () => {
+    const dead = `wss://127.0.0.1:${await freeBasePort()}`;
+    const agent = startAgent('nodes/web1/none', [dead]);
+    expect(await agent.exited).toBe(1);
+    expect(agent.stderr).toContain(`no server answers at ${dead}`);
+    const served = startAgent('nodes/web1/none', [dead, `wss://127.0.0.1:${cluster.port}`]);
+    await expect.poll(() => served.stdout).toBe('{}\n');
   });
 
   test('exits with the reason if its pattern is not allowed', async () => {
