@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { patchBetween } from '../../src/dashboard/models/index.ts';
 import { noRights, type Rights } from '../../src/dashboard/server/actions/rights.ts';
+import { nodeRecordOf } from '../../src/dashboard/server/facts/fact-readers.ts';
 import { clusterView } from '../../src/dashboard/server/views/cluster.ts';
 import { futureView } from '../../src/dashboard/server/views/future.ts';
 import { nodesView, nodeView } from '../../src/dashboard/server/views/nodes.ts';
@@ -357,6 +358,35 @@ test('the access that can be revoked on the page of a node is its own, whoever h
   expect(offered()).toEqual([]);
   facts.addRun('web1', 'r1', { outcome: 'changed' });
   expect(offered()).toEqual([{ name: 'revoke', principal: 'agents:web1' }]);
+});
+
+describe('a node that has a relay and no Puppet', () => {
+  const register = (
+    writer: string,
+    connection: { readonly producerGoneSinceMs?: number } = {},
+  ): LazySnapshot => {
+    const value = Buffer.from(JSON.stringify({ version: '1', takes: [], variables: {}, start: '1' }));
+    const record = nodeRecordOf(future('nodes/web1/relay', writer, { state: 'resolved', value }));
+    if (record === undefined) throw new Error('the record is invalid');
+    facts.nodes = {
+      ...facts.nodes,
+      nodeRecords: new Map([['web1', record]]),
+      connections: new Map([['web1', future('nodes/web1/connection', 'web1', connection)]]),
+    };
+    return snapshotOf(facts, allRights);
+  };
+
+  test('counts as healthy while it is connected', () => {
+    expect(register('web1').calm.nodes).toBe(1);
+    expect(register('web1', { producerGoneSinceMs: nowMs - 600_000 }).calm.nodes).toBe(0);
+  });
+
+  test('can be revoked, unless another principal wrote its record', () => {
+    const offered = (writer: string) =>
+      nodeView(register(writer), { node: 'web1' }).actions.map(({ request }) => request);
+    expect(offered('web1')).toEqual([{ name: 'revoke', principal: 'agents:web1' }]);
+    expect(offered('admin')).toEqual([]);
+  });
 });
 
 describe('10,000 nodes, of which 1,000 are stuck', () => {

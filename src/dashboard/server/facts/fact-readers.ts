@@ -34,7 +34,7 @@ export const waitingRecordOf = ({
 export const onlyRunFutures = (future: Future): Future | undefined =>
   parsePlanOrOrderKey(future.key) === undefined ? undefined : future;
 
-export const nodeRecordOf = ({ value, changedAtMs }: Future): NodeRecordFact | undefined => {
+export const nodeRecordOf = ({ value, changedAtMs, producer }: Future): NodeRecordFact | undefined => {
   const read = value === undefined ? undefined : readNodeRecord(value);
-  return read?.ok === true ? { ...read.value, writtenAtMs: changedAtMs } : undefined;
+  return read?.ok === true ? { ...read.value, writtenAtMs: changedAtMs, producer } : undefined;
 };

@@ -47,6 +47,7 @@ export interface WaitFacts {
 
 export interface NodeRecordFact extends NodeRecord {
   readonly writtenAtMs: number;
+  readonly producer?: string;
 }
 
 export interface NodeFacts {

@@ -31,7 +31,7 @@ import { rowsInRange } from './rows.ts';
 import { allTurns, turnsText } from './turns.ts';
 
 /** A node without Puppet runs may still do other work, so show it as connected. */
-const statusOf = ({ status, connection }: NodeState): string =>
+export const statusOf = ({ status, connection }: NodeState): string =>
   status === 'no run' && connection.kind === 'connected' ? 'connected' : status;
 
 const connectionTexts = { connected: 'connected', away: 'offline', unknown: 'connection unknown' };
@@ -181,11 +181,12 @@ export const nodeView = (snapshot: Snapshot, { node }: { readonly node: string }
   };
 };
 
-/** The node's identity as `realm:name`, taken from its own runs or waits. Runs that others wrote for it are ignored. */
+/** The node's identity as `realm:name`, from its runs, record or waits. What others wrote for it is ignored. */
 const principalOf = ({ facts, waits }: Snapshot, node: string): string | undefined => {
   const runs = [...(facts.nodes.runs.get(node)?.values() ?? [])];
-  const ownRun = runs.find(({ future }) => principalDisplayName(future.producer) === node);
-  return ownRun?.future.producer ?? waits.byNode.get(node)?.[0]?.waiter.principal;
+  const writers = [...runs.map(({ future }) => future.producer), facts.nodes.nodeRecords.get(node)?.producer];
+  const own = writers.find((writer) => writer !== undefined && principalDisplayName(writer) === node);
+  return own ?? waits.byNode.get(node)?.[0]?.waiter.principal;
 };
 
 /** One row for each wait, with all of its keys and its `place` in the manifest. */

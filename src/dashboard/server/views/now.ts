@@ -7,6 +7,7 @@ import type { NowView, ViewOf, RowRange } from '../../models/index.ts';
 import { nodesFailedInPlans, symptomsOfRun } from '../incidents/plan-symptoms.ts';
 import { isReportable } from '../incidents/wait-symptoms.ts';
 import { incidentRow, isSnoozed, occurrencesOfLastWeek } from './incidents.ts';
+import { statusOf } from './nodes.ts';
 import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { idOfWait } from './wait-causes.ts';
@@ -64,11 +65,12 @@ export const healthyCounts = ({
   const blocked = blockedByIncidents(waits, facts.nowMs);
   // A node's newest run comes first.
   const nodesRunningPuppet = nodes.sorted.filter(({ runs }) => runs[0]?.isRunning === true);
+  const goodNodes = nodes.sorted.filter((state) => state.tone === 'good' || statusOf(state) === 'connected');
   return {
     waits: [...allWaitIds].filter((id) => !blocked.waitIds.has(id)).length,
     runs: nodesRunningPuppet.filter(({ node }) => !blocked.nodes.has(node)).length,
     plans: plans.runs.filter((run) => run.status === 'running' && symptomsOfRun(run).length === 0).length,
-    nodes: nodes.sorted.filter(({ tone, node }) => tone === 'good' && !failedNodes.has(node)).length,
+    nodes: goodNodes.filter(({ node }) => !failedNodes.has(node)).length,
     servers: facts.status?.members.filter((member) => problemOfServer(member) === undefined).length ?? 0,
   };
 };
