@@ -115,7 +115,10 @@ export const columnsOf = ({ mainNode, node, workers, parts, others }: Wanted): C
   const etcds = { all: [etcd, etcdWithoutTls], etcd: [etcd], none: [] }[others];
   for (const system of etcds) {
     const hasLoad = h2loadVersion() !== undefined;
-    add(system.name, hasLoad ? column(system, (workload) => workload.etcd) : undefined);
+    add(
+      hasLoad ? 'etcd' : 'etcd with h2load',
+      hasLoad ? column(system, (workload) => workload.etcd) : undefined,
+    );
   }
   for (const system of others === 'all' ? [nats, zookeeper] : []) {
     add(
@@ -130,5 +133,5 @@ export const columnsOf = ({ mainNode, node, workers, parts, others }: Wanted): C
     );
   }
   const beside = [other?.name ?? [], threads?.name ?? [], parts ? bareParts.name : []].flat();
-  return { columns, absent, onOtherNode: other?.name, beside };
+  return { columns, absent: [...new Set(absent)], onOtherNode: other?.name, beside };
 };

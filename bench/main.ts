@@ -1,7 +1,7 @@
 /**
  * npm run bench [-- [OPTION…] [NAME…]]: runs the workloads on three servers of this build, and on three of each other store
  * that is installed. The systems take turns, round by round, and the medians are printed. Servers and load share the machine,
- * so only compare values within one run. At the end stands the table of goals.
+ * so only compare values within one run.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +15,9 @@ import { columnsOf, type Column, type Columns, type Started } from './columns.ts
 import { describeMachine, machineText, writeAllToDisk } from './machine.ts';
 import { figureRows, goalRows, jsonOf, resultsOf, type FigureResult, type SystemRounds } from './report.ts';
 import { roundsOf, warmUpOf } from './rounds.ts';
+import { summaryRows, summaryWorkloads } from './summary.ts';
 import { bundledNode } from './systems/bundled-node.ts';
+import { sharedPortName } from './systems/etcd.ts';
 import { futurestoreName } from './systems/futurestore.ts';
 import { markdownTable, textTable } from './tables.ts';
 import type { LocalWorkload, Measured, SystemsWorkload, Workload } from './workload.ts';
@@ -38,8 +40,8 @@ interface Options {
 const program = new Command('npm run bench --')
   .argument('[NAME...]', `of ${workloads.map(({ name }) => name).join(', ')}; none: all`)
   .addHelpText('after', '\nnpm run bench -- --list describes these workloads and all other benchmarks.')
-  .option('--goals', 'only what the table of goals needs, beside etcd with TLS')
-  .option('--quick', 'one short round of each workload, for a first look')
+  .option('--goals', "compare with the project's goals; without names, run only what their table needs")
+  .option('--quick', "one short round; without names, only the README's table, in a few minutes")
   .option('--alone', 'measure only this build, not the other stores')
   .option('--node <file>', 'also measure this build with its servers on another Node (path of the program)')
   .option('--workers <n>', 'also measure this build with this number of gateway threads, such as 0')
@@ -52,6 +54,8 @@ const program = new Command('npm run bench --')
   .parse();
 const options = program.opts<Options>();
 const quick = options.quick ?? false;
+const showsGoals = options.goals ?? false;
+const isSummaryOnly = quick && !showsGoals && program.args.length === 0;
 const asked = options.rounds === undefined ? undefined : Number(options.rounds);
 const unknown = program.args.find((name) => !workloads.some((workload) => workload.name === name));
 if (unknown !== undefined)
@@ -75,7 +79,7 @@ const mainNode = await bundledNode().catch((error: unknown) => {
 });
 
 const wantedColumns = (): Columns => {
-  const others = options.alone ? 'none' : options.goals ? 'etcd' : 'all';
+  const others = options.alone ? 'none' : showsGoals || isSummaryOnly ? 'etcd' : 'all';
   try {
     return columnsOf({ mainNode, node: options.node, workers, parts: options.parts ?? false, others });
   } catch (error) {
@@ -86,7 +90,8 @@ const { columns, absent, onOtherNode, beside } = wantedColumns();
 
 const isWanted = ({ name, figures }: Workload): boolean => {
   if (program.args.length > 0) return program.args.includes(name);
-  return !options.goals || figures.some(({ headline }) => headline !== undefined);
+  if (isSummaryOnly) return summaryWorkloads.includes(name);
+  return !showsGoals || figures.some(({ headline }) => headline !== undefined);
 };
 
 /** Runs each round on all systems in turn, so that other load on the machine affects all of them alike. */
@@ -99,10 +104,14 @@ const runOnSystems = async (workload: SystemsWorkload): Promise<SystemRounds[]> 
       if (system !== undefined) started.push({ column: one, system, rounds: [] });
     }
     for (const [part, load] of warmUpOf(workload.warm, quick).entries()) {
-      for (const { system } of started) await system.round({ quick, round: rounds + part, ...load });
+      for (const { column, system } of started) {
+        console.log(`  ${column.name}: warm-up ${part + 1}`);
+        await system.round({ quick, round: rounds + part, ...load });
+      }
     }
     for (let round = 0; round < rounds; round += 1) {
       for (const one of started) {
+        console.log(`  ${one.column.name}: round ${round + 1} of ${rounds}`);
         writeAllToDisk();
         one.rounds.push(await one.system.round({ quick, round, agents }));
       }
@@ -143,38 +152,52 @@ const run = async (workload: Workload): Promise<SystemRounds[]> => {
 const machine = describeMachine();
 console.log(`${machineText(machine)}; all servers and the load on this machine`);
 for (const { name, version } of columns) console.log(`${name} ${version}`);
-for (const name of absent) {
-  const packages = 'etcd-server, nghttp2-client, nats-server, zookeeper, consul';
-  console.log(`${name}: not installed, so its column is left out (Debian package: ${packages})`);
-}
+const setupPage = 'docs/reference/benchmarks.md#run-the-benchmarks';
+if (absent.length > 0) console.log(`Not installed, so not compared: ${absent.join(', ')}. See ${setupPage}`);
+const columnNames = columns.map(({ name }) => name);
+if (columnNames.includes(sharedPortName))
+  console.log(
+    `This etcd is much slower with TLS than later versions. For a fair comparison, see ${setupPage}`,
+  );
 
 const all: FigureResult[] = [];
-for (const workload of workloads.filter(isWanted)) {
+const wanted = workloads.filter(isWanted);
+for (const [index, workload] of wanted.entries()) {
   console.log(`\n${workload.name}: ${workload.about}`);
+  console.log(`  workload ${index + 1} of ${wanted.length}, after ${Math.round(process.uptime())} s`);
   const systems = await run(workload);
   const results = resultsOf({ workload, systems }, beside);
   const names = systems.map(({ system }) => system);
-  if (names.length > 0) console.log(textTable([['', '', ...names, ''], ...figureRows(results, names)]));
+  if (names.length > 0 && !isSummaryOnly)
+    console.log(textTable([['', '', ...names, ''], ...figureRows(results, names, showsGoals)]));
   all.push(...results);
 }
 
 const machineAtEnd = describeMachine();
-const missed = all.filter(({ kept, headline }) => kept === false && headline === undefined);
-console.log(
-  `\nGoals${quick ? ' (a quick run has less load and fewer futures than they are meant for)' : ''}:`,
-);
-console.log(textTable(goalRows(all)));
-for (const { workload, figure } of missed) console.log(`  also missed: ${workload} (${figure})`);
-console.log(`At the start: ${machineText(machine)}`);
+console.log(`\nAt the start: ${machineText(machine)}`);
 console.log(`At the end: ${machineText(machineAtEnd)}`);
+if (showsGoals) {
+  const missed = all.filter(({ kept, headline }) => kept === false && headline === undefined);
+  console.log(
+    `\nGoals${quick ? ' (a quick run has less load and fewer futures than they are meant for)' : ''}:`,
+  );
+  console.log(textTable(goalRows(all)));
+  for (const { workload, figure } of missed) console.log(`  also missed: ${workload} (${figure})`);
+} else if (summaryWorkloads.every((name) => wanted.some((workload) => workload.name === name))) {
+  // The empty last column keeps the figures aligned to the right.
+  const rows = [['', ...columnNames], ...summaryRows(all, columnNames)].map((row) => [...row, '']);
+  console.log(`\n${textTable(rows)}`);
+}
 
 const versions = Object.fromEntries(columns.map(({ name, version }) => [name, version]));
 if (options.json !== undefined)
   writeFileSync(options.json, jsonOf({ machine, machineAtEnd, versions, results: all }));
 if (options.markdown !== undefined) {
-  const names = columns.map(({ name }) => name);
   const figures = all.map((result) => ({ ...result, figure: `${result.workload}: ${result.figure}` }));
-  const tables = [goalRows(all), [['', '', ...names, ''], ...figureRows(figures, names)]];
+  const tables = [
+    ...(showsGoals ? [goalRows(all)] : []),
+    [['', '', ...columnNames, ''], ...figureRows(figures, columnNames, showsGoals)],
+  ];
   writeFileSync(options.markdown, `${[machineText(machine), ...tables.map(markdownTable)].join('\n\n')}\n`);
 }
 if (options.svg !== undefined) writeFileSync(options.svg, chartOf(all));

@@ -121,7 +121,11 @@ const goalText = ({ better, ratioGoal, limit, unit }: FigureResult): string => {
 };
 
 /** A row for each figure: its name and unit, the value of each system, and how it compares. */
-export const figureRows = (results: readonly FigureResult[], systems: readonly string[]): string[][] =>
+export const figureRows = (
+  results: readonly FigureResult[],
+  systems: readonly string[],
+  showsGoals: boolean,
+): string[][] =>
   results.map((result) => {
     const { figure, unit, values, ratio, kept, beside } = result;
     const columns = systems.map((system) => {
@@ -132,8 +136,8 @@ export const figureRows = (results: readonly FigureResult[], systems: readonly s
     const notes = [
       ...beside.map((one) => `${one.name} × ${shown(one.ratio)}`),
       ratio === undefined ? '' : `× ${shown(ratio)}`,
-      goal === '' ? '' : `goal ${goal}`,
-      kept === undefined ? '' : kept ? 'kept' : 'MISSED',
+      !showsGoals || goal === '' ? '' : `goal ${goal}`,
+      !showsGoals || kept === undefined ? '' : kept ? 'kept' : 'MISSED',
     ].filter((note) => note !== '');
     return [figure, unit, ...columns, notes.join(', ')];
   });

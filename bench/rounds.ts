@@ -5,7 +5,7 @@ import type { Conditions, SystemsWorkload, Workload } from './workload.ts';
 /** Many requests in flight soon get the code for requests compiled, but not the code that runs once in a server's turn. */
 const manyAtOnce: LoadShape = { connections: 100, outstanding: 10, seconds: 6 };
 
-/** Single requests do that, within about 3,000 of them. A quick run leaves this part out. */
+/** Single requests do that, within about 3,000 of them. */
 const oneByOne: LoadShape = { connections: 1, outstanding: 1, seconds: 15 };
 
 /** What each system does before the measured rounds: rounds with these loads, or with the workload's own. */
@@ -14,8 +14,8 @@ export const warmUpOf = (
   quick: boolean,
 ): readonly Pick<Conditions, 'warming'>[] => {
   if (warm === undefined) return [];
-  if (warm === 'round') return [{}];
-  return quick ? [{ warming: manyAtOnce }] : [{ warming: manyAtOnce }, { warming: oneByOne }];
+  if (warm === 'round') return [quick ? { warming: manyAtOnce } : {}];
+  return [{ warming: manyAtOnce }, { warming: quick ? { ...oneByOne, seconds: 10 } : oneByOne }];
 };
 
 /** `asked` is the number that the command gives, if it gives one. */

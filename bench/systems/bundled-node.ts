@@ -11,7 +11,8 @@ const answerWithinMs = 15_000;
 
 /** Returns the path of the program. Throws if it cannot be downloaded. */
 export const bundledNode = async (): Promise<string> => {
-  const { arch } = process;
+  const { arch, platform } = process;
+  if (platform !== 'linux') throw new Error(`there are no packages for ${platform}`);
   if (arch !== 'x64' && arch !== 'arm64') throw new Error(`there are no packages for ${arch}`);
   const file = resolve('build', `node-${bundledNodeVersion}`, 'node');
   if (existsSync(file)) return file;

@@ -147,8 +147,10 @@ const start = async (withTls: boolean, users?: EtcdUsers): Promise<RunningEtcd> 
 
 const version = (): string | undefined => versionOf('etcd', ['--version'], /etcd Version: (\S+)/);
 
+export const sharedPortName = 'etcd, shared port';
+
 export const etcd: System<RunningEtcd> = {
-  name: separatesHttp || version() === undefined ? 'etcd' : 'etcd, shared port',
+  name: separatesHttp || version() === undefined ? 'etcd' : sharedPortName,
   version,
   start: () => start(true),
 };

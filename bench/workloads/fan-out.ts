@@ -1,16 +1,18 @@
 /** Measures the delivery of changes to one key that very many connections follow. */
 import type { FollowerJob, FollowerJobDone } from '../load/follower-jobs.ts';
 import { childProcess } from '../load/load-process.ts';
-import type { Measured, SystemsWorkload } from '../workload.ts';
+import type { Conditions, Measured, SystemsWorkload } from '../workload.ts';
 
 const key = 'fan/out'.padEnd(32, '_');
 
 type Shape = Pick<FollowerJob, 'key' | 'connections' | 'each' | 'changes'>;
 
-const shape = (quick: boolean): Shape =>
-  quick
-    ? { key, connections: 500, each: 10, changes: 100 }
-    : { key, connections: 1000, each: 10, changes: 100 };
+const shape = ({ warming }: Conditions): Shape => ({
+  key,
+  connections: warming?.connections ?? 1000,
+  each: 10,
+  changes: 100,
+});
 
 const figures = {
   deliveries: 'deliveries',
@@ -33,7 +35,7 @@ const run = async (job: FollowerJob): Promise<Measured> => {
 export const fanOutWorkload: SystemsWorkload = {
   name: 'fan-out',
   about:
-    'one key, 10,000 subscriptions on 1,000 connections (--quick: 5,000 on 500), 100 changes one after the other, each when all were told the last',
+    'one key, 10,000 subscriptions on 1,000 connections, 100 changes one after the other, each when all have received the last',
   warm: 'round',
   figures: [
     {
@@ -45,7 +47,8 @@ export const fanOutWorkload: SystemsWorkload = {
     { name: figures.servers, unit: 'µs each', better: 'less' },
     { name: figures.load, unit: 'µs each', better: 'less' },
   ],
-  futurestore: ({ pids, endpoints, profile }, { quick }) =>
-    run({ ...shape(quick), system: 'futurestore', pids, endpoints, profile }),
-  etcd: ({ pids, endpoints, ca }, { quick }) => run({ ...shape(quick), system: 'etcd', pids, endpoints, ca }),
+  futurestore: ({ pids, endpoints, profile }, conditions) =>
+    run({ ...shape(conditions), system: 'futurestore', pids, endpoints, profile }),
+  etcd: ({ pids, endpoints, ca }, conditions) =>
+    run({ ...shape(conditions), system: 'etcd', pids, endpoints, ca }),
 };

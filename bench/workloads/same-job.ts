@@ -99,15 +99,17 @@ const measure = async (
       agents.push({ plan, writer, waiter: await connect((plan.index + 1) % pids.length, { cert, key }) });
     }
     const job = new SameJob(agents);
+    console.log('    warming up');
     await job.awaited(1000, quick ? 1 : 3);
     for (const { warming } of warmUpOf('loads', quick)) if (warming) await job.closedLoop(warming);
     const measured: Record<string, number> = {};
     for (const row of rows) {
+      console.log(`    measuring ${row.name}`);
       // V8 compiles other code for each kind of load, which a server in service has long since done.
       if (row.idleMs !== undefined) await sleep(row.idleMs);
-      else if (!quick) await row.load(job, 4);
+      else await row.load(job, quick ? 2 : 4);
       writeAllToDisk();
-      const result = await withProcessors(pids, () => row.load(job, quick ? 2 : 5));
+      const result = await withProcessors(pids, () => row.load(job, quick ? 3 : 5));
       for (const [figure, number] of Object.entries(result)) measured[figureName(row, figure)] = number;
     }
     return measured;

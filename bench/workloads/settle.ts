@@ -11,7 +11,7 @@ import type { RunningKeyValue } from '../systems/system.ts';
 import type { Conditions, FigureDescription, Measured, SystemsWorkload } from '../workload.ts';
 import { processorSeconds } from '../machine.ts';
 
-const throughput = 'throughput (peak, closed loop)';
+export const throughput = 'throughput (peak, closed loop)';
 
 const measuredOf = (
   { operations, seconds, latenciesMs, generatorSeconds }: LoadResult,

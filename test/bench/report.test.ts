@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { goalRows, resultsOf, type FigureResult } from '../../bench/report.ts';
+import { figureRows, goalRows, resultsOf, type FigureResult } from '../../bench/report.ts';
 import { roundsOf, warmUpOf } from '../../bench/rounds.ts';
 import { markdownTable, textTable } from '../../bench/tables.ts';
 import type { FigureDescription } from '../../bench/workload.ts';
@@ -75,10 +75,16 @@ test('only the same job has goals for its ratios, and the plain put stands besid
   expect(figuresOf('settle').filter(({ headline }) => headline)).not.toEqual([]);
 });
 
-test('the warm-up ends with single requests, except in a quick run', () => {
+test('goals and their verdicts appear only on request', () => {
+  const results = [resultOf({ limit: 1 }, { futurestore: [2], etcd: [4] })];
+  expect(figureRows(results, [], false)).toEqual([['it', 'ms', '× 0.50']]);
+  expect(figureRows(results, [], true)).toEqual([['it', 'ms', '× 0.50, goal ≤ 1 ms, MISSED']]);
+});
+
+test('the warm-up ends with single requests, also in a quick run', () => {
   const connections = (quick: boolean) => warmUpOf('loads', quick).map(({ warming }) => warming?.connections);
   expect(connections(false)).toEqual([100, 1]);
-  expect(connections(true)).toEqual([100]);
+  expect(connections(true)).toEqual([100, 1]);
   expect(warmUpOf('round', false)).toEqual([{}]);
   expect(warmUpOf(undefined, false)).toEqual([]);
 });
