@@ -1,9 +1,25 @@
-// Runs the test files that have properties or other seeded searches, and prints the command that repeats a failure.
+// Runs test files that have properties or other seeded searches, counts their cases, and prints the command that repeats a failure.
 import { randomInt } from 'node:crypto';
+import { availableParallelism } from 'node:os';
 import { relative } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { startVitest } from 'vitest/node';
 import { filesIn, read, root } from './files.mjs';
+
+/** What runs by default. A file belongs to the first area that contains it. */
+const areas = [
+  { name: 'Raft', path: 'test/store/raft' },
+  { name: 'State', path: 'test/store/state' },
+  { name: 'Disk', path: 'test/store/disk' },
+  { name: 'Scopes', path: 'test/protocol/scopes' },
+  { name: 'Protocol', path: 'test/protocol' },
+  { name: 'Client', path: 'test/client' },
+];
+const others = 'Others';
+
+/** @param {string} file */
+const areaOf = (file) =>
+  areas.find(({ path }) => relative(root, file).startsWith(`${path}/`))?.name ?? others;
 
 /** @param {number} min */
 const wholeNumberFrom = (min) => (/** @type {string} */ text) => {
@@ -12,7 +28,8 @@ const wholeNumberFrom = (min) => (/** @type {string} */ text) => {
 };
 
 const program = new Command('npm run test:properties --')
-  .argument('[path...]', 'test files or directories (default: test)')
+  .argument('[path...]', `test files or directories (default: ${areas.map(({ path }) => path).join(' ')})`)
+  .option('--all', 'without paths, run the properties of all modules')
   .option('--seed <n>', 'the seed (default: a random one)', wholeNumberFrom(0))
   .option(
     '--cases <n>',
@@ -20,10 +37,11 @@ const program = new Command('npm run test:properties --')
     wholeNumberFrom(1),
   )
   .parse();
-const { seed = randomInt(2 ** 30), cases } = program.opts();
+const { seed = randomInt(2 ** 30), cases, all } = program.opts();
 const settings = `--seed ${seed}${cases === undefined ? '' : ` --cases ${cases}`}`;
 
-const files = (program.args.length === 0 ? ['test'] : program.args).flatMap((path) => {
+const defaultPaths = all ? ['test'] : areas.map(({ path }) => path);
+const files = (program.args.length === 0 ? defaultPaths : program.args).flatMap((path) => {
   const found = filesIn(relative(root, path))
     .filter((file) => file.endsWith('.test.ts') && !/^test\/(processes|measured)\//.test(file))
     .filter((file) => /fast-check|\bseedOr\b|-property\.ts/.test(read(file)));
@@ -32,7 +50,7 @@ const files = (program.args.length === 0 ? ['test'] : program.args).flatMap((pat
   return found;
 });
 
-console.log(`Files with properties: ${files.length}, with ${settings}`);
+console.log(`Files with properties: ${new Set(files).size}, with ${settings}`);
 const vitest = await startVitest('test', [], {
   config: false,
   root,
@@ -43,14 +61,30 @@ const vitest = await startVitest('test', [], {
   // Inlined, so that its calls of fast-check are replaced too.
   server: { deps: { inline: ['@fast-check/vitest'], external: [/\/build\/shipped\//] } },
   isolate: false,
+  // Vitest's default would leave one of two processors idle.
+  maxWorkers: availableParallelism(),
   restoreMocks: true,
   // The number of cases has no limit, so neither has their time.
   testTimeout: 0,
   hookTimeout: 0,
   expect: { poll: { timeout: 50_000 } },
 });
-const failed = vitest.state.getTestModules().filter((module) => !module.ok());
+const modules = vitest.state.getTestModules();
+const failed = modules.filter((module) => !module.ok());
 await vitest.close();
+
+for (const area of [...areas.map(({ name }) => name), others]) {
+  const own = modules.filter(({ moduleId }) => areaOf(moduleId) === area);
+  if (own.length === 0) continue;
+  const counts = own
+    .flatMap(({ children }) => [...children.allTests()])
+    .flatMap((test) => test.meta().cases ?? []);
+  const total = counts.reduce((sum, count) => sum + count, 0).toLocaleString('en-US');
+  const verdict = own.some((module) => failed.includes(module)) ? 'FAILED' : 'passed';
+  console.log(
+    `${area.padEnd(8)} ${String(counts.length).padStart(3)} properties ${total.padStart(7)} cases  seed ${seed}  ${verdict}`,
+  );
+}
 if (failed.length > 0) console.log('To repeat a failure:');
 for (const { moduleId } of failed)
   console.log(`  npm run test:properties -- ${settings} ${relative(root, moduleId)}`);

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 const properties = (...args: string[]) =>
   spawnSync(process.execPath, ['scripts/test-properties.mjs', ...args], { encoding: 'utf8' });
 
-test("test:properties overrides a property's seed and cases, and prints how to repeat a failure", () => {
+test("test:properties overrides a property's seed and cases, counts them, and prints how to repeat a failure", () => {
   const directory = mkdtempSync('build/properties-');
   onTestFinished(() => rmSync(directory, { recursive: true }));
   writeFileSync(
@@ -15,11 +15,14 @@ test("test:properties overrides a property's seed and cases, and prints how to r
     const own = { seed: 1, numRuns: 2, endOnFailure: true };
     let [plain, wrapped] = [0, 0];
     test('plain', () => fc.assert(fc.property(fc.nat(), () => ++plain < 30), own));
+    test('an example', () => {});
+    test.prop([fc.nat()], own)('holds', () => true);
     test.prop([fc.nat()], own)('wrapped', () => ++wrapped < 40);`,
   );
   const { status, stdout, stderr } = properties('--seed', '7', '--cases', '50', directory);
   for (const count of [30, 40]) expect(stdout + stderr).toContain(`failed after ${count} tests\n{ seed: 7,`);
   expect(stdout).toContain(`npm run test:properties -- --seed 7 --cases 50 ${directory}/late.test.ts\n`);
+  expect(stdout).toMatch(/^Others +3 properties +120 cases +seed 7 +FAILED$/m);
   expect(status).toBe(1);
 });
 

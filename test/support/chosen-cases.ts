@@ -1,15 +1,34 @@
-/** For `npm run test:properties`: its seed and number of cases override those that a property names, which `configureGlobal` cannot do. */
+/**
+ * For `npm run test:properties`: its seed and number of cases override those that a property names, which
+ * `configureGlobal` cannot do. Each test also reports how many cases it has run.
+ */
 import process from 'node:process';
 import type * as FastCheck from 'fast-check';
-import { vi } from 'vitest';
+import { TestRunner, vi } from 'vitest';
+
+declare module 'vitest' {
+  interface TaskMeta {
+    cases?: number;
+  }
+}
 
 vi.mock('fast-check', async (importOriginal) => {
   const original = await importOriginal<typeof FastCheck>();
   const { SEED, CASES } = process.env;
   const chosen = { seed: Number(SEED), ...(CASES && { numRuns: Number(CASES) }) };
+  const reporter = <Input>(details: FastCheck.RunDetails<Input>): void => {
+    const meta = TestRunner.getCurrentTest()?.meta;
+    if (meta !== undefined) meta.cases = (meta.cases ?? 0) + details.numRuns;
+    if (details.failed)
+      throw new Error(original.defaultReportMessage(details), { cause: details.errorInstance });
+  };
   return {
     ...original,
+    // @fast-check/vitest wraps each ordinary test in a property with one case.
     assert: <Input>(property: FastCheck.IRawProperty<Input>, parameters?: FastCheck.Parameters<Input>) =>
-      original.assert(property, { ...parameters, ...chosen }),
+      original.assert(
+        property,
+        parameters?.numRuns === 1 ? parameters : { ...parameters, ...chosen, reporter },
+      ),
   };
 });
