@@ -225,6 +225,22 @@ describe('snapshot restore', () => {
     expect(readdirSync(directory.path).toSorted()).toEqual(['backup', 'new']);
   });
 
+  test.each(['init', 'snapshot restore backup'])(
+    'a shell can run the commands that %s prints',
+    async (command) => {
+      await saved();
+      const name = "Ann's $new cluster";
+      const { stdout } = await run([...command.split(' '), name, '--servers', '1']);
+      const script = [
+        'futurestore() { echo "$3"; }',
+        ...(stdout.match(/^ +futurestore (server|status) .*/gm) ?? []),
+      ];
+      expect(spawnSync('sh', ['-c', script.join('\n')], { encoding: 'utf8' }).stdout).toBe(
+        `${at(name, 'server-1', 'server.yaml')}\n${at(name, 'admin.yaml')}\n`,
+      );
+    },
+  );
+
   test('says what to do next', async () => {
     await saved();
     const { stdout } = await run(['snapshot', 'restore', 'backup', 'new', '--servers', '1']);

@@ -86,14 +86,14 @@ const init = async (
     return;
   }
   const startCommands = cluster.serverConfigurations
-    .map((file) => `  futurestore server --config ${file}\n`)
+    .map((file) => `  futurestore server --config ${shellWord(file)}\n`)
     .join('');
   environment.stdout.write(
     `created cluster ${cluster.clusterId}: its certificates are valid for ${leafDaysMin} to ${leafDaysMax} days, ` +
       `its CAs for ${authorityDays} days\n` +
       'start its servers:\n' +
       `${startCommands}then, with the administrator's profile:\n` +
-      `  futurestore status --profile ${cluster.adminProfile}\n`,
+      `  futurestore status --profile ${shellWord(cluster.adminProfile)}\n`,
   );
   if (layout.hosts.length > 0)
     environment.stdout.write(

@@ -282,7 +282,7 @@ const startInstructions = (
   path: string,
 ): string[] =>
   isLoopback(host)
-    ? ['start it:', `  futurestore server --config ${join(path, 'server.yaml')} --join`]
+    ? ['start it:', `  futurestore server --config ${shellWord(join(path, 'server.yaml'))} --join`]
     : [
         `its files are in ${path}. Install the program on ${host} (docs/guides/deployment.md), and start it:`,
         `  futurestore host-files ${name} --dir ${shellWord(clusterDirectory)} | ssh ${shellWord(`root@${host}`)} ` +

@@ -9,7 +9,7 @@ import { verifySnapshotFile, type Restored } from '../../store/index.ts';
 import { writeJson } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
-import { escapeForTerminal } from '../command/output.ts';
+import { escapeForTerminal, shellWord } from '../command/output.ts';
 import { percent, untilInterrupted, withProgress } from '../command/progress.ts';
 import { readServerConfiguration } from '../daemons/server-files.ts';
 import { clusterLayoutOf, withLayoutOptions, type LayoutOptions } from './cluster-commands.ts';
@@ -38,7 +38,7 @@ const noAppliedPolicies = 0;
  * the new administrator. It is undefined with --file-policies, which drops the snapshot's policies and revocations.
  */
 const newCaLines = ({ policiesRevision, adminAccess }: RestoredCluster, directory: string): string => {
-  const certCommand = `futurestore cert NAME --dir ${directory}`;
+  const certCommand = `futurestore cert NAME --dir ${shellWord(directory)}`;
   const defaultPolicyLines =
     `the cluster has new CAs, so agents need new certificates (${certCommand})\n` +
     'its policy.yaml is the default: replace it with your own before you start the servers\n';
@@ -148,7 +148,9 @@ const restoreToDirectory = async (
     return;
   }
   const { clusterId, snapshot, serverConfigurations, adminProfile } = restored;
-  const servers = serverConfigurations.map((path) => `  futurestore server --config ${path}\n`).join('');
+  const servers = serverConfigurations
+    .map((path) => `  futurestore server --config ${shellWord(path)}\n`)
+    .join('');
   const hasNewCas = options.authorities === undefined;
   if (hasNewCas && isSnapshotOfPuppetSite(snapshot.clusterId)) {
     const isEncrypted = options.key !== undefined;
@@ -156,7 +158,7 @@ const restoreToDirectory = async (
       summaryLine(clusterId, restored) +
         haltedLines(restored) +
         `this is a separate cluster with its own CAs and ports, which Puppet's nodes cannot use. To inspect its data:\n${servers}` +
-        `  futurestore status --profile ${adminProfile}\n` +
+        `  futurestore status --profile ${shellWord(adminProfile)}\n` +
         `${restoreSteps(file, await sha256OfFile(file), isEncrypted)}\n`,
     );
     return;
@@ -166,7 +168,7 @@ const restoreToDirectory = async (
       (hasNewCas ? newCaLines(restored, layout.directory) : reusedCaLines(restored)) +
       haltedLines(restored) +
       `start its servers:\n${servers}` +
-      `then, with the administrator's profile:\n  futurestore status --profile ${adminProfile}\n`,
+      `then, with the administrator's profile:\n  futurestore status --profile ${shellWord(adminProfile)}\n`,
   );
 };
 

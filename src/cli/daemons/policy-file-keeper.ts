@@ -12,6 +12,7 @@ import {
 import type { PolicyChange, PolicyDocument } from '../../protocol/scopes/index.ts';
 import { FuturestoreError, type AnswerBody } from '../../protocol/index.ts';
 import { fileReader, type RunningMember } from '../../store/index.ts';
+import { shellWord } from '../command/output.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { policyFileError, readCompiledPolicies, readText } from './server-files.ts';
 import { driftWarningStart } from '../access/drift.ts';
@@ -97,7 +98,7 @@ export class PolicyFileKeeper {
       return [
         `${driftWarningStart} ${policyFile}, so that file is ignored, ` +
           'and an administrator who is removed from it keeps all permissions: to apply the file, ' +
-          `run futurestore acl recover --config ${configurationFile} on this server`,
+          `run futurestore acl recover --config ${shellWord(configurationFile)} on this server`,
       ];
     } catch (error) {
       return [errorMessage(error)];

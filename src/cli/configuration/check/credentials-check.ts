@@ -9,6 +9,7 @@ import { FuturestoreError } from '../../../protocol/index.ts';
 import type { FoundCredential } from '../../access/certificate-inventory.ts';
 import { findCredentials } from '../../access/certificate-inventory.ts';
 import { validityState } from '../../../lib/certificates/index.ts';
+import { shellWord } from '../../command/output.ts';
 import { staleListProblem } from '../../daemons/stale-lists.ts';
 import { readBytes, readPemFile, readText } from '../../daemons/server-files.ts';
 import type { FileToCheck, Findings, FoundTable } from './findings.ts';
@@ -76,7 +77,7 @@ export const checkRevocationList = (target: FileToCheck): Promise<Findings> => {
 const worldReadableWarnings = (file: string): string[] =>
   (statSync(file).mode & 0o004) === 0
     ? []
-    : [`every user on this machine can read ${file}: run chmod o-r ${file}`];
+    : [`every user on this machine can read ${file}: run chmod o-r ${shellWord(file)}`];
 
 export const checkPrivateKey = ({ file }: FileToCheck): Findings => {
   const pem = readPemFile(file, 'the private key', 'private key');
