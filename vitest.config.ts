@@ -1,9 +1,14 @@
-import { availableParallelism } from 'node:os';
+import { realpathSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import process from 'node:process';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { shortOrLong } from './test/support/length.ts';
 import { ProgressReporter } from './test/support/progress-reporter.ts';
 import { slowFiles } from './test/support/slow-files.ts';
+
+// Tests compare their paths with resolved ones, and on macOS the temporary directory is behind a symbolic link.
+process.env['TMPDIR'] = realpathSync(tmpdir());
 
 /**
  * These limits only end a test that hangs. On a busy machine a good test may take ten times as long as alone, so no test

@@ -6,6 +6,7 @@ import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { temporaryDirectory } from './cli/support/command.ts';
+import { hasPrograms } from './support/requirements.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
 beforeEach(() => {
@@ -19,14 +20,14 @@ const write = (name: string, text: string): void => {
   writeFileSync(join(directory.path, name), text);
 };
 
-test('the long parts name only tests that exist', () => {
+test.skipIf(!hasPrograms('git'))('the long parts name only tests that exist', () => {
   const script = '. .ci/long-parts; files_of_parts "${!long_files[@]}"; echo "${measured_on_every_push[@]}"';
   const files = execFileSync('bash', ['-c', script], { encoding: 'utf8' }).trim().split(/\s+/);
   expect(files.length).toBeGreaterThan(20);
   expect(files.filter((file) => !existsSync(file))).toEqual([]);
 });
 
-test('the long parts name only code that exists', () => {
+test.skipIf(!hasPrograms('git'))('the long parts name only code that exists', () => {
   const script = '. .ci/long-parts; echo "${long_paths[*]}"';
   const paths = new Set(execFileSync('bash', ['-c', script], { encoding: 'utf8' }).trim().split(/\s+/));
   const { stderr, status } = spawnSync('git', ['ls-files', '--error-unmatch', '--', ...paths], {
@@ -46,7 +47,7 @@ test('the nightly workflow has a job for each long part', () => {
   expect(readFileSync(output, 'utf8')).toBe(`parts=${JSON.stringify(parts)}\n`);
 });
 
-describe('the long part', () => {
+describe.skipIf(!hasPrograms('git'))('the long part', () => {
   const commit = (hour: string, file: string, lines: number): void => {
     write(file, 'line\n'.repeat(lines));
     const env = { ...process.env, GIT_COMMITTER_DATE: `2026-01-01T${hour}:00:00Z` };

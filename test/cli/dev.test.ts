@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parseServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
 import type { Machine } from '../../src/cli/cluster/dev-machine.ts';
-import { runDevelopmentCluster } from '../../src/cli/cluster/dev.ts';
+import { runDevelopmentCluster, type DevOptions } from '../../src/cli/cluster/dev.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
 import { removedText } from '../../src/cli/daemons/logger.ts';
 import type { ClusterStatus } from '../../src/protocol/index.ts';
@@ -40,6 +40,10 @@ class FakeMachine implements Machine {
         if (!this.hanging || name === 'SIGKILL') end('code 0');
       },
     };
+  }
+
+  canRunRelays(): boolean {
+    return false;
   }
 
   isFree({ port }: { readonly port: number }): Promise<boolean> {
@@ -105,11 +109,11 @@ const environment = (): CommandEnvironment => ({
 });
 
 const clusterDirectory = (): string => join(directory.path, '.futurestore');
-const dev = (servers = 3, chosen = false): Promise<void> =>
+const dev = (servers = 3, chosen = false, options: Partial<DevOptions> = {}): Promise<void> =>
   runDevelopmentCluster(
     environment(),
     { directory: clusterDirectory(), servers, hosts: [], basePort: 7421, nowMs: Date.UTC(2026, 0, 1) },
-    { countChosen: chosen },
+    { countChosen: chosen, ...options },
     machine,
   );
 
@@ -164,6 +168,17 @@ describe('dev', () => {
     expect(output).toContain('npx futurestore resolve nodes/web1/out/url http://web1:8080\n');
     expect(machine.launched.map(({ signals }) => signals)).toEqual([['SIGTERM'], ['SIGTERM'], ['SIGTERM']]);
     expect(errors).toBe('');
+  });
+
+  test("without Linux, runs only the servers, writes the demo nodes' profiles, and says why", async () => {
+    await devUntilReady(() => interruption.abort(), 3, false, { nodes: 2 });
+    expect(machine.launched).toHaveLength(3);
+    expect(readdirSync(join(clusterDirectory(), 'agents'))).toEqual(
+      expect.arrayContaining(['demo-db.yaml', 'demo-web1.yaml']),
+    );
+    expect(errors).toContain('relays need Linux');
+    expect(output).toContain('Dashboard:');
+    expect(output).not.toContain('plan run');
   });
 
   test('runs an existing cluster without changing it', async () => {

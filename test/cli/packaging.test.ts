@@ -8,7 +8,7 @@ import { packageParts, type PackageParts } from '../../scripts/packaging/content
 import { debOf } from '../../scripts/packaging/deb.ts';
 import { withoutSymbols } from '../../scripts/packaging/node-binary.ts';
 import { rpmOf } from '../../scripts/packaging/rpm.ts';
-import { hasPrograms } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-packaging-'));
 afterAll(() => rmSync(directory, { recursive: true }));

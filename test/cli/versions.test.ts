@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { versionOfSources } from '../../scripts/version.mjs';
 import { isBehind, newestOf } from '../../src/cli/command/version-order.ts';
 import { packageVersion } from '../../src/cli/package-version.ts';
-import { hasPrograms } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-versions-'));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -16,7 +16,7 @@ import { protobufCodec } from '../../src/protocol/index.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import type { IssuedCertificate, TestCa } from '../support/certificates.ts';
 import { eventually, freeBasePort } from '../support/process-cluster.ts';
-import { hasPrograms } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 import { welcome } from './support/world.ts';
 
 let agentsCa: TestCa;

@@ -10,7 +10,7 @@ import { builtVersion, packageParts } from '../../scripts/packaging/contents.ts'
 import { debOf } from '../../scripts/packaging/deb.ts';
 import { nodeBinary } from '../../scripts/packaging/node-binary.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
-import { hasPrograms } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 
 const execute = promisify(execFile);
 const libraries = '/usr/aarch64-linux-gnu';

@@ -22,7 +22,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { hasPrograms } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 
 interface Service {
   readonly user?: string;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryDirectory } from '../cli/support/command.ts';
 import { haproxyExample } from '../support/haproxy.ts';
-import { hasPrograms } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 
 const headerBytes = 12;
 

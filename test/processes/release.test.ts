@@ -18,7 +18,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { builtVersion } from '../../scripts/packaging/contents.ts';
 import { writeIndexes, writeRelease } from '../../scripts/packaging/release.ts';
 import { gpgSigner } from '../../scripts/packaging/signer.ts';
-import { hasPrograms, withSigner, writeSignedReleases } from '../support/release.ts';
+import { withSigner, writeSignedReleases } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 import { nodeFacts, RubyCompiler } from '../support/ruby-compiler.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-release-'));

@@ -14,7 +14,8 @@ import { hasSlapd, startSlapd } from '../console/support/slapd.ts';
 import { missingForMachines } from '../support/machines.ts';
 import { ManagedSite } from '../support/managed-site.ts';
 import { buildOf } from '../support/other-build.ts';
-import { hasPrograms, nodeScript, writeSignedReleases } from '../support/release.ts';
+import { nodeScript, writeSignedReleases } from '../support/release.ts';
+import { hasPrograms } from '../support/requirements.ts';
 import { missingForPuppetServer } from '../support/site-puppet-server.ts';
 
 const missing = missingForPuppetServer() ?? missingForMachines();

@@ -9,6 +9,7 @@ import process from 'node:process';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { peerProcessOf } from '../../src/relay/http/callers.ts';
 import { temporaryDirectory } from '../cli/support/command.ts';
+import { hasProcFor } from '../support/requirements.ts';
 
 const isBlocking = ({ socket }: IncomingMessage): boolean => {
   const { _handle: handle } = socket as unknown as { readonly _handle: { readonly fd: number } };
@@ -17,7 +18,7 @@ const isBlocking = ({ socket }: IncomingMessage): boolean => {
   return (Number.parseInt(flags, 8) & constants.O_NONBLOCK) === 0;
 };
 
-test.for([
+test.skipIf(!hasProcFor("a relay's callers")).for([
   ['perl', '-e', 'print $^X'],
   ['python3', '-c', 'import sys; print(sys.executable)'],
 ] as const)('%s finds it, and the connection stays non-blocking', async ([program, ...where], { skip }) => {

@@ -8,6 +8,9 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { betweenTransactions } from '../../src/relay/orders/package-transactions.ts';
 import { killSession } from '../../src/relay/orders/processes.ts';
+import { hasProcFor } from '../support/requirements.ts';
+
+const hasProc = hasProcFor('package transactions');
 
 let directory: string;
 let child: ChildProcess;
@@ -42,7 +45,7 @@ const steps = async (
   return seen;
 };
 
-test.each([
+test.skipIf(!hasProc).each([
   ['dpkg/lock', ['waits', 'stops']],
   ['.rpm.lock', ['waits', 'stops']],
   ['futurestore-uninterruptible', ['waits', 'stops']],
@@ -51,13 +54,16 @@ test.each([
   expect(await steps(holder(file), () => child.stdin?.end())).toEqual(expected);
 });
 
-test('a transaction that is stuck is stopped in the end', async () => {
+test.skipIf(!hasProc)('a transaction that is stuck is stopped in the end', async () => {
   expect((await steps(holder('.rpm.lock'), () => undefined, 50)).at(-1)).toBe('stops');
   expect(child.exitCode).toBeNull();
 });
 
-test('a transaction survives the death of the process that carries out its order', async () => {
-  killSession(holder('dpkg/lock'), () => true);
-  child.stdin?.end();
-  expect(await once(child, 'exit')).toEqual([0, null]);
-});
+test.skipIf(!hasProc)(
+  'a transaction survives the death of the process that carries out its order',
+  async () => {
+    killSession(holder('dpkg/lock'), () => true);
+    child.stdin?.end();
+    expect(await once(child, 'exit')).toEqual([0, null]);
+  },
+);

@@ -13,7 +13,9 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { TaskLibrary } from '../../src/orchestration/work/index.ts';
+import { hasProcFor } from '../support/requirements.ts';
 
+const isLinux = hasProcFor('the patch task');
 const needed = 'awk cat comm cp cut echo grep mktemp rm sed seq sh sleep sort tail tr'.split(' ');
 
 let directory: string;
@@ -69,7 +71,7 @@ esac`,
   program('apt-cache', '');
 };
 
-test('apt updates all packages, and new ones are reported', () => {
+test.skipIf(!isLinux)('apt updates all packages, and new ones are reported', () => {
   apt();
   const { said, asked } = patch({});
   expect(said).toEqual({
@@ -79,7 +81,7 @@ test('apt updates all packages, and new ones are reported', () => {
   expect(asked).toContainEqual(expect.stringMatching(/^apt-get .*force-confold --with-new-pkgs upgrade$/));
 });
 
-test('apt only says with noop what it would do, also for security alone', () => {
+test.skipIf(!isLinux)('apt only says with noop what it would do, also for security alone', () => {
   apt();
   expect(patch({ PT__noop: 'true' }).said).toEqual({
     _changed: true,
@@ -93,17 +95,20 @@ test('apt only says with noop what it would do, also for security alone', () => 
   ).toEqual([]);
 });
 
-test('a package that is not installed is not updated, and a source that can not be read is a failure', () => {
-  apt();
-  expect(patch({ PT_packages: '["none"]' }).said).toEqual({
-    _changed: false,
-    _output: 'nothing to update\n',
-  });
-  program('apt-get', 'echo "E: Failed to fetch http://deb.example.com" >&2; exit 100');
-  expect(patch({})).toMatchObject({ status: 1, said: 'E: Failed to fetch http://deb.example.com' });
-});
+test.skipIf(!isLinux)(
+  'a package that is not installed is not updated, and a source that can not be read is a failure',
+  () => {
+    apt();
+    expect(patch({ PT_packages: '["none"]' }).said).toEqual({
+      _changed: false,
+      _output: 'nothing to update\n',
+    });
+    program('apt-get', 'echo "E: Failed to fetch http://deb.example.com" >&2; exit 100');
+    expect(patch({})).toMatchObject({ status: 1, said: 'E: Failed to fetch http://deb.example.com' });
+  },
+);
 
-test('a package that apt keeps back is no change', () => {
+test.skipIf(!isLinux)('a package that apt keeps back is no change', () => {
   program('apt-get', "printf 'The following packages have been kept back:\\n  a b\\n  c\\n0 upgraded\\n'");
   program('dpkg-query', 'case "$3" in *Version*) echo install 1;; esac');
   expect(patch({}).said).toEqual({
@@ -112,14 +117,16 @@ test('a package that apt keeps back is no change', () => {
   });
 });
 
-test('dnf gets --security after its command, as dnf 5 needs it, and its lists may have wrapped lines', () => {
-  program(
-    'rpm',
-    'if [ "$4" != -a ]; then echo openssl; elif [ -e done ]; then echo "openssl 3.0.7-28.el9"; else echo "openssl 3.0.7-27.el9"; fi',
-  );
-  program(
-    'dnf',
-    `case "$*" in
+test.skipIf(!isLinux)(
+  'dnf gets --security after its command, as dnf 5 needs it, and its lists may have wrapped lines',
+  () => {
+    program(
+      'rpm',
+      'if [ "$4" != -a ]; then echo openssl; elif [ -e done ]; then echo "openssl 3.0.7-28.el9"; else echo "openssl 3.0.7-27.el9"; fi',
+    );
+    program(
+      'dnf',
+      `case "$*" in
 *updateinfo*) echo RHSA-1;;
 *check-update*) [ -e done ] && exit
   printf '\\nopenssl.x86_64\\n     1:3.0.7-28.el9  baseos\\nObsoleting Packages\\nnew.noarch 2 baseos\\n    old.noarch 1 @baseos\\n'; exit 100;;
@@ -127,19 +134,20 @@ test('dnf gets --security after its command, as dnf 5 needs it, and its lists ma
 *--downloadonly*) ;;
 *upgrade*) echo >done;;
 esac`,
-  );
-  const security = { PT_updates: 'security', PT_packages: '["openssl"]' };
-  expect(patch({ ...security, PT__noop: 'true' }).said).toEqual({
-    _changed: true,
-    _output: 'would update openssl.x86_64 -> 1:3.0.7-28.el9\nwould install new.noarch 2\n',
-  });
-  const { said, asked } = patch(security);
-  expect(said).toEqual({ _changed: true, _output: 'openssl 3.0.7-27.el9 -> 3.0.7-28.el9\n' });
-  expect(asked).toContain('dnf -y upgrade --security openssl');
-  expect(asked).toContain('dnf -q check-update --security openssl');
-  program('dnf', 'echo "Error: Failed to download metadata" >&2; exit 1');
-  expect(patch({})).toMatchObject({ status: 1, said: 'Error: Failed to download metadata' });
-});
+    );
+    const security = { PT_updates: 'security', PT_packages: '["openssl"]' };
+    expect(patch({ ...security, PT__noop: 'true' }).said).toEqual({
+      _changed: true,
+      _output: 'would update openssl.x86_64 -> 1:3.0.7-28.el9\nwould install new.noarch 2\n',
+    });
+    const { said, asked } = patch(security);
+    expect(said).toEqual({ _changed: true, _output: 'openssl 3.0.7-27.el9 -> 3.0.7-28.el9\n' });
+    expect(asked).toContain('dnf -y upgrade --security openssl');
+    expect(asked).toContain('dnf -q check-update --security openssl');
+    program('dnf', 'echo "Error: Failed to download metadata" >&2; exit 1');
+    expect(patch({})).toMatchObject({ status: 1, said: 'Error: Failed to download metadata' });
+  },
+);
 
 test('it is there beside an older version of the module, which has no tasks', () => {
   mkdirSync(join(directory, 'modules', 'futurestore', 'lib'), { recursive: true });

@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { affectedTests } from '../../scripts/verify/affected.mjs';
 import { runSlowTests } from '../../scripts/verify/steps.mjs';
 import { temporaryDirectory } from '../cli/support/command.ts';
+import { hasPrograms } from '../support/requirements.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
 beforeEach(() => void (directory = temporaryDirectory()));
@@ -76,7 +77,7 @@ describe('a change affects', () => {
   });
 });
 
-describe('npm run verify', () => {
+describe.skipIf(!hasPrograms('git'))('npm run verify', () => {
   const git = (args: string): unknown =>
     execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args.split(' ')], {
       cwd: directory.path,

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { capacityWithin } from '../../src/store/open-files.ts';
 import { openFilesMax } from '../../src/store/disk/index.ts';
 import { gatewayLimits } from '../../src/store/gateway/settings.ts';
+import { hasProcFor } from '../support/requirements.ts';
 
 describe('agents take only files that the server does not need', () => {
   test('all wanted connections fit', () => {
@@ -19,7 +20,7 @@ describe('agents take only files that the server does not need', () => {
   });
 
   test('the limit of this process is known on Linux, and may be unknown', () => {
-    if (process.platform === 'linux') expect(openFilesMax()).toBeGreaterThan(0);
+    if (hasProcFor('the limit on open files')) expect(openFilesMax()).toBeGreaterThan(0);
     expect(openFilesMax('/nowhere')).toBeUndefined();
   });
 });

@@ -7,13 +7,6 @@ import process from 'node:process';
 import { writeRelease } from '../../scripts/packaging/release.ts';
 import { gpgSigner, type Signer } from '../../scripts/packaging/signer.ts';
 
-/** Warns if a program is missing, for `skipIf`. */
-export const hasPrograms = (...programs: readonly string[]): boolean => {
-  const missing = programs.find((program) => spawnSync('which', [program]).status !== 0);
-  if (missing !== undefined) console.warn(`SKIPPED: there is no ${missing} on this machine`);
-  return missing === undefined;
-};
-
 /** The machine's own Node.js as a script, because the real one would only take long to pack. */
 export const nodeScript = {
   program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`),

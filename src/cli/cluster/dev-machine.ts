@@ -7,6 +7,7 @@ import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { pause } from '../../lib/waiting/index.ts';
 import { openDashboard } from '../../console/index.ts';
+import { hasProc } from '../../orchestration/processes/index.ts';
 import type { HostAndPort } from '../configuration/scalars.ts';
 
 export interface DaemonProcess {
@@ -22,6 +23,7 @@ export interface OpenedDashboard {
 }
 
 export interface Machine {
+  canRunRelays(): boolean;
   /** Runs `futurestore` with these arguments and environment variables, and appends its output to the log file. */
   launch(args: readonly string[], variables: NodeJS.ProcessEnv, logFile: string): DaemonProcess;
   /** Whether no process listens on this address. */
@@ -78,6 +80,7 @@ const lastLine = (file: string): string | undefined =>
     .findLast((line) => line.trim() !== '');
 
 export const thisMachine: Machine = {
+  canRunRelays: hasProc,
   launch: launchWithNodeOptions(process.execArgv),
   isFree,
   pause,

@@ -112,7 +112,7 @@ const refuseIfPortsInUse = async (
   const status = await fetchStatus(environment, profile);
   if (status?.clusterId === servers[0]?.clusterId) {
     throw new Error(
-      `the cluster in ${directory} is already running: see futurestore status --profile ${profile}`,
+      `the cluster in ${directory} is already running: see futurestore status --profile ${shellWord(profile)}`,
     );
   }
   throw new Error(
@@ -333,6 +333,12 @@ export const runDevelopmentCluster = async (
         searchPath,
         nowMs: environment.now(),
       });
+      if (!machine.canRunRelays()) {
+        environment.stderr.write(
+          `futurestore: relays need Linux with /proc, so the demo nodes run no reruns or plans. Their profiles in ${join(directory, 'agents')} still work\n`,
+        );
+        demo = undefined;
+      }
     }
     running = servers.map((configuration) => launchServer(environment, machine, configuration));
     const profile = adminProfileOf(directory);

@@ -5,6 +5,7 @@
  */
 export {
   everyProcess,
+  hasProc,
   isAlive,
   ownBootId,
   ownPidNamespace,

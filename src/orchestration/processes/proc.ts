@@ -29,8 +29,10 @@ export const readProcessStat = (pid: number): ProcessStat | undefined => {
   return { pid, startedAt, parent: Number(parent), session: Number(session) };
 };
 
+export const hasProc = (): boolean => existsSync('/proc/self');
+
 export const everyProcess = (): readonly ProcessStat[] =>
-  (existsSync('/proc') ? readdirSync('/proc') : [])
+  (hasProc() ? readdirSync('/proc') : [])
     .filter((name) => /^[0-9]+$/.test(name))
     .flatMap((name) => readProcessStat(Number(name)) ?? []);
 
@@ -51,7 +53,10 @@ export const isAlive = ({ pid, startedAt }: ProcessId): boolean =>
 export const systemProcesses: ProcessTable = { everyProcess, isAlive };
 
 /** Changes with each boot. */
-export const ownBootId = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+export const ownBootId = (): string => {
+  if (!hasProc()) throw new Error('this system has no /proc: run relays and turns on Linux');
+  return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+};
 
 /** The identifier of this process's PID namespace. Empty if it cannot be read. */
 export const ownPidNamespace = (): string => {

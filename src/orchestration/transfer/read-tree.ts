@@ -3,9 +3,17 @@
  * files and directories. Reads are synchronous, which costs far less than the thread pool; the event loop runs between them.
  */
 import { createHash } from 'node:crypto';
-import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readSync,
+  statSync,
+} from 'node:fs';
 import type { Stats } from 'node:fs';
-import process from 'node:process';
 import { setImmediate } from 'node:timers/promises';
 import { codeOf } from '../../lib/values/index.ts';
 import type { FileContent } from '../plans/index.ts';
@@ -86,7 +94,7 @@ const entryOf = (path: string, stats: Stats, forcedMode: number | undefined): En
 
 /** On Linux, lists the directory through its descriptor, because its path may since have become a link to a forbidden directory. */
 const sortedNamesIn = (descriptor: number, location: Buffer): readonly string[] => {
-  const directory = process.platform === 'linux' ? `/proc/self/fd/${descriptor}` : location;
+  const directory = existsSync('/proc/self/fd') ? `/proc/self/fd/${descriptor}` : location;
   return readdirSync(directory, 'latin1').toSorted();
 };
 

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import {
   closeSync,
   constants,
+  existsSync,
   fstatSync,
   lstatSync,
   mkdirSync,
@@ -30,7 +31,7 @@ export class Staging {
     mkdirSync(path, 0o700);
     this.#parent = parent;
     this.#descriptor = openSync(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
-    this.#directory = process.platform === 'linux' ? `/proc/self/fd/${this.#descriptor}` : path;
+    this.#directory = existsSync('/proc/self/fd') ? `/proc/self/fd/${this.#descriptor}` : path;
   }
 
   /** For a privileged writer. Throws if another user has put a directory in its place. */

@@ -10,6 +10,7 @@ import { HistoryQueryError, type HistoryPage, type PageQuery } from '../../../sr
 import type { HistoryReader } from '../../../src/console/history/visibility.ts';
 import { compilePolicies, type RuleDocument } from '../../../src/protocol/scopes/index.ts';
 import { makeHistory, type MadeRun } from '../support/made-history.ts';
+import { hasPrograms } from '../../support/requirements.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-history-'));
 const opened: History[] = [];
@@ -267,45 +268,48 @@ print(json.dumps(list(csv.reader(io.StringIO(sys.stdin.buffer.read().decode('utf
     expect(entries.at(-1)).toEqual(await history.entry(admin, entries.at(-1)?.id ?? ''));
   });
 
-  test('as CSV has cells that no spreadsheet evaluates or converts', async () => {
-    const unsafe = [
-      '=1+1',
-      '+1',
-      '-1',
-      '@SUM(A1)',
-      '\t1',
-      ' =1',
-      '＝1',
-      '007',
-      '1e5',
-      '1-2',
-      'TRUE',
-      'MARCH1',
-      "'a",
-    ];
-    const safe = ['exit 1, "twice"\nsecond line', 'größer 😀', 'web1'];
-    const causes = [...unsafe, ...safe, 'a;=1+1'];
-    const own = await historyOf(
-      causes.map((cause, index) => ({
-        plan: 'p',
-        run: 'r',
-        atMs: 5000 - index,
-        by: 'a:b',
-        nodes: ['0012'],
-        cause,
-      })),
-    );
-    const csv = await text(own.export(admin, {}, 'csv-nodes').chunks);
-    const [names = [], ...rows] = rowsOf(csv);
-    const column = (name: string) => rows.map((row) => row[names.indexOf(name)]);
-    expect(rows.every(({ length }) => length === names.length)).toBe(true);
-    expect(column('node_cause')).toEqual([...unsafe.map((cause) => `'${cause}`), ...safe, "a;'=1+1", '']);
-    expect(column('node')[0]).toBe("'0012");
-    expect(column('status').at(-1)).toBe('gap');
-    expect(
-      rowsOf(csv, ';')
-        .flat()
-        .filter((cell) => /^[=+@-]/.test(cell)),
-    ).toEqual([]);
-  });
+  test.skipIf(!hasPrograms('python3'))(
+    'as CSV has cells that no spreadsheet evaluates or converts',
+    async () => {
+      const unsafe = [
+        '=1+1',
+        '+1',
+        '-1',
+        '@SUM(A1)',
+        '\t1',
+        ' =1',
+        '＝1',
+        '007',
+        '1e5',
+        '1-2',
+        'TRUE',
+        'MARCH1',
+        "'a",
+      ];
+      const safe = ['exit 1, "twice"\nsecond line', 'größer 😀', 'web1'];
+      const causes = [...unsafe, ...safe, 'a;=1+1'];
+      const own = await historyOf(
+        causes.map((cause, index) => ({
+          plan: 'p',
+          run: 'r',
+          atMs: 5000 - index,
+          by: 'a:b',
+          nodes: ['0012'],
+          cause,
+        })),
+      );
+      const csv = await text(own.export(admin, {}, 'csv-nodes').chunks);
+      const [names = [], ...rows] = rowsOf(csv);
+      const column = (name: string) => rows.map((row) => row[names.indexOf(name)]);
+      expect(rows.every(({ length }) => length === names.length)).toBe(true);
+      expect(column('node_cause')).toEqual([...unsafe.map((cause) => `'${cause}`), ...safe, "a;'=1+1", '']);
+      expect(column('node')[0]).toBe("'0012");
+      expect(column('status').at(-1)).toBe('gap');
+      expect(
+        rowsOf(csv, ';')
+          .flat()
+          .filter((cell) => /^[=+@-]/.test(cell)),
+      ).toEqual([]);
+    },
+  );
 });

@@ -11,8 +11,9 @@ import { renewRevocationList } from '../../../src/lib/issuing/index.ts';
 import { Realms } from '../../../src/store/gateway/identity/identity.ts';
 import { extensions, makePki, nowMs, serials } from './pki.ts';
 import type { Hash, KeyType, ListShape, Pki, PkiShape } from './pki.ts';
+import { hasPrograms } from '../../support/requirements.ts';
 
-const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
+const hasOpenssl = hasPrograms('openssl');
 if (!hasOpenssl) console.warn('openssl is not installed: the comparison with it is skipped');
 
 const folder = mkdtempSync(join(tmpdir(), 'futurestore-openssl-'));

@@ -16,6 +16,7 @@ import type { TaskDescription } from '../../../src/orchestration/plans/index.ts'
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from '../orchestrator/support/plan-cluster.ts';
 import { PublishingCluster, requesterPolicies } from '../orchestrator/support/publishing.ts';
+import { hasPrograms } from '../../support/requirements.ts';
 
 const steps = 'steps: [{ name: one, agent: true, targets: web1 }]\n';
 const marked = `publish: true\n${steps}`;
@@ -93,7 +94,7 @@ test('a file that was saved on Windows is the same plan', async () => {
   expect(await publish()).toEqual(['deploy unchanged']);
 });
 
-test('records the commit from r10k or git', async () => {
+test.skipIf(!hasPrograms('git'))('records the commit from r10k or git', async () => {
   const commitNow = async (): Promise<string | undefined> => {
     await publish({ force: true });
     return (await published())[0]?.commit;

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { temporaryDirectory } from '../../cli/support/command.ts';
 import type { Mutation } from './mutation.ts';
 import { QuickTests } from './quick-tests.ts';
+import { hasPrograms } from '../../support/requirements.ts';
 
 const testOf = (body: string): string => `
   import { readFileSync } from 'node:fs';
@@ -32,20 +33,23 @@ const mutationOf = (find: string, replace: string): Mutation => ({
   replace,
 });
 
-test('a test catches a mutation only if it notices the bug, and not if it is broken or compares the source text', async () => {
-  const root = temporaryDirectory();
-  onTestFinished(() => root.remove());
-  for (const [name, text] of Object.entries(repository)) {
-    mkdirSync(dirname(join(root.path, name)), { recursive: true });
-    writeFileSync(join(root.path, name), text);
-  }
-  symlinkSync(resolve('node_modules'), join(root.path, 'node_modules'));
-  execFileSync('git', ['init', '--quiet'], { cwd: root.path });
-  const tests = new QuickTests(root.path);
-  onTestFinished(() => tests.close());
+test.skipIf(!hasPrograms('git'))(
+  'a test catches a mutation only if it notices the bug, and not if it is broken or compares the source text',
+  async () => {
+    const root = temporaryDirectory();
+    onTestFinished(() => root.remove());
+    for (const [name, text] of Object.entries(repository)) {
+      mkdirSync(dirname(join(root.path, name)), { recursive: true });
+      writeFileSync(join(root.path, name), text);
+    }
+    symlinkSync(resolve('node_modules'), join(root.path, 'node_modules'));
+    execFileSync('git', ['init', '--quiet'], { cwd: root.path });
+    const tests = new QuickTests(root.path);
+    onTestFinished(() => tests.close());
 
-  expect(await tests.catcherOf(mutationOf('unchecked = 5', 'unchecked = 6'), 'test/')).toBeUndefined();
-  expect(await tests.catcherOf(mutationOf('majority = 2', 'majority = 1'), 'test/')).toBe(
-    'test/sizes.test.ts',
-  );
-});
+    expect(await tests.catcherOf(mutationOf('unchecked = 5', 'unchecked = 6'), 'test/')).toBeUndefined();
+    expect(await tests.catcherOf(mutationOf('majority = 2', 'majority = 1'), 'test/')).toBe(
+      'test/sizes.test.ts',
+    );
+  },
+);

@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -17,6 +17,7 @@ import {
 } from '../../../src/store/disk/index.ts';
 import { temporaryDirectory } from './directories.ts';
 import { snapshotParts } from './support.ts';
+import { hasPrograms } from '../../support/requirements.ts';
 
 const info = {
   clusterId: 'test',
@@ -170,7 +171,7 @@ test('a plain snapshot file is refused where a key is given', async () => {
   });
 });
 
-describe.skipIf(spawnSync('age', ['--version']).error !== undefined)('the program age', () => {
+describe.skipIf(!hasPrograms('age'))('the program age', () => {
   test('opens an encrypted snapshot, which is a plain one then', async () => {
     const { bytes: _, encryptedFor: _for, ...summary } = await save(small);
     const key = join(directory, 'key');
