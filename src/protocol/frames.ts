@@ -336,8 +336,13 @@ export type AnswerBody =
   | { readonly kind: 'awaited'; readonly alternative: number; readonly futures: readonly Future[] }
   | { readonly kind: 'waits'; readonly page: WaitsPage }
   /** The cluster time at some moment between the request and its answer. */
-  /** `revision`: the cluster's, as confirmed by a majority. Since level 13. */
-  | { readonly kind: 'clock'; readonly clusterTimeMs: number; readonly revision?: number }
+  /** `revision`: the cluster's, as confirmed by a majority. Since level 13. `restoreFloor`: see agent.proto. Since level 14. */
+  | {
+      readonly kind: 'clock';
+      readonly clusterTimeMs: number;
+      readonly revision?: number;
+      readonly restoreFloor?: number;
+    }
   /** `reset`: the server cannot continue from the requested position, and sends the present state first. */
   | { readonly kind: 'subscribed'; readonly position: Position; readonly reset: boolean }
   | { readonly kind: 'status'; readonly status: ClusterStatus }
@@ -372,7 +377,7 @@ export interface Push {
   readonly caughtUp: boolean;
   /**
    * Level 13. The server is in the middle of sending the state of this later revision. After a push without it, the client has exactly the
-   * state of `revision`.
+   * state of `revision`. If it equals `revision`, the client has all keys of that state, but some with a later value.
    */
   readonly catchingUpTo?: number;
   /** Why the subscription is over. */
