@@ -489,6 +489,18 @@ describe('member replace', () => {
   const lost = listOf([member(1), member(2), member(3, { reachable: false, lag: 70 })]);
   const after = listOf([member(1), member(2), member(6, { name: 'server-3' })]);
 
+  test('asks on a terminal before a repeated command replaces the running replacement', async () => {
+    const outcome = await runCommand(['member', 'replace', 'server-3'], {
+      ...here,
+      client: clientWith([after]),
+      typed: '\n',
+    });
+    expect(outcome).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/^server-3 is running[^]*Nothing was changed/),
+    });
+  });
+
   test('gives the new server the same name and address, and names the directory that is no longer used', async () => {
     const outcome = await runCommand(['member', 'replace', 'server-3'], {
       ...here,

@@ -17,6 +17,7 @@ import { writeMembers } from '../command/output.ts';
 import type { Progress } from '../command/progress.ts';
 import { withProgress } from '../command/progress.ts';
 import { locateProfile } from '../command/profile-location.ts';
+import { canAsk, confirm } from '../runs/confirm.ts';
 import { isPuppetSite, serversInHiera } from './puppet-site.ts';
 import { joinServer } from './member-join.ts';
 import {
@@ -298,6 +299,11 @@ const replace = async (
     const isChosenByName = idOrName !== String(target.id);
     if (hasNeverStarted && isChosenByName)
       throw await failure('MEMBERSHIP_REFUSED', notStartedMessage(target));
+    if (isChosenByName && target.reachable && alreadyReplaced === undefined && canAsk(environment)) {
+      const warning = `${target.name} is running, and may already be the replacement. This command removes it permanently.`;
+      await confirm(environment, [warning], false, 'Nothing was changed.');
+      deadline.restart();
+    }
     const request: JoinRequest = {
       name: newName ?? target.name,
       provisioning: requestedProvisioning,
