@@ -20,7 +20,7 @@ import type { RequestBody } from './frames.ts';
  * Level 11: `fileDocument` of the access state.
  * Level 12: Welcome.foundingId.
  * Level 13: Push.catchingUpTo and ClockResult.revision.
- * Level 14: ClockResult.restoreFloor and Subscribed.visibility.
+ * Level 14: ClockResult.restoreFloor, Subscribed.visibility, and `timeAheadMs` of a snapshot.
  */
 export const protocolLevel = 14;
 

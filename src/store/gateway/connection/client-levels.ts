@@ -33,6 +33,9 @@ const firstLevelWithBackups = 8;
 /** The first level that receives a server's policy file. */
 const firstLevelWithPolicyFile = 11;
 
+/** The first level whose snapshots record a wrong cluster time. */
+const firstLevelWithTimeAhead = 14;
+
 /** The first level whose clients reload a subscription when its visibility changes. */
 export const firstLevelWithVisibility = 14;
 
@@ -47,6 +50,7 @@ export const pushForLevel = (push: SharedPush, level: number): SharedPush => {
 export const answerForLevel = (body: AnswerBody, level: number): AnswerBody => {
   let answer = body;
   if (level < restoreFloorLevel) answer = withoutRestoreFloor(answer);
+  if (level < firstLevelWithTimeAhead) answer = withoutTimeAhead(answer);
   if (level < clockRevisionLevel && answer.kind === 'clock')
     answer = { kind: 'clock', clusterTimeMs: answer.clusterTimeMs };
   if (level < firstLevelWithPolicyFile) answer = withoutPolicyFile(answer);
@@ -60,6 +64,12 @@ const withoutRestoreFloor = (body: AnswerBody): AnswerBody => {
   if (body.kind !== 'clock') return body;
   const { restoreFloor: _floor, ...rest } = body;
   return rest;
+};
+
+const withoutTimeAhead = (body: AnswerBody): AnswerBody => {
+  if (body.kind !== 'snapshot_part') return body;
+  const { timeAheadMs: _ahead, ...part } = body.part;
+  return { ...body, part };
 };
 
 const withoutPolicyFile = (body: AnswerBody): AnswerBody => {
