@@ -152,7 +152,7 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
   // This one and the next have an agent each, and so run side by side.
   // Promise: puppet-secrets
   test.concurrent(
-    'a timeout, a key out of scope, wrong options and an unwrapped secret each fail one resource, and show nothing',
+    'a timeout, a key out of scope, wrong options and a secret as a key each fail one resource, and show nothing',
     async () => {
       const secret = 'tr0ub4dor';
       await admin.resolve('nodes/a/out/secret', secret, { sensitive: true });
@@ -167,6 +167,7 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
        futurestore_wait { 'nodes/c/out/secret': } -> ${file('b', 'three-gated', "'x'")}
        ${file('b', 'three-wrong', awaiting('nodes/a/out/pub/nobody', "'patience' => 3"))}
        ${file('b', 'three-open', awaiting('nodes/a/out/pub/secret'))}
+       ${file('b', 'three-key', `Deferred('futurestore::await', [${awaiting('nodes/a/out/pub/secret')}])`)}
        ${file('b', 'three-epp', `Deferred('inline_epp', ['<%= $s %>', { 's' => Sensitive(${awaiting('nodes/a/out/pub/secret')}) }])`)}
        ${file('b', 'three-right', `Sensitive(${awaiting('nodes/a/out/pub/secret')})`)}
        ${file('b', 'three-right-epp', `Sensitive(Deferred('inline_epp', ['<<%= $s %>>', { 's' => ${awaiting('nodes/a/out/pub/secret')} }]))`)}
@@ -186,10 +187,10 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
         "nodes/a/out/pub/secret is sensitive: write Sensitive(Deferred('futurestore::await', ['nodes/a/out/pub/secret']))",
       );
       expect(output).toContain('a sensitive value (redacted) is not valid for its parameter');
-      for (const title of ['slow', 'denied', 'denied-too', 'gated', 'wrong', 'open', 'epp'])
+      for (const title of ['slow', 'denied', 'denied-too', 'gated', 'wrong', 'key'])
         expect(content('b', `three-${title}`), title).toBeUndefined();
       expect(content('b', 'three-default')).toBe('instead');
-      expect(content('b', 'three-right')).toBe(secret);
+      for (const title of ['right', 'open', 'epp']) expect(content('b', `three-${title}`), title).toBe(secret);
       expect(content('b', 'three-right-epp')).toBe(`<${secret}>`);
       expect(content('b', 'three-get')).toBe('nothing yet');
       expect(content('b', 'three-else')).toBe('x');

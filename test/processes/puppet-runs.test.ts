@@ -112,16 +112,11 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(errorOf(output, 'Notify[on ')).toContain('the title contains the value of nodes/b/out/host');
     for (const title of ['data', 'list'])
       expect(errorOf(output, `${title}]`)).toContain('not String, because the future is JSON');
-    expect(errorOf(output, 'collected]')).toContain('before the value is known');
+    expect(content('a', 'collected')).toBe('db1');
     expect(errorOf(output, 'Strict[refused]')).toContain('a sensitive value (redacted) is not valid');
     expect(output).not.toContain(secret);
-    // Later versions of Puppet take a Deferred here.
-    if (puppetVersion?.startsWith('7.')) {
-      expect(errorOf(output, 'Exec[check]')).toContain(
-        'does not accept a Deferred for unless. Pass the value in the environment',
-      );
-    }
-    for (const title of ['text', 'template', 'argument', 'mode', 'data', 'list', 'collected'])
+    expect(output).toContain('Exec[check]/returns: executed successfully');
+    for (const title of ['text', 'template', 'argument', 'mode', 'data', 'list'])
       expect(content('a', title), title).toBeUndefined();
     expect(content('a', 'environment')).toBe('1 db1\n');
     expect(content('a', 'else')).toBe('x');
@@ -457,7 +452,8 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     const outcome = textOf(await admin.await('nodes/c/run'));
     const rejected = await admin.get('nodes/c/out/quoted');
     const kept = await admin.get('nodes/c/turns/quoted/at_work');
-    expect(output).toContain(`/${secret}/awaited does not exist`);
+    expect(output).toContain(`/${secret} does not exist`);
+    expect(errorOf(output, 'Exec[quoted]')).toContain('[redacted] does not exist');
     for (const text of [outcome, rejected?.rejection?.message, kept?.rejection?.message]) {
       expect(text).not.toContain(secret);
       expect(text).toMatch(/quoted\][^{}]*see the Puppet log/);
@@ -474,7 +470,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
       'c',
       `file { '${work('c', 'tree')}': recurse => true, mode => Sensitive(${awaiting('nodes/b/out/mode')}), noop => true }`,
     ).ended;
-    expect(output).toMatch(/leaf\]\/mode: .*'0700'/);
+    expect(output).toMatch(/leaf\]\/mode: .*should be \[redacted\]/);
     expect(textOf(await admin.await('nodes/c/run'))).toContain('leaf]/mode: the message may quote');
   });
 

@@ -107,8 +107,8 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:sensitive, boolean: true, parent: Puppet::Parameter::Boolean) do
-    desc 'Whether the value is a secret, which is kept out of listings, logs and reports, and must be awaited with ' \
-         '`Sensitive(Deferred(…))`. A `Sensitive` value is always a secret.'
+    desc 'Whether the value is a secret, which is kept out of listings, logs and reports, ' \
+         'also on the nodes that await it. A `Sensitive` value is always a secret.'
     defaultto false
   end
 

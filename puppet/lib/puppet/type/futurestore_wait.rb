@@ -71,7 +71,7 @@ Puppet::Type.newtype(:futurestore_wait) do
 
   # @return [PuppetX::Futurestore::Need]
   def need
-    @need ||= self[:at_least] ? number_of_keys : all_or_any
+    @need ||= (self[:at_least] ? number_of_keys : all_or_any).as_gate
   end
 
   private

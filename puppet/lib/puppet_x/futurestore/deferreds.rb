@@ -10,25 +10,8 @@ module PuppetX
       # Where a function of ours is called from.
       # sensitive: the Deferred is in Sensitive(…). lazy: it is resolved just before its resource. needs: the futures of
       # its awaits. ours: it calls a function of ours, maybe in its arguments. data: the type of its value, if that is not a
-      # text. fault: the message with which it fails its resource.
-      Place = Struct.new(:sensitive, :lazy, :needs, :ours, :data, :fault)
-
-      # Extends a Deferred value. Some types read the parameters of other resources before these are applied (concat_file
-      # reads its fragments), and would write the name of a Ruby object into a file.
-      module Unresolved
-        def to_s
-          Run.current&.read_early
-          super
-        end
-
-        def to_str
-          Run.current&.read_early
-          raise Failure.new(EARLY, code: 'INVALID_ARGUMENT')
-        end
-      end
-
-      EARLY = 'this resource reads a Deferred before the value is known. Write the value to a separate file and ' \
-              'read that file here (for concat::fragment, use source instead of content)'
+      # text. exposed: it is an argument of a function of ours, which may show it to other nodes.
+      Place = Struct.new(:sensitive, :lazy, :needs, :ours, :data, :exposed)
 
       class << self
         # @return [Place, nil] the place of the call that is under way; nil: it is not called by a Deferred
@@ -53,14 +36,23 @@ module PuppetX
           end
         end
 
-        def in_resource(resource)
-          resource.enum_for(:eachparameter).flat_map { |parameter| in_value(parameter.value) }
+        # Whether the value contains any unresolved Deferred.
+        def lazy?(value)
+          case value
+          when String then false
+          when Array then value.any? { |one| lazy?(one) }
+          when Hash then value.any? { |_, one| lazy?(one) }
+          when Puppet::Pops::Types::PSensitiveType::Sensitive then lazy?(value.unwrap)
+          else value.is_a?(Puppet::Pops::Evaluator::DeferredValue)
+          end
         end
 
-        # @return [Array<Need, LateNeed>] the futures that a resource needs before it can be applied
-        def needs_of(resource)
-          own = resource.respond_to?(:futurestore_need?) ? [resource.need] : []
-          in_resource(resource).flat_map(&:needs) + own
+        # Makes the parameter that is being resolved sensitive.
+        # @return [Boolean] false: the secret would not be protected
+        def conceal(secret, place)
+          late = LateResource.resolving
+          late&.conceal(secret)
+          place&.sensitive || !(late.nil? || place&.exposed)
         end
 
         # @param kind [Class] Need or ManyNeed
@@ -73,7 +65,8 @@ module PuppetX
         # Resolves the Deferred values in an array or a hash.
         def resolved(value)
           case value
-          when Puppet::Pops::Evaluator::DeferredValue then value.resolve
+          when Puppet::Pops::Evaluator::DeferredValue then resolved(value.resolve)
+          when Puppet::Pops::Types::PBinaryType::Binary then value.binary_buffer
           when Array then value.map { |one| resolved(one) }
           when Hash then value.transform_values { |one| resolved(one) }
           when Puppet::Pops::Types::PSensitiveType::Sensitive
@@ -86,25 +79,13 @@ module PuppetX
         # @return [Puppet::Pops::Evaluator::DeferredValue]
         def register(place, &block)
           value = Puppet::Pops::Evaluator::DeferredValue.new(-> { unwrapped(at(place, &block), place) })
-          value.extend(Unresolved)
           places[value] = place
           value
         end
 
-        # Puppet resolves only a Deferred that is the whole value of a parameter. One inside an array or a hash makes the
-        # array or hash a Deferred value.
-        def whole(value)
-          return value unless value.is_a?(Array) || value.is_a?(Hash)
-
-          inner = in_value(value)
-          return value if inner.empty?
-
-          register(Place.new(inner.any?(&:sensitive), true, inner.flat_map(&:needs), true)) { resolved(value) }
-        end
-
         # A parameter that fails its resource when the resource's turn comes.
         def failing(message)
-          place = Place.new(false, true, [], true, nil, message)
+          place = Place.new(false, true, [], true)
           register(place) { raise Failure.new(message, code: 'INVALID_ARGUMENT') }
         end
 
@@ -124,7 +105,7 @@ module PuppetX
         def unwrapped(result, place)
           place.data = Puppet::Pops::Types::TypeCalculator.singleton.infer(result).simple_name unless result.is_a?(String)
           return result unless result.is_a?(Puppet::Pops::Types::PSensitiveType::Sensitive)
-          return result.unwrap if place.sensitive
+          return result.unwrap if conceal(result, place)
 
           raise Failure.new('this Deferred returns a sensitive value: wrap the whole parameter value in Sensitive(…) ' \
                             'to keep it out of logs and reports', code: 'INVALID_ARGUMENT')

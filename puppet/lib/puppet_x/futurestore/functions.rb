@@ -35,7 +35,9 @@ module PuppetX
           relay = Run.relay
           return holder_in_noop(relay, key) if noop?
 
-          relay.patiently { relay.claim(key, options['ttl'] && Durations.ms(options['ttl'], 'ttl')) }
+          holder = relay.patiently { relay.claim(key, options['ttl'] && Durations.ms(options['ttl'], 'ttl')) }
+          SeenValues.current.forget(key) if holder == Puppet[:certname]
+          holder
         rescue ArgumentError => e
           raise Failure.new("futurestore::claim: #{e.message}", code: 'INVALID_ARGUMENT')
         end
@@ -47,9 +49,9 @@ module PuppetX
           # A node's first run in noop has not brought the relay.
           return options.fetch('default') { "(not known in noop: #{key})" } if noop? && !relay.present?
 
-          future = Inputs.deferred.reading('key', key) { relay.patiently { relay.future(key) } }
+          future = SeenValues.current.future(key, relay) || Inputs.deferred.reading('key', key) { relay.patiently { relay.future(key) } }
           Inputs.deferred.key(key, future)
-          return value('get', future) if future && future['state'] == 'resolved'
+          return value('get', SeenValues.current.take(future)) if future && future['state'] == 'resolved'
           return options['default'] if options.key?('default')
 
           raise Failure.new("#{key} has no value#{": it is #{future['state']}" if future} (set a default, or use " \
@@ -89,8 +91,7 @@ module PuppetX
         end
 
         def noop?
-          run = Run.current
-          run&.resolving ? run.resolving.noop? : Puppet[:noop]
+          LateResource.resolving ? LateResource.resolving.noop? : Puppet[:noop]
         end
 
         # The relay's cache may name an earlier holder, so it is not used.
@@ -126,8 +127,9 @@ module PuppetX
         end
 
         def may_be_shown(name, futures)
-          secret = futures.find { |one| one['sensitive'] }
-          return if secret.nil? || Deferreds.place&.sensitive
+          LateResource.resolving&.keys&.concat(futures.map { |one| one['key'] })
+          secret = futures.find { |one| one['sensitive'] && !Deferreds.conceal(Values.to_puppet(one), Deferreds.place) }
+          return unless secret
 
           key = secret['key']
           raise Failure.new("#{key} is sensitive: write Sensitive(Deferred('futurestore::#{name}', ['#{key}'])), with Sensitive around " \

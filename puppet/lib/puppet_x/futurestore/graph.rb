@@ -8,12 +8,25 @@ module PuppetX
   module Futurestore
     # Prepended to Puppet::Graph::RelationshipGraph, which decides which resource is next.
     module Graph
-      def traverse(*)
-        if (run = Run.of_graph(self))
-          run.turns.order(self)
-          PublishFirst.prioritize(run, self)
-        end
-        super
+      def traverse(options = {})
+        return super unless (run = Run.of_graph(self))
+
+        run.waiting.refuse_own_deadlocks
+        run.turns.order(self)
+        PublishFirst.prioritize(run, self)
+        return super unless run.futures?
+
+        run.preparation.start
+        prepare = ->(one) { @futurestore_postponed = !run.preparation.prepare(one) { options[:pre_process]&.call(one) } }
+        super(options.merge(pre_process: prepare)) { |resource| yield resource unless @futurestore_postponed }
+      end
+
+      # A postponed resource returns to the queue, at once or when its new prerequisites finish.
+      def finish(resource)
+        return super unless @futurestore_postponed
+
+        @futurestore_postponed = false
+        enqueue(resource) if direct_dependencies_of(resource).all? { |one| @done[one] }
       end
 
       def next_resource

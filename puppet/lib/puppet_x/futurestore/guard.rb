@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require 'set'
+require_relative 'late_resource'
 
 module PuppetX
   module Futurestore
@@ -32,6 +33,16 @@ module PuppetX
 
       def name
         @resource[:name]
+      end
+
+      # @return [String, nil] a turn is set up before the first resource, so it cannot wait for its own settings
+      # @raise [Puppet::Error] if a service might restart unguarded
+      def late_fault
+        names = LateResource.of(@resource)&.names.to_a & @resource.class.parameters
+        return if names.empty?
+
+        fault = "a turn cannot wait for its #{names.join(' or ')}: read the value with futurestore::lookup instead"
+        names.include?(:guards) ? raise(Puppet::Error, "#{@resource.ref}: #{fault}") : fault
       end
 
       # @return [String, nil] why the check cannot come after the restart

@@ -10,7 +10,7 @@ require 'puppet/pops/evaluator/deferred_resolver'
 require_relative 'graph'
 require_relative 'messages'
 require_relative 'outcome'
-require_relative 'relations'
+require_relative 'prefetch'
 require_relative 'resolver'
 require_relative 'transaction'
 
@@ -35,8 +35,13 @@ module PuppetX
       PLACES = [
         [Puppet::Pops::Evaluator::DeferredResolver, Resolver,
          %i[resolve_futures resolve resolve_future map_arguments resolve_lazy_args]],
-        [Puppet::Transaction, Transaction, %i[evaluate eval_resource resolve_resource skip_tags? missing_tags? scheduled?]],
-        [Puppet::Graph::RelationshipGraph, Graph, %i[traverse next_resource enqueue direct_dependencies_of resource_priority]],
+        [Puppet::Transaction, Transaction, %i[evaluate eval_resource resolve_resource skip? skip_tags? missing_tags? scheduled?]],
+        [Puppet::Graph::RelationshipGraph, Graph, %i[traverse finish blockers next_resource enqueue direct_dependencies_of resource_priority]],
+        [Puppet::Transaction, Prefetch, %i[prefetch prefetched_providers]],
+        [Puppet::Transaction::AdditionalResourceGenerator, Generated::Generator,
+         %i[generate_additional_resources eval_generate add_resources]],
+        [Puppet::Resource, LateResource::Conversion, %i[to_ral kind]],
+        [Puppet::Util::Log.singleton_class, Secrets::Log, %i[newmessage]],
         [Puppet::Configurer, Configurer, %i[send_report]],
       ].freeze
 
@@ -44,8 +49,6 @@ module PuppetX
       MORE_PLACES = [
         [Puppet::Transaction::EventManager, Restarts::Events,
          %i[queue_events_for_resource process_events dequeue_events_for_resource]],
-        [Puppet::Transaction::AdditionalResourceGenerator, Relations::Generator, %i[eval_generate]],
-        [Puppet::Type, Relations::Automatic, %i[autorelation]],
         [Puppet::Type, Messages::Sensitive, %i[set_sensitive_parameters]],
       ].freeze
 
@@ -64,6 +67,10 @@ module PuppetX
         Puppet.warning("Futurestore does not support Puppet #{Puppet.version}" \
                        "#{" (missing methods: #{missing.join(', ')})" if missing.any?}. Awaits block later resources, " \
                        'a failed await aborts the Puppet run, and no futures are declared. Use futurestore_wait')
+      end
+
+      def self.active?
+        Puppet::Transaction.include?(Transaction)
       end
 
       # Whether every refresh passes through this module, which turns rely on.

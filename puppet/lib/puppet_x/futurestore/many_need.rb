@@ -22,6 +22,10 @@ module PuppetX
         true
       end
 
+      def many?
+        true
+      end
+
       def record
         @single ? { 'pattern' => @keys.first, 'at_least' => @at_least } : { 'sets' => sets, 'at_least' => @at_least }
       end

@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-require_relative 'deferreds'
+require_relative 'late_resource'
 require_relative 'values'
 
 module PuppetX
@@ -46,9 +46,8 @@ module PuppetX
           return true if resource.respond_to?(:futurestore_sensitive) && resource.futurestore_sensitive
           return true if resource.parameters.each_value.any?(&:sensitive)
 
-          # Puppet does not mark a Sensitive inside an array, or the files that a recursive one has made with its parameters.
-          given = resource.original_parameters.values
-          Values.revealed(given).last || Deferreds.in_value(given).any?(&:sensitive)
+          # Puppet does not mark a Sensitive inside an array.
+          Values.revealed(resource.original_parameters.values).last || LateResource.of(resource)&.secret?
         end
       end
     end

@@ -3,7 +3,9 @@
 require_relative 'durations'
 require_relative 'errors'
 require_relative 'inputs'
+require_relative 'placeholder_type'
 require_relative 'relay'
+require_relative 'seen_values'
 require_relative 'values'
 
 module PuppetX
@@ -42,6 +44,40 @@ module PuppetX
 
       def of?(keys, options)
         @arguments == [keys, options]
+      end
+
+      # @return [Array] equal for equal calls
+      def signature
+        [@keys, @arguments.last, many?]
+      end
+
+      # A futurestore_wait uses no value, so one that the run has used earlier does not satisfy it.
+      def as_gate
+        @gate = true
+        self
+      end
+
+      def many?
+        false
+      end
+
+      # Whether its resource is certain to fail.
+      def hopeless?
+        !default? && %i[failed timed_out].include?(@state) && !seen?
+      end
+
+      # Ends a failed wait with the default, if there is one, so that the resource's other waits still block nothing.
+      def fall_back(relay)
+        return unless default?
+
+        begin
+          value(relay) { nil }
+        rescue Failure
+          # The await reports it.
+          nil
+        end
+        @given_up = nil
+        @state = :met
       end
 
       def any?
@@ -115,10 +151,13 @@ module PuppetX
       end
 
       # Called each time before anybody looks whether it is met.
-      def prepare; end
+      def prepare
+        self.state = :met if seen?
+      end
 
       # Whether the values are there now.
       def there?(relay)
+        return true if seen?
         return awaited?(relay, alternatives, LOOK_MS) if counted?
 
         answer = relay.available(alternatives, 0)
@@ -129,7 +168,8 @@ module PuppetX
       # Gets the futures that are said to be there, for the next `wait`.
       # @return [Boolean] false: they are not there. Whatever else is wrong, `wait` reports.
       def fetch(relay)
-        @fetched = ask(relay, alternatives, ARRIVAL_MS)
+        @fetched = ask(relay, alternatives, ARRIVAL_MS) unless seen?
+        advance(@fetched) if @fetched
         true
       rescue Failure => e
         @state = :unmet if e.code == 'TIMED_OUT'
@@ -140,27 +180,48 @@ module PuppetX
       # @yieldparam futures [Array<Hash>] the futures, to be checked before their values are used
       # @raise [Failure]
       def value(relay)
-        futures = wait(relay)
+        futures = consistent(relay)
+        return @default if futures.empty?
+
         record_used(futures)
+        type = @arguments.last[PlaceholderType::OPTION]
+        futures.each { |future| PlaceholderType.check(type, future) { Values.to_puppet(future) } } if type
         yield futures
         Run.current&.record&.use(futures)
         result(futures)
       rescue Failure => e
         raise e unless default? && %w[TIMED_OUT UNAVAILABLE FUTURE_REJECTED CIRCULAR_WAIT].include?(e.code)
 
+        SeenValues.current.answered(self, [])
         @default
       end
 
       # @return [Array<Hash>] the futures
       # @raise [Failure]
       def wait(relay)
-        outcome(relay)
+        outcome(relay).tap { |futures| advance(futures) }
       rescue Failure => e
         record_missed(relay, e)
         raise
       end
 
       private
+
+      def seen?
+        !@gate && !SeenValues.current.answer(self).nil?
+      end
+
+      # @return [Array<Hash>] the futures, in the generations that the run has already used
+      def consistent(relay)
+        seen = SeenValues.current
+        futures = seen.answer(self)&.map { |key| seen.future(key, relay) } || wait(relay).map { |future| seen.take(future) }
+        seen.answered(self, futures.map { |future| future['key'] })
+        futures
+      end
+
+      def advance(futures)
+        futures.each { |future| SeenValues.current.forget_before(future['key'], @least_generation) } if @least_generation
+      end
 
       def outcome(relay)
         raise Failure.new(@given_up, code: 'CIRCULAR_WAIT') if @given_up
@@ -314,7 +375,7 @@ module PuppetX
 
       def check_options(options)
         known = self.class::OPTIONS
-        unknown = options.keys - known
+        unknown = options.keys - known - [PlaceholderType::OPTION]
         raise ArgumentError, "unknown option #{unknown.first.inspect} (valid options: #{known.join(', ')})" if unknown.any?
 
         least = options['least_generation']

@@ -19,10 +19,10 @@ module PuppetX
 
       # @return [Hash] `installed`: the version of the package; `puppet`: where the agent has its certificate; `numbers`: the number of
       #   this node's server, by the id of its cluster; `server_settings`: the checksum of its settings without the list of members;
-      #   `puppetdb_service`: whether the module has set that up here
+      #   `puppetdb_service`: whether the module has set that up here; `placeholders`: whether the node can replace them
       def self.facts
         { 'installed' => installed, 'puppet' => puppet, 'numbers' => numbers, 'server_settings' => server_settings,
-          'puppetdb_service' => File.directory?(RERUN_FILES) || nil }.compact
+          'puppetdb_service' => File.directory?(RERUN_FILES) || nil, 'placeholders' => (Hooks.active? if defined?(Hooks)) }.compact
       end
 
       def self.installed

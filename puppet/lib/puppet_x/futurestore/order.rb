@@ -39,7 +39,7 @@ module PuppetX
       def waits?(resource)
         return @needs[resource].any? if @needs.key?(resource)
 
-        Deferreds.needs_of(resource).any? && !resource.noop? && !@run.transaction.futurestore_left_out?(resource)
+        @run.preparation.needs_of(resource).any? && !resource.noop? && !@run.transaction.futurestore_left_out?(resource)
       end
 
       # @param ready [Array<Puppet::Type>] in the catalog's order; only the last one may be free
@@ -53,6 +53,21 @@ module PuppetX
 
         # A resource that needs the settings reports them when it is applied.
         ready.find { |resource| suitable?(resource) } || ready.first
+      end
+
+      # The resource's needs have changed.
+      def forget(resource)
+        @needs.delete(resource)
+        @checked.delete(resource)
+        @suitable.delete(LateResource.of(resource))
+      end
+
+      # Whether the resource would get its values, or fail, without waiting.
+      def ready?(resource)
+        look([resource]) if needs(resource).any?
+        goes_on?(resource) && fetched?(resource)
+      rescue Failure => e
+        e.code == 'CONFIGURATION_INVALID' || raise
       end
 
       private
@@ -70,9 +85,9 @@ module PuppetX
           return chosen if chosen
           return ready.first if waiting.empty?
           late = overdue(waiting)
-          return late if late
+          return late if late && open_needs([late]).any?(&:hopeless?)
 
-          wait_for(waiting)
+          wait_for(waiting) unless late
         end
       end
 
@@ -81,20 +96,20 @@ module PuppetX
       end
 
       def suitable?(resource)
-        @suitable[resource] ||= resource.suitable?
+        @suitable[LateResource.of(resource) || resource.provider&.class || resource] ||= resource.suitable?
       end
 
       # @return [Array<Need, LateNeed>] nothing for a resource that will be skipped
       def needs(resource)
         @needs[resource] ||= begin
-          needs = Deferreds.needs_of(resource)
+          needs = @run.preparation.needs_of(resource)
           needs = NONE if needs.any? && left_out?(resource)
           needs + @run.turns.needs_of(resource)
         end
       end
 
       def left_out?(resource)
-        resource.noop? || @run.skipped?(resource)
+        resource.noop? || @run.fault(resource) || @run.preparation.unused?(resource)
       end
 
       # The needs whose keys are known. The keys of an await may depend on the value of another one.
@@ -113,6 +128,7 @@ module PuppetX
       end
 
       def goes_on?(resource)
+        known(needs(resource)).each { |need| need.fall_back(relay) if need.state == :failed }
         known = known(needs(resource))
         known.any? { |need| need.state == :failed } || known.all? { |need| need.state == :met }
       end
@@ -153,11 +169,12 @@ module PuppetX
         resource
       end
 
-      # A resource whose time is over gets its turn, in which it fails.
+      # A resource whose time is over gets its turn, in which it fails. With a default, it may still wait for others.
       def overdue(waiting)
         waiting.find do |resource|
           over = open_needs([resource]).find { |need| need.state == :unmet && need.deadline_ms(relay.settings) <= Durations.now_ms }
-          over.state = :timed_out if over
+          over&.state = :timed_out
+          over&.fall_back(relay)
           over
         end
       end

@@ -114,6 +114,11 @@ module PuppetX
 
       attr_writer :futurestore_section
 
+      # Whether the code that is being evaluated is outside the ordered class.
+      def futurestore_omits?
+        !@futurestore_declares
+      end
+
       def add_resource(scope, resource)
         @futurestore_passive ||= {}
         if @futurestore_declares

@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
-require_relative 'deferreds'
 require_relative 'durations'
+require_relative 'late_resource'
 require_relative 'messages'
 require_relative 'relay'
 
@@ -24,8 +24,8 @@ module PuppetX
       # will be awaited. If the relay does not answer, the run goes on, and each resource reports it.
       def declare
         resources = @transaction.catalog.resources.select { |one| concerned?(one) && !one.noop? && !left_out?(one) }
-        publishers = resources.select { |one| publisher?(one) && one[:ensure] == :resolved && one[:key].is_a?(String) }
-        awaited = resources.flat_map { |one| Deferreds.needs_of(one) }.grep(Need).flat_map(&:keys).uniq
+        publishers = resources.select { |one| publisher?(one) && one[:ensure] == :resolved && !LateResource.of(one)&.unnamed? }
+        awaited = resources.flat_map { |one| @run.preparation.needs_of(one) }.grep(Need).flat_map(&:keys).uniq
         say('awaits', awaited)
         say('publishes', publishers.map { |one| one[:key] })
         publishers.each { |one| promise(one[:key], one) }
@@ -72,6 +72,7 @@ module PuppetX
 
       # A resource has published the key, or found its value published.
       def kept(key)
+        SeenValues.current.forget(key)
         @owed.delete(key)
       end
 
@@ -124,7 +125,7 @@ module PuppetX
 
       # Puppet itself looks at a resource's schedule when its turn comes, and ends the run there if the schedule is missing.
       def concerned?(resource)
-        publisher?(resource) || Deferreds.needs_of(resource).any?
+        publisher?(resource) || @run.preparation.needs_of(resource).any?
       end
 
       # A run with --tags says nothing about the keys of the resources that it leaves out.

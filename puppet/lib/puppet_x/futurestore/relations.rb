@@ -1,45 +1,103 @@
 # frozen_string_literal: true
 
-require_relative 'run'
+require_relative 'late_resource'
 
 module PuppetX
   module Futurestore
-    # Extends what Puppet does with a resource before applying it, while its Deferred values are still unresolved.
-    module Relations
-      # Prepended to Puppet::Type. A type works out its automatic relationships (a file's folder, the files in an exec's
-      # command) from its parameters. Where it cannot do that with a Deferred, Puppet would end the run and name no resource.
-      module Automatic
-        def autorelation(kind, catalog = nil)
-          super
-        rescue StandardError => e
-          raise if Run.current.nil? || Deferreds.in_resource(self).empty?
+    # Adds the relationships that become known during the run, such as that of a file to its awaited owner.
+    class Relations
+      NONE = [].freeze
+      REFRESH = { callback: :refresh, event: :ALL_EVENTS }.freeze
 
-          Run.current.add_fault(self, Relations.fault(self, e))
-          []
+      def initialize(run)
+        @run = run
+        @sources = {}.compare_by_identity
+      end
+
+      # Whoever copies a local file relies on manifest order, which a file that waits does not keep.
+      # @yieldparam file [Puppet::Type] a file with a future, whenever a `source` that names it is read
+      def watch_sources(&on_read)
+        files = @run.preparation.late.map(&:resource).select { |one| one.type == :file }.to_h { |one| [one[:path], one] }
+        return if files.empty?
+
+        @run.transaction.catalog.resources.each do |resource|
+          next unless (source = resource.parameter(:source))
+
+          named = Array(source.value).grep(String).filter_map { |path| files[local_path(path)] }
+          next if named.empty?
+
+          @sources[resource] = named
+          source.define_singleton_method(:value) { named.each(&on_read).then { super() } }
         end
       end
 
-      # Prepended to Puppet::Transaction::AdditionalResourceGenerator.
-      module Generator
-        def eval_generate(resource)
-          run = Run.current
-          run ? run.generating(resource) { super } : super
-        end
+      # @return [Array<Puppet::Type>] the files with futures that the resource's `source` names
+      def sources_of(resource)
+        @sources.fetch(resource, NONE)
       end
 
-      # @return [String] why the resource cannot be applied, and what to do
-      def self.fault(resource, error)
-        known = Deferreds.in_resource(resource).map(&:fault).compact.first
-        return known if known
+      # @return [Boolean] false: the resource has a new prerequisite, which Puppet has yet to apply
+      # @raise [Failure]
+      def add_automatic(resource)
+        resource.autobefore.each { |edge| put_before(resource, edge.target, nil) }
+        resource.autonotify.each { |edge| put_before(resource, edge.target, REFRESH) }
+        (resource.autorequire.map { |edge| put_after(edge.source, resource) } +
+          resource.autosubscribe.map { |edge| put_after(edge.source, resource, REFRESH) }).all?
+      rescue Failure
+        raise
+      rescue StandardError => e
+        raise resource.noop? ? NotShownInNoop.new("not shown in noop: #{e.message}") : Unfit.new(e.message)
+      end
 
-        deferred = resource.enum_for(:eachparameter).select { |one| Deferreds.in_value(one.value).any? }.map(&:name).join(' and ')
-        if resource.type != :exec
-          return "Puppet #{Puppet.version} does not accept a Deferred for #{deferred} here (#{error.class.name})"
-        end
+      # Like Puppet's automatic relationships, it gives way to the manifest's.
+      # @return [Boolean] whether the resource can be applied now
+      def put_after(earlier, resource, label = nil)
+        last = end_of(earlier)
+        return true if last.nil? || last.equal?(resource) || graph.edge?(last, resource)
 
-        "in Puppet #{Puppet.version}, exec does not accept a Deferred for #{deferred}. Pass the value in the environment: " \
-          "environment => Deferred('sprintf', ['VALUE=%s', Deferred('futurestore::await', …)]), and use \"$VALUE\" in the command " \
-          'with provider => shell'
+        pending = graph.futurestore_pending?(last)
+        return true if pending && graph.futurestore_reach([resource], :out).include?(last)
+
+        link(last, resource, label)
+        @run.restarts.notify(earlier, resource) if label && !pending && @run.transaction.resource_status(earlier).changed?
+        !pending
+      end
+
+      private
+
+      def graph
+        @run.transaction.relationship_graph
+      end
+
+      def local_path(source)
+        source.start_with?('file:') ? Puppet::Util.uri_unescape(source.sub(%r{\Afile:/+}, '/')) : source
+      end
+
+      def put_before(resource, later, label)
+        first = graph.vertex?(later) ? later : marker(graph.vertices, "admissible_#{later.ref}")
+        return if first.nil? || graph.edge?(resource, first) || (graph.futurestore_reach([resource], :in) << resource).include?(first)
+        return link(resource, first, label) if graph.futurestore_pending?(first)
+
+        raise Failure.new("with its value, this resource must precede #{later.ref}, which was already applied: add " \
+                          "#{label ? 'notify' : 'before'} => #{later.type.capitalize}['#{later.title}']", code: 'INVALID_ARGUMENT')
+      end
+
+      def link(earlier, later, label)
+        graph.add_relationship(earlier, later, label)
+        # Puppet then counts the unfinished prerequisites again.
+        graph.blockers.delete(later)
+      end
+
+      # A class, and a resource that has generated others, ends with a marker.
+      def end_of(resource)
+        return marker(graph.vertices, "completed_#{resource.ref}") unless graph.vertex?(resource)
+        return resource if resource.type == :file && !LateResource.on_read(nil) { resource.recurse? }
+
+        marker(graph.direct_dependents_of(resource), "completed_#{resource.title}") || resource
+      end
+
+      def marker(resources, name)
+        resources.find { |one| one.type == :whit && one.name == name }
       end
     end
   end

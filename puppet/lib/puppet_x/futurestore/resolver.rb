@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-require_relative 'deferreds'
+require_relative 'late_resource'
 require_relative 'text_awaits'
 
 module PuppetX
@@ -31,6 +31,7 @@ module PuppetX
       end
 
       def resolve_futures(catalog)
+        SeenValues.start_catalog
         loaders = @compiler.loaders
         loaders.private_environment_loader.extend(Plugins) unless loaders.puppet_cache_loader
         # An administrator's own choice counts.
@@ -41,12 +42,6 @@ module PuppetX
           resource.sensitive_parameters.each { |name| secrets[resource.parameters[name.to_sym]] = true }
         end
         super
-        catalog.resources.each do |resource|
-          resource.parameters.each do |name, value|
-            whole = Deferreds.whole(value)
-            futurestore_set(resource, name, whole) unless whole.equal?(value)
-          end
-        end
       end
 
       def resolve(value)
@@ -68,10 +63,12 @@ module PuppetX
       # every type can work with a Deferred value, and Puppet shows a secret that such a value turns out to be.
       def resolve_future(future)
         outer = @futurestore_place
+        exposed = @futurestore_exposed
         before = @preprocess_deferred
         @preprocess_deferred = before && !(@futurestore_late && futurestore_ours?(future))
         place = Deferreds::Place.new(outer ? outer.sensitive : @futurestore_sensitive.to_i.positive?, !@preprocess_deferred, [],
-                                     future.name.start_with?(PREFIX))
+                                     future.name.start_with?(PREFIX), nil, exposed)
+        @futurestore_exposed ||= place.ours
         @futurestore_place = place
         value = Deferreds.at(place) { super }
         futurestore_needs(future, place, NEEDS[future.name]) if NEEDS.key?(future.name) && place.lazy
@@ -81,6 +78,7 @@ module PuppetX
       ensure
         @preprocess_deferred = before
         @futurestore_place = outer
+        @futurestore_exposed = exposed
         if outer && place
           outer.needs.concat(place.needs)
           outer.ours ||= place.ours
@@ -120,22 +118,13 @@ module PuppetX
       # Arguments that are wrong give no need: the await itself says what is wrong with them.
       def futurestore_needs(future, place, kind)
         arguments = map_arguments(future.arguments)
-        if arguments.any? { |one| futurestore_lazy?(one) }
+        if Deferreds.lazy?(arguments)
           place.needs << LateNeed.new(kind) { arguments.map { |one| resolve_lazy_args(one) } }
         else
           place.needs << kind.new(*arguments)
         end
       rescue ArgumentError
         nil
-      end
-
-      def futurestore_lazy?(value)
-        case value
-        when Puppet::Pops::Evaluator::DeferredValue then true
-        when Array then value.any? { |one| futurestore_lazy?(one) }
-        when Hash then value.values.any? { |one| futurestore_lazy?(one) }
-        else false
-        end
       end
     end
   end

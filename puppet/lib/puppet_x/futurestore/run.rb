@@ -6,6 +6,7 @@ require_relative 'earlier_rejections'
 require_relative 'lease'
 require_relative 'order'
 require_relative 'overtaking'
+require_relative 'preparation'
 require_relative 'promises'
 require_relative 'record'
 require_relative 'restarts'
@@ -83,13 +84,11 @@ module PuppetX
         end
       end
 
-      attr_reader :transaction, :promises, :restarts, :turns, :waiting, :id
+      attr_reader :transaction, :preparation, :promises, :restarts, :turns, :waiting, :id
       # @return [Record] what others see of this run
       attr_reader :record
       # @return [Exception, nil] what ended the run early
       attr_reader :error
-      # @return [Puppet::Type, nil] the resource whose parameters are being resolved
-      attr_reader :resolving
 
       def initialize(transaction)
         @transaction = transaction
@@ -97,6 +96,7 @@ module PuppetX
         @restarts = Restarts.new(self)
         @turns = Turns.new(self)
         @order = Order.new(self)
+        @preparation = Preparation.new(self, @order)
         @overtaking = Overtaking.new(transaction, @order)
         @waiting = Waiting.new(self)
         @id = self.class.new_id
@@ -121,7 +121,6 @@ module PuppetX
         # A node's first run brings the relay itself.
         @coming = (@transaction.catalog.resource(:service, RELAY_SERVICE) unless relay.present?)
         announce unless @coming
-        @waiting.refuse_own_deadlocks
       rescue Failure => e
         # The resources that need the settings report them. The others must be applied: one of them may repair the file.
         raise unless e.code == 'CONFIGURATION_INVALID'
@@ -159,20 +158,19 @@ module PuppetX
         @lease&.close
       end
 
-      # Whether a resource of the catalog needs a future.
+      # Whether a resource of the catalog may have to wait.
       def awaits?
         return @awaits if defined?(@awaits)
 
-        @awaits = @transaction.catalog.resources.any? { |one| one.type == :futurestore_turn || Deferreds.needs_of(one).any? }
+        @awaits = @preparation.late.any? ||
+                  @transaction.catalog.resources.any? { |one| %i[futurestore_turn futurestore_wait].include?(one.type) }
       end
 
       # Whether the catalog has anything to do with futures.
       def futures?
         return @futures if defined?(@futures)
 
-        @futures = awaits? || @transaction.catalog.resources.any? do |one|
-          one.type == :futurestore_value || Deferreds.in_resource(one).any?
-        end
+        @futures = awaits? || @transaction.catalog.resources.any? { |one| one.type == :futurestore_value }
       end
 
       # Whether a rejected future may get a value after all: it was rejected before this run, and its producer has had no time
@@ -208,22 +206,6 @@ module PuppetX
         @restarts.save
       end
 
-      # While a resource makes others, before its own turn.
-      def generating(resource)
-        @generating = resource
-        yield
-      ensure
-        @generating = nil
-      end
-
-      # A Deferred value that is not resolved yet is being used as a text.
-      def read_early
-        return if @generating.nil?
-
-        add_fault(@generating, Deferreds::EARLY)
-        raise Failure.new(Deferreds::EARLY, code: 'INVALID_ARGUMENT')
-      end
-
       # A resource that cannot be applied fails when its turn comes, with this message.
       def add_fault(resource, message)
         @faults[resource] ||= message
@@ -232,13 +214,6 @@ module PuppetX
       # @return [String, nil]
       def fault(resource)
         @faults[resource]
-      end
-
-      def resolving_of(resource)
-        @resolving = resource
-        yield
-      ensure
-        @resolving = nil
       end
 
       # @param failure [Failure] why the future that the resource needs could not be had

@@ -27,14 +27,16 @@ module PuppetX
       def self.advice(parameter, text)
         key, call = called(text)
         "#{parameter} is a string that was built at compile time, when the value of #{key} is not known. " \
-          "Build the string on the node: #{parameter} => Deferred('sprintf', ['…%s…', #{call}]), or for a template " \
+          "For a host name, an address or another word, use futurestore::placeholder instead of the Deferred. Otherwise use " \
+          "futurestore::lookup, or build the string on the node: #{parameter} => Deferred('sprintf', ['…%s…', #{call}]), or for a template " \
           "Deferred('inline_epp', ['…<%= $value %>…', { 'value' => #{call} }])"
       end
 
       # @return [String] the same for a title, which no agent can make
       def self.title_advice(text)
         key, = called(text)
-        "the title contains the value of #{key}, which is not known when the catalog is compiled. Choose a title without it"
+        "the title contains the value of #{key}, which is not known when the catalog is compiled. Choose a title without it, " \
+          'or use futurestore::lookup'
       end
 
       # @return [Array(String, String)] the key, and the call as a manifest has it

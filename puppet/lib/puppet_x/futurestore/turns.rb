@@ -24,7 +24,7 @@ module PuppetX
         guards = graph.vertices.select { |one| Guard.turn?(one) }.map { |one| Guard.new(one, graph) }.sort_by(&:name)
         guards.each do |guard|
           @turns[guard] = Turn.new(@run, guard.resource, (guard.targets - [guard.resource.check]).join(', '))
-          guard.fault&.then { |fault| @run.add_fault(guard.resource, fault) }
+          (guard.late_fault || guard.fault)&.then { |fault| @run.add_fault(guard.resource, fault) }
         end
         # The check of one turn can be the work of another, so each step needs the edges of the previous step for all turns.
         guards.reject { |guard| @run.fault(guard.resource) }.each(&:order_targets).each(&:order_work).each(&:limit_work)

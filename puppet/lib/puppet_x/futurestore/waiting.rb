@@ -25,12 +25,12 @@ module PuppetX
       end
 
       # Fails the waits for what only a later resource of the same catalog publishes. Nobody else has to be asked about these.
-      def refuse_own_deadlocks
+      def refuse_own_deadlocks(resources = @run.transaction.catalog.resources)
         owed = @run.promises.owed
         return if owed.empty?
 
-        @run.transaction.catalog.resources.each do |resource|
-          Deferreds.needs_of(resource).grep(Need).each do |need|
+        resources.each do |resource|
+          @run.preparation.needs_of(resource).grep(Need).each do |need|
             later = later_key(need, resource, owed)
             need.give_up(own_deadlock(resource, later, owed[later])) if later
           end

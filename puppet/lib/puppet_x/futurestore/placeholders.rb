@@ -1,0 +1,178 @@
+# frozen_string_literal: true
+
+require_relative 'need'
+require_relative 'placeholder_tokens'
+require_relative 'placeholder_type'
+
+module PuppetX
+  module Futurestore
+    # The placeholders of one compilation. When it ends, each string that contains one becomes a Deferred that joins the
+    # text with ordinary awaits. So no placeholder leaves the compiler, and a node never looks for keys in text.
+    class Placeholders
+      Call = Struct.new(:keys, :options, :file, :line, :used) do
+        def to_s
+          "placeholder for #{Array(keys).join(' or ')}"
+        end
+      end
+
+      # Extends only the compiler of a catalog with placeholders.
+      module Compiler
+        def futurestore_placeholders
+          @futurestore_placeholders ||= Placeholders.new(self)
+        end
+
+        protected
+
+        def finish
+          super.tap { futurestore_placeholders.replace }
+        end
+      end
+
+      # @return [String]
+      def self.make(compiler, keys, options)
+        unless compiler.is_a?(Puppet::Parser::Compiler)
+          raise ArgumentError, 'it works only during compilation: call it directly, or use futurestore::await in a Deferred'
+        end
+
+        compiler.extend(Compiler).futurestore_placeholders.token(keys, options)
+      rescue ArgumentError => e
+        raise Puppet::ParseError, "futurestore::placeholder: #{e.message}"
+      end
+
+      def initialize(compiler)
+        @compiler = compiler
+        @tokens = PlaceholderTokens.new
+        @made = {}
+        @calls = {}
+        @deferred = Puppet::Pops::Types::TypeFactory.deferred.implementation_class
+        check_node
+      end
+
+      # Equal calls get equal strings.
+      def token(keys, options)
+        type = options.fetch('type', 'word')
+        check_call(keys, options, type)
+        awaited = options.reject { |name, _| name == 'type' }.merge(PlaceholderType::OPTION => type)
+        token = @made[[keys, awaited]] ||= @tokens.make(type)
+        # An ordered class has the variables of site.pp without the resources that use them.
+        optional = @compiler.respond_to?(:futurestore_omits?) && @compiler.futurestore_omits?
+        @calls[token] ||= Call.new(keys, awaited, *Puppet::Pops::PuppetStack.top_of_stack.values_at(0, 1), optional)
+        token.dup
+      end
+
+      def replace
+        @compiler.catalog.resources.each { |resource| replace_in(resource) }
+        lost = @calls.each_value.find { |call| !call.used }
+        return unless lost
+
+        fail_at(lost, "the #{lost} appears nowhere in the catalog. If it is hashed, encoded or compared, use futurestore::lookup. " \
+                      'If this node does not need it, move the call to where it is used')
+      end
+
+      private
+
+      # A catalog that no agent has requested may be compiled without the node's facts.
+      def check_node
+        node = @compiler.node
+        fact = node.facts&.values&.fetch('futurestore', nil)
+        return if fact.is_a?(Hash) ? fact['placeholders'] : node.trusted_data.to_h['authenticated'] != 'remote'
+
+        raise ArgumentError, "#{node.name} cannot replace placeholders (its fact futurestore.placeholders is not true): give it " \
+                             'the current module and a supported Puppet version, or use futurestore::lookup'
+      end
+
+      def check_call(keys, options, type)
+        known = ['type', *Need::OPTIONS]
+        unknown = options.keys - known
+        raise ArgumentError, "unknown option #{unknown.first.inspect} (valid options: #{known.join(', ')})" if unknown.any?
+        raise ArgumentError, "type must be word, ipv4 or ipv6, not #{type.inspect}" unless PlaceholderType::DESCRIPTIONS.key?(type)
+
+        need = Need.new(keys, options.slice(*Need::OPTIONS))
+        raise ArgumentError, "it stands for one value: pass one key, or set 'any' => true" if keys.is_a?(Array) && !need.any?
+
+        rewrite([keys, options]) { raise ArgumentError, 'its arguments cannot contain a placeholder: use futurestore::lookup for that value' }
+        return if !need.default? || PlaceholderType.fits?(type, need.default)
+
+        raise ArgumentError, "default must be #{PlaceholderType::DESCRIPTIONS[type]}, not #{need.default.inspect}"
+      end
+
+      def replace_in(resource)
+        # Puppet drops it from the catalog.
+        return rewrite(resource.to_hash.values) { |pieces| use(pieces) } if resource.virtual? && !resource.exported?
+
+        rewrite(resource.title) { |pieces| refuse(resource, pieces, 'is in the title of') }
+        resource.parameters.to_a.each do |name, parameter|
+          value = rewrite(parameter.value) { |pieces, fixed| replacement(resource, name, pieces, fixed) }
+          resource[name] = value unless value.equal?(parameter.value)
+        end
+        rewrite(resource.tags.to_a.join(' ')) { |pieces| refuse(resource, pieces, 'is in a tag of') }
+      end
+
+      def replacement(resource, name, pieces, fixed)
+        refuse(resource, pieces, "is in #{name} of the exported resource") if resource.exported?
+        refuse(resource, pieces, "is in the metaparameter #{name} of") if Puppet::Type.metaparam?(name)
+        # The parameters of classes and defined types are only a record.
+        return describe(pieces) unless resource.builtin_type?
+
+        refuse(resource, pieces, "is in #{fixed} in #{name} of") if fixed
+        use(pieces)
+        parts = map_tokens(pieces) do |token|
+          call = @calls[token] || refuse(resource, ['', token], "was altered on its way to #{name} of")
+          @deferred.new('futurestore::await', [call.keys, call.options])
+        end
+        @deferred.new('join', [parts.reject { |part| part == '' }, ''])
+      end
+
+      # @yieldparam pieces [Array<String>] of each string that contains a token
+      # @yieldparam fixed [String, nil] where the string is, if Puppet resolves no Deferred there
+      # @return the value with the block's results, or the same object if it contains no token
+      def rewrite(value, fixed = nil, &block)
+        case value
+        when String then @tokens.split(value).then { |pieces| pieces.size > 1 ? yield(pieces, fixed) : value }
+        when Array then rebuilt(value, value, value.map { |one| rewrite(one, fixed, &block) }, &:itself)
+        when Hash
+          old = [value.keys, value.values]
+          rebuilt(value, old, [rewrite(old[0], 'a hash key', &block), rewrite(old[1], fixed, &block)]) { |parts| parts.transpose.to_h }
+        when Puppet::Pops::Types::PSensitiveType::Sensitive then wrapped(value, value.unwrap, fixed, block) { |one| value.class.new(one) }
+        when @deferred then wrapped(value, value.arguments, fixed, block) { |arguments| @deferred.new(value.name, arguments) }
+        when Puppet::Pops::Types::PBinaryType::Binary then wrapped(value, value.binary_buffer, 'a Binary', block, &:itself)
+        when Numeric, Symbol, true, false, nil then value
+        else wrapped(value, value.to_s, 'a value that is not a String', block, &:itself)
+        end
+      end
+
+      def wrapped(value, inner, fixed, block)
+        rewrite(inner, fixed, &block).then { |result| result.equal?(inner) ? value : yield(result) }
+      end
+
+      def rebuilt(value, old, parts)
+        old.each_index.all? { |index| old[index].equal?(parts[index]) } ? value : yield(parts)
+      end
+
+      def map_tokens(pieces)
+        pieces.each_with_index.map { |piece, index| index.odd? ? yield(piece) : piece }
+      end
+
+      def call_of(token)
+        @calls[token] || @calls[@tokens.original(token)]
+      end
+
+      def use(pieces)
+        map_tokens(pieces) { |token| call_of(token).used = true }
+      end
+
+      def describe(pieces)
+        map_tokens(pieces) { |token| "<#{call_of(token)}>" }.join
+      end
+
+      def refuse(resource, pieces, problem)
+        fail_at(resource, "the #{call_of(pieces[1])} #{problem} #{describe(@tokens.split(resource.ref))}, so the node cannot " \
+                          'replace it: use futurestore::lookup for this value')
+      end
+
+      def fail_at(place, message)
+        raise Puppet::ParseError.new(message, place.file, place.line)
+      end
+    end
+  end
+end
