@@ -1,6 +1,7 @@
 /** A Puppet server runs the module in JRuby. Its results must equal those of Ruby and of TypeScript. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { isIP } from 'node:net';
 import * as fc from 'fast-check';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { ConsoleKey, newConsoleKey } from '../../src/console/people/console-key.ts';
@@ -59,17 +60,48 @@ const stackLabels = new Map<unknown, string>([
   ],
 ]);
 
+const words = ['db-1.example.org', '_ldap', 5432, '192.0.2.7', '192.0.2.256', '192.0.2.07', '192.0.2'];
+const ipv6 = ['::1', '2001:DB8::7', '::ffff:192.0.2.7'];
+const unsafe = [
+  ...[
+    '',
+    '-rf',
+    '..',
+    'a'.repeat(254),
+    ':::',
+    '1:2',
+    'fe80::1%eth0',
+    '::1/64',
+    '[::1]',
+    true,
+    null,
+    ['a'],
+    -1,
+  ],
+  ...['a', '192.0.2.7', '::1'].flatMap((valid) =>
+    Array.from('\n\r\0 \'"`$;#/\\<,=é', (mark) => valid + mark),
+  ),
+];
+
 for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
   const isMissing = spawnSync('which', [program]).status !== 0;
   if (isMissing) console.warn(`SKIPPED: there is no ${program} on this machine (Debian: ${program})`);
 
   describe.skipIf(isMissing)(`in ${program}`, () => {
-    let result: { readonly keySets: unknown; readonly digests: unknown; readonly labels: unknown };
+    let result: {
+      readonly keySets: unknown;
+      readonly digests: unknown;
+      readonly labels: unknown;
+      readonly placeholders: Record<'word' | 'ipv4' | 'ipv6', string[]>;
+      readonly pieces: unknown;
+      readonly accepted: unknown;
+    };
 
     beforeAll(() => {
       const input = JSON.stringify({
         keys: [...validKeys, ...invalidKeys],
         answers,
+        values: [...words, ...ipv6, ...unsafe],
         filters: [...filterLabels.keys()],
         stacks: [...stackLabels.keys()],
       });
@@ -84,6 +116,21 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
         ...validKeys.map(() => new ConsoleKey(key).keySet),
         ...invalidKeys.map(() => null),
       ]);
+    });
+
+    test('placeholders look like their type, sort in the order of their calls, and are found in any text', () => {
+      const lists = Object.values(result.placeholders);
+      expect(lists.map((list) => [...new Set(list.map((one) => isIP(one)))])).toEqual([[0], [4], [6]]);
+      for (const list of lists) {
+        expect([...new Set(list)].sort()).toEqual(list);
+        expect(new Set(list.map((one) => one.length)).size).toBe(1);
+      }
+      const [word, v4, v6] = lists.map((list) => list.at(-1));
+      expect(result.pieces).toEqual(['é250.', word, ':', v4, ':', v6, '0']);
+    });
+
+    test('no value of a placeholder can add a line, a quote, an option or a command', () => {
+      expect(result.accepted).toEqual({ word: words, ipv4: ['192.0.2.7'], ipv6 });
     });
 
     test("labels show a collector's filter without secrets, and a query's caller", () => {

@@ -190,7 +190,8 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
       for (const title of ['slow', 'denied', 'denied-too', 'gated', 'wrong', 'key'])
         expect(content('b', `three-${title}`), title).toBeUndefined();
       expect(content('b', 'three-default')).toBe('instead');
-      for (const title of ['right', 'open', 'epp']) expect(content('b', `three-${title}`), title).toBe(secret);
+      for (const title of ['right', 'open', 'epp'])
+        expect(content('b', `three-${title}`), title).toBe(secret);
       expect(content('b', 'three-right-epp')).toBe(`<${secret}>`);
       expect(content('b', 'three-get')).toBe('nothing yet');
       expect(content('b', 'three-else')).toBe('x');

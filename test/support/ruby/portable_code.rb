@@ -23,6 +23,7 @@ end
 
 require_relative '../../../puppet/lib/puppet/functions/futurestore/console_policies'
 require_relative '../../../puppet/lib/puppet_x/futurestore/question'
+require_relative '../../../puppet/lib/puppet_x/futurestore/placeholders'
 
 request = JSON.parse($stdin.read.force_encoding('UTF-8'))
 key_sets = request['keys'].map do |pem|
@@ -37,4 +38,10 @@ digests = request['answers'].map do |answer|
 end
 labels = request['filters'].map { |filter| PuppetX::Futurestore::Question.collection('Member', filter).label } +
          request['stacks'].map { |stack| PuppetX::Futurestore::Question.query('nodes {}', stack).label }
-puts JSON.generate(keySets: key_sets, digests: digests, labels: labels)
+tokens = PuppetX::Futurestore::PlaceholderTokens.new
+placeholders = %w[word ipv4 ipv6].to_h { |type| [type, Array.new(200) { tokens.make(type) }] }
+pieces = tokens.split("é250.#{placeholders.values.map(&:last).join(':')}0")
+accepted = placeholders.keys.to_h do |type|
+  [type, request['values'].select { |value| PuppetX::Futurestore::PlaceholderType.fits?(type, value) }]
+end
+puts JSON.generate(placeholders: placeholders, pieces: pieces, accepted: accepted, keySets: key_sets, digests: digests, labels: labels)

@@ -63,7 +63,7 @@ module PuppetX
         fills = parent.respond_to?(:eval_generate)
         listener = ->(owner) { fills ? missing = owner : throw(:futurestore_too_early, refuse(parent, owner)) }
         children = [catch(:futurestore_too_early) { LateResource.on_read(listener, &generate) }].flatten.compact
-        unnamed = unnamed_among(children)
+        unnamed = unnamed_among(children) unless fills
         return refuse(parent, unnamed) if unnamed
 
         @unfinished[parent] = [missing, generate] if missing

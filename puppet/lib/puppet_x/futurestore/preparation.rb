@@ -89,7 +89,7 @@ module PuppetX
         Secrets.hiding(known) do
           LateResource.on_read(listener, &block)
         ensure
-          Secrets.redact_events(@run.transaction.resource_status(resource)) if Secrets.hiding?
+          Secrets.redact_records(resource, @run.transaction) if Secrets.hiding?
         end
       end
 

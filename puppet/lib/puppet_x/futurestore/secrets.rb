@@ -64,6 +64,7 @@ module PuppetX
 
         def redact(value)
           return value.map { |one| redact(one) } if value.is_a?(Array)
+          return value.transform_values { |one| redact(one) } if value.is_a?(Hash)
           return value unless value.is_a?(String)
 
           longest_first = @holders.flat_map(&:secrets).sort_by { |secret| -secret.size }
@@ -71,8 +72,14 @@ module PuppetX
           value.b.gsub(pattern, REDACTED).force_encoding(value.encoding).scrub
         end
 
-        # @param status [Puppet::Resource::Status]
-        def redact_events(status)
+        # In the resource's events, and in the values that Puppet stores to recognize corrective changes.
+        def redact_records(resource, transaction)
+          resource.properties.each do |property|
+            place = [resource.ref, property.name.to_s]
+            stored = property.instance_variable_get(:@should)
+            transaction.persistence.set_system_value(*place, nil) if redact(Values.revealed(stored).first) != stored
+          end
+          status = transaction.resource_status(resource)
           status.events.product(%i[message desired_value previous_value historical_value]) do |event, field|
             event.public_send("#{field}=", redact(event.public_send(field)))
           end

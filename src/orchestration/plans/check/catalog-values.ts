@@ -151,6 +151,21 @@ function* keysPublishedBy({ type, title, parameters }: CatalogResource): Generat
   }
 }
 
+/** A concat file is built from its fragments, so it waits for their values without being ordered after them. */
+const readersOf = (
+  { type, parameters }: CatalogResource,
+  resources: readonly CatalogResource[],
+): CatalogResource[] => {
+  if (type !== 'Concat_fragment') return [];
+  const [target, tag] = [parameters.get('target'), parameters.get('tag')];
+  return resources.filter(
+    (file) =>
+      file.type === 'Concat_file' &&
+      ((isText(target) && [file.title, file.parameters.get('path')].includes(target)) ||
+        (isText(tag) && [file.parameters.get('tag')].flat().includes(tag))),
+  );
+};
+
 /** Collects each resource's waits and published keys, and works out which waits must be satisfied before each key is published. */
 const valuesOf = (
   resources: readonly CatalogResource[],
@@ -166,7 +181,11 @@ const valuesOf = (
     if (resourceWaits.length === 0) continue;
     if (resourceWaits.includes('unknown')) unknown.push(locationOf(resource));
     // This includes the waiting resource itself.
-    const blockedResources = resourceOrder.successorsOf(resource.name);
+    const blockedResources = new Set(
+      [resource, ...readersOf(resource, resources)].flatMap(({ name }) => [
+        ...resourceOrder.successorsOf(name),
+      ]),
+    );
     for (const wait of resourceWaits) {
       if (wait === 'unknown') continue;
       const waitIndex = waits.length;

@@ -4,8 +4,8 @@
 #
 # @example Wait for a database's address
 #   file { '/etc/app/db': content => Deferred('futurestore::await', ['nodes/db1/out/address']) }
-# @example A secret
-#   content => Sensitive(Deferred('futurestore::await', ['nodes/db1/out/password']))
+# @example A secret, which makes its parameter sensitive
+#   content => Deferred('futurestore::await', ['nodes/db1/out/password'])
 # @example The first of two values, or a default after five minutes
 #   Deferred('futurestore::await', [['nodes/a/out/url', 'nodes/b/out/url'], { any => true, timeout => '5m', 'default' => 'none' }])
 Puppet::Functions.create_function(:'futurestore::await', Puppet::Functions::InternalFunction) do
