@@ -138,6 +138,14 @@ module PuppetX
         leave_open([name])
       end
 
+      # Not the resource's own `title`, which some types compute from their names.
+      # @return [String, nil] an open parameter's value. A name comes from the title, so that references still work
+      def substitute(name)
+        return unless @resource.class.key_attributes.include?(name)
+
+        (@from_title ||= declaration({}, []).to_hash)[name] || @declared.title
+      end
+
       def leave_open(names = @names)
         added = names.map { |name| name == :name ? @resource.name_var || name : name } - @open
         added.reject { |name| essential?(name) }.each do |name|
@@ -180,7 +188,7 @@ module PuppetX
         GETTERS.select { |getter| parameter.respond_to?(getter) }.each do |getter|
           parameter.define_singleton_method(getter) do
             LateResource.listener&.call(late)
-            next (resource.title if resource.class.key_attributes.include?(name)) unless late.built?
+            next late.substitute(name) unless late.built?
 
             # The listener may have built the resource, with new parameters.
             current = resource.parameter(name)
