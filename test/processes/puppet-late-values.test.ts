@@ -17,6 +17,7 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
       listed { "$d/list": lines => await('word'); "$d/mixed": lines => ['a', await('word')] }
       typed { "$d/typed": word => await('word') }
       user { 'nobody': groups => [await('word', { 'default' => 'adm' })], noop => true }
+      derived { 'key': name => await('word') }
       file { 'named': path => await('path'), content => 'named' }
       file { "$d/copy": source => await('tree'), recurse => true }
       file { "$d/undef": content => 'x', mode => await('none', { 'timeout' => 0, 'default' => undef }) }
@@ -43,6 +44,7 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
     const { code, output } = await running.ended;
     expect(code, output).toBe(2);
     expect(output).not.toContain('Error');
+    expect(output).toContain('is named adm');
     expect(output).toMatch(/User\[nobody\]\/groups: .*adm/);
     const expected = {
       list: 'adm',
@@ -91,6 +93,9 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
       concat::fragment { 'old': target => "$d/old", content => await('rejected') }
       listed { "$d/list": lines => [await('none'), await('rejected')] }
       typed { "$d/typed": word => await('rejected') }
+      $host = await('pattern')
+      file { "$d/escaped": content => inline_template('<% require "shellwords" %><%= @host.to_s.shellescape %>') }
+      file { "$d/upper": content => upcase("$host") }
       tidy { 'logs': path => $d, recurse => 1, matches => await('pattern') }
       futurestore_turn { 'web': at_most => await('pattern') }
       file { "$d/else": content => 'x' }`).ended;
@@ -99,7 +104,7 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
     expect(errorOf(output, '/new')).toContain('no value for shared/none');
     for (const name of ['/old', 'list', 'typed'])
       expect(errorOf(output, name), name).toContain('there is none');
-    for (const name of ['logs', 'web'])
+    for (const name of ['logs', 'web', 'escaped', 'upper'])
       expect(errorOf(output, name), output).toContain('futurestore::lookup');
     expect(await node.admin.get('nodes/a/out/ready')).toMatchObject({ state: 'rejected' });
   });

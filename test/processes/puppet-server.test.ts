@@ -78,6 +78,7 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
            content => Deferred('inline_epp', ['<%= $s[port] %>', { 's' => Deferred('futurestore::await', ['nodes/${db}/out/settings']) }]) }
          -> notify { 'after the port': }
          file { '${work('password')}': ensure => file, content => Sensitive(Deferred('futurestore::await', ['nodes/${db}/out/password'])) }
+         notify { 'stored': message => Deferred('futurestore::await', ['nodes/${db}/out/password']) }
          file { '${work('denied')}': ensure => file, content => Deferred('futurestore::await', ['nodes/${db}/run']) }
          file { '${work('else')}': ensure => file, content => 'independent' }`,
       ),
@@ -100,6 +101,9 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
     expect(second.code, second.output).toBe(6);
     expect(readFileSync(work('port'), 'utf8')).toBe('5432');
     expect(readFileSync(work('password'), 'utf8')).toBe(secret);
+    const stored = readFileSync(agents.path(web, 'var', 'state', 'transactionstore.yaml'), 'utf8');
+    expect(stored).toContain('after the port');
+    expect(stored).not.toContain(secret);
     expect(second.output).toContain(`puppet:${web} may not await nodes/${db}/run: no policy allows it`);
 
     expect(await admin.get(`nodes/${db}/out/settings`)).toMatchObject({ producer: `puppet:${db}` });
@@ -159,7 +163,8 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
 
   test('a full agent run records what its Deferreds have read or missed', async () => {
     const out = 'nodes/other/out';
-    for (const key of ['awaited', 'got', 'half', 'web/1']) await admin.resolve(`${out}/${key}`, 'x');
+    for (const key of ['awaited', 'got', 'half', 'placed', 'web/1'])
+      await admin.resolve(`${out}/${key}`, 'x');
     await admin.resolve(`${out}/got`, 'y', { supersede: true });
     await admin.reject(`${out}/rejected`, { code: 'NO', message: 'never' });
     const calls = [
@@ -175,6 +180,7 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
       ([name, args], index) =>
         `notify { '${index}': message => Deferred('futurestore::${name}', [${args}]) }`,
     );
+    calls.push(`notify { 'placeholder': message => futurestore::placeholder('${out}/placed') }`);
     const reload = "notify { 'new': } ~> exec { 'reload': command => '/bin/true', refreshonly => true }";
     const manifest = `${reload}\n${calls.join('\n')}\nfuturestore_wait { '${out}/gate': timeout => 0.1 }`;
     server.setCatalog(web, readFileSync(await agents.compile(web, manifest), 'utf8'));
@@ -183,7 +189,7 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
       return jsonOf(await admin.await(`nodes/${web}/runs/${id}`)) as object;
     };
     const full = await recordOf('full');
-    const generations = { awaited: 1, got: 2, absent: 0, rejected: 0, half: 1, late: 0, gate: 0 };
+    const generations = { awaited: 1, got: 2, absent: 0, rejected: 0, half: 1, late: 0, gate: 0, placed: 1 };
     const digest = createHash('sha256').update(`${out}/web/1 1`).digest().readUIntBE(0, 6);
     expect(new Set(full.inputs)).toEqual(
       new Set([

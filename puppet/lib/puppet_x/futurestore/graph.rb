@@ -35,8 +35,11 @@ module PuppetX
 
         ready = []
         while (resource = super)
+          free = run.free?(resource)
+          return resource if free && ready.empty?
+
           ready << resource
-          break if run.free?(resource)
+          break if free
         end
         return if ready.empty?
 

@@ -30,6 +30,7 @@ module PuppetX
         @errors = {}.compare_by_identity
         @dropped = Set.new.compare_by_identity
         @prepare_read = ->(owner) { read(@resource, owner) unless owner.resource.equal?(@resource) }
+        @apply_read = ->(owner) { read_now(@resource, owner) unless owner.resource.equal?(@resource) }
       end
 
       # Called before the first resource.
@@ -63,11 +64,11 @@ module PuppetX
 
       # @yield Puppet's own preparation: prefetching and generating
       # @return [Boolean] false: it is postponed
-      def prepare(resource, &own)
+      def prepare(resource)
         @resource = resource
         outcome = catch(:futurestore_unprepared) do
-          Secrets.hiding(holders(resource)) { LateResource.on_read(@prepare_read) { steps(resource, &own) } }
-          return true
+          Secrets.hiding(holders(resource)) { LateResource.on_read(@prepare_read) { steps(resource) { yield } } }
+          :prepared
         end
         @errors[resource] = outcome if outcome.is_a?(Exception)
         @dropped << resource if outcome == :dropped
@@ -75,19 +76,12 @@ module PuppetX
         outcome != :postponed
       end
 
-      # A provider that reads another resource cannot be interrupted, so it waits on the spot.
-      def applying(resource, &block)
+      def applying(resource)
         return yield if @late.empty?
 
-        known = holders(resource).dup
-        listener = lambda do |owner|
-          next if known.include?(owner)
-
-          owner.complete(resource.noop?)
-          known << owner
-        end
-        Secrets.hiding(known) do
-          LateResource.on_read(listener, &block)
+        @resource = resource
+        Secrets.hiding(holders(resource)) do
+          LateResource.on_read(@apply_read) { yield }
         ensure
           Secrets.redact_records(resource, @run.transaction) if Secrets.hiding?
         end
@@ -161,6 +155,14 @@ module PuppetX
         end
       rescue Failure, NotShownInNoop => e
         stop(e.exception("needs #{owner.resource.ref}: #{e.message}"))
+      end
+
+      # A provider that reads another resource cannot be interrupted, so it waits on the spot.
+      def read_now(reader, owner)
+        return if @dropped.include?(reader)
+
+        Secrets.include_holder(owner)
+        use(owner, reader.noop?)
       end
 
       def wait_for(reader)

@@ -43,7 +43,7 @@ module PuppetX
 
         # Until the present `hiding` ends.
         def include_holder(holder)
-          @holders += [holder]
+          @holders |= [holder]
         end
 
         def hiding?

@@ -7,15 +7,17 @@ module PuppetX
     # Detects an await that was interpolated into a string at compile time, as in "http://${host}/" or in a template. Its value is unknown
     # then, so Puppet writes the call itself into the string: `Deferred({'name' => 'futurestore::await' …`.
     module TextAwaits
-      # How Puppet, `to_yaml` and Ruby's `inspect` write a Deferred that is, or contains, a call of ours.
-      WRITTEN = /Deferred\(\{'name' => .*futurestore::|!ruby\/object.*name: futurestore::|@name="futurestore::/m.freeze
+      # How Puppet, `to_yaml`, Ruby's `inspect` and `to_python` write a Deferred that is, or contains, a call of ours.
+      # Puppet's text may since have been escaped, or its case changed.
+      WRITTEN = Regexp.union(/Deferred\\*\(\\*\{\W{1,6}name\W{1,8}=\\*>.*futurestore::/mi, %r{!ruby/object.*name: futurestore::}m,
+                             '@name="futurestore::', '{"__ptype": "Deferred", "name": "futurestore::').freeze
       # The function and its first key.
       CALL = %r{futurestore::(await|get|declare)\W{1,20}arguments\W{1,20}([A-Za-z0-9._~@:=/-]+)}.freeze
 
       # @return [String, nil] the first text in the value that contains such a call
       def self.find(value)
         case value
-        when String then value if value.include?('futurestore::') && value.match?(WRITTEN)
+        when String then value if (value.include?('futurestore::') || value.include?('FUTURESTORE::')) && value.match?(WRITTEN)
         when Array then find_in(value)
         when Hash then find_in(value.to_a)
         when Puppet::Pops::Types::PSensitiveType::Sensitive then find(value.unwrap)
