@@ -85,8 +85,8 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
   // Promise: puppet-failures-contained
   test('a value that fails, or that a type needs too early, changes nothing that depends on it', async () => {
     await node.admin.reject('shared/rejected', rejection);
-    await node.publish({ pattern: '*.tmp' });
-    node.write('old', 'old');
+    await node.publish({ pattern: '*.tmp', yes: 'true' });
+    for (const name of ['old', 'unmanaged']) node.write(name, 'old');
     const { code, output } = await node.apply(`
       concat { ["$d/new", "$d/old"]: } -> exec { "touch $d/started": } -> futurestore_value { 'nodes/a/out/ready': value => 'x' }
       concat::fragment { 'new': target => "$d/new", content => await('none', { 'timeout' => 0 }) }
@@ -97,14 +97,18 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
       file { "$d/escaped": content => inline_template('<% require "shellwords" %><%= @host.to_s.shellescape %>') }
       file { "$d/upper": content => upcase("$host") }
       tidy { 'logs': path => $d, recurse => 1, matches => await('pattern') }
+      tidy { "$d/unmanaged": type => await('rejected') }
+      concat_file { "$d/noop": noop => await('yes') }
+      user { 'nobody': purge_ssh_keys => await('pattern'), noop => true }
       futurestore_turn { 'web': at_most => await('pattern') }
       file { "$d/else": content => 'x' }`).ended;
     expect(code, output).toBe(6);
     expect(node.files('new', 'old', 'started', 'list', 'typed', 'else')).toEqual({ old: 'old', else: 'x' });
+    expect(node.files('unmanaged', 'noop')).toEqual({ unmanaged: 'old' });
     expect(errorOf(output, '/new')).toContain('no value for shared/none');
     for (const name of ['/old', 'list', 'typed'])
       expect(errorOf(output, name), name).toContain('there is none');
-    for (const name of ['logs', 'web', 'escaped', 'upper'])
+    for (const name of ['logs', 'nobody', 'web', 'escaped', 'upper'])
       expect(errorOf(output, name), output).toContain('futurestore::lookup');
     expect(await node.admin.get('nodes/a/out/ready')).toMatchObject({ state: 'rejected' });
   });

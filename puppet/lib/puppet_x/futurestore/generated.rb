@@ -59,16 +59,21 @@ module PuppetX
 
       # @return [Array<Puppet::Type>] the block's resources, or none if the parent must fail
       def record(parent, &generate)
-        missing = nil
+        own = LateResource.of(parent)
+        # Its resources would be applied before it has its values.
+        return refuse(parent, own) if own && parent.depthfirst?
+
+        # Generated resources inherit metaparameters such as noop, of which a stand-in has only the defaults.
+        missing = own if own&.names&.any? { |name| Puppet::Type.metaparam?(name) }
         fills = parent.respond_to?(:eval_generate)
         listener = ->(owner) { fills ? missing = owner : throw(:futurestore_too_early, refuse(parent, owner)) }
         children = [catch(:futurestore_too_early) { LateResource.on_read(listener, &generate) }].flatten.compact
-        unnamed = unnamed_among(children) unless fills
-        return refuse(parent, unnamed) if unnamed
+        obstacle = missing || unnamed_among(children) unless fills || children.empty?
+        return refuse(parent, obstacle) if obstacle
+        return children unless fills
 
         @unfinished[parent] = [missing, generate] if missing
-        @children[parent] = children if fills
-        children
+        @children[parent] = children
       rescue StandardError
         missing ? refuse(parent, missing) : raise
       end

@@ -9,12 +9,13 @@ module PuppetX
       attr_accessor :futurestore_late
 
       def []=(name, value)
-        return super if futurestore_late.built?
-        return futurestore_late.try(name.to_sym) { super } if futurestore_late.sketching?
-
-        # Some types, such as datacat, set the parameters of other resources.
-        futurestore_late.assigned[name] = value
-        super
+        if futurestore_late.sketching?
+          futurestore_late.try(name.to_sym) { super }
+        else
+          # Some types, such as datacat, set the parameters of other resources.
+          futurestore_late.assigned[name] = value unless futurestore_late.built?
+          super
+        end
       end
 
       def set_default(name)
