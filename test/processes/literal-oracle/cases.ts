@@ -1,0 +1,66 @@
+/** A case is Puppet code that uses `$value`. This file writes it with the literal value, an await or a placeholder. */
+import { isIPv4, isIPv6 } from 'node:net';
+
+export interface Case {
+  /** The resources with this in their titles belong to the case, and so do the files in /srv/ID. */
+  readonly id: string;
+  readonly name: string;
+  readonly code: string;
+  /** Undefined for a bystander, which needs no future and must never be affected. */
+  readonly value?: unknown;
+  /** The reference of a resource. The case gets a dependent that requires it. */
+  readonly before: string;
+  /** They exist before the run, and belong to the case. */
+  readonly files: Readonly<Record<string, string>>;
+  /** More resources of the case. */
+  readonly resources?: RegExp;
+}
+
+/** `secret` is an await of a sensitive future. */
+export type Form = 'await' | 'placeholder' | 'secret';
+
+/** Only values with this word are tested as secrets, because it appears in a log for no other reason. */
+export const secretWord = 'tangerine';
+
+export interface Future {
+  readonly key: string;
+  readonly value: unknown;
+  /** Puppet code for the case's whole value. */
+  readonly expression: string;
+}
+
+const literal = (value: unknown): string => {
+  if (typeof value === 'string') return `'${value.replaceAll(/['\\]/g, '\\$&')}'`;
+  if (Array.isArray(value)) return `[${value.map(literal).join(', ')}]`;
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'undef';
+  const entries = Object.entries(value).map(([name, one]) => `${literal(name)} => ${literal(one)}`);
+  return `{ ${entries.join(', ')} }`;
+};
+
+/** Undefined if the form cannot express the case's value. A placeholder stands for the last word of a string. */
+export const futureOf = ({ id, name, value }: Case, form: Form, prefix: string): Future | undefined => {
+  if (value === undefined || (form === 'secret' && !literal(value).includes(secretWord))) return undefined;
+  const key = `${prefix}/${id}`;
+  if (form !== 'placeholder') return { key, value, expression: `Deferred('futurestore::await', ['${key}'])` };
+  // A placeholder in a metaparameter does not compile.
+  if (typeof value !== 'string' || name.startsWith('metaparameter')) return undefined;
+  const parts = isIPv6(value) ? ['', '', value, ''] : /^(.*?)(\w(?:[\w.-]*\w)?)(\W*)$/s.exec(value);
+  if (parts === null) return undefined;
+  const [, head, word = '', tail] = parts;
+  const type = isIPv6(word) ? 'ipv6' : isIPv4(word) ? 'ipv4' : 'word';
+  const call = `futurestore::placeholder('${key}', { 'type' => '${type}' })`;
+  return { key, value: word, expression: `[${literal(head)}, ${call}, ${literal(tail)}].join` };
+};
+
+export const lastResource = 'the end of the manifest';
+
+export const manifestOf = (common: string, cases: readonly Case[], futures: ReadonlyMap<Case, Future>): string =>
+  [
+    common,
+    ...cases.map(
+      (one) =>
+        `with(${futures.get(one)?.expression ?? literal(one.value)}) |$value| { ${one.code} }` +
+        ` notify { 'after ${one.id}': require => ${one.before} }`,
+    ),
+    `notify { '${lastResource}': }`,
+  ].join('\n');
