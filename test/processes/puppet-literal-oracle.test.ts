@@ -10,7 +10,15 @@ import { puppetVersion } from '../support/puppet-agents.ts';
 import { futureOf, lastResource, secretWord, type Case, type Form } from './literal-oracle/cases.ts';
 import { missingForOracle, Oracle, waitingMessage } from './literal-oracle/oracle.ts';
 import { usesOfAnAddress, usesOfAPassword, type Group } from './literal-oracle/uses.ts';
-import { judge, literalProblem, owns, type Recording, type Timing, type Verdict } from './literal-oracle/verdict.ts';
+import {
+  firstMoved,
+  judge,
+  literalProblem,
+  owns,
+  type Recording,
+  type Timing,
+  type Verdict,
+} from './literal-oracle/verdict.ts';
 
 // The current modules need Puppet 8.
 const edition: Edition = puppetVersion?.startsWith('7.') ? 'Debian' : 'current';
@@ -47,7 +55,9 @@ const compare = (title: string, load: () => Promise<Group>, mayFail: Partial<Rec
         const problem = literalProblem(one, literal);
         return problem === undefined ? [] : [`${one.name}: ${problem.slice(0, 300)}`];
       });
-      const others = literal.resources.filter(({ failed, ref }) => failed && !cases.some((one) => owns(one, ref))).map(({ ref, messages }) => `${ref}: ${messages.join().slice(0, 200)}`);
+      const others = literal.resources
+        .filter(({ failed, ref }) => failed && !cases.some((one) => owns(one, ref)))
+        .map(({ ref, messages }) => `${ref}: ${messages.join().slice(0, 200)}`);
       expect([...problems, ...others].join('\n')).toBe('');
     });
 
@@ -60,38 +70,68 @@ const compare = (title: string, load: () => Promise<Group>, mayFail: Partial<Rec
       const verdicts = tried.map((one) => ({ one, ...judge(one, literal, trial) }));
       const count = (kind: Verdict['kind']): number =>
         verdicts.filter((verdict) => verdict.kind === kind && trial.futures.has(verdict.one)).length;
-      print(`${title}, ${form}, ${timing}: ${count('works')} work, ${count('fails clearly')} fail clearly, ${count('wrong')} are wrong`);
+      print(
+        `${title}, ${form}, ${timing}: ${count('works')} work, ${count('fails clearly')} fail clearly, ${count('wrong')} are wrong`,
+      );
 
       const problems = verdicts.flatMap((verdict) =>
-        verdict.kind === 'works' || (verdict.kind === 'fails clearly' && mayFail[form]?.test(verdict.one.name))
+        verdict.kind === 'works' ||
+        (verdict.kind === 'fails clearly' && mayFail[form]?.test(verdict.one.name))
           ? []
           : [`${verdict.one.name}: ${verdict.kind}: ${verdict.reason.slice(0, 600)}`],
       );
       const { log, resources } = trial.run;
       for (const { ref, failed, messages } of resources)
-        if (failed && !tried.some((one) => owns(one, ref))) problems.push(`${ref} failed too: ${messages.join()}`);
+        if (failed && !tried.some((one) => owns(one, ref)))
+          problems.push(`${ref} failed too: ${messages.join()}`);
       if (form === 'secret')
-        problems.push(...log.filter((line) => line.includes(secretWord)).map((line) => `the log has the secret: ${line}`));
+        problems.push(
+          ...log.filter((line) => line.includes(secretWord)).map((line) => `the log has the secret: ${line}`),
+        );
+      const moved = timing === 'present' ? firstMoved(literal, trial.run) : undefined;
+      if (moved !== undefined) problems.push(`${moved} was postponed, although no value was missing`);
       const firstWait = log.findIndex((line) => line.includes(waitingMessage));
-      if (firstWait >= 0 && firstWait < log.indexOf(`Notice: ${lastResource}`)) problems.push('Puppet did not wait last');
+      if (firstWait >= 0 && firstWait < log.indexOf(`Notice: ${lastResource}`))
+        problems.push('Puppet did not wait last');
       expect(problems.join('\n')).toBe('');
     });
   });
 };
 
-describe.skipIf(missing)(`Puppet ${puppetVersion} with ${edition} modules`, () => {
+const suite = `Puppet ${puppetVersion} with ${edition} modules`;
+
+describe.skipIf(missing)(missing === undefined ? suite : `${suite} needs ${missing}`, () => {
   beforeAll(async () => {
     oracle = await Oracle.start(modules);
   });
   afterAll(() => oracle?.close());
 
-  const parameters = async (): Promise<Group> => {
-    const { cases, untested } = await oracle.parameters();
-    print(`${untested.length} parameters are not tested: ${untested.join(' ')}`);
-    return { common: '', cases };
+  let found: readonly Case[] | undefined;
+  const parameters = async (wanted: (name: string) => boolean): Promise<Group> => {
+    if (found === undefined) {
+      const { cases, untested } = await oracle.parameters();
+      print(`${untested.length} parameters are not tested: ${untested.join(' ')}`);
+      expect(untested.length, 'types.yaml needs more values').toBeLessThan(cases.length / 10);
+      found = cases;
+    }
+    return { common: '', cases: found.filter(({ name }) => wanted(name)) };
   };
   const none = /^$/;
-  compare('parameters', parameters, { await: none, placeholder: none, secret: none });
-  compare('uses of an address', async () => usesOfAnAddress(edition), { await: none, placeholder: none });
+  // Puppet decides before the first resource what these manage or remove.
+  const early = /^(tidy\.|firewallchain\.|systemd_purge_units\.|user\.purge_ssh_keys|concat_file\.path)/;
+  // Each tidy needs the paths of all files, and each concat the targets of all fragments, so these would affect other cases.
+  const global = new Set(['file.path', 'concat_fragment.target']);
+  compare('parameters', () => parameters((name) => !global.has(name)), {
+    await: early,
+    placeholder: early,
+    secret: early,
+  });
+  compare('paths and targets', () => parameters((name) => global.has(name)), {
+    await: none,
+    placeholder: none,
+  });
+  // These render the value at compile time. The advice is a placeholder, which must work for all.
+  const rendered = /^(haproxy|apache|nginx|stdlib)::|pg_hba_rule|manage_dropin|template/;
+  compare('uses of an address', async () => usesOfAnAddress(edition), { await: rendered, placeholder: none });
   compare('uses of a password', async () => usesOfAPassword(edition), { await: none, secret: none });
 });

@@ -54,7 +54,11 @@ export const futureOf = ({ id, name, value }: Case, form: Form, prefix: string):
 
 export const lastResource = 'the end of the manifest';
 
-export const manifestOf = (common: string, cases: readonly Case[], futures: ReadonlyMap<Case, Future>): string =>
+export const manifestOf = (
+  common: string,
+  cases: readonly Case[],
+  futures: ReadonlyMap<Case, Future>,
+): string =>
   [
     common,
     ...cases.map(

@@ -17,7 +17,9 @@ export const waitingMessage = 'nothing else is left to do, waiting for';
 
 export const missingForOracle = (): string | undefined => {
   if (!puppetVersion) return 'puppet-agent';
-  return spawnSync('unshare', [...namespaces, 'true']).status === 0 ? undefined : 'the right to make namespaces';
+  return spawnSync('unshare', [...namespaces, 'true']).status === 0
+    ? undefined
+    : 'the right to make namespaces';
 };
 
 const policy = `
@@ -107,7 +109,7 @@ export class Oracle {
       color: 'false',
     };
     const args = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
-    const flags = ['--verbose', '--show_diff', '--no-report'];
+    const flags = ['--verbose', '--show_diff', '--trace', '--no-report'];
     return this.#script('recorder.rb', casesFile, ['apply', ...args, ...flags, manifestFile], onLine);
   }
 
@@ -129,7 +131,10 @@ export class Oracle {
       });
     }
     await once(child, 'close');
-    if (!existsSync(result)) throw new Error(`the whole run aborted:\n${log.slice(-8).join('\n').slice(-3_000)}`);
+    if (!existsSync(result)) {
+      const last = log.findLastIndex((line) => line.startsWith('Error: '));
+      throw new Error(`the whole run aborted:\n${log.slice(Math.max(last, 0)).slice(0, 30).join('\n')}`);
+    }
     return { ...(JSON.parse(readFileSync(result, 'utf8')) as T), log };
   }
 

@@ -24,6 +24,7 @@ class ParameterCases
     entry = TABLE['types'].fetch(type.name.to_s) { abort "types.yaml has no entry for the type #{type.name}: add one" }
     # Older releases of a module lack some parameters.
     entry = entry.merge('base' => entry['base'].select { |name, _| type.valid_parameter?(name.to_sym) })
+    @plain = build(type, entry, entry['base'])
     names = (type.allattrs - Puppet::Type.metaparams).map(&:to_s) + entry.fetch('metaparameters', [])
     names.uniq.each { |name| add_parameter(type, entry, name) }
     add(type, entry, "#{type.name} without a future", entry['base'], nil)
@@ -48,12 +49,12 @@ class ParameterCases
     return given.compact unless given.empty?
     # Only the tested parameter may contain the word that is tried as a secret.
     return JSON.parse(JSON.generate([others[name]]).gsub('plum', 'tangerine')) if others.key?(name)
-    return [build(type, entry, others).provider&.class&.name&.to_s].compact if name == 'provider'
+    return [@plain.provider&.class&.name&.to_s].compact if name == 'provider'
 
     declared = type.respond_to?(:type_definition) ? type.type_definition.attributes[name.to_sym][:type].to_s.scan(/'(.+?)'/).flatten : []
     keywords = type.attrclass(name.to_sym).value_collection.values.map(&:to_s).map { |word| { 'true' => true, 'false' => false }.fetch(word, word) }
     # A value that equals the default would hide that the parameter is ignored.
-    default = Array(build(type, entry, entry['base']).parameter(name.to_sym)&.value).join
+    default = Array(@plain.parameter(name.to_sym)&.value).join
     (declared + keywords + TABLE['values']).partition { |one| one.to_s != default }.flatten(1)
   end
 

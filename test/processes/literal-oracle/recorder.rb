@@ -99,7 +99,7 @@ module Recorder
         { ref: status.resource, failed: status.failed? || status.failed_to_restart? || false, skipped: status.skipped || false,
           effects: @effects[status.resource] + events, messages: status.events.map(&:message), reported: status.to_data_hash.to_s }
       end
-      File.write(RESULT, JSON.generate(resources: resources, before: @before, after: files))
+      File.write(RESULT, JSON.generate(resources: resources, before: @before, after: files, order: @effects.reject { |_, all| all.empty? }.keys))
     end
   end
 

@@ -36,4 +36,6 @@ chmod +x "$root/run/programs/crontab"
 cp "$(dirname "$0")/facts.yaml" "$root/etc/facter/facts.d/"
 # The provider of services looks at the name of the first process.
 ln -s /bin/sh "$root/run/programs/systemd"
+# Large catalogs otherwise spend much of their time in the garbage collector.
+export RUBY_GC_HEAP_FREE_SLOTS=1000000 RUBY_GC_{OLD,}MALLOC_LIMIT{,_MAX}=128000000
 PATH=/run/programs:/usr/sbin:/sbin:$PATH LANG=C.UTF-8 exec chroot "$root" systemd -c '"$@"; exit' sh "${@:2}"

@@ -5,7 +5,23 @@
 #   files:   files that exist before the run
 #   beside:  other resources of the case. before: the resource that the case's dependent requires
 
-values: [tangerine-$id, $dir/tangerine, '7', 7, true, 192.0.2.7, '10:30', 7/sec, '02:00:00:00:00:07', NEW, LOCAL, ASSURED, DE, srcip]
+values:
+  [
+    tangerine-$id,
+    $dir/tangerine,
+    '7',
+    7,
+    true,
+    192.0.2.7,
+    '10:30',
+    7/sec,
+    '02:00:00:00:00:07',
+    NEW,
+    LOCAL,
+    ASSURED,
+    DE,
+    srcip,
+  ]
 
 # Puppet's internal containers, and `resources`, which would purge the resources of other cases.
 omitted: [component, resources, stage, whit]
@@ -15,8 +31,9 @@ types:
   anchor: { base: {} }
   concat_file:
     base: { path: $dir/old, tag: $id }
-    beside: "concat_fragment { '$id a': target => '$id', content => '{\"a\":1}', order => 9; '$id b': target => '$id', content => '{\"b\":2}' }"
-    values: { owner|group: daemon, mode: '0640', backup: .bak, validate_cmd: /bin/true % tangerine, format: json }
+    beside: 'concat_fragment { ''$id a'': target => ''$id'', content => ''{"a":1}'', order => 9; ''$id b'': target => ''$id'', content => ''{"b":2}'' }'
+    values:
+      { owner|group: daemon, mode: '0640', backup: .bak, validate_cmd: /bin/true % tangerine, format: json }
     files: &old { old: "old\n" }
   concat_fragment:
     base: { target: $id, content: plum }
@@ -27,7 +44,13 @@ types:
     files: { old: old, other: other }
   cron:
     base: { ensure: present, command: /bin/echo plum, user: $id-user }
-    values: { minute|hour|weekday|month|monthday: ['1', '2'], special: daily, environment: [A=1, B=tangerine], target: $id-user }
+    values:
+      {
+        minute|hour|weekday|month|monthday: ['1', '2'],
+        special: daily,
+        environment: [A=1, B=tangerine],
+        target: $id-user,
+      }
   exec:
     base: { command: /bin/echo plum }
     beside: "<~ notify { 'refresh of $id': }"
@@ -59,7 +82,8 @@ types:
       checksum_value: 01d09d19c2139a46aebfb577780d123d7396e97201bc7ead210a2ebff8239dee
     with:
       target: { ensure: link, content: null }
-      source|recurse|recurselimit|max_files|ignore|purge|sourceselect|links: { ensure: directory, path: $dir/copy, content: null, recurse: true, source: [$dir/tree, $dir/more] }
+      source|recurse|recurselimit|max_files|ignore|purge|sourceselect|links:
+        { ensure: directory, path: $dir/copy, content: null, recurse: true, source: [$dir/tree, $dir/more] }
       checksum_value|source_permissions: { content: null, source: $dir/tree/a }
       force: { ensure: absent, path: $dir/tree, content: null }
       validate_replacement: { validate_cmd: /bin/true FILE, validate_replacement: FILE }
@@ -67,7 +91,12 @@ types:
   file_line:
     base: { path: $dir/old, line: host=plum }
     values: { match|after: ^first, encoding: iso-8859-1 }
-    with: { replace.*|multiple|match_for_absence: { match: ^first }, replace_all.*: { multiple: true }, append_on_no_match: { match: none } }
+    with:
+      {
+        replace.*|multiple|match_for_absence: { match: ^first },
+        replace_all.*: { multiple: true },
+        append_on_no_match: { match: none },
+      }
     files: { old: "first\nlast\n" }
   filebucket:
     base: { path: $dir/bucket }
@@ -170,12 +199,25 @@ types:
     values: { connect_settings: { PGHOST: tangerine } }
   postgresql_psql:
     base: { command: SELECT plum, psql_user: daemon, psql_group: daemon }
-    values: { connect_settings: { PGHOST: tangerine }, environment: [A=1, B=tangerine], search_path: [public, tangerine], cwd: $dir }
+    values:
+      {
+        connect_settings: { PGHOST: tangerine },
+        environment: [A=1, B=tangerine],
+        search_path: [public, tangerine],
+        cwd: $dir,
+      }
   postgresql_replication_slot: { base: { ensure: present }, values: { name: other_$id } }
   schedule:
     base: {}
     beside: "-> notify { 'scheduled by $id': schedule => '$id' }"
-    values: { name: $id, range: '0:00 - 23:59:59', period: never, weekday: [Mon, Tue, Wed, Thu, Fri, Sat, Sun], repeat: '7' }
+    values:
+      {
+        name: $id,
+        range: '0:00 - 23:59:59',
+        period: never,
+        weekday: [Mon, Tue, Wed, Thu, Fri, Sat, Sun],
+        repeat: '7',
+      }
   service:
     base: { ensure: running, provider: systemd }
     values: { restart|start|status|stop: /bin/true tangerine, path: [/bin, /etc] }
@@ -199,6 +241,15 @@ types:
     files: { logs/a.log: a, logs/b.log: longer }
   user:
     base: { ensure: present }
-    values: { uid: '7007', gid: daemon, groups: [bin, daemon], shell: /bin/sh, home: $dir/tangerine, expiry: '2040-01-01', purge_ssh_keys: [$dir/keys] }
+    values:
+      {
+        uid: '7007',
+        gid: daemon,
+        groups: [bin, daemon],
+        shell: /bin/sh,
+        home: $dir/tangerine,
+        expiry: '2040-01-01',
+        purge_ssh_keys: [$dir/keys],
+      }
     with: { purge_ssh_keys: { name: $id-user } }
     files: { keys: "ssh-rsa old stale-$id\n" }

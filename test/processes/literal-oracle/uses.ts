@@ -191,6 +191,7 @@ export const usesOfAnAddress = (edition: Edition): Group => ({
 });
 
 export const usesOfAPassword = (edition: Edition): Group => ({
-  common: 'define account(Variant[String, Sensitive[String]] $password) { file { $title: content => $password } }',
+  common:
+    'define account(Variant[String, Sensitive[String]] $password) { file { $title: content => $password } }',
   cases: casesOf(passwordUses, edition),
 });

@@ -20,17 +20,19 @@ export interface Recording {
   /** The files of each case. */
   readonly before: Readonly<Record<string, readonly string[]>>;
   readonly after: Readonly<Record<string, readonly string[]>>;
+  /** The references of the resources that were applied. */
+  readonly order: readonly string[];
   readonly log: readonly string[];
 }
 
 export type Verdict =
-  | { readonly kind: 'works' }
-  | { readonly kind: 'fails clearly' | 'wrong'; readonly reason: string };
+  { readonly kind: 'works' } | { readonly kind: 'fails clearly' | 'wrong'; readonly reason: string };
 
 export const owns = ({ id, resources }: Case, text: string): boolean =>
   text.includes(id) || resources?.test(text) === true;
 
-const resourcesOf = (one: Case, run: Recording): Resource[] => run.resources.filter(({ ref }) => owns(one, ref));
+const resourcesOf = (one: Case, run: Recording): Resource[] =>
+  run.resources.filter(({ ref }) => owns(one, ref));
 
 const isDependentApplied = ({ id }: Case, run: Recording): boolean =>
   run.resources.some(({ ref, skipped }) => ref === `Notify[after ${id}]` && !skipped);
@@ -60,6 +62,13 @@ const difference = (expected: readonly string[], actual: readonly string[]): str
     return index < 0;
   });
   return missing.length + extra.length === 0 ? undefined : JSON.stringify({ missing, extra });
+};
+
+/** The first resource that was applied at another place than with literal values. */
+export const firstMoved = (literal: Recording, run: Recording): string | undefined => {
+  const expected = literal.order.filter((ref) => run.order.includes(ref));
+  const actual = run.order.filter((ref) => literal.order.includes(ref));
+  return expected.find((ref, index) => ref !== actual[index]);
 };
 
 const wrong = (reason: string): Verdict => ({ kind: 'wrong', reason });
