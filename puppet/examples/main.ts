@@ -1,4 +1,4 @@
-/** `npm run example -- NAME` runs several Puppet agents on this machine, once each, with a cluster of three servers. */
+/** `npm run example -- NAME` runs several Puppet agents on this machine, once each, with a real cluster. */
 import { performance } from 'node:perf_hooks';
 import { puppetVersion } from '../../test/support/puppet-agents.ts';
 import { LiveTable } from './live-table.ts';
@@ -8,8 +8,9 @@ import { release } from './release.ts';
 import { rollingEtcd } from './rolling-etcd.ts';
 import { runExample } from './run-example.ts';
 import { examples } from './scenarios.ts';
+import { shop } from './shop.ts';
 
-const all = [...examples, release, rollingEtcd, patch];
+const all = [shop, ...examples, release, rollingEtcd, patch];
 
 const usage = (): string =>
   `npm run example -- NAME\n${all.map(({ name, title }) => `  ${name.padEnd(13)} ${title}`).join('\n')}\n`;
@@ -25,6 +26,11 @@ const main = async (): Promise<number> => {
   if (!puppetVersion) missing.unshift('puppet');
   if (missing.length > 0) {
     process.stderr.write(`this example needs programs that are not installed: ${missing.join(', ')}\n`);
+    return 1;
+  }
+  const lacking = 'missing' in example ? example.missing() : undefined;
+  if (lacking !== undefined) {
+    process.stderr.write(`this example needs ${lacking}\n`);
     return 1;
   }
   console.log(`${example.title} (Puppet ${puppetVersion})`);
