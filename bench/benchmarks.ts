@@ -64,6 +64,11 @@ export const benchmarks: readonly Benchmark[] = [
     run: () => import('./overload/main.ts'),
   },
   {
+    name: 'placeholders',
+    about: 'a large Puppet catalog with placeholders, and with literal values (--rounds, --against MODULE)',
+    run: () => import('./placeholders/main.ts'),
+  },
+  {
     name: 'plans',
     about:
       'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs)',
