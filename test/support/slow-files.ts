@@ -20,7 +20,7 @@ export const slowFiles: readonly string[] = [
   'monitoring/rules',
   'orchestration/api-reference',
   'orchestration/nets/{check,random}',
-  'orchestration/orchestrator/{approvals,plan-runs,plan-turns,plans,published-plans,schedules,turns}',
+  'orchestration/orchestrator/{approvals,gone-nodes,plan-runs,plan-turns,plans,published-plans,schedules,turns}',
   'orchestration/plans/check/{agreement,soundness}',
   'orchestration/plans/drawing/plan-net',
   'orchestration/plans/engine/runs',
