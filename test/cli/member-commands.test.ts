@@ -52,7 +52,7 @@ describe('member list', () => {
         'ID  NAME      STANDING  WANTED   REACHABLE  LAG  PEERS           AGENTS',
         '1   server-1  voter     voter    yes        0    127.0.0.1:7431  wss://127.0.0.1:7421',
         '2   server-2  leaving   removed  no         12   127.0.0.1:7432  wss://127.0.0.1:7422',
-        'server-1 is not receiving messages from server-2; other servers may be',
+        'server-1 is not receiving messages from server-2; the table shows only its view',
         '',
       ].join('\n'),
     );
@@ -488,6 +488,18 @@ describe("a number that is one server's id and part of another's name", () => {
 describe('member replace', () => {
   const lost = listOf([member(1), member(2), member(3, { reachable: false, lag: 70 })]);
   const after = listOf([member(1), member(2), member(6, { name: 'server-3' })]);
+
+  test('asks on a terminal before a repeated command replaces the running replacement', async () => {
+    const outcome = await runCommand(['member', 'replace', 'server-3'], {
+      ...here,
+      client: clientWith([after]),
+      typed: '\n',
+    });
+    expect(outcome).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/^server-3 is running[^]*Nothing was changed/),
+    });
+  });
 
   test('gives the new server the same name and address, and names the directory that is no longer used', async () => {
     const outcome = await runCommand(['member', 'replace', 'server-3'], {
