@@ -115,8 +115,6 @@ export class Load {
       ...loadProfile(this.#options.profile),
       ...(endpoints !== undefined && { endpoints }),
       name: `chaos-${name}`,
-      // The site's sealed values are not really encrypted.
-      asStored: true,
       connectTimeoutMs: 2_000,
       sessionGraceMs: 600_000,
       onStateChange: (state) => {
