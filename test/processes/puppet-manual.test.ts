@@ -51,14 +51,16 @@ const profile = `class profile {
 const specOf = (stubs: string): string => `require 'rspec-puppet'
 RSpec.configure { |config| config.module_path = "#{__dir__}/modules" }
 describe 'profile', type: :class do
+  let(:facts) { { os: { family: 'Debian', architecture: 'amd64' } } }
   context 'without stubs' do
-    let(:facts) { { os: { family: 'Debian', architecture: 'amd64' } } }
     it { is_expected.to compile.and_raise_error(/futurestore/) }
   end
   context 'with stubs' do
     ${stubs}
     it { is_expected.to compile.with_all_deps }
     it { is_expected.to contain_file('/lookup').with_content('192.0.2.7') }
+    it { is_expected.to contain_file('/await').with_content('192.0.2.7') }
+    it { is_expected.to contain_file('/placeholder').with_content('host=192.0.2.7') }
   end
 end`;
 
@@ -76,5 +78,5 @@ test('with the stubs, rspec-puppet compiles a profile without a relay', (context
     env,
     encoding: 'utf8',
   });
-  expect(stdout + stderr).toContain('3 examples, 0 failures');
+  expect(stdout + stderr).toContain('5 examples, 0 failures');
 });
