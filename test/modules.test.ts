@@ -203,7 +203,8 @@ const impure: readonly (readonly [string, RegExp])[] = [
   ['await', /\bawait\b(?!'|\()/],
   ['async', /\basync\b/],
   ['a promise', /\bnew Promise\b|\bPromise\./],
-  ['a clock', /\bDate\b|\bperformance\b/],
+  // Formatting a given time in UTC depends on neither the clock nor the time zone.
+  ['a clock', /\bDate\b(?!\(\w+\)\.toISOString\()|\bperformance\b/],
   ['randomness', /\bMath\.random\b|\brandomBytes\b|\brandomUUID\b|\bgetRandomValues\b/],
   ['a timer', /\bset(Timeout|Interval|Immediate)\b|\bqueueMicrotask\b|\bnextTick\b/],
   ['the process', /\bprocess\./],
@@ -262,7 +263,8 @@ describe('the modules', () => {
 
   test('are described in ARCHITECTURE.md, with the same imports', () => {
     const page = readFileSync(join(source, '..', 'ARCHITECTURE.md'), 'utf8');
-    const described = [...page.matchAll(/^\| `([\w/]+)` \|[^|]*\|([^|]*)\|$/gm)].map(
+    const table = page.slice(page.indexOf('## Modules'));
+    const described = [...table.matchAll(/^\| `([\w/]+)`(?: \(pure\))? \|([^|]*)\|$/gm)].map(
       ([, module = '', modules = '']) => [module, modules.trim()],
     );
     // Outside of protocol, the page says only of the modules that import nothing at all that they don't import protocol.
@@ -351,6 +353,9 @@ describe('the modules', () => {
       impure.filter(([, pattern]) => pattern.test(codeOf(code))).map(([what]) => what);
     expect(seen('const x = await y;')).toEqual(['await']);
     expect(seen('setTimeout(f, Date.now());')).toEqual(['a clock', 'a timer']);
+    expect(seen('new Date().toISOString()')).toEqual(['a clock']);
+    expect(seen('new Date(ms).getHours()')).toEqual(['a clock']);
+    expect(seen('new Date(ms).toISOString()')).toEqual([]);
     expect(seen('return new Promise(() => Math.random());')).toEqual(['a promise', 'randomness']);
     expect(seen("// await\nconst kind = 'await';")).toEqual([]);
   });

@@ -151,9 +151,11 @@ export class Engine implements PendingOwner, SubscriptionOwner {
         this.#scheduleFlush();
       },
       isAnswerDue: () => this.#outbox.isAnswerDue,
-      changed: (state) => {
-        this.#onStateChange(state);
+      stranded: () => {
+        // Subscribing needs a majority, so they are current again only if the server has one.
+        for (const one of this.#subscriptions) if (one.isCurrent) this.#restartSubscription(one);
       },
+      changed: (state) => this.#onStateChange(state),
     });
     const fail = (pending: Pending, error: FuturestoreError): void => {
       this.#cancelAtServer(pending);
@@ -208,7 +210,6 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const bytes = contentBytes(content);
     this.#checkAcceptable(bytes, content, options.signal);
     const pending = new PendingRequest(content, bytes, options, this.#environment.now(), this, convert);
-    if (options.sentIn !== undefined) this.#outbox.adopt(pending, options.sentIn);
     this.#pending.add(pending);
     this.#armDeadline(pending);
     this.#enqueue(pending);
@@ -544,8 +545,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const { subscription, request } = control;
     if (subscription !== undefined) {
       if (this.#subscriptionsByRequest.get(request.id) !== subscription) return;
-      if (body.kind === 'subscribed' && body.reset) this.rewinds.wasReset(subscription);
-      if (body.kind === 'subscribed') subscription.subscribed(body.position, body.reset);
+      if (body.kind === 'subscribed') this.rewinds.subscribed(subscription, body);
       else if (body.kind === 'failed') this.#retryOrFailSubscription(subscription, body.failure);
       return;
     }

@@ -255,6 +255,8 @@ export interface SnapshotReadPart {
   /** Index and term of the last log entry that the snapshot includes. */
   readonly index: number;
   readonly term: number;
+  /** How far cluster time is ahead of the servers' clocks; negative if it is behind. Absent below a minute. */
+  readonly timeAheadMs?: number;
 }
 
 export interface RevocationRecord {
@@ -344,7 +346,13 @@ export type AnswerBody =
       readonly restoreFloor?: number;
     }
   /** `reset`: the server cannot continue from the requested position, and sends the present state first. */
-  | { readonly kind: 'subscribed'; readonly position: Position; readonly reset: boolean }
+  | {
+      readonly kind: 'subscribed';
+      readonly position: Position;
+      readonly reset: boolean;
+      /** Level 14. Stands for the sensitive values that the subscription may see. Absent if it sees all. */
+      readonly visibility?: string;
+    }
   | { readonly kind: 'status'; readonly status: ClusterStatus }
   | { readonly kind: 'members'; readonly list: MemberList }
   | { readonly kind: 'member_changed'; readonly member: number }

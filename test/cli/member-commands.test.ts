@@ -52,7 +52,7 @@ describe('member list', () => {
         'ID  NAME      STANDING  WANTED   REACHABLE  LAG  PEERS           AGENTS',
         '1   server-1  voter     voter    yes        0    127.0.0.1:7431  wss://127.0.0.1:7421',
         '2   server-2  leaving   removed  no         12   127.0.0.1:7432  wss://127.0.0.1:7422',
-        'server-1 is not receiving messages from server-2; other servers may be',
+        'server-1 is not receiving messages from server-2; the table shows only its view',
         '',
       ].join('\n'),
     );
@@ -134,7 +134,7 @@ describe('member add', () => {
     const file = join(cluster, 'server-4', 'server.yaml');
     expect(outcome.stdout).toContain('server 4 (server-4) was added as a learner');
     expect(outcome.stdout).toContain(`\n  futurestore server --config ${file} --join\n`);
-    expect(outcome.stdout).toContain('\n  futurestore member promote 4\n');
+    expect(outcome.stdout).toContain('\n  futurestore member promote server-4\n');
     const configuration = readServerConfiguration(file);
     expect(configuration).toMatchObject({
       clusterId,
@@ -450,9 +450,56 @@ describe('member remove', () => {
   });
 });
 
+describe("a number that is one server's id and part of another's name", () => {
+  const replaced = listOf([
+    member(1),
+    member(4, { name: 'server-3' }),
+    member(5, { name: 'fs04.dc1.example.com' }),
+  ]);
+  const warning =
+    '4 is the id of server-3, so this command acts on server-3. For fs04.dc1.example.com, use its name.\n';
+  const remove = (who: string, typed?: string) =>
+    runCommand(['member', 'remove', who, '--no-wait'], {
+      client: clientWith([replaced], { removeMember: done }),
+      ...(typed !== undefined && { typed }),
+    });
+
+  test.each(['member remove', 'member replace', 'member promote', 'transfer-leader', 'drain'])(
+    '%s changes nothing on a terminal without a yes',
+    async (command) => {
+      const client = clientWith([replaced]);
+      const outcome = await runCommand([...command.split(' '), '4'], { ...here, client, typed: '\n' });
+      expect(outcome).toMatchObject({ code: 1, stderr: `${warning}Continue? [y/N] Nothing was changed.\n` });
+      expect(outcome.calls.map(([name]) => name).filter((name) => name !== 'close')).toEqual(['members']);
+    },
+  );
+
+  test('is the id after a yes, and in a script', async () => {
+    const stdout = 'server 4 (server-3) will be removed\n';
+    expect(await remove('4', 'y\n')).toMatchObject({ code: 0, stdout });
+    expect(await remove('4')).toMatchObject({ code: 0, stdout, stderr: warning });
+  });
+
+  test.each(['1', '5', 'server-3'])('%s needs no question', async (who) => {
+    expect(await remove(who, '\n')).toMatchObject({ code: 0, stderr: '' });
+  });
+});
+
 describe('member replace', () => {
   const lost = listOf([member(1), member(2), member(3, { reachable: false, lag: 70 })]);
   const after = listOf([member(1), member(2), member(6, { name: 'server-3' })]);
+
+  test('asks on a terminal before a repeated command replaces the running replacement', async () => {
+    const outcome = await runCommand(['member', 'replace', 'server-3'], {
+      ...here,
+      client: clientWith([after]),
+      typed: '\n',
+    });
+    expect(outcome).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/^server-3 is running[^]*Nothing was changed/),
+    });
+  });
 
   test('gives the new server the same name and address, and names the directory that is no longer used', async () => {
     const outcome = await runCommand(['member', 'replace', 'server-3'], {

@@ -79,6 +79,18 @@ const following = async (options?: ConstructorParameters<typeof Rig>[0]): Promis
 
 describe('a mirror', () => {
   // Promise: mirrors
+  test('is not current while it stays with a server that has sent it away', async () => {
+    const rig = await following();
+    rig.server.silent = true;
+    rig.server.connection.sendFrame({ goaway: { graceMs: 500, reason: 'no majority' } });
+    await rig.world.advance(4_000);
+    expect([rig.client.state.kind, rig.mirror.state?.isCurrent]).toEqual(['connected', false]);
+    await rig.accept({ revision: 1 });
+    await rig.push(1, [], { caughtUp: true });
+    expect(rig.mirror.state?.isCurrent).toBe(true);
+  });
+
+  // Promise: mirrors
   test('shows nothing of a catch-up or of a split batch until it is complete', async () => {
     const rig = new Rig();
     void rig.consume();

@@ -59,7 +59,7 @@ export interface HistoryError {
 }
 
 interface Asked {
-  /** The client, for messages only. Operations are ordered by their call and return times alone. */
+  /** Requests with the same number are sent by one client. */
   readonly client: number;
   /** In virtual time, or in real time if the processes are real. */
   readonly callMs: number;
@@ -67,6 +67,8 @@ interface Asked {
   readonly returnMs?: number | undefined;
   /** The relay that was asked. Absent: the program used the library. */
   readonly relay?: string;
+  /** A server may have refused it temporarily, so that the client sent it again after later requests. */
+  readonly mayBeDeferred?: boolean;
 }
 
 /** One write, one linearizable read, or a batch of writes that happen together or not at all. */
@@ -106,6 +108,11 @@ export interface HistoryRead extends Asked {
   readonly how: 'list' | 'stale get' | 'cached get' | 'cached await';
   readonly returnMs: number;
   readonly output: readonly HistoryFuture[];
+  /** A listing's pattern. Absent: all keys. */
+  readonly pattern?: string;
+  /** A listing's page covers the keys after `after`, up to and including `next`. Absent: no bound. */
+  readonly after?: string | undefined;
+  readonly next?: string | undefined;
 }
 
 export interface HistoryAwait extends Asked {
@@ -136,6 +143,8 @@ interface Reader {
   readonly client: number;
   readonly patterns: readonly string[];
   readonly callMs: number;
+  /** What a narrow link adds to the time that a message is under way. */
+  readonly linkMs?: number;
   /** When the program stopped reading. */
   readonly endMs?: number;
 }
@@ -163,17 +172,25 @@ export interface HistoryMirror extends Reader {
   readonly states: readonly HistoryMirrorState[];
 }
 
-/** A claim that was reported as won. No program of a history deletes a claimed key. */
+/** A claim that was reported as won. Only its holder deletes a claimed key. */
 export interface HistoryClaim extends Asked {
   readonly kind: 'claim';
   readonly key: string;
   readonly name: string;
-  readonly ttlMs: number;
+  readonly ttlMs: number | undefined;
   readonly returnMs: number;
   readonly generation?: number | undefined;
   readonly validForMs?: number | undefined;
   /** Only if it is by the history's clock. Unlike `validForMs`, it stays exact if the program is slow to take the answer. */
   readonly validUntilMs?: number | undefined;
+}
+
+/** A holder stops relying on its claim, and asks to delete the key. */
+export interface HistoryRelease {
+  readonly kind: 'release';
+  readonly key: string;
+  readonly name: string;
+  readonly callMs: number;
 }
 
 /** A program that has declared a tied future, which nobody settles. Reads of the key show whether it was reported as lost. */
@@ -226,6 +243,7 @@ export type HistoryRecord =
   | HistorySubscription
   | HistoryMirror
   | HistoryClaim
+  | HistoryRelease
   | HistoryProducer
   | HistoryFault
   | HistoryRestore

@@ -7,9 +7,12 @@ import {
   cached,
   caughtUp,
   deleted,
+  deletion,
   event,
+  expiry,
   fault,
   got,
+  listed,
   mirror,
   put,
   putBoth,
@@ -19,6 +22,7 @@ import {
   rested,
   staleGet,
   subscription,
+  substitute,
   tolerances,
   value,
   won,
@@ -44,7 +48,17 @@ const afresh = (generation: number, revision: number): ReturnType<typeof value> 
 const flood = Array.from({ length: 200 }, (_, at) => value('b', at + 2, at + 4));
 const lastOfA = value('a', 3, 204);
 const flooded: History = [...writes, ...flood.map((one, at) => put(30 + 2 * at, one)), put(500, lastOfA)];
-const floodEvents = flood.map((one) => event(600, one));
+const floodEvents = flood.map((one, at) => event(600 + at, one));
+const lateReader = subscription(25, [event(26, b2), event(26, a3), ...floodEvents, caughtUp(800, 203)]);
+
+/** Writes that are all answered at 50. */
+const pipelined = (...sent: readonly ReturnType<typeof put>[]): History =>
+  sent.map((write) => ({ ...write, returnMs: 50 }));
+const refused = { ...put(20, a3), output: { error: 'QUOTA_EXCEEDED' } };
+
+const nextLease = value('a', 2, 2, 1000);
+const endless = { ...won(0, 'db1', 1), ttlMs: undefined, validForMs: undefined };
+const released = (callMs: number): History[number] => ({ kind: 'release', key: 'lock', name: 'db1', callMs });
 
 const living = { kind: 'producer', key: 'a', graceMs: 5000, awayMs: 1000 } as const;
 const dead = { ...living, diedMs: 0 };
@@ -73,6 +87,12 @@ const cases: Readonly<
   Record<Rule, readonly (readonly [title: string, correct: History, corrupted: History])[]>
 > = {
   linearizable: [
+    ['an acknowledged write is lost', [...writes, got(30, a3)], [...writes, got(30, { key: 'a' })]],
+    [
+      'a refused write takes effect',
+      [put(0, a1), refused, got(30, a1), got(40, a1)],
+      [put(0, a1), refused, got(30, a3)],
+    ],
     ['a read misses an acknowledged write', [...writes, got(30, a3)], [...writes, got(30, a1)]],
     [
       'a relay does not mark an old answer',
@@ -88,6 +108,44 @@ const cases: Readonly<
       'a snapshot lacks an acknowledged write',
       [...restored, put(200, afresh(900, 1000)), got(210, afresh(900, 1000))],
       [...restored, got(200, { key: 'b' })],
+    ],
+  ],
+  'writes keep their order': [
+    [
+      'two writes of a key are swapped',
+      pipelined(put(0, a1), put(10, a3)),
+      pipelined(put(0, a3), put(10, a1)),
+    ],
+    [
+      'writes of two keys are swapped, and are of one client',
+      pipelined({ ...put(0, b2), client: 2 }, put(10, a1), put(20, a3)),
+      pipelined(put(0, b2), put(10, a1), put(20, a3)),
+    ],
+    [
+      'a write is overtaken that no server has refused',
+      pipelined({ ...put(0, b2), mayBeDeferred: true }, put(10, a1), put(20, a3)),
+      pipelined(put(0, b2), { ...put(10, a1), mayBeDeferred: true }, put(20, a3)),
+    ],
+  ],
+  'complete listings': [
+    ['a value is outdated', [...writes, listed(20, [a1, b2])], [...writes, listed(30, [a1, b2])]],
+    ['a key is omitted', [...writes, listed(10, [a1])], [...writes, listed(15, [a1])]],
+    [
+      'a deleted key is listed',
+      [...writes, deleted(30, 'b', 4), listed(40, [a3])],
+      [...writes, deleted(30, 'b', 4), listed(40, [a3, b2])],
+    ],
+    ['half of a batch is shown', [...batched, listed(30, [a4, b4])], [...batched, listed(30, [a3, b4])]],
+    [
+      'a key falls between two pages',
+      [...writes, listed(30, [a3], { next: 'a' }), listed(40, [b2], { after: 'a' })],
+      [...writes, listed(30, [a3], { next: 'b' }), listed(40, [], { after: 'b' })],
+    ],
+    ['keys are out of order', [...writes, listed(30, [a3, b2])], [...writes, listed(30, [b2, a3])]],
+    [
+      'a key does not match',
+      [...writes, listed(30, [b2], { pattern: 'b' })],
+      [...writes, listed(30, [a3, b2], { pattern: 'b' })],
     ],
   ],
   'settled once': [
@@ -117,9 +175,63 @@ const cases: Readonly<
     ],
   ],
   'only written values': [
+    [
+      'a value is shown that the same cluster has refused',
+      [
+        put(0, a1),
+        { ...refused, returnMs: 200 },
+        staleGet(30, a3),
+        restore({ saveMs: 15, revision: 1, lostMs: 100 }),
+      ],
+      [
+        put(0, a1),
+        { ...refused, returnMs: 90 },
+        staleGet(30, a3),
+        restore({ saveMs: 15, revision: 1, lostMs: 100 }),
+      ],
+    ],
     ['a value is shown before it is written', [...writes, staleGet(30, a3)], [...writes, staleGet(5, a3)]],
   ],
+  'only requested deletions': [
+    [
+      'nobody has deleted the key',
+      [...writes, deleted(30, 'b', 4), subscription(0, [deletion(31, 'b', 4)], ['b'])],
+      [...writes, subscription(0, [deletion(31, 'b', 4)], ['b'])],
+    ],
+    [
+      'a deletion is reported before its request',
+      [...writes, deleted(30, 'b', 4), subscription(0, [deletion(31, 'b', 4)], ['b'])],
+      [...writes, deleted(40, 'b', 4), subscription(0, [deletion(31, 'b', 4)], ['b'])],
+    ],
+  ],
+  'no early expiry': [
+    [
+      'the value was replaced in time',
+      [put(0, lease), put(1100, nextLease), subscription(0, [expiry(1500, lease)])],
+      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1500, lease)])],
+    ],
+    [
+      'its replacement is still valid',
+      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1900, lease)])],
+      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1800, lease)])],
+    ],
+    [
+      'the TTL has not ended',
+      [put(0, lease), subscription(0, [expiry(1000, lease)])],
+      [put(0, lease), subscription(0, [expiry(900, lease)])],
+    ],
+    [
+      'the value has no TTL',
+      [put(0, lease), subscription(0, [expiry(1000, value('a', 1, 2))])],
+      [put(0, a1), subscription(0, [expiry(1000, value('a', 1, 2))])],
+    ],
+  ],
   'no expired values': [
+    [
+      'it is later than a narrow link explains',
+      [put(0, lease), { ...subscription(0, [event(2100, lease)]), linkMs: 1000 }],
+      [put(0, lease), { ...subscription(0, [event(2300, lease)]), linkMs: 1000 }],
+    ],
     ['a cache serves it', [put(0, lease), cached(900, lease)], [put(0, lease), cached(1200, lease)]],
     [
       'a slow reader gets it',
@@ -154,6 +266,16 @@ const cases: Readonly<
   ],
   'awaits for many': [
     [
+      'one of two values is outdated',
+      [...batched, awaited(40, [a4, b4], { atLeast: 2 })],
+      [...batched, awaited(40, [a3, b4], { atLeast: 2 })],
+    ],
+    [
+      'both values are outdated',
+      [...batched, awaited(30, [a3, b2], { atLeast: 2 })],
+      [...batched, awaited(40, [a3, b2], { atLeast: 2 })],
+    ],
+    [
       'a key with a value is omitted',
       [...writes, awaited(5, [a1], { isMany: true })],
       [...writes, awaited(30, [a3], { isMany: true })],
@@ -182,6 +304,30 @@ const cases: Readonly<
     ],
   ],
   'subscription order': [
+    [
+      'a later version takes the place of a value that is still valid',
+      [
+        put(0, lease),
+        put(500, nextLease),
+        subscription(0, [substitute(1000, lease, nextLease), caughtUp(1000, 1)]),
+      ],
+      [put(0, lease), put(500, nextLease), subscription(0, [substitute(900, lease, nextLease)])],
+    ],
+    [
+      'a key goes back after a later version',
+      [
+        put(0, lease),
+        put(500, nextLease),
+        put(600, a4),
+        subscription(0, [substitute(1000, lease, a4), event(1001, a4)]),
+      ],
+      [
+        put(0, lease),
+        put(500, nextLease),
+        put(600, a4),
+        subscription(0, [substitute(1000, lease, a4), event(1001, nextLease)]),
+      ],
+    ],
     [
       'changes are swapped',
       [...writes, subscription(30, [event(31, b2), event(32, a3)])],
@@ -228,7 +374,32 @@ const cases: Readonly<
       [...writes, deleted(40, 'b', 4), subscription(30, [event(31, a3), caughtUp(32, 3)])],
     ],
   ],
+  'one revision at caught_up': [
+    [
+      'the reader has half of a batch, whose other half was replaced',
+      [
+        ...batched,
+        put(35, value('a', 4, 5)),
+        subscription(25, [event(26, b2), event(26, a3), event(40, a4), event(40, b4), caughtUp(41, 4)]),
+      ],
+      [
+        ...batched,
+        put(35, value('a', 4, 5)),
+        subscription(25, [event(26, b2), event(26, a3), event(40, b4), caughtUp(41, 4)]),
+      ],
+    ],
+    [
+      'a value is ahead of the position',
+      [...writes, subscription(15, [event(30, b2), event(30, a3), caughtUp(31, 3)])],
+      [...writes, subscription(15, [event(30, b2), event(30, a3), caughtUp(31, 2)])],
+    ],
+  ],
   'caught_up arrives': [
+    [
+      'no fault has interrupted the reader',
+      [...flooded, fault(695, 700, false), lateReader],
+      [...flooded, fault(0, 5, false), lateReader],
+    ],
     [
       'a slow reader gets only changes',
       [...flooded, subscription(25, [event(26, b2), event(26, a3), caughtUp(26, 3), ...floodEvents])],
@@ -357,6 +528,11 @@ const cases: Readonly<
   ],
   'one claim holder': [
     [
+      'a second one wins before the release',
+      [endless, released(5000), won(6000, 'db2', 2)],
+      [endless, released(7000), won(6000, 'db2', 2)],
+    ],
+    [
       'a second one wins too early',
       [won(0, 'db1', 1), won(1000, 'db2', 2)],
       [won(0, 'db1', 1), won(900, 'db2', 2)],
@@ -372,6 +548,11 @@ const cases: Readonly<
     ['it is valid beyond its TTL', [won(0, 'db1', 1)], [{ ...won(0, 'db1', 1), validForMs: 1001 }]],
   ],
   'fencing numbers grow': [
+    [
+      'a former holder wins with its old number',
+      [won(0, 'db1', 1), won(2000, 'db2', 2), won(4000, 'db1', 3)],
+      [won(0, 'db1', 1), won(2000, 'db2', 2), won(4000, 'db1', 1)],
+    ],
     [
       'a number is used again after a restore',
       [...restored, won(50, 'db1', 5), won(200, 'db2', 900)],

@@ -6,6 +6,7 @@
 import type { LivenessPlan } from './liveness/plan.ts';
 import type { Outage } from './producers/plan.ts';
 import type { ReadersPlan } from './readers/plan.ts';
+import type { ClockTrouble } from './wrong-clocks.ts';
 
 /**
  * A server, by its id or by its role when the fault begins. `newest` is the one that was added last, `damaged` one whose data
@@ -278,6 +279,8 @@ export type Workload =
 /** A plan that the operator starts once, at a set time, and lets run to its end. */
 export interface ScriptedRun {
   readonly atMs: number;
+  /** How long its maintenance window stays open. Absent: it has none. */
+  readonly windowMs?: number;
   /** As in a plan file. Each step targets all nodes. */
   readonly steps: readonly Readonly<Record<string, unknown>>[];
 }
@@ -400,6 +403,9 @@ export interface Plan {
   readonly outages?: readonly Outage[];
   /** Whether the run is followed by the run for producers of the same seed. */
   readonly hasProducersSequel?: true;
+  /** With it, the run is that of wrong-clocks.ts. */
+  readonly clockTroubles?: readonly ClockTrouble[];
+  readonly hasClocksSequel?: true;
   /** When a producer dies, which must be reported after the healing. */
   readonly producerDiesAtMs?: number;
   /** Nodes that take turns: see turn-takers.ts. */

@@ -88,11 +88,7 @@ export interface FuturesClient {
     key: string,
     options: RequestOptions & { readonly as?: string; readonly ttlMs?: number },
   ): Promise<Claim>;
-  /** `sentIn`: the session in which this write has already been sent to a server. */
-  batch(
-    operations: readonly Operation[],
-    options: RequestOptions & { readonly sentIn?: string },
-  ): Promise<WriteResult>;
+  batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
   /** `sealedFor`: the readers who can decrypt the value, as node names or selectors such as role=web. */
   resolveSealed(
     operation: Resolve,
@@ -113,10 +109,11 @@ export interface FuturesClient {
   identify?(): Promise<string | undefined>;
   /** Relay only: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */
   turn?(body: Readonly<Record<string, unknown>>, options: AwaitOptions): Promise<unknown>;
+  /** Through a relay, `state` takes the place of `isCurrent`. */
   subscribe(
     patterns: readonly string[],
     options: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },
-  ): AsyncIterable<SubscriptionEvent>;
+  ): AsyncIterable<SubscriptionEvent> & { readonly isCurrent?: boolean };
   /** Never with local expiry: an outage must not empty synced files, and a relay does not report cluster time. */
   mirror(
     patterns: readonly string[],

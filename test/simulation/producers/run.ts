@@ -78,6 +78,12 @@ class Outages {
         await this.#sleep(forMs);
         peers.unblockAll();
         return record(beginMs, electionMs);
+      case 'all disks hung':
+        for (const { disk } of machines) disk.hungUntilMs = beginMs + graceMs + forMs;
+        // Servers notice a hung disk only when they write.
+        this.#producers.startWrite();
+        await this.#sleep(graceMs + forMs);
+        return record(beginMs, electionMs);
       case 'all servers down':
         for (const machine of machines) machine.crash({ silent: false, keepSome: true });
         agentNetwork.unblockAll();

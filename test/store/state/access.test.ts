@@ -231,6 +231,37 @@ describe('a revocation', () => {
     expect(cluster.copy().digest()).toBe(cluster.store.digest());
   });
 
+  test('that has ended changes no result, and the records of such revocations are bounded', () => {
+    const named = (name: string): Revocation => ({ kind: 'principal', realm: 'puppet', name });
+    // Loaded as records, because each command would rebuild the index of all revocations.
+    cluster.revoke(named('n0000'), startMs + 1000);
+    const records = cluster.store.takeStateWrites().flatMap(({ key, value = new Uint8Array() }) =>
+      Array.from({ length: key.startsWith('r/') ? 4096 : 1 }, (_, at) => {
+        const renamed = (text: string): string => text.replace('n0000', `n${1000 + at}`);
+        return {
+          key: renamed(key),
+          value: Buffer.from(renamed(Buffer.from(value).toString('latin1')), 'latin1'),
+        };
+      }),
+    );
+    const store = new Store({ clusterId: cluster.store.clusterId });
+    store.load(records);
+    store.finishLoad();
+    Object.assign(cluster, { store });
+    expect(cluster.revoke(named('late'))).toMatchObject({ failure: { code: 'LIMIT_EXCEEDED' } });
+    cluster.later(1000);
+    expect(cluster.revoke(named('late'), startMs + 2000)).toMatchObject({ unchanged: false });
+    cluster.store.takeStateWrites();
+    cluster.later(1000);
+    expect(cluster.restore(named('late'))).toMatchObject({ unchanged: true });
+    const dropped = cluster.store
+      .takeStateWrites()
+      .filter(({ key, value }) => key.startsWith('r/') && !value);
+    // The one that was taken back, and one of those that ended first.
+    expect(dropped).toHaveLength(2);
+    expect(cluster.store.access?.revocations).toEqual([]);
+  });
+
   test('repeated unchanged has no effect and takes no revision', () => {
     const alices: Revocation = { kind: 'principal', realm: 'puppet', name: 'alice' };
     cluster.revoke(alices);
