@@ -175,6 +175,7 @@ export interface StartOptions {
   /** With an empty disk, the server waits until it is added. */
   readonly join?: boolean;
   readonly foundWith?: FoundWith;
+  readonly catchUpTime?: boolean;
   readonly filePolicies?: () => PolicyDocument;
   /** The members in its configuration file. Default: the first members of the cluster, and the server itself. */
   readonly file?: readonly number[];
@@ -236,7 +237,7 @@ export class ServerCluster {
 
   async start(
     id: number,
-    { join = false, foundWith = 'majority', file, filePolicies }: StartOptions = {},
+    { join = false, foundWith = 'majority', file, filePolicies, catchUpTime }: StartOptions = {},
   ): Promise<void> {
     const disk = this.disks.get(id) ?? new MemoryDisk();
     this.disks.set(id, disk);
@@ -254,6 +255,7 @@ export class ServerCluster {
       members: [...named].map((member) => describeMember(member)),
       join,
       foundWith,
+      catchUpTime,
       ...(filePolicies && { filePolicies }),
       sharesCaWithClients: () => this.#options.sharesCaWithClients === true,
       version: 'test',
