@@ -119,7 +119,13 @@ module Recorder
     def evaluate(resource)
       Recorder.report = transaction.report if transaction.catalog.host_config?
       Recorder.during(resource) do
-        resource.eachparameter { |one| Recorder.effect("has #{one.name} #{Recorder.plain(one.value)}") unless one.metaparam? }
+        resource.eachparameter do |one|
+          next if one.metaparam?
+
+          text = "has #{one.name} #{Recorder.plain(one.value)}"
+          # With ensure_newline, concat modifies its fragments' strings when it builds the file. That file is compared exactly.
+          Recorder.effect(resource.type == :concat_fragment ? text.chomp : text)
+        end
         super
       end
     end
