@@ -19,6 +19,7 @@ import { assertHoldsEndForReasons } from './hold-checks.ts';
 import { nextChain, rerunsInARow } from './loops.ts';
 import { completedState, draftOfLastRun, isStateBehind, nextState, type MayRead } from './next-state.ts';
 import type { Rerun } from './node-state.ts';
+import { awaitsDraft } from './node-status.ts';
 import { busyUntilMs, isInactive, isRerunning } from './puppet-runs.ts';
 import { recordWrite, type Question } from './records.ts';
 import type { RerunSite, SiteNode, StoredDraft } from './site.ts';
@@ -198,6 +199,7 @@ const stateWriteOf = (
 const isAtRest = (status: RerunStatus | undefined): boolean =>
   status === undefined ||
   ((status.status === 'current' || status.status === 'held') &&
+    !awaitsDraft(status) &&
     status.need === undefined &&
     status.outdatedSinceMs === undefined &&
     status.requests === undefined);

@@ -24,6 +24,9 @@ import { status, type NeededRerun, type RerunStatus } from './rerun-status.ts';
 const lostAttemptsMax = 3;
 const lostRetryMs = 5 * 60_000;
 
+/** The compiler's relay may reconnect later than the node's, so a run's inputs can arrive after its result. */
+const lateDraftMs = 15_000;
+
 const current = status('current', '');
 
 const holdTexts = {
@@ -227,6 +230,15 @@ const statusFromInputs = (subject: Subject, audiences: Audiences): RerunStatus =
   return status('loop', `stopped, because this change keeps repeating: ${causesText(looping)}`);
 };
 
+const unrecordedStatus = (runAtMs: number, nowMs: number): RerunStatus => {
+  const untilMs = runAtMs + lateDraftMs;
+  return status('unrecorded', holdTexts.unrecorded, untilMs > nowMs ? untilMs : undefined);
+};
+
+/** Whether the inputs of the node's last run may still arrive. */
+export const awaitsDraft = ({ code, untilMs }: RerunStatus): boolean =>
+  code === 'unrecorded' && untilMs !== undefined;
+
 /** Undefined if the node has reported no full agent run. */
 export const nodeStatus = (
   site: RerunSite,
@@ -241,7 +253,8 @@ export const nodeStatus = (
       'recording',
       "its last Puppet run is not processed yet: if this lasts, see the leader's log",
     );
-  if (state === undefined) return node.lastRun && status('unrecorded', holdTexts.unrecorded);
+  if (state === undefined) return node.lastRun && unrecordedStatus(node.lastRun.atMs, nowMs);
+  if (state.hold === 'unrecorded') return unrecordedStatus(state.run.atMs, nowMs);
   if (state.hold !== undefined) return status(state.hold, holdTexts[state.hold]);
   const findings = findingsOf(site, node);
   const found = statusFromInputs({ site, node, state, findings, nowMs }, audiences);

@@ -9,6 +9,7 @@
 import type { Future, Operation } from '../../protocol/index.ts';
 import { rerunQuestionKey, rerunQueueRequestKey } from '../../protocol/keys/index.ts';
 import { nodeNamesText, outcomeText, producersMax, rerunWaitWrite, type RerunWait } from '../plans/index.ts';
+import { awaitsDraft } from './node-status.ts';
 import type { OpenWait } from './plan-runs.ts';
 import { isInactive, isVanished } from './puppet-runs.ts';
 import type { StoredNode } from './queue-check.ts';
@@ -157,6 +158,7 @@ const obstacleOf = (node: SiteNode, status: RerunStatus | undefined): string | u
   // A run in progress can end any hold.
   if (node.isOffline !== true && node.runs.some(({ isRunning }) => isRunning)) return undefined;
   if (status === undefined) return 'has reported no Puppet run with inputs';
+  if (awaitsDraft(status)) return undefined;
   if (status.status === 'held') return `is held (${status.code}): ${status.detail}`;
   return status.status === 'current'
     ? 'is not due for a rerun, but its last Puppet run has not applied the present inputs: run it'

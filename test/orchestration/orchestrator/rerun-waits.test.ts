@@ -123,6 +123,22 @@ test('it waits for a Puppet run that the producer has started', async () => {
   expect(site.ordered).toEqual(['proxy/auto-rerun']);
 });
 
+test.each([
+  ['arrive after its result', { outcome: 'ok' }],
+  ['never arrive', { outcome: 'failed', cause: expect.stringContaining('proxy is held (unrecorded)') }],
+])("it gives the inputs of a consumer's run some time, if they %s", async (_, expected) => {
+  await begin();
+  await site.add({ proxy: { reads: ['nodes/web3/out/port'] } });
+  await site.plans.write([
+    record('nodes/proxy/runs/late', { outcome: 'changed', catalog: { uuid: 'late' }, inputs: [] }),
+  ]);
+  await site.start(wait('from: web3, consumers: proxy'));
+  expect(await result(5000)).toBeUndefined();
+  if (expected.outcome === 'ok')
+    await site.plans.write([record('reruns/drafts/proxy/late', { complete: true, inputs: [] })]);
+  expect(await result()).toMatchObject(expected);
+});
+
 test('only named consumers are rerun for a crowded input', async () => {
   await begin({ consumers_max: 1 });
   site.manifests.set('web3', { exports: 4 });
