@@ -20,6 +20,7 @@ import {
   reset,
   restore,
   rested,
+  staleExpiry,
   staleGet,
   subscription,
   substitute,
@@ -209,6 +210,11 @@ const cases: Readonly<
       'the value was replaced in time',
       [put(0, lease), put(1100, nextLease), subscription(0, [expiry(1500, lease)])],
       [put(0, lease), put(900, nextLease), subscription(0, [expiry(1500, lease)])],
+    ],
+    [
+      'a stale read may miss the replacement, but not shorten the TTL',
+      [put(0, lease), put(500, nextLease), staleExpiry(1200, lease)],
+      [put(0, lease), put(500, nextLease), staleExpiry(700, lease)],
     ],
     [
       'its replacement is still valid',

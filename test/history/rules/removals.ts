@@ -56,7 +56,9 @@ const checkExpired = (
   let version = timeline.upTo(key, revision);
   // An expiry gets a revision of its own, some time after the TTL has ended.
   if (version?.state === 'expired') version = timeline.upTo(key, revision - 1);
-  const endMs = aliveUntilMs(timeline, version, evidence.tolerances.earlySlackMs, atMs);
+  // A stale read need not know of any later write, so only the version's own TTL counts.
+  const isStale = sighting.source.kind === 'read' && sighting.source.how === 'stale get';
+  const endMs = aliveUntilMs(timeline, version, evidence.tolerances.earlySlackMs, isStale ? -Infinity : atMs);
   if (endMs === undefined) findings.undecided(rule);
   else if (endMs <= atMs) findings.judged(rule);
   else if (evidence.mayHaveUnseen(key, atMs)) findings.undecided(rule);

@@ -111,6 +111,11 @@ export const got = (callMs: number, shown: Shown): HistoryOperation => ({
   output: futureOf(shown).seen,
 });
 
+export const staleExpiry = (callMs: number, shown: Value): HistoryRead => {
+  const event = expiry(callMs, shown);
+  return { ...staleGet(callMs, shown), output: event.kind === 'future' ? [event] : [] };
+};
+
 export const staleGet = (callMs: number, shown: Value): HistoryRead => ({
   ...asked(callMs),
   kind: 'read',
