@@ -1,7 +1,7 @@
 /**
  * Decides what a reader gets for a value whose TTL has ended while it waited in the buffer.
  *
- * The reader must not get the value. Nor may it be told that the key has expired, unless a later change shows that: the key may have been
+ * The reader must not get the value. Nor may the key be reported as expired, unless a later change shows that: the key may have been
  * renewed or replaced. So the change is skipped, and the reader has no complete state until it takes the key's next change. There always is
  * one, because an expiry is a change too.
  */

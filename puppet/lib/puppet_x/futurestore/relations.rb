@@ -14,7 +14,7 @@ module PuppetX
         @sources = {}.compare_by_identity
       end
 
-      # Whoever copies a local file relies on manifest order, which a file that waits does not keep.
+      # A resource that copies a local file relies on manifest order, which a file that waits does not keep.
       # @yieldparam file [Puppet::Type] a file with a future, whenever a `source` that names it is read
       def watch_sources(&on_read)
         files = @run.preparation.late.map(&:resource).select { |one| one.type == :file }.to_h { |one| [one[:path], one] }
