@@ -95,7 +95,7 @@ const backupsIn = (
   symlinkSync('my nas', join(directory, 'link'));
   writeFileSync(
     join(directory, 'fstab'),
-    `/dev/a / ext4 defaults\n${fstab.replace('NAS', `${directory}/my\\040nas`)}\n`,
+    `/dev/a / ext4 defaults\n${fstab.replace('NAS', `${directory}/my\\040nas`).replace('LINK', `${directory}/link`)}\n`,
   );
   return new BackupDirectory(
     join(directory, path),
@@ -109,6 +109,7 @@ test.each([
   ['my nas/backups/futurestore', '', 'my nas/backups does not exist'],
   ['my nas/futurestore', 'host:/a NAS nfs nofail 0 0', 'my nas is not mounted'],
   ['link/futurestore', 'host:/a NAS nfs', 'my nas is not mounted'],
+  ['link/futurestore', 'host:/a LINK nfs', 'my nas is not mounted'],
   ['my nas', '  host:/a\tNAS/\tnfs', 'my nas/ is not mounted'],
 ])('%s is refused while its share is not mounted', async (path, fstab, problem) => {
   await expect(backupsIn(path, fstab).prepare()).rejects.toThrow(problem);

@@ -59,9 +59,12 @@ export class BackupDirectory {
       resolveLinks(this.#path),
       resolveLinks(this.#dataDirectory),
     ]);
-    const fstabMountPoints = mountPointsIn(await readFile(this.#fstab, 'utf8').catch(() => ''));
+    const listed = mountPointsIn(await readFile(this.#fstab, 'utf8').catch(() => ''));
+    // Resolving the links of other mount points could hang on a dead share.
+    const onOwnPath = listed.filter((mountPoint) => isWithin(this.#path, mountPoint));
+    const resolved = await Promise.all(onOwnPath.map(resolveLinks));
     // Every mount point above the backup directory must be mounted. Those above the data directory are in use, and need no check.
-    const mountPointsToCheck = [...fstabMountPoints, this.#lastMountPoint].filter(
+    const mountPointsToCheck = [...listed, ...resolved, this.#lastMountPoint].filter(
       (mountPoint) => isWithin(backupPath, mountPoint) && !isWithin(dataPath, mountPoint),
     );
     for (const mountPoint of mountPointsToCheck)
