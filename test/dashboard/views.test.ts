@@ -437,6 +437,17 @@ test('The state of an unchanged node without runs is reused', () => {
   expect(nodesSnapshot(facts, first).sorted[0]).toBe(first.sorted[0]);
 });
 
+test('a node whose records remain is listed only during its first week offline', () => {
+  const lost = (node: string, days: number) => {
+    const ended = { state: 'rejected', changedAtMs: nowMs - days * 24 * 3600_000 } as const;
+    facts.addRun(node, 'r1', { outcome: 'unchanged' }, ended.changedAtMs);
+    return [node, future(`nodes/${node}/relay/connection`, node, ended)] as const;
+  };
+  const connections = new Map([lost('web1', 6), lost('web2', 8)]);
+  facts.nodes = { ...facts.nodes, connections };
+  expect(nodesView(snapshot, { filter: '', window }).nodes.rows).toMatchObject([{ node: 'web1' }]);
+});
+
 test('the pages of the store come first while there are no nodes', () => {
   const areas = (): string => viewerView(snapshot, 'agents:admin', allRights).areas.join(' ');
   expect(areas()).toMatch(/^incidents keys waits cluster approvals /);

@@ -5,7 +5,7 @@
  * the relay's session expires. `away` means offline.
  */
 import type { Future } from '../../protocol/index.ts';
-import { nodeOfKey } from '../../protocol/keys/index.ts';
+import { nodeGoneAfterMs, nodeOfKey } from '../../protocol/keys/index.ts';
 import type { NodeRun } from './node-runs.ts';
 
 /** `connections`: from a listing of `connectionsPattern`. */
@@ -97,6 +97,13 @@ const severityRanks: Readonly<Record<NodeTone, number>> = { bad: 0, waiting: 1, 
 /** Sorts the most severe first, then by name. */
 export const bySeverity = (a: NodeState, b: NodeState): number =>
   severityRanks[a.tone] - severityRanks[b.tone] || (a.node < b.node ? -1 : 1);
+
+/** Such a node is not listed. The servers delete its records, unless it has lost its permissions. */
+export const isGone = ({ nodeRecord, connection, heard }: NodeFacts, nowMs: number): boolean =>
+  nodeRecord === undefined &&
+  heard === undefined &&
+  connection?.state === 'rejected' &&
+  nowMs - connection.changedAtMs >= nodeGoneAfterMs;
 
 export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
   const { node, nodeRecord, runs } = facts;

@@ -4,6 +4,7 @@
  */
 import {
   bySeverity,
+  isGone,
   principalDisplayName,
   nodeRun,
   nodeState,
@@ -42,6 +43,7 @@ export const nodesSnapshot = (
       ...(connection !== undefined && { connection }),
       ...(connectionHint !== undefined && { heard: connectionHint }),
     };
+    if (isGone(inputs, nowMs)) continue;
     byName.set(node, reuseOrComputeState(previous?.byName.get(node), inputs, nowMs));
   }
   return { byName, sorted: [...byName.values()].sort(bySeverity) };

@@ -7,7 +7,6 @@
 import type { Future } from '../../../protocol/index.ts';
 import {
   connectionKey,
-  nodeGoneAfterMs,
   nodeRecordKey,
   nodeOfKey,
   nodeRunKey,
@@ -16,7 +15,7 @@ import {
 } from '../../../protocol/keys/index.ts';
 import { planView, readNodeRecord, readRunFacts, workLeftOf } from '../../plans/index.ts';
 import type { NodeRecord, WorkLeft } from '../../plans/index.ts';
-import { nodeState } from '../../waits/index.ts';
+import { isGone, nodeState } from '../../waits/index.ts';
 import type {
   ConnectionHint,
   KnownNodes,
@@ -104,9 +103,6 @@ export const nodeStates = async (
     const nodeRecord = recordFuture && nodeRecordOf(recordFuture);
     const connection = connectionByNode.get(node);
     const connectionHint = hintByNode.get(node);
-    // The servers cannot delete the records of a gone node that has lost its permissions.
-    const isGone = connection?.state === 'rejected' && nowMs - connection.changedAtMs >= nodeGoneAfterMs;
-    if (isGone && recordFuture === undefined && connectionHint === undefined) continue;
     const facts = {
       node,
       runs: runsByNode.get(node) ?? [],
@@ -116,6 +112,7 @@ export const nodeStates = async (
       ...(connection !== undefined && { connection }),
       ...(connectionHint !== undefined && { heard: connectionHint }),
     };
+    if (isGone(facts, nowMs)) continue;
     const state = nodeState(facts, nowMs);
     states.set(node, nodeRecord === undefined ? state : { ...state, nodeRecord });
   }
