@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Reclaimer } from '../../../src/store/disk/reclaimer.ts';
 import { asLogIndex, asTerm, type RaftStatus } from '../../../src/store/raft/index.ts';
 import { CompactionPolicy, heldBytesMin } from '../../../src/store/server/state/compaction.ts';
 import { started, write } from './support/members.ts';
@@ -128,4 +129,13 @@ test('a returning server needs one snapshot, although more than the retained log
   expect(cluster.network.snapshotsSent).toBe(1);
   expect(cluster.server(away).stateDigest()).toBe(cluster.server(leader).stateDigest());
   expect(cluster.server(leader).inspect().raft.status().logBytes).toBeLessThan(20 * KiB);
+});
+
+test('the disk learns the size of the state, by which it bounds the data directory', async () => {
+  const logCut = vi.spyOn(Reclaimer.prototype, 'logCut');
+  onTestFinished(() => logCut.mockRestore());
+  await write(await started(1, { logRetainBytes: 8 * KiB }), 1, 50, 10 * KiB);
+  const stateBytes = logCut.mock.lastCall?.[1];
+  expect(stateBytes).toBeGreaterThan(400 * KiB);
+  expect(stateBytes).toBeLessThan(600 * KiB);
 });
