@@ -52,10 +52,11 @@ export const withProcessors = async (
   return measuredOf(result, processorSeconds(pids) - before);
 };
 
-const secondsOf = ({ quick }: Conditions): number => (quick ? 2 : 8);
+/** Also for --quick: each round starts a new load process with new connections, and a round of 2 s reads a fifth too low. */
+const roundSeconds = 8;
 
 export const shapeOf = (connections: number, outstanding: number, conditions: Conditions): LoadShape =>
-  conditions.warming ?? { connections, outstanding, seconds: secondsOf(conditions) };
+  conditions.warming ?? { connections, outstanding, seconds: roundSeconds };
 
 /**
  * A single client asks another server in each round. Otherwise it would be luck whether that server leads, which saves two
