@@ -1,5 +1,5 @@
 /**
- * A session's grace period does not run while the cluster could not have taken its agent back.
+ * A session's grace period runs only while the cluster can accept its agent's reconnection.
  *
  * The leader advances this clock at each tick at which the cluster can. Any longer gap between two such ticks is an outage, whatever caused
  * it: no leader, stopped processes, hung disks, or queued handshakes. Each outage makes a pause, which the grace periods omit.
