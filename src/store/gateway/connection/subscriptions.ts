@@ -14,7 +14,8 @@ interface Subscription {
   readonly patterns: string | readonly string[];
   /** Everything up to this revision has been sent. */
   revision: number;
-  readonly visibility: string | undefined;
+  /** Absent for most subscriptions, which saves each 8 bytes. */
+  readonly visibility?: string;
 }
 
 const listOf = (patterns: Subscription['patterns']): readonly string[] =>
@@ -63,7 +64,8 @@ export class Subscriptions {
     const visibility = this.#visibilityOf(patterns, scope);
     const [only, ...others] = patterns;
     const kept = only !== undefined && others.length === 0 ? only : patterns;
-    this.#live.set(subscription, { patterns: kept, revision: answer.position.revision, visibility });
+    const live = { patterns: kept, revision: answer.position.revision };
+    this.#live.set(subscription, visibility === undefined ? live : { visibility, ...live });
     this.#memory.add(subscriptionBytes(patterns));
     return visibility === undefined ? answer : { ...answer, visibility };
   }
