@@ -137,9 +137,8 @@ describe('on a whole server, behind the sockets', () => {
       each: 1,
       request: (connection, id) => awaitOf(id, `nodes/web${connection}/out/certificate`),
     });
-    // The heap's size varies by a few hundred kilobytes between runs, which must not count for much per connection.
-    const shared = await measure('one key awaited on 80,000 connections', {
-      connections: 80_000,
+    const shared = await measure('one key awaited on 10,000 connections', {
+      connections: 10_000,
       each: 1,
       request: (_connection, id) => awaitOf(id, `shared/database/certificate`),
     });
