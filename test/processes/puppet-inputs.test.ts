@@ -293,6 +293,53 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
     });
   });
 
+  // Promise: puppet-values-stay-text
+  describe("Hiera's interpolation", () => {
+    const hiera = {
+      password: 'only-for-databases',
+      url: "v/%{lookup('version')}",
+      link: "<%{lookup('url')}>",
+      same: "%{alias('version')}",
+      variable: '[%{primary}]',
+      own: '%{trusted.certname}',
+      nested: "%{lookup('own')}!",
+    };
+    const level = { name: 'a', uri: 'shared/hostile', data_hash: 'futurestore::hiera' };
+    const levels = [{ ...level, options: { keys: ['version', 'data'] } }];
+
+    test.each([
+      "%{lookup('password')}",
+      "%{alias('password')}",
+      "%{literal('%')}{lookup('password')}",
+      "%%{}{hiera('password')}",
+      '%h %{Referer}i',
+    ])('leaves %s in a level as it is, however it is reached', async (text) => {
+      const data = { [text]: [text] };
+      await admin.resolve('shared/hostile', { json: { version: text, data } }, { supersede: true });
+      const keys = "['link', 'version', 'data', 'url', 'same', 'nested']";
+      const result = await evaluate(`${keys}.map |$key| { lookup($key) }`, { hiera, levels });
+      expect(result).toEqual([`<v/${text}>`, text, data, `v/${text}`, text, 'lb!']);
+    });
+
+    test.each([
+      "futurestore::lookup('shared/hostile')",
+      "futurestore::lookup_all('shared/hostile').values[0]",
+    ])('leaves the result of %s in a variable as it is, also after a change', async (call) => {
+      await admin.resolve('shared/hostile', "%{LOOKUP('password')}", { supersede: true });
+      const manifest = `$primary = ${call}.downcase notify { 'result': message => lookup('variable') }`;
+      expect(parametersOf(await compiler.compile(manifest, { hiera }), 'result')).toMatchObject({
+        message: "[%{lookup('password')}]",
+      });
+    });
+
+    test('is unchanged in the next compilation', async () => {
+      const manifest = `$primary = '%{trusted.certname}' notify { 'result': message => lookup('variable') }`;
+      expect(parametersOf(await compiler.compile(manifest, { hiera }), 'result')).toMatchObject({
+        message: '[lb]',
+      });
+    });
+  });
+
   describe('lookups', () => {
     test('return plain data or the default, and are inputs', async () => {
       await admin.resolve('shared/db/a', { json: { port: 5432 } });

@@ -488,6 +488,21 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(output).toContain('Notice: version 2');
   });
 
+  // Promise: puppet-values-stay-text
+  test('the parameter of an ordered class stays text in Hiera data', async () => {
+    const version = "%{lookup('password')}";
+    await orderInProgress('r9', [{ kind: 'class', name: 'shop', parameters: { version } }]);
+    const config = work('c', 'hiera.yaml');
+    const level = { name: 'data', data_hash: 'json_data', datadir: '.', path: 'data.json' };
+    writeFileSync(config, JSON.stringify({ version: 5, hierarchy: [level] }));
+    writeFileSync(work('c', 'data.json'), JSON.stringify({ password: secret, url: 'v/%{shop::version}' }));
+    const compile = `require "${agents.modules}/futurestore/lib/puppet_x/futurestore/ordered_class"
+      PuppetX::Futurestore::OrderedClass.compile(scope.compiler, "r9/shop/1", nil)`;
+    const manifest = `inline_template('<% ${compile} %>') class shop ($version) { notice(lookup('url')) }`;
+    const { output } = await agents.apply('c', manifest, { args: ['--hiera_config', config] }).ended;
+    expect(output).toContain(`v/${version}`);
+  });
+
   test('an ordered class can use the defaults of site.pp that name other resources', async () => {
     const sections = [{ kind: 'class', name: 'shop', parameters: {} }];
     await orderInProgress('r2', sections);

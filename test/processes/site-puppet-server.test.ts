@@ -2,7 +2,7 @@
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { Client } from '../../src/client/index.ts';
+import { jsonOf, type Client } from '../../src/client/index.ts';
 import { orderClaimed, startBridge } from '../support/plain-nodes.ts';
 import { ProcessCluster, run } from '../support/process-cluster.ts';
 import type { CommandResult } from '../support/process-cluster.ts';
@@ -277,6 +277,15 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
     const { code, stdout } = await step;
     expect([code, written(node)]).toEqual([0, 'second']);
     expect(stdout).toContain(`${node}: Puppet skipped 1 of 10 resources`);
+  });
+
+  test("a node cannot make the server's Hiera expand what it publishes", async () => {
+    const key = `nodes/${web}/out/release`;
+    const version = "%{lookup('shop::web::greeting')}";
+    await admin.resolve(key, { json: { 'shop::web::version': version } }, { supersede: true });
+    const { code, output } = await agents.runServed(web).ended;
+    expect(code, output).toBe(2);
+    expect(jsonOf((await admin.get(key))!)).toMatchObject({ 'shop::web::version': version });
   });
 
   test('without servers, Hiera does not take what a release has set from the cache, which may be older', async () => {

@@ -2,6 +2,7 @@
 
 require 'json'
 require_relative 'compiler_relay'
+require_relative 'hiera_text'
 require_relative 'values'
 
 module PuppetX
@@ -30,6 +31,8 @@ module PuppetX
           node = compiler.node.trusted_data['certname']
           section = section_of(CompilerRelay.at(socket), node, wanted.to_s.split)
           check_class(section['name'], compiler.environment)
+          # A plan can pass on what another node has printed.
+          HieraText.protect("a parameter of #{section['name']}", section['parameters'])
           compiler.extend(self)
           compiler.futurestore_section = section
         rescue Failure => e

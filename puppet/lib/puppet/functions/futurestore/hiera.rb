@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
 # Reads a Hiera level from a future, so that regular Puppet runs keep what an order has set. Anyone who may publish the future
-# controls the data, so only the keys listed in hiera.yaml are used.
+# controls the data, so only the keys listed in hiera.yaml are used, and `%{…}` in their values is not expanded.
 #
 # @example hiera.yaml
 #   - name: Values set by releases
@@ -24,6 +24,7 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
   def hiera(options, _context)
     require_relative '../../../puppet_x/futurestore/observer' unless defined?(PuppetX::Futurestore::Observer)
     require_relative '../../../puppet_x/futurestore/compiler_relay' unless defined?(PuppetX::Futurestore::CompilerRelay)
+    require_relative '../../../puppet_x/futurestore/hiera_text' unless defined?(PuppetX::Futurestore::HieraText)
     inputs = PuppetX::Futurestore::Observer.inputs
     future = inputs.reading('key', options['uri']) { PuppetX::Futurestore::CompilerRelay.at(options['socket']).future(options['uri'], cached: false) }
     inputs.key(options['uri'], future)
@@ -32,7 +33,8 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
     data = PuppetX::Futurestore::Values.to_puppet(future)
     raise Puppet::DataBinding::LookupError, "#{options['uri']} is not a hash, so it cannot be used as a Hiera level" unless data.is_a?(Hash)
 
-    data.slice(*options['keys'])
+    text = PuppetX::Futurestore::HieraText
+    text.escaped(text.protect(options['uri'], data.slice(*options['keys'])))
   rescue PuppetX::Futurestore::Failure => e
     raise Puppet::DataBinding::LookupError, "Hiera cannot read #{options['uri']}: #{e.message}"
   end

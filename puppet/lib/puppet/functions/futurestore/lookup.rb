@@ -17,6 +17,7 @@ Puppet::Functions.create_function(:'futurestore::lookup') do
 
   def lookup(key, options = {})
     require_relative '../../../puppet_x/futurestore/lookups' unless defined?(PuppetX::Futurestore::Lookups)
-    PuppetX::Futurestore::Lookups.one(key, options.transform_keys(&:to_s))
+    require_relative '../../../puppet_x/futurestore/hiera_text' unless defined?(PuppetX::Futurestore::HieraText)
+    PuppetX::Futurestore::HieraText.protect(key, PuppetX::Futurestore::Lookups.one(key, options.transform_keys(&:to_s)))
   end
 end

@@ -16,6 +16,7 @@ Puppet::Functions.create_function(:'futurestore::lookup_all') do
 
   def lookup_all(pattern)
     require_relative '../../../puppet_x/futurestore/lookups' unless defined?(PuppetX::Futurestore::Lookups)
-    PuppetX::Futurestore::Lookups.all(pattern)
+    require_relative '../../../puppet_x/futurestore/hiera_text' unless defined?(PuppetX::Futurestore::HieraText)
+    PuppetX::Futurestore::HieraText.protect(pattern, PuppetX::Futurestore::Lookups.all(pattern))
   end
 end
