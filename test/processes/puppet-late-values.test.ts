@@ -3,6 +3,7 @@ import { mkdirSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { CatalogNode, errorOf, hasConcat } from '../support/catalog-node.ts';
 import { command, eventually } from '../support/process-cluster.ts';
+import type { Application } from '../support/puppet-agents.ts';
 
 describe.skipIf(!hasConcat)('futures in any parameter', () => {
   const node = new CatalogNode();
@@ -197,5 +198,100 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
     expect(output).toContain('é [redacted]');
     expect(await node.admin.get('nodes/a/out/copy')).toMatchObject({ sensitive: true });
     expect(await node.admin.get('nodes/a/out/reason')).toBeUndefined();
+  });
+
+  /** Loads Ruby code into Puppet before the module. */
+  const applyWith = (ruby: string, body: string, ...args: string[]): Application => {
+    node.write('preload.rb', `require 'puppet'\n${ruby}`);
+    const env = { RUBYOPT: `${process.env['RUBYOPT']} -r${node.path('preload.rb')}` };
+    return node.agents.apply('a', node.manifest(body), { args, env });
+  };
+
+  // Promise: puppet-secrets
+  test("another module's Deferred secret stays secret beside a future", async () => {
+    await node.publish({ host: 'db1' });
+    const files = ['template', 'unwrapped', 'placeholder', 'wrapped', 'concat'];
+    for (const name of files) node.write(name, 'previous-password');
+    // As Puppet does from 7.26 on.
+    const dropsSensitive = `Puppet::Pops::Evaluator::DeferredValue.prepend(Module.new do
+        def resolve
+          super.then { |one| one.respond_to?(:unwrap) ? one.unwrap : one }
+        end
+      end)`;
+    const { output } = await applyWith(
+      dropsSensitive,
+      `function url($host, $template = '<%= $password %>@<%= $host %>') {
+         Deferred('inline_epp', [$template, { 'password' => Deferred('tested::secret'), 'host' => $host }])
+       }
+       file {
+         "$d/template": content => url(await('host'));
+         "$d/unwrapped": content => url(await('host'), '<%= $password.unwrap %>@<%= $host %>');
+         "$d/placeholder": content => url(futurestore::placeholder('shared/host'));
+         "$d/wrapped": content => Deferred('tested::sealed', [await('host')]);
+       }
+       concat { "$d/concat": } concat::fragment { 'url': target => "$d/concat", content => url(await('host')) }
+       exec { 'echo $P; false': environment => [Deferred('sprintf', ['P=%s', url(await('host'))])] }
+       futurestore_value { 'nodes/a/out/url': value => url(await('host')) }
+       futurestore_value { 'nodes/a/out/password': value => Deferred('tested::secret') }`,
+      '--show_diff',
+      '--debug',
+    ).ended;
+    for (const name of files) expect(node.read(name), output).toBe('tr0ub4dor@db1');
+    const lines = (output + node.agents.report('a')).split('\n');
+    expect(lines.filter((line) => /tr0ub4dor|previous-password/.test(line))).toEqual([]);
+    for (const name of ['url', 'password'])
+      expect(await node.admin.get(`nodes/a/out/${name}`), name).toMatchObject({ sensitive: true });
+  });
+
+  // Promise: puppet-secrets
+  test("a bug in a type, a function or the module prints no other resource's data, and no long message", async () => {
+    await node.publish({ host: 'db1' });
+    const bugs = `Puppet::Type.newtype(:buggy) do
+        newparam(:name)
+        newparam(:host)
+        validate do
+          next unless self[:host]
+
+          case self[:name]
+          when 'method' then catalog.missing
+          when 'frozen' then catalog.resources.freeze << 1
+          when 'inspect' then raise "bad: #{inspect}"
+          when 'long' then raise 'long ' * 100_000
+          when 'fragment' then raise "refused #{self[:host]}"
+          end
+        end
+      end
+      Puppet::Type.newtype(:prying) do
+        newparam(:name)
+        newproperty(:what) do
+          def retrieve
+            should == 'run' ? PuppetX::Futurestore::Run.current.missing : resource.catalog.resource('Buggy[fragment]')[:host]
+          end
+        end
+        def eval_generate
+          catalog.resource('Buggy[fragment]')[:host] if name == 'reader'
+          []
+        end
+      end
+      Puppet::Transaction.prepend(Module.new do
+        def apply(resource, *)
+          resource.title == 'last' ? missing : super
+        end
+      end)`;
+    const { output } = await applyWith(
+      bugs,
+      `file { "$d/password": content => Sensitive('tangerine') }
+       buggy { ['method', 'frozen', 'inspect', 'long', 'fragment']: host => await('host') }
+       prying { 'run': what => 'run'; 'reader': }
+       notify { 'last': }`,
+    ).ended;
+    expect(Math.max(...output.split('\n').map((line) => line.length))).toBeLessThan(5000);
+    expect(output + node.agents.report('a')).not.toContain('tangerine');
+    expect(errorOf(output, 'Buggy[method')).toMatch(/undefined method .missing/);
+    expect(errorOf(output, 'Buggy[frozen')).toContain('frozen Array');
+    expect(errorOf(output, 'Prying[run')).toMatch(/undefined method .missing/);
+    expect(errorOf(output, 'Buggy[fragment')).toContain('refused db1');
+    expect(errorOf(output, 'Prying[reader')).toMatch(/needs Buggy\[fragment\], which has refused its value$/);
+    expect(output).toMatch(/Failed to apply catalog: undefined .* .missing. \(NameError at .*preload.rb/);
   });
 });

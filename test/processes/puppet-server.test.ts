@@ -1,6 +1,6 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, resolve as resolvePath } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
@@ -216,6 +216,47 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
     expect(output).toContain("its environment 'classified' does not match");
     expect(code).toBe(1);
   });
+
+  // Promise: puppet-secrets
+  test.for([
+    { commit: '1e79e394', first: 'older', isRefused: true },
+    { commit: '1e79e394', first: 'current', isRefused: false },
+    { commit: '39ff336c', first: 'older', isRefused: false },
+    { commit: '39ff336c', first: 'current', isRefused: false },
+  ])(
+    'a node that moves between this module and $commit, from the $first one, is served or told why not',
+    async ({ commit, first, isRefused }, { skip, onTestFinished }) => {
+      const older = cluster.path(`module-${commit}`);
+      mkdirSync(older, { recursive: true });
+      const archive = spawnSync('git', ['archive', commit, 'puppet/lib'], { maxBuffer: 2 ** 24 });
+      skip(archive.status !== 0, `git has no ${commit} here`);
+      execFileSync('tar', ['-xC', older], { input: archive.stdout });
+      server.environments.set(first === 'older' ? 'production' : 'canary', `${older}/puppet/lib`);
+      onTestFinished(() => server.environments.clear());
+
+      const key = `nodes/${db}/out/host`;
+      await admin.resolve(key, 'db1', { supersede: true });
+      const awaited = `file { '${work('moved')}': content => Deferred('futurestore::await', ['${key}']) }`;
+      const gated = `futurestore_wait { '${key}': } -> file { '${work('moved')}': content => 'db1' }`;
+      for (const resources of isRefused ? [awaited, gated] : [`${awaited} futurestore_wait { '${key}': }`]) {
+        rmSync(work('moved'), { force: true });
+        const manifest = `${resources} file { '${work('password')}': content => Sensitive('${secret}') }`;
+        const catalog = JSON.parse(readFileSync(await agents.compile(web, manifest), 'utf8')) as object;
+        server.setCatalog(web, JSON.stringify({ ...catalog, environment: 'canary' }));
+        const { output } = await agents.runServed(web, { args: ['--no-use_last_environment'] }).ended;
+        expect(output.length).toBeLessThan(100_000);
+        expect(output).toContain("restarting agent run with environment 'canary'");
+        expect(output + agents.report(web)).not.toContain(secret);
+        expect(existsSync(work('moved')), output).toBe(!isRefused);
+        expect(output.match(/^Error.*/m)?.[0] ?? 'none').toMatch(
+          isRefused ? /two versions of the module futurestore.*run Puppet again/ : /^none$/,
+        );
+      }
+      if (isRefused) await agents.runServed(web).ended;
+      expect(readFileSync(work('moved'), 'utf8')).toBe('db1');
+      rmSync(agents.path(web, 'public', 'last_run_summary.yaml'));
+    },
+  );
 
   test('the class of an order leaves the restarts alone that are due in the ordinary catalog', async () => {
     const file = agents.path(db, 'var', 'state', 'futurestore_restarts.json');

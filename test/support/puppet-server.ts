@@ -45,6 +45,8 @@ export class PuppetServer {
   readonly requests: string[] = [];
   /** Requests for catalogs get a 503, as from a load balancer whose Puppet server is down. */
   isDown = false;
+  /** The `lib` directories of environments that have another version of the module. */
+  readonly environments = new Map<string, string>();
   readonly #signer: Authority;
   readonly #server: Server;
   readonly #plugins: string;
@@ -166,12 +168,13 @@ export class PuppetServer {
     query: URLSearchParams,
     body: string,
   ): Answer {
+    const plugins = this.environments.get(query.get('environment') ?? '') ?? this.#plugins;
     if (kind === 'file_metadatas') {
       const recurse = query.get('recurse') === 'true' && name === 'plugins';
-      return json(this.#metadata(recurse));
+      return json(this.#metadata(plugins, recurse));
     }
     if (kind === 'file_content' && name === 'plugins') {
-      return { type: 'application/octet-stream', body: readFileSync(join(this.#plugins, ...rest)) };
+      return { type: 'application/octet-stream', body: readFileSync(join(plugins, ...rest)) };
     }
     // Puppet's own rules: each node has its own only.
     if (name !== asker) return forbidden;
@@ -189,18 +192,16 @@ export class PuppetServer {
     return notFound;
   }
 
-  #metadata(recurse: boolean): object[] {
-    const found = recurse ? readdirSync(this.#plugins, { recursive: true, withFileTypes: true }) : [];
-    const paths = found
-      .map((entry) => relative(this.#plugins, join(entry.parentPath, entry.name)))
-      .toSorted();
+  #metadata(plugins: string, recurse: boolean): object[] {
+    const found = recurse ? readdirSync(plugins, { recursive: true, withFileTypes: true }) : [];
+    const paths = found.map((entry) => relative(plugins, join(entry.parentPath, entry.name))).toSorted();
     return ['.', ...paths].map((path) => {
-      const file = join(this.#plugins, path);
+      const file = join(plugins, path);
       const { uid, gid, mode } = statSync(file);
       const isFile = (mode & constants.S_IFMT) === constants.S_IFREG;
       const sum = isFile ? createHash('sha256').update(readFileSync(file)).digest('hex') : '';
       return {
-        path: this.#plugins,
+        path: plugins,
         relative_path: path,
         links: 'follow',
         owner: uid,

@@ -1,8 +1,11 @@
 # frozen_string_literal: true
 
+library = File.realpath('../puppet_x/futurestore', __dir__)
+
 # Every Puppet run collects facts before it has a catalog, so the module installs its extensions of Puppet here.
 if defined?(Puppet) && Puppet.respond_to?(:version)
-  require_relative '../puppet_x/futurestore/hooks' unless defined?(PuppetX::Futurestore::Hooks)
+  # All at once: before a function needs one of these files, a change of environment may replace it with another version.
+  Dir.glob('*.rb', base: library).sort.each { |file| require File.join(library, file) } unless defined?(PuppetX::Futurestore::Hooks)
   require_relative '../puppet_x/futurestore/ordered_run' unless defined?(PuppetX::Futurestore::OrderedRun)
 else
   require 'puppet'

@@ -2,6 +2,7 @@
 
 require 'puppet/parameter/boolean'
 require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Futurestore::Hooks)
+require_relative '../../puppet_x/futurestore/module_versions' unless defined?(PuppetX::Futurestore::ModuleVersions)
 
 Puppet::Type.newtype(:futurestore_wait) do
   @doc = <<~DOC
@@ -71,6 +72,7 @@ Puppet::Type.newtype(:futurestore_wait) do
 
   # @return [PuppetX::Futurestore::Need]
   def need
+    PuppetX::Futurestore::ModuleVersions.check
     @need ||= (self[:at_least] ? number_of_keys : all_or_any).as_gate
   end
 

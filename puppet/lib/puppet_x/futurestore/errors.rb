@@ -4,6 +4,19 @@ require 'puppet'
 
 module PuppetX
   module Futurestore
+    # Makes a text fit for a message.
+    module Excerpt
+      # In characters.
+      MAX = 4000
+      # Where Ruby starts to print an object. That may be a resource, which leads to the whole catalog.
+      OBJECT = /method [`'][^']+'\K (?:called )?for .*|can't modify frozen \S+\K: .*|#<[\w:#<>]+:0x\h+.*/m.freeze
+
+      def self.of(text)
+        kept = text.to_s.scrub.sub(OBJECT, '')
+        kept.size > MAX ? "#{kept[0, MAX]}..." : kept
+      end
+    end
+
     # An error that concerns a future. It fails only the resource that needs the future.
     class Failure < Puppet::Error
       # Codes that say nothing about the future: the servers or the relay gave no answer.
@@ -15,7 +28,7 @@ module PuppetX
       attr_reader :details
 
       def initialize(message, code: 'INTERNAL', details: {})
-        super(message)
+        super(Excerpt.of(message))
         @code = code
         @details = details
       end

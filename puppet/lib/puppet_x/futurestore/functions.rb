@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require_relative 'hooks' unless defined?(PuppetX::Futurestore::Hooks)
+require_relative 'module_versions'
 
 module PuppetX
   module Futurestore
@@ -78,7 +79,7 @@ module PuppetX
 
         # The compiler of a Puppet server does not have the agent's relay, and must not wait.
         def deferred_only(scope, name)
-          return if Deferreds.place || scope.compiler.is_a?(Puppet::Parser::ScriptCompiler)
+          return ModuleVersions.check if Deferreds.place || scope.compiler.is_a?(Puppet::Parser::ScriptCompiler)
 
           raise Puppet::ParseError, "#{name} cannot be called during compilation, only on the Puppet agent: write Deferred('#{name}', [...])"
         end

@@ -9,6 +9,7 @@ require 'puppet/graph/relationship_graph'
 require 'puppet/pops/evaluator/deferred_resolver'
 require_relative 'graph'
 require_relative 'messages'
+require_relative 'opaque'
 require_relative 'outcome'
 require_relative 'prefetch'
 require_relative 'resolver'
@@ -40,6 +41,7 @@ module PuppetX
         [Puppet::Transaction, Prefetch, %i[prefetch prefetched_providers]],
         [Puppet::Transaction::AdditionalResourceGenerator, Generated::Generator,
          %i[generate_additional_resources eval_generate add_resources]],
+        [Puppet::Pops::Evaluator::DeferredValue, Secrets::Result, %i[initialize]],
         [Puppet::Resource, LateResource::Conversion, %i[to_ral kind]],
         [Puppet::Util::Log.singleton_class, Secrets::Log, %i[newmessage]],
         [Puppet::Configurer, Configurer, %i[send_report]],
@@ -57,6 +59,7 @@ module PuppetX
         return if @installed
 
         @installed = true
+        Opaque.cover(Futurestore)
         missing = PLACES.flat_map { |place| missing_of(place) }
         if VERSIONS.satisfied_by?(Gem::Version.new(Puppet.version)) && missing.empty?
           more = MORE_PLACES.select { |place| missing_of(place).empty? }

@@ -13,7 +13,8 @@ module PuppetX
       # Prepended to Puppet::Resource.
       module Conversion
         def to_ral
-          return super unless Deferreds.lazy?(parameters) && Deferreds.in_value(parameters).any?
+          # A publisher must notice any Deferred's secret, or it would publish it as an ordinary value.
+          return super unless Deferreds.lazy?(parameters) && (type == 'Futurestore_value' || Deferreds.in_value(parameters).any?)
 
           native = Puppet::Type.type(type) unless %w[class defined_type].include?(kind) || stage?
           native ? LateResource.new(native, self).resource : super
@@ -276,7 +277,7 @@ module PuppetX
       def unfit(error)
         return "a sensitive value (redacted) is not valid for its parameter (#{error.class.name})" if secret?
 
-        [error.message, Deferreds.data_advice(@places)].compact.join(': ')
+        [Excerpt.of(error.message), Deferreds.data_advice(@places)].compact.join(': ')
       end
     end
   end

@@ -205,7 +205,7 @@ module PuppetX
         return if @announced == needs
 
         @announced = needs
-        Puppet.info("Futurestore: nothing else is left to do, waiting for #{needs.map(&:to_s).uniq.join('; ')}")
+        Puppet.info("Futurestore: nothing else is left to do, waiting for #{Excerpt.of(needs.map(&:to_s).uniq.join('; '))}")
         @run.about_to_wait
       end
 

@@ -153,6 +153,10 @@ module PuppetX
           end
           use(owner, reader.noop?)
         end
+      rescue Unfit => e
+        # The message may quote the owner's parameters, so only the owner reports it.
+        owner.resource.err(e.message) if unused?(owner.resource)
+        stop(e.exception("needs #{owner.resource.ref}, which has refused its value"))
       rescue Failure, NotShownInNoop => e
         stop(e.exception("needs #{owner.resource.ref}: #{e.message}"))
       end

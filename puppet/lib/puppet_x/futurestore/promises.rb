@@ -98,7 +98,7 @@ module PuppetX
       rescue RelayUnreachable => e
         return if @owed.empty?
 
-        Puppet.err("Futurestore: cannot reject #{@owed.keys.join(', ')}, so waiting nodes were not notified: " + e.message)
+        Puppet.err("Futurestore: cannot reject #{Excerpt.of(@owed.keys.join(', '))}, so waiting nodes were not notified: " + e.message)
       end
 
       private
@@ -147,7 +147,7 @@ module PuppetX
       end
 
       def say(verb, keys)
-        Puppet.info("Futurestore: this catalog #{verb} #{keys.join(', ')}") unless keys.empty?
+        Puppet.info("Futurestore: this catalog #{verb} #{Excerpt.of(keys.join(', '))}") unless keys.empty?
       end
 
       def publisher?(resource)

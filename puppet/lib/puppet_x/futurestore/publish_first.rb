@@ -12,7 +12,7 @@ module PuppetX
           publishers = graph.vertices.select { |one| one.type == :futurestore_value && enabled?(run, one) }
           return if publishers.empty?
 
-          Puppet.info("Futurestore: publish_first gives priority to #{publishers.map(&:ref).join(', ')} and their prerequisites")
+          Puppet.info("Futurestore: publish_first gives priority to #{Excerpt.of(publishers.map(&:ref).join(', '))} and their prerequisites")
           graph.futurestore_move_to_front(with_prerequisites(publishers, graph, run.turns))
         end
 

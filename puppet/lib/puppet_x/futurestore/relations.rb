@@ -46,7 +46,7 @@ module PuppetX
       rescue Failure
         raise
       rescue StandardError => e
-        raise resource.noop? ? NotShownInNoop.new("not shown in noop: #{e.message}") : Unfit.new(e.message)
+        raise resource.noop? ? NotShownInNoop.new("not shown in noop: #{Excerpt.of(e.message)}") : Unfit.new(e.message)
       end
 
       # Like Puppet's automatic relationships, it gives way to the manifest's.

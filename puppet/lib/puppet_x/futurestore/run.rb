@@ -46,7 +46,9 @@ module PuppetX
           yield
         rescue Exception => e # rubocop:disable Lint/RescueException -- a signal ends a run, too, and is passed on
           cause = e
-          raise
+          raise unless run&.futures? && (e.is_a?(NameError) || e.is_a?(FrozenError))
+
+          raise Puppet::Error, "#{Excerpt.of(e.message)} (#{e.class} at #{e.backtrace&.first})", cause: nil
         ensure
           ended(run, cause) if run
         end

@@ -19,7 +19,24 @@ module PuppetX
         end
       end
 
+      # Prepended to Puppet::Pops::Evaluator::DeferredValue. Any Deferred beside a future is resolved late, and Puppet 7.26 and later
+      # then drop the Sensitive around its result.
+      module Result
+        def initialize(call)
+          super(-> { call.call.tap { |result| Secrets.found_in(result).each { |secret| LateResource.resolving&.conceal(secret) } } })
+        end
+      end
+
       class << self
+        # @return [Array] the Sensitive parts of the value
+        def found_in(value)
+          case value
+          when Puppet::Pops::Types::PSensitiveType::Sensitive then [value]
+          when Array, Hash then value.to_a.flat_map { |one| found_in(one) }
+          else []
+          end
+        end
+
         # @return [Array<String>] the forms in which a message may quote the value, as bytes
         def texts(value)
           case (data = Values.revealed(value).first)
