@@ -1,8 +1,11 @@
 /** The pages for people: links and names of source files lead somewhere, and each page is linked from the one above it. */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
+import { moduleArchives } from '../scripts/packaging/archives.ts';
 import { compilePlan } from '../src/orchestration/plans/index.ts';
 import { stepKeywords } from '../src/orchestration/plans/language/keywords.ts';
 import { anchorsOf, pagesBelow, proseOf } from './support/markdown.ts';
@@ -66,6 +69,17 @@ describe('the pages in Markdown', () => {
         .map((target) => `${relative(root, path)}: ${relative(root, target)}`),
     );
     expect(missing).toEqual([]);
+  });
+
+  test("link only to what the Puppet module's archives have, if they are in them", ({ onTestFinished }) => {
+    const directory = mkdtempSync(join(tmpdir(), 'futurestore-module-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    for (const [, input] of moduleArchives({ root, version: '1.2.3', modifiedSeconds: 0 }))
+      execFileSync('tar', ['-xzf', '-', '-C', directory], { input });
+    const packed = pagesBelow(directory);
+    for (const readme of ['README.md', 'futurestore-futurestore-1.2.3/README.md'])
+      expect(packed).toContain(join(directory, readme));
+    expect(packed.flatMap((path) => problemsOf(path, readFileSync(path, 'utf8')))).toEqual([]);
   });
 
   test('name only source files that exist', () => {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { gzipSync } from 'node:zlib';
 import { manifestWithVersion } from './contents.ts';
+import { withManual } from './module-manual.ts';
 import type { PackagedFile } from '../../src/cli/cluster/tar.ts';
 import { tar } from '../../src/cli/cluster/tar.ts';
 
@@ -39,7 +40,7 @@ export const moduleArchives = (build: Build, publicKey?: Uint8Array): readonly R
   const { version, modifiedSeconds } = build;
   const [, ...own] = filesAt(build, 'puppet', ['puppet/examples', 'puppet/files']);
   const files = [
-    ...own.map((file) => ({ ...file, path: file.path.slice('puppet/'.length) })),
+    ...withManual(own, (path) => filesAt(build, path, ['puppet/files'])),
     ...filesAt(build, 'LICENSE', []),
     // A site without a repository copies the packages here.
     { path: 'files', mode: 0o755 },
