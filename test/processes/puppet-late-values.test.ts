@@ -3,7 +3,6 @@ import { mkdirSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { CatalogNode, errorOf, hasConcat } from '../support/catalog-node.ts';
 import { command, eventually } from '../support/process-cluster.ts';
-import type { Application } from '../support/puppet-agents.ts';
 
 describe.skipIf(!hasConcat)('futures in any parameter', () => {
   const node = new CatalogNode();
@@ -200,13 +199,6 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
     expect(await node.admin.get('nodes/a/out/reason')).toBeUndefined();
   });
 
-  /** Loads Ruby code into Puppet before the module. */
-  const applyWith = (ruby: string, body: string, ...args: string[]): Application => {
-    node.write('preload.rb', `require 'puppet'\n${ruby}`);
-    const env = { RUBYOPT: `${process.env['RUBYOPT']} -r${node.path('preload.rb')}` };
-    return node.agents.apply('a', node.manifest(body), { args, env });
-  };
-
   // Promise: puppet-secrets
   test("another module's Deferred secret stays secret beside a future", async () => {
     await node.publish({ host: 'db1' });
@@ -218,7 +210,7 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
           super.then { |one| one.respond_to?(:unwrap) ? one.unwrap : one }
         end
       end)`;
-    const { output } = await applyWith(
+    const { output } = await node.applyWith(
       dropsSensitive,
       `function url($host, $template = '<%= $password %>@<%= $host %>') {
          Deferred('inline_epp', [$template, { 'password' => Deferred('tested::secret'), 'host' => $host }])
@@ -278,7 +270,7 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
           resource.title == 'last' ? missing : super
         end
       end)`;
-    const { output } = await applyWith(
+    const { output } = await node.applyWith(
       bugs,
       `file { "$d/password": content => Sensitive('tangerine') }
        buggy { ['method', 'frozen', 'inspect', 'long', 'fragment']: host => await('host') }

@@ -77,6 +77,13 @@ export class CatalogNode {
     return this.agents.apply('a', this.manifest(body), { args: ['--verbose', ...args] });
   }
 
+  /** Loads Ruby code into Puppet before the module. */
+  applyWith(ruby: string, body: string, ...args: string[]): Application {
+    this.write('preload.rb', `require 'puppet'\n${ruby}`);
+    const env = { RUBYOPT: `${process.env['RUBYOPT']} -r${this.path('preload.rb')}` };
+    return this.agents.apply('a', this.manifest(body), { args, env });
+  }
+
   /** Until the run has nothing left to do but wait, for this key below `shared/` among others. */
   async waitsFor(application: Application, name: string): Promise<void> {
     const said = new RegExp(`nothing else is left to do, waiting for .*shared/${name}`);

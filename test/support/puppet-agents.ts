@@ -269,6 +269,11 @@ export class PuppetAgents {
     return this.#start(args, options.env);
   }
 
+  /** `puppet resource`, as this agent. */
+  resource(name: string, ...args: string[]): Application {
+    return this.#start(['resource', ...args, ...this.#places(name)]);
+  }
+
   /** Compiles a manifest to a catalog file, as a server would. */
   async compile(name: string, manifest: string): Promise<string> {
     const file = this.path(name, 'site.pp');

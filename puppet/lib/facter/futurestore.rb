@@ -1,21 +1,26 @@
 # frozen_string_literal: true
 
-library = File.realpath('../puppet_x/futurestore', __dir__)
+# Pluginsync reaches every node, but no relay runs on Windows.
+return if Gem.win_platform?
 
-# Every Puppet run collects facts before it has a catalog, so the module installs its extensions of Puppet here.
-if defined?(Puppet) && Puppet.respond_to?(:version)
-  # All at once: before a function needs one of these files, a change of environment may replace it with another version.
-  Dir.glob('*.rb', base: library).sort.each { |file| require File.join(library, file) } unless defined?(PuppetX::Futurestore::Hooks)
-  require_relative '../puppet_x/futurestore/ordered_run' unless defined?(PuppetX::Futurestore::OrderedRun)
-else
-  require 'puppet'
+library = File.realpath('../puppet_x/futurestore', __dir__)
+in_puppet = defined?(Puppet) && Puppet.respond_to?(:version)
+require 'puppet' unless in_puppet
+
+begin
+  # Every Puppet run collects facts before it has a catalog, so the module installs its extensions of Puppet here. It loads all
+  # files at once: before a function needs one, a change of environment may replace it with another version.
+  names = in_puppet && !defined?(PuppetX::Futurestore::Hooks) ? Dir.glob('*.rb', base: library).sort : []
+  names << 'node' unless defined?(PuppetX::Futurestore::Node)
+  names << 'relay' unless defined?(PuppetX::Futurestore::Relay)
+  names.each { |name| require File.join(library, name) }
+rescue ScriptError, StandardError => e
+  Puppet.warning("Futurestore does not support Puppet #{Puppet.version} with Ruby #{RUBY_VERSION} (#{e.message[/.{0,200}/]}). " \
+                 'Catalogs without futures are not affected')
+  return
 end
-require_relative '../puppet_x/futurestore/node' unless defined?(PuppetX::Futurestore::Node)
-require_relative '../puppet_x/futurestore/relay' unless defined?(PuppetX::Futurestore::Relay)
 
 Facter.add(:futurestore) do
-  # Plugins reach every node, and Ruby on Windows may have no Unix sockets.
-  confine { !Gem.win_platform? }
   setcode do
     relay = PuppetX::Futurestore::Relay.new
     status = relay.status

@@ -76,11 +76,13 @@ Puppet::Type.newtype(:futurestore_turn) do
   # A misspelt name would leave the service unguarded, so it stops the run before anything is changed.
   def pre_run_check
     resources = guarded
-    return if PuppetX::Futurestore::Hooks.guard_refreshes?
+    supported = PuppetX::Futurestore::Hooks.guard_refreshes?
+    return if supported && catalog.equal?(PuppetX::Futurestore::Run.current&.transaction&.catalog)
 
+    reason = supported ? 'work only in the catalog of puppet agent or puppet apply' : "do not work with Puppet #{Puppet.version} on this system"
     [self, *resources].each do |one|
       one.define_singleton_method(:refresh) do
-        raise Puppet::Error, "turns do not work with Puppet #{Puppet.version}: use the command futurestore turn"
+        raise Puppet::Error, "turns #{reason}: use the command futurestore turn"
       end
     end
   end

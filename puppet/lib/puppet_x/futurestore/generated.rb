@@ -33,8 +33,8 @@ module PuppetX
         end
 
         def futurestore_preparation
-          preparation = Run.current&.preparation
-          preparation if preparation&.late&.any?
+          run = Run.current
+          run.preparation if run&.transaction&.catalog.equal?(@catalog) && run.preparation.late.any?
         end
       end
 

@@ -2,15 +2,11 @@
 
 require 'English'
 require 'puppet'
-require 'puppet/configurer'
-require 'puppet/transaction'
-require 'puppet/transaction/additional_resource_generator'
-require 'puppet/graph/relationship_graph'
-require 'puppet/pops/evaluator/deferred_resolver'
 require_relative 'graph'
 require_relative 'messages'
 require_relative 'opaque'
 require_relative 'outcome'
+require_relative 'place'
 require_relative 'prefetch'
 require_relative 'resolver'
 require_relative 'transaction'
@@ -22,70 +18,101 @@ module PuppetX
     module Hooks
       # The versions that this was tried with, or that have the same source in these places.
       VERSIONS = Gem::Requirement.new('>= 7.17', '< 10')
+      FILES = %w[configurer transaction transaction/additional_resource_generator graph/relationship_graph
+                 pops/evaluator/deferred_resolver].freeze
 
-      # Puppet::Configurer: the report is final when it is sent.
+      # Puppet::Configurer, with which the agent and `puppet apply` perform a Puppet run.
       module Configurer
+        def apply_catalog(catalog, options)
+          Run.expecting(catalog) { super }
+        end
+
+        # The report is final when it is sent.
         def send_report(report)
           # Puppet sends it also while an exception ends the process.
-          Outcome.publish(report, $ERROR_INFO)
+          Outcome.publish(report, $ERROR_INFO) unless Run.current
           super
         end
       end
 
-      # Puppet's class, the extension, and the methods that the extension overrides or calls. Without one of these nothing works.
-      PLACES = [
-        [Puppet::Pops::Evaluator::DeferredResolver, Resolver,
-         %i[resolve_futures resolve resolve_future map_arguments resolve_lazy_args]],
-        [Puppet::Transaction, Transaction, %i[evaluate eval_resource resolve_resource skip? skip_tags? missing_tags? scheduled?]],
-        [Puppet::Graph::RelationshipGraph, Graph, %i[traverse finish blockers next_resource enqueue direct_dependencies_of resource_priority]],
-        [Puppet::Transaction, Prefetch, %i[prefetch prefetched_providers]],
-        [Puppet::Transaction::AdditionalResourceGenerator, Generated::Generator,
-         %i[generate_additional_resources eval_generate add_resources]],
-        [Puppet::Pops::Evaluator::DeferredValue, Secrets::Result, %i[initialize]],
-        [Puppet::Resource, LateResource::Conversion, %i[to_ral kind]],
-        [Puppet::Util::Log.singleton_class, Secrets::Log, %i[newmessage]],
-        [Puppet::Configurer, Configurer, %i[send_report]],
-      ].freeze
+      class << self
+        # Does its work once in a process. An unknown Puppet is left as it is, and so is one on a system without relays.
+        def install
+          return if @installed
 
-      # Each of these is left out by itself where Puppet has no such method.
-      MORE_PLACES = [
-        [Puppet::Transaction::EventManager, Restarts::Events,
-         %i[queue_events_for_resource process_events dequeue_events_for_resource]],
-        [Puppet::Type, Messages::Sensitive, %i[set_sensitive_parameters]],
-      ].freeze
+          @installed = true
+          Opaque.cover(Futurestore)
+          return unless Relay.possible?
 
-      # Does its work once in a process. A Puppet that is not known is left as it is, and each await waits when its turn comes.
-      def self.install
-        return if @installed
+          reason = mismatch
+          return warn_unknown(reason) if reason
 
-        @installed = true
-        Opaque.cover(Futurestore)
-        missing = PLACES.flat_map { |place| missing_of(place) }
-        if VERSIONS.satisfied_by?(Gem::Version.new(Puppet.version)) && missing.empty?
-          more = MORE_PLACES.select { |place| missing_of(place).empty? }
-          return (PLACES + more).each { |owner, hook, _| owner.prepend(hook) }
+          (places + optional_places.select { |place| place.mismatches.empty? }).each(&:patch)
         end
 
-        Puppet[:preprocess_deferred] = false unless Puppet.settings.set_by_config?(:preprocess_deferred)
-        Puppet.warning("Futurestore does not support Puppet #{Puppet.version}" \
-                       "#{" (missing methods: #{missing.join(', ')})" if missing.any?}. Awaits block later resources, " \
-                       'a failed await aborts the Puppet run, and no futures are declared. Use futurestore_wait')
-      end
+        def active?
+          Puppet::Transaction.include?(Transaction)
+        end
 
-      def self.active?
-        Puppet::Transaction.include?(Transaction)
-      end
+        # Whether every refresh passes through this module, which turns rely on.
+        def guard_refreshes?
+          Puppet::Transaction::EventManager.include?(Restarts::Events)
+        end
 
-      # Whether every refresh passes through this module, which turns rely on.
-      def self.guard_refreshes?
-        Puppet::Transaction::EventManager.include?(Restarts::Events)
-      end
+        private
 
-      # @return [Array<String>] the methods that this Puppet does not have
-      def self.missing_of((owner, _, names))
-        names.reject { |name| owner.method_defined?(name) || owner.private_method_defined?(name) }.map { |name| "#{owner}##{name}" }
+        # @return [String, nil] why the patches do not fit this Puppet
+        def mismatch
+          return 'the supported versions are 7.17 to 9' unless VERSIONS.satisfied_by?(Gem::Version.new(Puppet.version))
+
+          FILES.each { |file| require "puppet/#{file}" }
+          changed = places.flat_map(&:mismatches)
+          "missing or changed: #{changed.join(', ')}" if changed.any?
+        rescue ScriptError, StandardError => e
+          Excerpt.of(e.message).lines.first.to_s.chomp
+        end
+
+        def warn_unknown(reason)
+          Puppet.warning("Futurestore does not support Puppet #{Puppet.version} (#{reason}), and leaves it unchanged. Catalogs " \
+                         'without futures are not affected. Awaits block other resources, a failed await aborts the Puppet run, ' \
+                         'turns fail, and no futures are declared. Use futurestore_wait, or a module that supports this Puppet')
+        end
+
+        # Without one of these nothing works.
+        def places
+          evaluator = Puppet::Pops::Evaluator
+          [
+            Place.new(evaluator::DeferredResolver, Resolver,
+                      { resolve_futures: 1, resolve: 1, resolve_future: 1, map_arguments: 1, resolve_lazy_args: 1 },
+                      %i[@compiler @deferred_class @preprocess_deferred]) { |resolver| resolver.new(Struct.new(:topscope).new) },
+            Place.new(evaluator::DeferredValue, Secrets::Result, { initialize: 1, resolve: 0 }),
+            Place.new(Puppet::Parser::ScriptCompiler, nil, { with_context_overrides: 0, loaders: 0 }),
+            Place.new(Puppet::Transaction, Transaction,
+                      { evaluate: 0, eval_resource: 1..2, resolve_resource: 1, skip?: 1, skip_tags?: 1, missing_tags?: 1, scheduled?: 1 }),
+            Place.new(Puppet::Graph::RelationshipGraph, Graph,
+                      { traverse: 0..1, finish: 1, blockers: 0, next_resource: 0, enqueue: 1, direct_dependencies_of: 1, resource_priority: 1 },
+                      %i[@done @prioritizer]) { |graph| graph.new(nil) },
+            Place.new(Puppet::Transaction, Prefetch, { prefetch: 2, prefetched_providers: 0 }),
+            Place.new(Puppet::Transaction::AdditionalResourceGenerator, Generated::Generator,
+                      { generate_additional_resources: 1, eval_generate: 1, add_resources: 2 },
+                      %i[@catalog]) { |generator| generator.new(nil, nil, nil) },
+            Place.new(Puppet::Resource, LateResource::Conversion, { to_ral: 0, kind: 0 }),
+            Place.new(Puppet::Resource::Catalog, nil, { create_resource_aliases: 1 }),
+            Place.new(Puppet::Type, nil, { set_default: 1, set_parameters: 1, validate_resource: 0 }),
+            Place.new(Puppet::Util::Log.singleton_class, Secrets::Log, { newmessage: 1 }),
+            Place.new(Puppet::Configurer, Configurer, { apply_catalog: 2, send_report: 1 })
+          ]
+        end
+
+        # Each of these is left out by itself where it does not fit.
+        def optional_places
+          [
+            Place.new(Puppet::Transaction::EventManager, Restarts::Events,
+                      { queue_events_for_resource: 4, process_events: 1, dequeue_events_for_resource: 2 }),
+            Place.new(Puppet::Type, Messages::Sensitive, { set_sensitive_parameters: 1 })
+          ]
+        end
       end
-      private_class_method :missing_of
     end
   end
 end

@@ -49,6 +49,11 @@ module PuppetX
 
       attr_reader :settings
 
+      # Pluginsync also reaches Windows, where no relay runs and Ruby may have no Unix sockets.
+      def self.possible?
+        !Gem.win_platform? && Object.const_defined?(:UNIXSocket)
+      end
+
       # @param socket [String, nil] nil: the one in the settings
       def self.at(socket)
         socket ? new(Settings.new('socket' => socket)) : new
@@ -242,6 +247,11 @@ module PuppetX
       end
 
       def request(message, timeout_ms)
+        unless Relay.possible?
+          raise Failure.new('no Futurestore relay can run on this system: use futurestore::lookup, which the Puppet server evaluates',
+                            code: 'CONFIGURATION_INVALID')
+        end
+
         answer = exchange(message, timeout_ms)
         body = answer.body.to_s.empty? ? {} : JSON.parse(answer.body)
         return body if answer.is_a?(Net::HTTPSuccess)

@@ -1,5 +1,6 @@
 # frozen_string_literal: true
 
+require_relative 'classes'
 require_relative 'late_resource'
 require_relative 'text_awaits'
 
@@ -15,9 +16,12 @@ module PuppetX
       # Extends the loader in which Puppet looks for functions. For `puppet apply` it does not look among the plugins that the
       # agent has fetched, and a node with a Puppet server has this module nowhere else.
       module Plugins
+        # Only names that start with it are looked for there.
+        attr_writer :futurestore_prefix
+
         # @param typed_name [Puppet::Pops::Loader::TypedName]
         def find(typed_name)
-          super || futurestore_plugins.load_typed(typed_name)
+          super || (futurestore_plugins.load_typed(typed_name) if typed_name.name.start_with?(@futurestore_prefix))
         end
 
         private
@@ -33,7 +37,9 @@ module PuppetX
       def resolve_futures(catalog)
         SeenValues.start_catalog
         loaders = @compiler.loaders
-        loaders.private_environment_loader.extend(Plugins) unless loaders.puppet_cache_loader
+        unless loaders.puppet_cache_loader
+          loaders.private_environment_loader.extend(Plugins).futurestore_prefix = futurestore_involved?(catalog) ? '' : PREFIX
+        end
         # An administrator's own choice counts.
         @futurestore_late = !Puppet.settings.set_by_config?(:preprocess_deferred)
         catalog.resources.each { |resource| futurestore_mark(resource) }
@@ -86,6 +92,10 @@ module PuppetX
       end
 
       private
+
+      def futurestore_involved?(catalog)
+        Classes.ordered? || catalog.resources.any? { |one| one.type.start_with?('Futurestore_') || futurestore_ours?(one.parameters.values) }
+      end
 
       def futurestore_ours?(value)
         case value

@@ -39,6 +39,19 @@ module PuppetX
           chosen.empty? || chosen.include?('/') ? SecureRandom.hex(8) : chosen
         end
 
+        # The catalog of the agent or of `puppet apply` is applied in the block. Providers, `puppet resource` and other programs also
+        # apply catalogs, but those are no Puppet runs.
+        def expecting(catalog)
+          @expected = catalog unless current
+          yield
+        ensure
+          @expected = nil
+        end
+
+        def starts_with?(catalog)
+          current.nil? && @expected.equal?(catalog)
+        end
+
         def during(transaction)
           run = new(transaction)
           @current = run

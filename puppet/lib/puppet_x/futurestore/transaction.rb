@@ -7,7 +7,7 @@ module PuppetX
     # Prepended to Puppet::Transaction, which applies a catalog.
     module Transaction
       def evaluate(&block)
-        return super if !catalog.host_config? || for_network_device
+        return super if !Run.starts_with?(catalog) || for_network_device
 
         Run.during(self) { super(&block) }
       end
@@ -54,7 +54,7 @@ module PuppetX
         resource_status(resource).skipped = true
         futurestore_leave(resource)
       rescue Failure => e
-        Run.current&.failed(resource, e)
+        Run.of_transaction(self)&.failed(resource, e)
         resource.err(e.message)
         resource_status(resource).fail_with_event(e.message)
         futurestore_leave(resource)
@@ -62,7 +62,7 @@ module PuppetX
 
       def resolve_resource(resource)
         late = LateResource.of(resource)
-        # Only `puppet device` has futures without a Run.
+        # As with `puppet device`, a catalog that is no Puppet run waits on the spot.
         return late ? late.complete(resource.noop?) : super unless (run = Run.of_transaction(self))
 
         error = run.preparation.error(resource)

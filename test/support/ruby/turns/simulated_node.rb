@@ -109,7 +109,7 @@ class SimulatedNode
     catalog.finalize
     catalog.resources.each { |resource| simulate(resource) }
     begin
-      catalog.apply(ignoreschedules: @faults[:ignoreschedules])
+      Puppet::Configurer.new.apply_catalog(catalog, { ignoreschedules: @faults[:ignoreschedules], report: Puppet::Transaction::Report.new })
     rescue Interrupt
       @counts['interrupted'] += 1
     end
