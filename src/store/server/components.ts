@@ -142,8 +142,8 @@ export class Components {
     // The state gets `this` to notify the other components. It uses them only after this constructor has returned.
     this.state = new AppliedState(options, parts, loop.raftState, this);
     this.feed = new Feed({ source: parts.store });
-    this.clockOffset = new ClockOffset(parts.storage.recovered.peerRecords);
-    this.clock = new ClusterClock(options.environment, options.catchUpTime ? 0 : this.clockOffset.behindMs);
+    this.clockOffset = new ClockOffset(parts.storage.recovered.peerRecords, options.catchUpTime);
+    this.clock = new ClusterClock(options.environment, this.clockOffset.savedLag);
     const limits = healthLimitsOf(options.electionTimeoutMs);
     this.contacts = new Contacts({
       self: options.self.id,

@@ -19,7 +19,7 @@ export interface ServerOptions {
   readonly members: readonly MemberDescription[];
   /** The server never founds a cluster, and leaves its addition and promotion to the operator. */
   readonly join?: boolean;
-  /** If all servers have restarted, cluster time starts at the time of day even if it was behind. That shortens TTLs. */
+  /** Even after a short outage of all servers, cluster time that was behind starts at the time of day. That shortens TTLs. */
   readonly catchUpTime?: boolean | undefined;
   /** Default: 'majority'. */
   readonly foundWith?: FoundWith;

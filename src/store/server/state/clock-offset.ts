@@ -6,8 +6,9 @@
  */
 import type { PeerWrite } from '../../disk/index.ts';
 
-/** It is among the records about peers, where older versions ignore it. */
+/** These are among the records about peers, where older versions ignore them. */
 const recordKey = 'clock';
+const measuredAtKey = 'clock-measured-at';
 
 /** Smaller changes are not saved, because network delays cause them too. */
 const precisionMs = 250;
@@ -15,16 +16,22 @@ const precisionMs = 250;
 /** From this difference on, servers warn, and a restore sets cluster time right. */
 const wrongFromMs = 60_000;
 
+/** How far cluster time was behind the wall clocks when a server last ran. */
+export interface SavedLag {
+  /** 0 if cluster time was ahead: those wall clocks may have been corrected since, and a late start would shorten TTLs. */
+  readonly behindMs: number;
+  /** The cluster time at which it was saved, or 0 if unknown. Drift changes a lag, so that is minutes before the stop at most. */
+  readonly atMs: number;
+}
+
 export class ClockOffset {
+  readonly savedLag: SavedLag;
   #aheadMs: number;
 
-  constructor(peerRecords: ReadonlyMap<string, Uint8Array>) {
-    this.#aheadMs = Number(new TextDecoder().decode(peerRecords.get(recordKey)));
-  }
-
-  /** 0 if cluster time is ahead: those wall clocks may have been corrected since, and a late start would shorten TTLs. */
-  get behindMs(): number {
-    return Math.max(0, -this.#aheadMs);
+  constructor(peerRecords: ReadonlyMap<string, Uint8Array>, catchUpTime = false) {
+    const saved = (key: string): number => Number(new TextDecoder().decode(peerRecords.get(key)));
+    this.#aheadMs = saved(recordKey);
+    this.savedLag = { behindMs: catchUpTime ? 0 : Math.max(0, -this.#aheadMs), atMs: saved(measuredAtKey) };
   }
 
   /** How far cluster time is ahead, or negative if it is behind. Undefined if it is about right. */
@@ -41,6 +48,9 @@ export class ClockOffset {
     const aheadMs = Math.round(Math.max(0, atLeastMs) + Math.min(0, atMostMs));
     if (Math.abs(aheadMs - this.#aheadMs) < precisionMs) return [];
     this.#aheadMs = aheadMs;
-    return [{ key: recordKey, value: Buffer.from(String(aheadMs)) }];
+    return [
+      { key: recordKey, value: Buffer.from(String(aheadMs)) },
+      { key: measuredAtKey, value: Buffer.from(String(clusterMs)) },
+    ];
   }
 }

@@ -10,11 +10,12 @@
  * Wall clocks matter in two cases:
  * - The leader's time drifts towards its wall clock by at most one part in a thousand. That keeps it near the time of day.
  * - After all servers have restarted, none knows cluster time, so the new leader starts from the median of their wall clocks. If the
- *   clocks disagree, that start is only a guess. `correctGuess` moves it forward once if a majority of the clocks turns out to be ahead.
- *   If cluster time was behind the wall clocks before the restart, it stays behind by as much (`clock-offset.ts`).
+ *   outage was short and cluster time was behind the clocks before it, it stays behind by as much (`clock-offset.ts`). A start that
+ *   differs from the clocks is only a guess. `correctGuess` moves it forward once if a majority of the clocks turns out to be ahead.
  */
 import type { PeerBatch } from '../../peers/index.ts';
 import type { Environment } from '../environment.ts';
+import type { SavedLag } from './clock-offset.ts';
 
 /** How fast cluster time may drift towards the leader's wall clock, in milliseconds per millisecond. */
 const driftRateMax = 1 / 1000;
@@ -28,10 +29,16 @@ const agreementMs = 5000;
 /** How long a guess can be corrected. A correction shortens the TTLs that were set since the guess. */
 const correctableMs = 600_000;
 
+/**
+ * After a longer outage, cluster time catches up with the wall clocks. A clock that is late at each boot leaves the same lag as a pause, and
+ * keeping that lag would add it up. The price is that catching up shortens the TTLs that have outlasted the outage.
+ */
+const shortOutageMsMax = 3_600_000;
+
 /** The time that servers attach to their messages. */
 export type TimeMessage = Pick<PeerBatch, 'clusterTimeMs' | 'wallTimeMs'>;
 
-/** A start of cluster time on which the wall clocks did not agree. */
+/** A start of cluster time with which not all wall clocks agreed. */
 interface Guess {
   /** When it was made, by the monotonic clock. */
   readonly atMs: number;
@@ -56,11 +63,12 @@ export class ClusterClock {
   #guess: Guess | undefined;
   /** The corrected time that this leader proposes. No server uses it before an entry with it is committed. */
   #proposedCorrectionMs = 0;
-  /** How far cluster time was behind the wall clocks when this server last ran. */
-  #behindMs: number;
+  readonly #savedLag: SavedLag;
+  /** How far behind the wall clocks this server has started cluster time. */
+  #behindMs = 0;
 
-  constructor(environment: Environment, behindMs = 0) {
-    this.#behindMs = behindMs;
+  constructor(environment: Environment, savedLag: SavedLag) {
+    this.#savedLag = savedLag;
     this.#environment = environment;
   }
 
@@ -135,9 +143,8 @@ export class ClusterClock {
     this.#leading = true;
     this.#isFromLeader = true;
     const startsFromWallClocks = this.#timeMs === undefined;
-    // If the wall clocks have been set back by most of the difference, it was they that were wrong.
-    if (startsFromWallClocks && floorMs - this.#medianOfWallClocks() > this.#behindMs / 2) this.#behindMs = 0;
-    this.#set(Math.max(floorMs, this.#timeMs ?? this.#medianOfWallClocks()));
+    if (startsFromWallClocks) this.#behindMs = this.#lagToKeepMs(floorMs);
+    this.#set(Math.max(floorMs, this.#timeMs ?? this.#medianOfWallClocks() - this.#behindMs));
     if (startsFromWallClocks) this.#recordGuessIfClocksDisagree(floorMs);
   }
 
@@ -147,18 +154,25 @@ export class ClusterClock {
     this.#proposedCorrectionMs = 0;
   }
 
+  #lagToKeepMs(floorMs: number): number {
+    const { behindMs, atMs } = this.#savedLag;
+    const outageMs = this.#medianOfWallClocks() - behindMs - Math.max(floorMs, atMs);
+    // If the wall clocks have been set back by most of the lag, it was they that were wrong.
+    return outageMs >= -behindMs / 2 && outageMs <= shortOutageMsMax ? behindMs : 0;
+  }
+
   #recordGuessIfClocksDisagree(floorMs: number): void {
     const latestClockAheadMs = Math.max(...this.#sortedWallClocks()) - this.nowMs(floorMs);
-    if (latestClockAheadMs > agreementMs) {
-      // The latest wall clock may be the right one, so a correction may go as far as that clock.
-      this.#guess = { atMs: this.#estimatedAtMs, correctionMsMax: latestClockAheadMs };
-    } else if (latestClockAheadMs < -agreementMs) {
+    if (latestClockAheadMs - this.#behindMs < -agreementMs) {
       // All wall clocks are behind the log, so cluster time has started at `floorMs`, and no clock gives an upper bound.
       this.#guess = { atMs: this.#estimatedAtMs, correctionMsMax: Infinity };
+    } else if (latestClockAheadMs > agreementMs) {
+      // The latest wall clock may be the right one, or the outage was longer than it seemed. A correction may go as far as that clock.
+      this.#guess = { atMs: this.#estimatedAtMs, correctionMsMax: latestClockAheadMs };
     }
   }
 
-  /** Whether this server has started cluster time from clocks that disagreed, and may still correct it. */
+  /** Whether this server has started cluster time from clocks that disagreed or were ahead of it, and may still correct it. */
   get isGuess(): boolean {
     return this.#guess !== undefined;
   }
@@ -175,7 +189,7 @@ export class ClusterClock {
     const guess = this.#guess;
     const timeMs = this.#timeMs;
     if (guess === undefined || timeMs === undefined || !this.#leading) return 0;
-    const wallMs = this.#environment.wallMs() - this.#behindMs;
+    const wallMs = this.#environment.wallMs();
     const wallClocksMs = [wallMs, ...othersAheadMs.map((aheadMs) => wallMs + aheadMs)];
     // How far each wall clock is ahead of cluster time, furthest first.
     const clocksAheadMs = wallClocksMs.map((clockMs) => clockMs - timeMs).sort((a, b) => b - a);
@@ -187,8 +201,8 @@ export class ClusterClock {
       this.#guess = undefined;
       return 0;
     }
-    // A majority of the clocks is at least this far ahead.
-    const majorityAheadMs = clocksAheadMs[majority - 1] ?? 0;
+    // A majority of the clocks is at least this much further ahead than was meant at the start.
+    const majorityAheadMs = (clocksAheadMs[majority - 1] ?? 0) - this.#behindMs;
     const stepMs = Math.min(majorityAheadMs, guess.correctionMsMax);
     if (stepMs <= agreementMs) return 0;
     this.#guess = undefined;
@@ -208,9 +222,7 @@ export class ClusterClock {
   #sortedWallClocks(): readonly number[] {
     const nowMs = this.#environment.monotonicMs();
     const peerClocks = [...this.#wallClockOffsetsMs.values()].map((offsetMs) => nowMs + offsetMs);
-    return [this.#environment.wallMs(), ...peerClocks]
-      .map((wallMs) => wallMs - this.#behindMs)
-      .sort((a, b) => a - b);
+    return [this.#environment.wallMs(), ...peerClocks].sort((a, b) => a - b);
   }
 
   #set(timeMs: number): void {
