@@ -104,7 +104,7 @@ const haltedLines = ({ cancelledRuns, pausedSchedules, pausedReruns }: HaltedWor
 const timeLine = ({ timeAheadMs }: Restored['snapshot']): string =>
   timeAheadMs === undefined
     ? ''
-    : `cluster time was set ${timeAheadMs > 0 ? 'back' : 'forward'} by ${Math.round(Math.abs(timeAheadMs) / 1000)} s, to the servers' clocks\n`;
+    : `cluster time was ${Math.round(Math.abs(timeAheadMs) / 1000)} s ${timeAheadMs > 0 ? 'ahead of' : 'behind'} the old servers' clocks, and will start at the clocks of the new ones\n`;
 
 const summaryLine = (clusterId: string, { epoch, snapshot, keys }: Restored): string =>
   `restored cluster ${clusterId} (epoch ${epoch}) from revision ${snapshot.revision} of cluster ${snapshot.clusterId}, with ${keys === 1 ? '1 key' : `${keys} keys`}\n` +

@@ -539,7 +539,7 @@ export class Components {
       feed: this.feed,
       store,
       clusterMs: () => this.clusterMs(),
-      knowsClusterTime: () => this.clock.isKnown,
+      knowsClusterTime: () => this.clock.isKnown && !this.state.store.isRenumberingDue,
       identity: () => this.description.identity(),
       clusterStatus: () => this.description.clusterStatus(),
       members: new MemberRequests({

@@ -233,7 +233,8 @@ export class Store {
    * Without `keepAccess`, the policies and revocations are cleared, so the new servers use their policy files. With it, they are kept,
    * except that `policies` (canonical JSON), if given, replaces the policies.
    *
-   * With `keepNumbers`, revisions and generations continue from the snapshot's. Otherwise the first log entry raises them.
+   * With `keepNumbers`, revisions and generations continue from the snapshot's. Otherwise the first log entry raises them. It also decides whether
+   * the snapshot was saved `timeDoubtMs` later than its records show.
    *
    * Call it right after `finishLoad`. Then `takeStateWrites` returns the differences from the loaded state.
    */
@@ -241,9 +242,11 @@ export class Store {
     keepAccess,
     policies,
     keepNumbers = false,
+    timeDoubtMs = 0,
   }: {
     readonly keepAccess: boolean;
     readonly keepNumbers?: boolean;
+    readonly timeDoubtMs?: number;
     readonly policies?: Uint8Array;
   }): void {
     assert(!this.#isLoading && this.#appliedIndex === 0, 'a state that is in use is restored');
@@ -264,6 +267,8 @@ export class Store {
     this.#tables.restoreWrites.clear();
     if (keepNumbers) this.#tables.renumbering.clear();
     else this.#tables.renumbering.set({ kind: 'due', hasNewPolicies: keepAccess && policies !== undefined });
+    if (keepNumbers || timeDoubtMs === 0) this.#tables.timeDoubt.clear();
+    else this.#tables.timeDoubt.set({ laterByMs: timeDoubtMs });
     // The ticket keys belong to the old cluster, and everybody who has the snapshot knows them.
     this.#tables.ticketKeys.clear();
     this.#tables.counters.epoch += 1;

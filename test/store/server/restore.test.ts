@@ -189,6 +189,67 @@ describe('a restored data directory', () => {
     });
   });
 
+  // Promise: consistent-expiry
+  describe('of a snapshot whose cluster time and clocks were a day apart', () => {
+    const dayMs = 24 * 3600 * 1000;
+    const restore = async (timeAheadMs: number, keepNumbers = false): Promise<void> => {
+      const pending = {
+        kind: 'declare',
+        key: 'pending',
+        preconditions: {},
+        renew: false,
+        tied: true,
+      } as const;
+      const timed = [resolveOperation('k', 'v', { ttlMs: 20_000 }), { ...pending, deadlineMs: 30_000 }];
+      source.apply(source.write(1, resolveOperation('plain', 'v'), ...timed));
+      await source.save(file, { timeAheadMs });
+      await restoreSnapshotFile({ ...options(), keepNumbers });
+    };
+
+    // The times are relative to the snapshot's cluster time.
+    test.each([
+      { cause: 'the machines had been paused', aheadMs: -dayMs, firstMs: dayMs + 5000, spentMs: 5000 },
+      { cause: 'the same, and the new clocks are slow', aheadMs: -dayMs, firstMs: dayMs - 9000, spentMs: 0 },
+      { cause: 'the same, long ago', aheadMs: -dayMs, firstMs: 3 * dayMs, spentMs: 2 * dayMs },
+      { cause: 'the clocks were ahead', aheadMs: -dayMs, firstMs: 5000, spentMs: 5000 },
+      { cause: 'the same, hours ago', aheadMs: -dayMs, firstMs: dayMs * 0.9, spentMs: dayMs * 0.9 },
+      { cause: 'cluster time was ahead', aheadMs: dayMs, firstMs: 5000 - dayMs, spentMs: 5000 },
+      { cause: 'the clocks were behind', aheadMs: dayMs, firstMs: 5000, spentMs: 5000 },
+    ])('takes only the outage off TTLs, deadlines and grace periods: $cause', async (row) => {
+      await restore(row.aheadMs);
+      const timeMs = startMs + row.firstMs;
+      const fromMs = timeMs - row.spentMs;
+      const started = await opened(1, (_, store) => store);
+      const records = new Map<string, Uint8Array | undefined>();
+      const storage = await openStorage(options());
+      for await (const packed of storage.readState())
+        for (const { key, value } of packed) records.set(key, Buffer.from(value));
+      await storage.close();
+      const origin = { member: 1, incarnation: 1, request: 0 };
+      started.apply({ timeMs, commands: [{ origin, kind: 'renumber' }] }, 3);
+      for (const { key, value } of started.takeStateWrites()) records.set(key, value);
+      // Older servers can read the state again.
+      expect(records.get('time-corrected-by-a-newer-release')).toBeUndefined();
+      const restarted = new Store({ clusterId: newCluster });
+      restarted.load([...records].flatMap(([key, value]) => (value ? [{ key, value }] : [])));
+      restarted.finishLoad();
+      expect(restarted.digest()).toBe(started.digest());
+      expect(plain(started, 'plain')).toEqual(plain(source.store, 'plain'));
+      expect(plain(started, 'k')).toMatchObject({ value: 'v', expiresAtMs: fromMs + 20_000 });
+      expect(started.get('pending')?.deadlineAtMs).toBe(fromMs + 30_000);
+      expect(started.due(fromMs + 19_999, 10)).toEqual({ futures: [], sessions: [] });
+      expect(started.due(fromMs + 60_000, 10)).toMatchObject({
+        futures: [{ key: 'k' }, { key: 'pending' }],
+        sessions: [{ session, atMs: fromMs + 60_000 }],
+      });
+    });
+
+    test('keeps the earlier time for an older release, which could not read the other', async () => {
+      await restore(-dayMs, true);
+      await opened(1, (_, store) => expect(store.get('k')?.expiresAtMs).toBe(startMs + 20_000));
+    });
+  });
+
   test('opens like any other, with the state of the snapshot and an empty log', async () => {
     source.apply(source.write(1, resolveOperation('k', 'v'), resolveOperation('l', 'w', { ttlMs: 5000 })));
     await source.save(file);

@@ -29,6 +29,7 @@ export interface LocalReadsOptions {
   readonly store: () => Store;
   readonly feed: Feed;
   readonly access: AccessRequests;
+  /** Also false until a restored cluster's first entry, which may move the ends of TTLs. */
   readonly knowsClusterTime: () => boolean;
   readonly clusterStatus: () => ClusterStatus;
   readonly members: MemberRequests;

@@ -128,10 +128,10 @@ const stageRecords = async (
       throw error instanceof FuturestoreError ? invalidState(file, `${error.message}.`, error) : error;
     }
   };
-  const { timeAheadMs, savedAtMs } = reader.info;
+  const { timeAheadMs = 0, savedAtMs } = reader.info;
   const corrections: StateWrite[] = [];
   const load = (records: PackedRecords): void =>
-    timeAheadMs === undefined
+    timeAheadMs <= 0
       ? store.load(records)
       : loadCorrected(store, records, { timeAheadMs, savedAtMs }, corrections);
   const staging = await storage.stageSnapshot(point);
@@ -220,6 +220,7 @@ export const restoreInto = async (
   store.prepareRestored({
     keepAccess,
     keepNumbers: options.keepNumbers ?? false,
+    timeDoubtMs: Math.abs(info.timeAheadMs ?? 0),
     ...(policies && { policies }),
   });
   const [first = [], ...others] = splitIntoBatches([...corrections, ...changedRecords(store, options, info)]);

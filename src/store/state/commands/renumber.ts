@@ -8,6 +8,7 @@
 import { FuturestoreError, type Change, type Operation } from '../../../protocol/index.ts';
 import type { Tables } from '../records/tables.ts';
 import type { LogEntry } from '../types.ts';
+import { settleTimeDoubt } from './time-doubt.ts';
 import { write } from './writes.ts';
 
 /**
@@ -70,4 +71,5 @@ export const renumberIfDue = (tables: Tables, entry: LogEntry, changes: Change[]
   const writes = [...restoreWrites.values()].sort((one, other) => one.number - other.number);
   for (const { operation } of writes) writeRestored(tables, operation, changes);
   restoreWrites.clear();
+  settleTimeDoubt(tables, entry.timeMs);
 };

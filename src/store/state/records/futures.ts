@@ -183,6 +183,26 @@ export class FutureTable implements StateTable {
     return { revision, generation, count: sameRevision.length };
   }
 
+  /** Moves every deadline and end of a TTL. No revision changes, so nobody may have read these times yet. */
+  postponeDueTimes(byMs: number): void {
+    for (const row of this.#rows.all()) {
+      if (!this.timers.has(row)) continue;
+      const record = this.#rows.at(row);
+      const { future } = record;
+      const atMs = future && dueAtMsOf(future);
+      assert(future !== undefined && atMs !== undefined, 'a key that is never due has a timer');
+      this.#rows.keepDecoded(record);
+      record.future = {
+        ...future,
+        [future.state === 'pending' ? 'deadlineAtMs' : 'expiresAtMs']: atMs + byMs,
+      };
+      this.#setTimer(row, atMs + byMs);
+      this.#markDirty(record);
+      // Otherwise all these keys would be decoded at once.
+      this.encodeChanged();
+    }
+  }
+
   /** Updates the key's state and all indexes. */
   #applyChange(record: KeyRecord, newState: KeyState, revision: number, nowMs: number): void {
     const { row } = record;

@@ -52,6 +52,21 @@ export class RenumberingTable extends SingleRecord<Renumbering> {
   }
 }
 
+/** The snapshot's cluster time and its servers' clocks disagreed. The state has the earlier time, and the first log entry may choose the other. */
+export class TimeDoubtTable extends SingleRecord<{ readonly laterByMs: number }> {
+  constructor() {
+    super({
+      // An older server would keep the earlier time and so diverge. Instead it refuses the state, and quotes this key.
+      recordKey: 'time-corrected-by-a-newer-release',
+      encode: ({ laterByMs }) =>
+        encodeMessage(messages.log.TimeDoubtRecord, { laterByMs: numberToSend(laterByMs) }),
+      decode: (value) => ({
+        laterByMs: receivedNumber(messages.log.TimeDoubtRecord.decode(value).laterByMs, 'later_by_ms'),
+      }),
+    });
+  }
+}
+
 /** A change that a restore makes, such as cancelling a run. It waits for the first log entry, which gives it a revision. */
 interface RestoreWrite {
   /** The writes are applied in this order. */

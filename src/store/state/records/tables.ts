@@ -10,7 +10,7 @@ import { FutureTable } from './futures.ts';
 import { keyRecordPrefix } from './key-record-codec.ts';
 import { MemberTable } from './members.ts';
 import { PolicyTable } from './policies.ts';
-import { RenumberingTable, RestoreWriteTable } from './renumbering.ts';
+import { RenumberingTable, RestoreWriteTable, TimeDoubtTable } from './renumbering.ts';
 import { RevocationTable } from './revocations.ts';
 import { ServerTable } from './servers.ts';
 import { SessionTable } from './sessions.ts';
@@ -40,6 +40,7 @@ export class Tables {
   readonly ticketKeys = this.#add(new TicketKeyTable());
   readonly renumbering = this.#add(new RenumberingTable());
   readonly restoreWrites = this.#add(new RestoreWriteTable());
+  readonly timeDoubt = this.#add(new TimeDoubtTable());
 
   readonly access = new AccessControl(this.counters, this.policies, this.revocations);
 

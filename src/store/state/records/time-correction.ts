@@ -1,6 +1,6 @@
 /**
- * Corrects the records of a snapshot whose cluster time was wrong. TTLs, deadlines and grace periods are durations, so
- * their ends move with cluster time. The end of a revocation is a date, and stays.
+ * Sets back the records of a snapshot whose cluster time was ahead of the clocks. TTLs, deadlines and grace periods are durations, so
+ * their ends move with cluster time. The end of a revocation is a date, and stays. Only `commands/time-doubt.ts` moves ends forward.
  */
 import { encodeMessage, messages, receivedNumber } from '../../../protocol/index.ts';
 import { countersKey } from './counters.ts';
@@ -10,7 +10,7 @@ import { sessionPrefix } from './session-codec.ts';
 import { decodeOrThrowDamaged } from './state-table.ts';
 
 export interface TimeCorrection {
-  /** Negative if cluster time was behind. */
+  /** Above 0. */
   readonly timeAheadMs: number;
   /** The real time of the snapshot. */
   readonly savedAtMs: number;
@@ -28,7 +28,7 @@ const corrected = (
   // 0 would mean that there is no such time.
   const moved = (time: StoredTime): number => Math.max(1, msOf(time) - timeAheadMs);
   // Earlier changes may be from before the clocks went wrong.
-  const isPostdated = (time: StoredTime): boolean => timeAheadMs > 0 && msOf(time) > savedAtMs;
+  const isPostdated = (time: StoredTime): boolean => msOf(time) > savedAtMs;
   if (key.startsWith(keyRecordPrefix)) {
     const record = FutureRecord.decode(value);
     const { changedAtMs, expiresAtMs, deadlineAtMs } = record.future ?? {};
@@ -51,8 +51,7 @@ const corrected = (
     if (msOf(record.expiresAtMs) > 0) record.expiresAtMs = moved(record.expiresAtMs);
     return encodeMessage(SessionRecord, record);
   }
-  // Cluster time that was behind catches up by itself, when the restored cluster starts.
-  if (key !== countersKey || timeAheadMs < 0) return undefined;
+  if (key !== countersKey) return undefined;
   const record = StateRecord.decode(value);
   record.timeMs = moved(record.timeMs);
   return encodeMessage(StateRecord, record);
