@@ -149,7 +149,7 @@ const clusterTimeProblem = (aheadMs: number): string | undefined => {
   const seconds = Math.round(Math.abs(aheadMs) / 1000);
   const problem =
     aheadMs > 0
-      ? "ahead of the servers' clocks, so schedules and windows are early, and revocations end early"
+      ? "ahead of the servers' clocks, so schedules and windows are early"
       : "behind the servers' clocks, so schedules and windows are late";
   return (
     `cluster time is ${seconds} s ${problem}: check the clocks; if they are right, the difference shrinks by 86 s a day, ` +

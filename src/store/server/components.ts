@@ -555,6 +555,7 @@ export class Components {
         self: self.id,
         membership,
         store,
+        wallMs: () => this.#options.environment.wallMs(),
         filePolicies: this.#options.filePolicies,
       }),
       onOtherHistory: this.#options.onOtherHistory,

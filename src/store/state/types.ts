@@ -43,6 +43,8 @@ export interface Access {
   readonly policies: Policies | undefined;
   /** The order is the same on all servers. */
   readonly revocations: readonly RevocationRecord[];
+  /** Those that have ended by cluster time, the latest end first. No result of the log depends on them. */
+  readonly endedRevocations: readonly RevocationRecord[];
 }
 
 /** Who waits for a command's result: the server that proposed it, that server's incarnation, and the number of its request. */

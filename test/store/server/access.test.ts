@@ -364,6 +364,56 @@ describe('a revocation', () => {
     for (const id of cluster.ids) expect(cluster.access(id).at(-1)).toMatchObject({ revocations: [theTest] });
   });
 
+  // Promise: revocation
+  test.each([1, 3])('lasts until its date, although %d servers have booted a year ahead', async (servers) => {
+    const dayMs = 24 * 3_600_000;
+    const cluster = await ServerCluster.start({ servers });
+    const ask = (request: Parameters<Agent['send']>[0]): Promise<AnswerBody> => {
+      const agent = cluster.agent(1);
+      return cluster.answer(agent, agent.send(request));
+    };
+    const setClocks = async (days: number): Promise<void> => {
+      for (const clock of cluster.clocks.values()) clock.wallOffsetMs = days * dayMs;
+      await cluster.time.run(1000);
+    };
+    const restartOnDay = async (days: number): Promise<void> => {
+      for (const id of cluster.ids) await cluster.stop(id);
+      await setClocks(days);
+      for (const id of cluster.ids) await cluster.start(id);
+      await cluster.newLeader();
+      await cluster.converged();
+    };
+    const expectEnforced = (...revocations: Revocation[]): void => {
+      for (const id of cluster.ids) expect(cluster.access(id).at(-1)?.revocations).toEqual(revocations);
+    };
+    const [brief, undone] = [
+      { ...theTest, name: 'brief' },
+      { ...theTest, name: 'undone' },
+    ];
+    const nowMs = cluster.server(1).inspect().clusterMs();
+    for (const [revocation, days] of [
+      [brief, 10],
+      [theTest, 200],
+      [undone, 100],
+    ] as const)
+      await ask({ kind: 'acl_revoke', by: root, revocation, untilMs: nowMs + days * dayMs });
+
+    await restartOnDay(365);
+    expectEnforced();
+    await setClocks(0);
+    expectEnforced(theTest, undone, brief);
+    await ask({ kind: 'acl_restore', by: root, revocation: undone });
+    await restartOnDay(1);
+    expectEnforced(theTest, brief);
+    await setClocks(11);
+    expectEnforced(theTest);
+    expect(await ask({ kind: 'acl_get' })).toMatchObject({
+      access: { revocations: [{ revocation: theTest }] },
+    });
+    await setClocks(201);
+    expectEnforced();
+  });
+
   test('also blocks a change of members that was requested before it, but comes later in the log', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     await revoke(cluster, 1, { ...theTest, name: 'somebody-else' });

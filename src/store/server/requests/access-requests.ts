@@ -5,7 +5,13 @@
  * It also supplies what a write records about its writer: the author of values, and events such as who approved a run. All of this depends
  * on the servers' versions: each `…Since` constant is the first peer protocol version with that feature.
  */
-import { limits, type AccessState, type Failure, type Operation } from '../../../protocol/index.ts';
+import {
+  limits,
+  type AccessState,
+  type Failure,
+  type Operation,
+  type RevocationRecord,
+} from '../../../protocol/index.ts';
 import { eventNotesOf } from '../../../protocol/events/index.ts';
 import {
   canonicalJson,
@@ -38,6 +44,7 @@ export type AccessChangeRequest = Extract<
 
 interface AccessRequestsOptions extends KnownVersionsOptions {
   readonly store: () => Store;
+  readonly wallMs: () => number;
   readonly filePolicies?: (() => PolicyDocument) | undefined;
 }
 
@@ -74,6 +81,8 @@ const versionedFeatures: readonly {
 
 export class AccessRequests {
   readonly #options: AccessRequestsOptions;
+  /** How many revocations had ended too early at the last `takeClockChange`. */
+  #endedEarlyCount = 0;
 
   constructor(options: AccessRequestsOptions) {
     this.#options = options;
@@ -135,8 +144,27 @@ export class AccessRequests {
       revision: access?.revision ?? 0,
       document: access?.document ?? new Uint8Array(0),
       ...(access?.policies === undefined && this.#policyFile()),
-      revocations: access?.revocations ?? [],
+      revocations: this.#revocations(),
     };
+  }
+
+  /** A revocation ends only when both cluster time and this server's wall clock, which also judges credentials, have passed its end. */
+  #revocations(): readonly RevocationRecord[] {
+    return [...(this.#options.store().access?.revocations ?? []), ...this.#endedEarly()];
+  }
+
+  #endedEarly(): readonly RevocationRecord[] {
+    const ended = this.#options.store().access?.endedRevocations ?? [];
+    const wallMs = this.#options.wallMs();
+    const count = ended.findIndex(({ untilMs = Infinity }) => untilMs <= wallMs);
+    return count === -1 ? ended : ended.slice(0, count);
+  }
+
+  /** Whether the wall clock has crossed the end of a revocation since the last call, so that the gateways need a new event. */
+  takeClockChange(): boolean {
+    const countBefore = this.#endedEarlyCount;
+    this.#endedEarlyCount = this.#endedEarly().length;
+    return this.#endedEarlyCount !== countBefore;
   }
 
   /** Omitted if the file is too large to be applied, since it might not fit into a frame. */
@@ -156,7 +184,7 @@ export class AccessRequests {
       kind: 'access',
       revision: store.revision,
       document: access.policies?.document,
-      revocations: access.revocations.map(({ revocation }) => revocation),
+      revocations: this.#revocations().map(({ revocation }) => revocation),
     };
   }
 }

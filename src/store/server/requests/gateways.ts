@@ -403,6 +403,7 @@ export class Gateways {
 
   /** Called at each tick of the server. */
   tick(): void {
+    if (this.#options.access.takeClockChange()) this.accessChanged(0);
     const status = this.#statuses.takeChanged();
     if (status === undefined) return;
     for (const { events } of this.#attached) events.push({ kind: 'status', status });

@@ -4,8 +4,8 @@
  * Until the first such command, only the gateways check permissions, each with its own policy file. From then on, every write is also
  * checked here, against the policies and revocations in force at its position in the log.
  *
- * A revocation that has ended has no effect, but its record stays. If a wrong clock has ended it, it applies again once a restore has set
- * cluster time back. Older servers drop such records, which changes no result.
+ * A revocation that has ended has no effect here, but its record stays, because cluster time may be ahead. The gateways enforce it until its
+ * end by the wall clock too. Older servers drop such records, which changes no result.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import {
@@ -70,6 +70,7 @@ export class AccessControl {
     document: this.#policies.current?.document ?? noBytes,
     policies: this.#policies.current?.policies,
     revocations: this.#inForce(this.#revocations.sorted),
+    endedRevocations: this.#ended(),
   }));
 
   constructor(counters: Counters, policies: PolicyTable, revocations: RevocationTable) {
@@ -224,6 +225,12 @@ export class AccessControl {
     return [...records].filter((record) => endOf(record) > this.#counters.timeMs);
   }
 
+  /** The latest end first. */
+  #ended(): readonly RevocationRecord[] {
+    const ended = this.#revocations.sorted.filter((record) => endOf(record) <= this.#counters.timeMs);
+    return ended.sort((a, b) => endOf(b) - endOf(a));
+  }
+
   #findInForce(revocation: Revocation): RevocationRecord | undefined {
     const record = this.#revocations.get(revocationId(revocation));
     return record !== undefined && endOf(record) > this.#counters.timeMs ? record : undefined;
@@ -242,8 +249,7 @@ export class AccessControl {
     if (timeMs < this.#nextEndMs.at(this.version)) return;
     this.#lastEndMs = timeMs;
     this.#endings += 1;
-    const ended = this.#revocations.sorted.filter((record) => endOf(record) <= timeMs);
-    for (const { revocation } of ended.sort((a, b) => endOf(b) - endOf(a)).slice(limits.revocationsMax))
+    for (const { revocation } of this.#ended().slice(limits.revocationsMax))
       this.#revocations.delete(revocationId(revocation));
   }
 
