@@ -1,6 +1,6 @@
 /**
- * A run in which all servers' clocks go wrong together: the machines are paused, are off for long, or boot a year ahead.
- * It ends with the restore that sets cluster time right. The checks compare what clients see with simulated time.
+ * A run in which all servers' clocks go wrong together: the machines are paused, are off for long, boot late or a year ahead, or have a
+ * bad time source. It ends with the restore that sets cluster time right. The checks compare what clients see with simulated time.
  */
 import assert from 'node:assert/strict';
 import { saveSnapshot } from './fleet/restore.ts';
@@ -10,11 +10,19 @@ import { Random } from './random.ts';
 import { drawReadersPlan } from './readers/plan.ts';
 import type { World } from './world.ts';
 
-export type ClockTrouble = 'pause' | 'long outage' | 'corrected while off' | 'boot ahead';
+export type ClockTrouble =
+  | 'pause'
+  | 'long outage'
+  | 'corrected while off'
+  | 'late boots'
+  | 'boot ahead'
+  | 'source ahead'
+  | 'source behind';
 
 const check = 'wrong clocks';
 const hourMs = 3_600_000;
-const yearMs = 365 * 24 * hourMs;
+const dayMs = 24 * hourMs;
+const yearMs = 365 * dayMs;
 const ttlMs = 40_000;
 /** Long enough for the servers to compare their clocks. */
 const settleMs = 4000;
@@ -25,8 +33,9 @@ export const withClocksSequel = (plan: Plan): Plan =>
 
 export const drawClocksPlan = (seed: number): Plan => {
   const { readers: _readers, ...cluster } = drawReadersPlan(seed);
-  const middle = new Random(seed, 'clocks').shuffled(['pause', 'long outage'] as const);
-  const last = seed % 20 < 10 ? 'boot ahead' : 'pause';
+  const middle = new Random(seed, 'clocks').shuffled(['pause', 'long outage', 'late boots'] as const);
+  const endings = ['boot ahead', 'pause', 'source ahead', 'source behind'] as const;
+  const last = endings[Math.floor(seed / 10) % endings.length] ?? 'pause';
   return { ...cluster, clockTroubles: ['corrected while off', ...middle, last] };
 };
 
@@ -36,6 +45,8 @@ class ClockTroubles {
   readonly #operator: Program;
   readonly #holder: Program;
   #claims = 0;
+  /** The error of the time source, which is corrected between the snapshot and its restore. */
+  #sourceErrorMs = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -62,13 +73,21 @@ class ClockTroubles {
       world.faultCounts.add(`clocks: ${trouble}`);
       await this.#play(trouble);
     }
+    await this.#expectRevocation(untilMs);
     await this.#claimAcross('a restore', async () => {
-      world.restore(await this.#surely(() => saveSnapshot(client)), this.#clock.wallOffsetMs);
+      const snapshot = await this.#surely(() => saveSnapshot(client));
+      world.restore(snapshot, this.#clock.wallOffsetMs - this.#sourceErrorMs);
       world.agentNetwork.unblock(agent, 1);
     });
+    await this.#stepClocks(-this.#sourceErrorMs);
     await this.#expectTimeOfDay('a restore');
-    const { revocations } = await this.#surely(() => client.access());
-    if (revocations[0]?.untilMs !== untilMs) world.fail(check, 'a revocation has ended before its date');
+    await this.#expectRevocation(untilMs);
+  }
+
+  async #expectRevocation(untilMs: number): Promise<void> {
+    const { revocations } = await this.#surely(() => this.#operator.client.access());
+    if (revocations[0]?.untilMs !== untilMs)
+      this.#world.fail(check, 'a revocation has ended before its date');
   }
 
   async #play(trouble: ClockTrouble): Promise<void> {
@@ -90,12 +109,30 @@ class ClockTroubles {
         await this.#stepClocks(yearMs);
         await this.#claimAcross('a correction of the clocks', () => this.#restartAll(-yearMs));
         return this.#expectTimeOfDay('a correction of the clocks');
+      case 'late boots':
+        return this.#bootLate(this.#random.whole(2 * ttlMs, 12 * hourMs));
+      case 'source ahead':
+      case 'source behind':
+        // Cluster time catches up in this outage, so that only the clocks are wrong.
+        await this.#restartAll(dayMs);
+        await this.#claim();
+        this.#sourceErrorMs = trouble === 'source ahead' ? dayMs : -dayMs;
+        return this.#stepClocks(this.#sourceErrorMs);
       case 'boot ahead':
         await this.#restartAll(yearMs);
         await this.#claim();
         return this.#stepClocks(-yearMs);
       default:
         trouble satisfies never;
+    }
+  }
+
+  /** On two mornings, the clocks are corrected only after the servers have started. */
+  async #bootLate(lateMs: number): Promise<void> {
+    for (let day = 1; day <= 2; day += 1) {
+      await this.#restartAll(dayMs - lateMs);
+      await this.#claimAcross('a late boot', () => this.#stepClocks(lateMs));
+      await this.#expectTimeOfDay('a late boot', lateMs);
     }
   }
 
@@ -124,9 +161,9 @@ class ClockTroubles {
     return this.#surely(async () => (await this.#operator.client.get(key))?.state === 'resolved');
   }
 
-  async #expectTimeOfDay(event: string): Promise<void> {
+  async #expectTimeOfDay(event: string, behindMs = 0): Promise<void> {
     const aheadMs = (await this.#surely(() => this.#operator.client.clock())) - this.#clock.wallMs();
-    if (Math.abs(aheadMs) > 1000)
+    if (Math.abs(aheadMs + behindMs) > 1000)
       this.#world.fail(check, `cluster time is ${aheadMs} ms ahead after ${event}`);
   }
 
@@ -165,6 +202,6 @@ export const runClockTroubles = (world: World, troubles: readonly ClockTrouble[]
     new ClockTroubles(world).playAll(troubles).then(() => (run.isDone = true)),
   );
   while (!run.isDone && world.runUntil(world.time.nowMs + 1000))
-    if (world.time.nowMs > 600_000)
+    if (world.time.nowMs > 900_000)
       world.fail('every request ends', 'the run with wrong clocks has not finished');
 };

@@ -21,8 +21,8 @@ export const settleTimeDoubt = (
   if (doubt === undefined) return;
   timeDoubt.clear();
   const elapsedMs = startMs - counters.timeMs;
-  if (elapsedMs < doubt.laterByMs - skewMsMax) return;
-  const byMs = Math.min(doubt.laterByMs, elapsedMs);
+  const byMs = elapsedMs < doubt.laterByMs - skewMsMax ? 0 : Math.min(doubt.laterByMs, elapsedMs);
+  if (byMs === 0) return;
   futures.postponeDueTimes(byMs);
   // A restore has detached all sessions.
   for (const session of sessions.all()) sessions.detach(session, session.expiresAtMs + byMs);
