@@ -31,6 +31,7 @@ export { decodeKeyRecord, keyRecordPrefix } from './records/key-record-codec.ts'
 export { sizeOfFuture } from './records/usage.ts';
 export { policiesOf } from './records/policies.ts';
 export { restoreWriteRecords } from './records/renumbering.ts';
+export { revocationId } from './records/revocations.ts';
 export { ticketKeyBytes } from './records/ticket-keys.ts';
 export type { TicketKeys } from './records/ticket-keys.ts';
 export type {

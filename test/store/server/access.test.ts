@@ -402,7 +402,8 @@ describe('a revocation', () => {
     expectEnforced();
     await setClocks(0);
     expectEnforced(theTest, undone, brief);
-    await ask({ kind: 'acl_restore', by: root, revocation: undone });
+    for (const unchanged of [false, true])
+      expect(await ask({ kind: 'acl_restore', by: root, revocation: undone })).toMatchObject({ unchanged });
     await restartOnDay(1);
     expectEnforced(theTest, brief);
     await setClocks(11);

@@ -20,7 +20,13 @@ import {
   parseVariableSource,
   type PolicyDocument,
 } from '../../../protocol/scopes/index.ts';
-import type { AccessCommand, Authorship, Store, WriteEvents } from '../../state/index.ts';
+import {
+  revocationId,
+  type AccessCommand,
+  type Authorship,
+  type Store,
+  type WriteEvents,
+} from '../../state/index.ts';
 import {
   authorsSince,
   eventsSince,
@@ -158,6 +164,13 @@ export class AccessRequests {
     const wallMs = this.#options.wallMs();
     const count = ended.findIndex(({ untilMs = Infinity }) => untilMs <= wallMs);
     return count === -1 ? ended : ended.slice(0, count);
+  }
+
+  /** Whether the request removes a revocation that only the gateways enforce. The log's result then reports no change. */
+  removesEndedEarly(request: AccessChangeRequest): boolean {
+    if (request.kind !== 'acl_restore') return false;
+    const id = revocationId(request.revocation);
+    return this.#endedEarly().some(({ revocation }) => revocationId(revocation) === id);
   }
 
   /** Whether the wall clock has crossed the end of a revocation since the last call, so that the gateways need a new event. */

@@ -83,6 +83,7 @@ export class Gateways {
   readonly #attached: GatewayState[] = [];
   readonly #statuses: GatewayStatus;
   readonly #timeouts: RequestTimeouts;
+  readonly #removingEndedEarly = new WeakSet<InFlight>();
   readonly #localReads: LocalReads;
   readonly #writes: Writes;
   #deferredAnswers: { readonly inFlight: InFlight; readonly body: AnswerBody }[] = [];
@@ -223,6 +224,7 @@ export class Gateways {
 
   #changeAccess(inFlight: InFlight, request: AccessChangeRequest): void {
     const checked = this.#options.access.check(request);
+    if (this.#options.access.removesEndedEarly(request)) this.#removingEndedEarly.add(inFlight);
     if ('failure' in checked) this.#failLater(inFlight, checked.failure);
     else this.#submitCommand(checked.command, inFlight);
   }
@@ -354,7 +356,7 @@ export class Gateways {
         this.#answer(waiter, {
           kind: 'access_changed',
           revision: result.revision,
-          unchanged: result.unchanged,
+          unchanged: result.unchanged && !this.#removingEndedEarly.has(waiter),
         });
         return;
       case 'done':
