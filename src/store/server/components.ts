@@ -142,8 +142,8 @@ export class Components {
     // The state gets `this` to notify the other components. It uses them only after this constructor has returned.
     this.state = new AppliedState(options, parts, loop.raftState, this);
     this.feed = new Feed({ source: parts.store });
-    this.clockOffset = new ClockOffset(parts.storage.recovered.peerRecords);
-    this.clock = new ClusterClock(options.environment, options.catchUpTime ? 0 : this.clockOffset.behindMs);
+    this.clockOffset = new ClockOffset(parts.storage.recovered.peerRecords, options.catchUpTime);
+    this.clock = new ClusterClock(options.environment, this.clockOffset.savedLag);
     const limits = healthLimitsOf(options.electionTimeoutMs);
     this.contacts = new Contacts({
       self: options.self.id,
@@ -539,7 +539,7 @@ export class Components {
       feed: this.feed,
       store,
       clusterMs: () => this.clusterMs(),
-      knowsClusterTime: () => this.clock.isKnown,
+      knowsClusterTime: () => this.clock.isKnown && !this.state.store.isRenumberingDue,
       identity: () => this.description.identity(),
       clusterStatus: () => this.description.clusterStatus(),
       members: new MemberRequests({
@@ -555,6 +555,7 @@ export class Components {
         self: self.id,
         membership,
         store,
+        wallMs: () => this.#options.environment.wallMs(),
         filePolicies: this.#options.filePolicies,
       }),
       onOtherHistory: this.#options.onOtherHistory,
