@@ -447,6 +447,8 @@ interface ServerFrameParts {
   /** The connection's token expires soon. The client should send a newer one with `authenticate`. */
   readonly authExpiring?: { readonly remainingMs: number };
   readonly streams?: readonly StreamPacket[];
+  /** The members have changed, and these addresses replace those of the welcome. Never empty. Since level 15. */
+  readonly endpoints?: readonly string[];
 }
 
 /** What a server sends. */

@@ -130,6 +130,7 @@ function serverFrameToMessage(frame: ServerFrame): ServerFrameMessage {
     ...(welcome === undefined ? undefined : { welcome: welcomeToMessage(welcome) }),
     ...(goaway === undefined ? undefined : { goaway: goawayToMessage(goaway) }),
     ...(revision === undefined ? undefined : { revision: numberToSend(revision) }),
+    ...(frame.endpoints && { endpoints: [...frame.endpoints] }),
     ...(authExpiring === undefined
       ? undefined
       : { authExpiring: { remainingMs: numberToSend(authExpiring.remainingMs) } }),

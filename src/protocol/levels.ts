@@ -21,8 +21,9 @@ import type { RequestBody } from './frames.ts';
  * Level 12: Welcome.foundingId.
  * Level 13: Push.catchingUpTo and ClockResult.revision.
  * Level 14: ClockResult.restoreFloor, Subscribed.visibility, and `timeAheadMs` of a snapshot.
+ * Level 15: ServerFrame.endpoints.
  */
-export const protocolLevel = 14;
+export const protocolLevel = 15;
 
 export const restoreFloorLevel = 14;
 

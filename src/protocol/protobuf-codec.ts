@@ -78,6 +78,7 @@ const serverFrameFields = {
   revision: 5,
   authExpiring: 6,
   streams: 7,
+  endpoints: 8,
 } as const;
 const pushFields = {
   subscription: 1,
@@ -179,9 +180,12 @@ function writeServerFrame(writer: PlainWriter, frame: ServerFrame): void {
     const message = { remainingMs: numberToSend(authExpiring.remainingMs) };
     writeNested(writer, serverFrameFields.authExpiring, agent.AuthExpiring, message);
   }
-  if (frame.streams === undefined) return;
-  for (const packet of frame.streams)
-    writeNested(writer, serverFrameFields.streams, agent.StreamPacket, streamPacketToMessage(packet));
+  if (frame.streams !== undefined)
+    for (const packet of frame.streams)
+      writeNested(writer, serverFrameFields.streams, agent.StreamPacket, streamPacketToMessage(packet));
+  if (frame.endpoints !== undefined)
+    for (const endpoint of frame.endpoints)
+      writer.uint32(delimitedTag(serverFrameFields.endpoints)).string(endpoint);
 }
 
 /** A frame with stream records is large, so it is written straight into a buffer of its size. */

@@ -74,6 +74,7 @@ export function assertNotEmpty(frame: ServerFrame): void {
     goaway !== undefined ||
     revision !== undefined ||
     authExpiring !== undefined ||
+    (frame.endpoints?.length ?? 0) > 0 ||
     (frame.streams?.length ?? 0) > 0;
   assert(hasContent, 'The server tried to send a frame that is empty');
 }
@@ -217,8 +218,10 @@ export function serverFrameFromMessage(message: ServerFrameMessage): ReceivedSer
   const revision = receivedOptionalNumber(message.revision, 'revision');
   const { welcome, goaway, authExpiring } = message;
   const streams = (message.streams ?? []).map(streamPacketFromMessage);
+  const endpoints = message.endpoints ?? [];
   const hasContent =
     streams.length > 0 ||
+    endpoints.length > 0 ||
     isFieldSet(welcome) ||
     answers.length > 0 ||
     pushes.length > 0 ||
@@ -228,6 +231,7 @@ export function serverFrameFromMessage(message: ServerFrameMessage): ReceivedSer
   if (!hasContent) throw malformed('the frame', 'is empty');
   const frame: Writable<ReceivedServerFrame> = { answers: checkedDistinctAnswers(answers), pushes };
   if (streams.length > 0) frame.streams = streams;
+  if (endpoints.length > 0) frame.endpoints = endpoints;
   if (isFieldSet(welcome)) frame.welcome = welcomeFromMessage(welcome);
   if (isFieldSet(goaway)) frame.goaway = goawayFromMessage(goaway);
   if (revision !== undefined) frame.revision = revision;

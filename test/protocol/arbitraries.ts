@@ -534,6 +534,7 @@ export const serverFrame: fc.Arbitrary<ReceivedServerFrame> = record(
       { endpoints: fc.array(text, { minLength: 1, maxLength: 3 }), here: fc.constant(true as const) },
     ),
     revision: number,
+    endpoints: fc.array(text, { minLength: 1, maxLength: 3 }),
   },
 ).filter((frame) => Object.keys(frame).length > 2 || frame.answers.length > 0 || frame.pushes.length > 0);
 

@@ -26,6 +26,7 @@ import type { AccessInForce } from './access/access.ts';
 import { RevocationChecks, unconfirmedRevocationProblem } from './access/revocation-checks.ts';
 import { AgentConnection } from './connection/connection.ts';
 import type { ConnectionOwner } from './connection/connection.ts';
+import { advertisedEndpoints } from './connection/welcome.ts';
 import { chooseMoves } from './balancing/rebalance-choice.ts';
 import type {
   AcceptedSocket,
@@ -168,8 +169,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
           this.#listener.replaceTicketKeys(event.keys);
           break;
         case 'status':
-          this.#status = event.status;
-          this.#redirectIfStalled();
+          this.#statusChanged(event.status);
           break;
         case 'sessions_opened':
           this.#admission.closeReplacedBy(event.sessions);
@@ -358,6 +358,16 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
       const { principal, clientName } = connection;
       return [{ connection: id, principal, clientName }];
     });
+  }
+
+  #statusChanged(status: LocalStatus): void {
+    const before = advertisedEndpoints(this.#setup, this.#status);
+    const endpoints = advertisedEndpoints(this.#setup, status);
+    this.#status = status;
+    // A connection can outlast all servers that its welcome named.
+    if (endpoints.length > 0 && endpoints.join() !== before.join())
+      for (const connection of this.#connections.values()) connection.sendEndpoints(endpoints);
+    this.#redirectIfStalled();
   }
 
   /** Closes revoked connections at once, which takes one look-up each, and schedules a recheck of all others. */

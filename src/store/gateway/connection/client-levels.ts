@@ -39,6 +39,9 @@ const firstLevelWithTimeAhead = 14;
 /** The first level whose clients reload a subscription when its visibility changes. */
 export const firstLevelWithVisibility = 14;
 
+/** The first level that receives the servers' addresses again when the members change. */
+export const firstLevelWithEndpointUpdates = 15;
+
 /** The push without fields that a client of this level does not know. */
 export const pushForLevel = (push: SharedPush, level: number): SharedPush => {
   if (push.catchingUpTo === undefined || level >= catchingUpLevel) return push;

@@ -33,7 +33,12 @@ import { ConnectionStreams } from './streams.ts';
 import { HeldMemory } from '../quotas/held-memory.ts';
 import type { PrincipalMemory } from '../quotas/principal-memory.ts';
 import { IdentityRefusal } from '../sockets/identity-refusal.ts';
-import { firstLevelWithDraining, answerForLevel, firstLevelWithReconnectHere } from './client-levels.ts';
+import {
+  firstLevelWithDraining,
+  answerForLevel,
+  firstLevelWithEndpointUpdates,
+  firstLevelWithReconnectHere,
+} from './client-levels.ts';
 import type { ConnectionLimits } from './welcome.ts';
 import type { GatewaySetup } from '../setup.ts';
 
@@ -458,6 +463,12 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   }
 
   // Asking the agent to reconnect.
+
+  /** Replaces the addresses of the welcome. An older client gets them with its next welcome. */
+  sendEndpoints(endpoints: readonly string[]): void {
+    if (this.ended || !this.greeted || this.level < firstLevelWithEndpointUpdates) return;
+    this.#outbox.sendNow({ answers: [], pushes: [], endpoints });
+  }
 
   /** Asks the agent to reconnect within `graceMs`. `endpoints` suggests servers, and `here` allows this one. Older clients get neither. */
   goaway(graceMs: number, reason: string, where: Pick<Goaway, 'endpoints' | 'here'> = {}): void {

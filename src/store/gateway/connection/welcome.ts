@@ -11,31 +11,37 @@ export interface ConnectionLimits {
   readonly subscriptionsMax: number;
 }
 
+/** The addresses at which agents should look for servers. */
+export const advertisedEndpoints = (
+  { advertise }: GatewaySetup,
+  { identity }: LocalStatus,
+): readonly string[] => (advertise.length > 0 ? advertise : identity.endpoints);
+
 export const welcomeOf = (
-  { limits, advertise }: GatewaySetup,
-  { identity: serverIdentity, revision }: LocalStatus,
+  setup: GatewaySetup,
+  status: LocalStatus,
   { principal: principalName, identity: clientIdentity }: Pick<Authentication, 'principal' | 'identity'>,
   clientLevel: number,
   { requestsInFlightMax, subscriptionsMax }: ConnectionLimits,
 ): Welcome => {
   // The values that policies substitute into this client's key patterns.
   const variables = clientIdentity?.principal.variables;
-  const { clusterId, epoch, foundingId, serverId, serverName, endpoints } = serverIdentity;
+  const { clusterId, epoch, foundingId, serverId, serverName } = status.identity;
   return {
     clusterId,
     epoch,
-    revision,
+    revision: status.revision,
     serverId,
     serverName,
     principal: principalName,
     limits: {
-      frameBytesMax: limits.frameBytesMax,
+      frameBytesMax: setup.limits.frameBytesMax,
       valueBytesMax: protocolLimits.valueBytesMax,
       requestsInFlightMax,
       subscriptionsMax,
       operationsPerWriteMax: protocolLimits.operationsPerWriteMax,
     },
-    endpoints: advertise.length > 0 ? advertise : endpoints,
+    endpoints: advertisedEndpoints(setup, status),
     // A level is a protocol version. Older clients would close the connection if they got these fields.
     ...(clientLevel >= firstLevelWithServerLevel && { level: protocolLevel }),
     ...(clientLevel >= firstLevelWithVariables && variables !== undefined && { variables }),
