@@ -51,6 +51,9 @@ export type {
   ClientEnvironment,
   ClientLogger,
   ClientSocket,
+  LearnedServers,
+  ServerMemory,
+  ServerSettings,
   SocketFailure,
   SocketHandlers,
   TimerHandle,
@@ -65,7 +68,7 @@ export {
 } from './base/index.ts';
 export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
-export type { LearnedServers, ServerMemory, TokenSource } from './connection/index.ts';
+export type { TokenSource } from './connection/index.ts';
 export { Mirror } from './mirror.ts';
 export type { MirrorPort, MirrorSource, MirrorState } from './mirror.ts';
 export { openTunnel, proxyProblem, requestRoute, shownProxy } from './connection/index.ts';

@@ -19,7 +19,7 @@ import { Client } from './client.ts';
 import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
 import { DialPacer, endpointProblem, hostOf, openTunnel, proxyProblem } from './connection/index.ts';
-import type { ClientEnvironment, ClientSocket, SocketHandlers } from './base/index.ts';
+import type { ClientEnvironment, ClientSocket, ServerSettings, SocketHandlers } from './base/index.ts';
 import { NodeSocket, type HandshakeProgress } from './node-socket.ts';
 import { loadProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
@@ -59,21 +59,24 @@ export function connect(options: ConnectOptions): Client {
   const problem = options.proxy === undefined ? undefined : proxyProblem(options.proxy);
   if (problem !== undefined) throw new FuturestoreError('INVALID_ARGUMENT', `proxy: ${problem}`);
   const secureContext = secureContextOf(options);
-  return connectWith(
-    options,
-    () => secureContext,
-    async () => (await import('./seal-files.ts')).sealsWith(options),
+  return connectWith(options, { secureContext: () => secureContext, proxy: () => options.proxy }, async () =>
+    (await import('./seal-files.ts')).sealsWith(options),
   );
 }
 
-/** `secureContext` is called for each connection. */
+/** The settings that can change with a profile. Each function is called for each connection. */
+interface CurrentSettings extends Pick<ClientEnvironment, 'changedServers'> {
+  readonly secureContext: () => SecureContext;
+  readonly proxy: () => string | undefined;
+}
+
 function connectWith(
-  options: ClientOptions & Pick<ConnectOptions, 'proxy'>,
-  secureContext: () => SecureContext,
+  options: ClientOptions,
+  current: CurrentSettings,
   loadSeals: () => Promise<Seals>,
 ): Client {
-  const { connectTimeoutMs = defaultConnectTimeoutMs, proxy } = options;
-  return new Client(options, new NodeEnvironment(secureContext, connectTimeoutMs, loadSeals, proxy));
+  const { connectTimeoutMs = defaultConnectTimeoutMs } = options;
+  return new Client(options, new NodeEnvironment(current, connectTimeoutMs, loadSeals));
 }
 
 export interface ProfileOptions extends Omit<ClientOptions, 'endpoints'> {
@@ -84,8 +87,8 @@ export interface ProfileOptions extends Omit<ClientOptions, 'endpoints'> {
 }
 
 /**
- * As `connect`, with the endpoints and certificates of a profile. The files are read again for each connection, so a renewed
- * certificate or CA is used from the next connection on.
+ * As `connect`, with the endpoints and certificates of a profile. The files are read again for each connection, so corrected
+ * endpoints and a renewed certificate or CA are used from the next connection on.
  */
 export function connectWithProfile(file: string, options: ProfileOptions = {}): Client {
   const { tokenFile, rememberServersIn, ...clientOptions } = options;
@@ -96,22 +99,25 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
   const profilePath = resolve(file);
   const reloadProfile = (): Profile => loadProfile(profilePath, hasToken);
   const token = tokenSourceOf(profile, tokenFile, clientOptions.token);
+  const memoryDirectory = rememberServersIn === undefined ? undefined : resolve(rememberServersIn);
+  const serversOf = ({ endpoints, ca, learnServers = true }: Profile): ServerSettings => ({
+    endpoints,
+    serverMemory:
+      learnServers && memoryDirectory !== undefined
+        ? serverMemoryIn(memoryDirectory, { endpoints, ca }, logger)
+        : undefined,
+  });
   try {
-    const currentSecureContext = reloadingSecureContext(profile, reloadProfile, token, logger);
-    const { endpoints, proxy, learnServers = true } = profile;
-    const serverMemory =
-      learnServers && rememberServersIn !== undefined
-        ? serverMemoryIn(resolve(rememberServersIn), profile, logger)
-        : undefined;
+    const current = reloadingSettings(profile, reloadProfile, serversOf, { token, logger });
+    const { endpoints, serverMemory } = serversOf(profile);
     return connectWith(
       {
         ...clientOptions,
         endpoints,
-        ...(proxy !== undefined && { proxy }),
         ...(serverMemory !== undefined && { serverMemory }),
         ...(token !== undefined && { token }),
       },
-      currentSecureContext,
+      current,
       async () => (await import('./seal-files.ts')).sealsOfProfile(profilePath),
     );
   } catch (error) {
@@ -149,26 +155,48 @@ async function readToken(path: string): Promise<string> {
   }
 }
 
-/** Returns a function that reloads the profile at each call, and builds a new TLS context only if the profile has changed. */
-function reloadingSecureContext(
+/** Reloads the profile for each connection, and builds a new TLS context only if the profile has changed. */
+function reloadingSettings(
   initialProfile: Profile,
   reloadProfile: () => Profile,
-  token: ClientOptions['token'],
-  logger: ClientOptions['logger'],
-): () => SecureContext {
-  let loadedJson = JSON.stringify(initialProfile);
+  serversOf: (profile: Profile) => ServerSettings,
+  { token, logger }: { readonly token: ClientOptions['token']; readonly logger: ClientOptions['logger'] },
+): CurrentSettings {
+  let loaded = initialProfile;
   let secureContext = secureContextOf({ ...initialProfile, token });
-  return () => {
+  let lastProblem: string | undefined;
+  const reload = (): void => {
     try {
       const profile = reloadProfile();
-      if (JSON.stringify(profile) === loadedJson) return secureContext;
-      secureContext = secureContextOf({ ...profile, token });
-      loadedJson = JSON.stringify(profile);
+      if (JSON.stringify(profile) !== JSON.stringify(loaded))
+        secureContext = secureContextOf({ ...profile, token });
+      loaded = profile;
+      lastProblem = undefined;
     } catch (error) {
       // Perhaps only one of the files has been replaced yet. The next connection reads them again.
-      logger?.warn({ err: error }, 'failed to reload the profile: using the previous certificate');
+      if (errorMessage(error) !== lastProblem)
+        logger?.warn(
+          { err: error },
+          'failed to reload the profile: using the previous endpoints and certificate',
+        );
+      lastProblem = errorMessage(error);
     }
-    return secureContext;
+  };
+  const serversKey = (): string =>
+    JSON.stringify([loaded.endpoints.toSorted(), loaded.ca, loaded.learnServers]);
+  let reportedKey = serversKey();
+  return {
+    secureContext: () => {
+      reload();
+      return secureContext;
+    },
+    proxy: () => loaded.proxy,
+    changedServers: () => {
+      reload();
+      if (serversKey() === reportedKey) return undefined;
+      reportedKey = serversKey();
+      return serversOf(loaded);
+    },
   };
 }
 
@@ -199,9 +227,9 @@ function secureContextOf({ ca, cert, key, token }: Credentials): SecureContext {
 
 class NodeEnvironment implements ClientEnvironment {
   readonly codec = protobufCodec;
-  readonly #secureContext: () => SecureContext;
+  readonly changedServers: ClientEnvironment['changedServers'];
+  readonly #current: CurrentSettings;
   readonly #handshakeTimeoutMs: number;
-  readonly #proxy: string | undefined;
   readonly #loadSeals: () => Promise<Seals>;
   #seals: Promise<Seals> | undefined;
   /**
@@ -212,14 +240,9 @@ class NodeEnvironment implements ClientEnvironment {
   /** The context under which `#tickets` were issued. */
   #ticketsContext: SecureContext | undefined;
 
-  constructor(
-    secureContext: () => SecureContext,
-    connectTimeoutMs: number,
-    loadSeals: () => Promise<Seals>,
-    proxy: string | undefined,
-  ) {
-    this.#proxy = proxy;
-    this.#secureContext = secureContext;
+  constructor(current: CurrentSettings, connectTimeoutMs: number, loadSeals: () => Promise<Seals>) {
+    this.changedServers = current.changedServers;
+    this.#current = current;
     this.#handshakeTimeoutMs = connectTimeoutMs;
     this.#loadSeals = loadSeals;
   }
@@ -234,7 +257,7 @@ class NodeEnvironment implements ClientEnvironment {
 
   #openWebSocket(endpoint: string, handlers: SocketHandlers): ClientSocket {
     const progress: HandshakeProgress = { secured: false };
-    const proxy = this.#proxy;
+    const proxy = this.#current.proxy();
     const closed = new AbortController();
     const connectThroughProxy = async (address: string, done: ConnectCallback): Promise<void> => {
       try {
@@ -275,7 +298,7 @@ class NodeEnvironment implements ClientEnvironment {
   ): TLSSocket {
     const url = new URL(endpoint);
     const host = hostOf(url);
-    const secureContext = this.#secureContext();
+    const secureContext = this.#current.secureContext();
     // A session ticket resumes the identity of the old certificate, so it must not be used with a new one.
     if (this.#ticketsContext !== secureContext) this.#tickets.clear();
     this.#ticketsContext = secureContext;

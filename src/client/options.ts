@@ -2,9 +2,9 @@
 import { FuturestoreError, helloProblem, limits } from '../protocol/index.ts';
 import type { Future, Position, SubscriptionStart, Welcome } from '../protocol/index.ts';
 import { reconnectBackoff, tokenProblem } from './connection/index.ts';
-import type { ClientLogger } from './base/index.ts';
+import type { ClientLogger, ServerMemory } from './base/index.ts';
 import { errorOf } from './base/index.ts';
-import type { ClientIdentity, ServerMemory, TokenSource } from './connection/index.ts';
+import type { ClientIdentity, TokenSource } from './connection/index.ts';
 import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import type { RequestOptions } from './requests.ts';
 import type { SeenStore } from './rewinds.ts';

@@ -7,8 +7,8 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import type { ClientLogger } from './base/index.ts';
-import { KnownServers, type LearnedServers, type ServerMemory } from './connection/index.ts';
+import type { ClientLogger, LearnedServers, ServerMemory } from './base/index.ts';
+import { KnownServers } from './connection/index.ts';
 import type { Profile } from './profile.ts';
 
 const isLearned = (data: unknown): data is LearnedServers =>
@@ -61,8 +61,8 @@ export function learnServers(
   endpoint: string,
   welcome: LearnedServers,
 ): void {
-  new KnownServers(profile.endpoints, serverMemoryIn(directory, profile, undefined)).learnFrom(
-    endpoint,
-    welcome,
-  );
+  const serverMemory = serverMemoryIn(directory, profile, undefined);
+  const servers = new KnownServers({ endpoints: profile.endpoints, serverMemory });
+  servers.connected(endpoint, welcome);
+  servers.majorityShown();
 }

@@ -313,6 +313,7 @@ export class Uplink {
 
   #onConnected(server: Connected, clientRewinds: number): void {
     const isNewServer = this.#server?.serverId !== server.serverId;
+    const hasNewMembers = this.#server?.endpoints.join() !== server.endpoints.join();
     if (this.#server === undefined) this.#sinceWallMs = this.#clock.moment().wallMs;
     this.#server = server;
     this.#lastError = undefined;
@@ -323,7 +324,7 @@ export class Uplink {
     this.#clientRewinds = clientRewinds;
     if (isRewound) this.#forgetStore();
     this.#updateIdentity(server);
-    if (isNewServer || isRewound) void this.#syncClock();
+    if (isNewServer || isRewound || hasNewMembers) void this.#syncClock();
   }
 
   /** The connected server has stopped responding, or responds again. */

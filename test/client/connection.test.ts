@@ -338,8 +338,8 @@ describe('going away', () => {
     /** Connected to the first of its endpoints; `named`: what the welcome says of all servers. */
     const connected = async (named: readonly string[] = []) => {
       const world = new World();
-      for (const endpoint of [...endpoints, 'wss://d:4', 'wss://e:5'])
-        world.server(endpoint).welcome = { ...welcome, endpoints: named };
+      for (const [at, endpoint] of [...endpoints, 'wss://d:4', 'wss://e:5'].entries())
+        world.server(endpoint).welcome = { ...welcome, serverId: at + 1, endpoints: named };
       const client = world.client({ endpoints });
       await world.settle();
       const from = world.dials[0]?.endpoint ?? '';

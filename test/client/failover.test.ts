@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientOptions } from '../../src/client/index.ts';
-import { closeCodes } from '../../src/protocol/index.ts';
-import { World, watch, welcome, written } from './support/world.ts';
+import { closeCodes, protocolLevel } from '../../src/protocol/index.ts';
+import { change, failed, World, watch, welcome, written } from './support/world.ts';
 import type { Server } from './support/world.ts';
 
 const serve: Server['handle'] = ({ body }) => {
@@ -20,7 +20,10 @@ const refusal = { kind: 'identity_refused', text: 'ERR_SSL_TLSV1_ALERT_UNKNOWN_C
 function cluster(balanced?: string, options: Partial<ClientOptions> = {}) {
   const world = new World();
   const servers = [world.server('wss://a'), world.server('wss://b'), world.server('wss://c')] as const;
-  for (const server of servers) server.handle = serve;
+  for (const [at, server] of servers.entries()) {
+    server.handle = serve;
+    server.welcome = { ...welcome, serverId: at + 1, level: protocolLevel };
+  }
   const endpoints = balanced === undefined ? [...world.servers.keys()] : ['wss://balancer'];
   world.server('wss://balancer').accept = (handlers) => {
     const chosen = world.servers.get(`wss://${balanced?.[(world.dials.length - 1) % balanced.length]}`);
@@ -73,6 +76,70 @@ describe.each([
     await world.advance(600_000);
     expect([a.open.length, b.open.length]).toEqual([0, 1]);
   });
+});
+
+describe('a client that a balancer returns to the server that has sent it away', () => {
+  const goaway = { graceMs: 500, reason: 'cannot reach the leader' };
+  const position = { clusterId: welcome.clusterId, epoch: 1, revision: 10 };
+
+  /** Subscribed at a, which then fails every request. The balancer chooses `choices`. */
+  async function subscribed(choices: string) {
+    const rig = cluster(choices);
+    const subscription = rig.client.subscribe('k/*');
+    const keys: string[] = [];
+    void (async () => {
+      for await (const event of subscription) if (event.kind === 'future') keys.push(event.key);
+    })();
+    await rig.world.settle();
+    const old = rig.a.connection;
+    const id = old.of('subscribe')[0]?.id ?? 0;
+    old.answer(id, { kind: 'subscribed', position, reset: false });
+    old.push({ subscription: id, revision: 10, caughtUp: true });
+    await rig.world.advance(20_000);
+    rig.a.handle = () => failed('UNAVAILABLE');
+    return { ...rig, subscription, keys, old, id };
+  }
+
+  test('gets every change on its old connection until it reaches another server', async () => {
+    const { world, a, b, keys, old, id } = await subscribed('aaaaaaab');
+    old.sendFrame({ goaway });
+    for (let revision = 11; b.open.length === 0 && revision < 100; revision += 1) {
+      old.push({ subscription: id, revision, changes: [change(`k/${revision}`, revision)] });
+      await world.advance(500);
+      expect(keys.at(-1)).toBe(`k/${revision}`);
+    }
+    expect(keys.length).toBeGreaterThan(12);
+    expect(old.of('cancel')).toEqual([]);
+    expect([a.open.length, b.connection.of('subscribe').length]).toEqual([0, 1]);
+  });
+
+  test('tries ever less often, and stops once that server serves again', async () => {
+    const { world, a, subscription, old } = await subscribed('a');
+    old.sendFrame({ goaway });
+    await world.advance(600_000);
+    expect([a.open, subscription.isCurrent]).toEqual([[old], false]);
+    expect(world.dials.length).toBeLessThan(80);
+    a.handle = ({ body }) =>
+      body.kind === 'clock' ? { kind: 'clock', clusterTimeMs: 1, revision: 10 } : undefined;
+    await world.advance(2_000);
+    expect(old.of('subscribe')).toHaveLength(2);
+    await world.advance(30_000);
+    const dials = world.dials.length;
+    await world.advance(600_000);
+    expect([old.open, a.open.length, world.dials.length]).toEqual([false, 1, dials]);
+  });
+
+  test.each(['is too old', 'has fallen silent'])(
+    'does change connections if the old one %s',
+    async (cause) => {
+      const { world, a, old } = await subscribed('a');
+      old.sendFrame({ goaway });
+      if (cause === 'is too old') old.sendFrame({ goaway: { ...goaway, here: true } });
+      else old.ping = old.send = ignore;
+      await world.advance(15_000);
+      expect([old.open, a.open.length]).toEqual([false, 1]);
+    },
+  );
 });
 
 describe('finding a server', () => {

@@ -2,9 +2,9 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { LearnedServers, ServerMemory } from '../../src/client/index.ts';
+import type { LearnedServers, ServerMemory, ServerSettings } from '../../src/client/index.ts';
 import { serverMemoryIn } from '../../src/client/server-memory.ts';
-import { welcome, World } from './support/world.ts';
+import { watch, welcome, World, type Server } from './support/world.ts';
 
 const [a, b, c] = ['wss://a:1', 'wss://b:2', 'wss://c:3'] as const;
 const down = { kind: 'unreachable', text: 'down' } as const;
@@ -14,6 +14,9 @@ const memoryOf = (...endpoints: readonly string[]): ServerMemory => {
   let kept: LearnedServers = { clusterId, endpoints };
   return { load: () => kept, save: (learned) => void (kept = learned) };
 };
+
+const answerGets: Server['handle'] = ({ body }) =>
+  body.kind === 'get' ? { kind: 'got', revision: welcome.revision, future: undefined } : undefined;
 
 test('a client that loses all its configured servers continues with one that the cluster has named', async () => {
   const world = new World();
@@ -31,22 +34,81 @@ test('a client that loses all its configured servers continues with one that the
   expect(serverMemory.load()).toEqual({ clusterId, endpoints: [b, c] });
 });
 
-test('configured servers are tried first, and a server that has left is forgotten', async () => {
+test('configured servers are tried first, and a server that has left is forgotten only on the word of a majority', async () => {
   const world = new World();
-  world.server(a).welcome = { ...welcome, endpoints: [a, c] };
+  const server = world.server(a);
+  server.welcome = { ...welcome, endpoints: [a, c] };
+  server.handle = answerGets;
   const serverMemory = memoryOf(b);
-  world.client({ endpoints: [a], serverMemory });
+  const client = world.client({ endpoints: [a], serverMemory });
+  watch(client.get('key', { stale: true }));
   await world.settle();
   expect(world.dials.map(({ endpoint }) => endpoint)).toEqual([a]);
+  expect(serverMemory.load()?.endpoints).toEqual([c, b]);
+  watch(client.get('key'));
+  await world.settle();
   expect(serverMemory.load()?.endpoints).toEqual([c]);
+});
+
+test('a connected client follows the members, also when its own server is no longer among them', async () => {
+  const world = new World();
+  const old = world.server(a);
+  old.welcome = { ...welcome, endpoints: [a] };
+  old.handle = answerGets;
+  world.server(c);
+  const serverMemory = memoryOf();
+  const reported: unknown[] = [];
+  const client = world.client({
+    endpoints: [a],
+    serverMemory,
+    onStateChange: (state) => void (state.kind === 'connected' && reported.push(state.server.endpoints)),
+  });
+  watch(client.get('key'));
+  await world.settle();
+  old.connection.sendFrame({ endpoints: [a, b] });
+  old.connection.sendFrame({ goaway: { graceMs: 3_600_000, reason: 'drain' } });
+  old.connection.sendFrame({ endpoints: [c] });
+  expect(reported).toEqual([[a], [a, b], [c]]);
+  expect(serverMemory.load()?.endpoints).toEqual([c]);
+  old.failure = down;
+  old.connection.end(1006, '');
+  await world.advance(5000);
+  expect(client.state).toMatchObject({ kind: 'connected', endpoint: c });
+});
+
+test.each([
+  ['keeps what it has learned if the profile still names a known server', [a, 'wss://d:4'], b],
+  ['does not return to its former cluster', ['wss://d:4'], undefined],
+])('a client whose profile has changed %s', async (_what, endpoints, expected) => {
+  let changed: ServerSettings | undefined;
+  const changedServers = (): ServerSettings | undefined => {
+    const settings = changed;
+    changed = undefined;
+    return settings;
+  };
+  const world = Object.assign(new World(), { changedServers });
+  const old = world.server(a);
+  old.welcome = world.server(b).welcome = { ...welcome, endpoints: [a, b] };
+  world.server('wss://d:4').failure = down;
+  const client = world.client({ endpoints: [a], serverMemory: memoryOf() });
+  await world.settle();
+  const serverMemory = memoryOf();
+  changed = { endpoints, serverMemory };
+  old.failure = down;
+  old.connection.end(1006, '');
+  await world.advance(60_000);
+  expect(client.state.kind === 'connected' ? client.state.endpoint : undefined).toBe(expected);
+  expect(serverMemory.load()?.endpoints).toEqual(expected === undefined ? [] : [expected]);
 });
 
 test('a client of a load balancer learns nothing', async () => {
   const world = new World();
-  world.server('wss://balancer').welcome = { ...welcome, endpoints: [a, b] };
+  const balancer = world.server('wss://balancer');
+  balancer.welcome = { ...welcome, endpoints: [a, b] };
   const serverMemory = memoryOf();
   const client = world.client({ serverMemory });
   await world.settle();
+  balancer.connection.sendFrame({ endpoints: [a, c] });
   expect([client.state.kind, serverMemory.load()?.endpoints]).toEqual(['connected', []]);
 });
 

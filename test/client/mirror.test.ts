@@ -85,6 +85,8 @@ describe('a mirror', () => {
     rig.server.connection.sendFrame({ goaway: { graceMs: 500, reason: 'no majority' } });
     await rig.world.advance(4_000);
     expect([rig.client.state.kind, rig.mirror.state?.isCurrent]).toEqual(['connected', false]);
+    const { connection } = rig.server;
+    connection.answer(connection.of('clock')[0]?.id ?? 0, { kind: 'clock', clusterTimeMs: 1 });
     await rig.accept({ revision: 1 });
     await rig.push(1, [], { caughtUp: true });
     expect(rig.mirror.state?.isCurrent).toBe(true);

@@ -245,6 +245,18 @@ describe('over real TLS', () => {
     rmSync(directory, { recursive: true });
   });
 
+  test('a client whose servers are gone uses the endpoints of its corrected profile', async () => {
+    const [gone, moved] = [await listen(503), await listen()];
+    const { directory, write } = profileFor(gone.endpoint);
+    const made = connectWithProfile(join(directory, 'profile.yaml'), { rememberServersIn: directory });
+    clients.push(made);
+    await expect.poll(() => gone.names).not.toHaveLength(0);
+    write('profile.yaml', `{ endpoints: ['${moved.endpoint}'], ca: ca.pem, cert: cert.pem, key: key.pem }`);
+    await made.get('a');
+    expect(made.state).toMatchObject({ kind: 'connected', endpoint: moved.endpoint });
+    rmSync(directory, { recursive: true });
+  });
+
   test('a profile with a relative path is still found after the program has changed its directory', async () => {
     const server = await listen();
     const { directory, write } = profileFor(server.endpoint);

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { issue, makeCa } from '../support/certificates.ts';
-import { Site } from './support/site.ts';
+import { eventually, Site } from './support/site.ts';
 
 let site: Site;
 
@@ -31,6 +31,22 @@ describe('the connection to the servers', () => {
     await relay.connected();
     expect(await relay.post('/v1/await', { keys: ['nodes/a'] })).toMatchObject({ status: 200 });
     expect(tries).toBe(2);
+  });
+
+  test("brings a new member's address to the relay's status", async () => {
+    await site.away();
+    const { policies } = site;
+    const agent = [...(policies.policies['agent'] ?? []), { allow: ['member.change'] }];
+    await site.back({ ...policies, policies: { agent } });
+    const relay = await site.relay();
+    const servers = async (): Promise<string[]> =>
+      ((await relay.ask('/v1/status')).body as { servers: string[] }).servers;
+    await eventually('the relay knows its server', async () => (await servers()).length === 1);
+    const added = { name: 'server-2', peersAddress: '127.0.0.1:1', agentsUrl: 'wss://127.0.0.1:2' };
+    await site.connect().addMember(added);
+    await eventually('the relay knows the new member', async () =>
+      (await servers()).includes(added.agentsUrl),
+    );
   });
 
   test('ends cleanly, and open requests end with it', async () => {

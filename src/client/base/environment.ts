@@ -56,6 +56,24 @@ export interface ClientSocket {
 /** What `setTimer` returns, for `clearTimer` only. */
 export type TimerHandle = unknown;
 
+/** Servers of the cluster that the configuration does not name. */
+export interface LearnedServers {
+  readonly clusterId: string;
+  readonly endpoints: readonly string[];
+}
+
+/** Stores the learned servers for the next process. Neither function throws. */
+export interface ServerMemory {
+  load(): LearnedServers | undefined;
+  save(learned: LearnedServers): void;
+}
+
+/** What a client is told about its servers. Without `serverMemory`, it learns no others. */
+export interface ServerSettings {
+  readonly endpoints: readonly string[];
+  readonly serverMemory: ServerMemory | undefined;
+}
+
 export interface ClientEnvironment {
   readonly codec: FrameCodec;
   openSocket(endpoint: string, handlers: SocketHandlers): ClientSocket;
@@ -72,6 +90,8 @@ export interface ClientEnvironment {
   randomBytes(count: number): Uint8Array;
   /** Loads what seals and opens values. Absent: sealed values are handed out as they are stored. */
   readonly seals?: () => Promise<Seals>;
+  /** Called before each attempt to connect. Returns the servers of the client's profile, if they have changed since the last call. */
+  readonly changedServers?: (() => ServerSettings | undefined) | undefined;
 }
 
 /** The part of a logger that the client uses. A pino logger fits. */

@@ -13,6 +13,7 @@
  * - waiting → connecting after a backoff;
  * - connected → waiting if the link is lost, or → moving on `goaway`, or if the server does not answer;
  * - moving → connected on the new link's welcome, or if the old server answers after all;
+ * - moving → moving if the new link leads to the server that has sent the client away;
  * - connected or moving → closing → closed when the client is closed.
  */
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -56,6 +57,10 @@ interface Moving extends Established, Leaving {
   readonly next: Search;
   /** The server has asked the client to leave. Otherwise the move ends when the `doubt` does. */
   readonly isSentAway: boolean;
+  /** Since it last asked, the server has shown that it can serve, or has allowed the client to come back. */
+  readonly mayReturn?: boolean;
+  /** How often, and since when, new links have led to the same server. */
+  readonly returns?: { readonly count: number; readonly sinceMs: number };
 }
 
 export type ConnectionState =
@@ -86,6 +91,12 @@ export type ConnectionEvent =
   /** The server of the established link does not answer, or answers again. */
   | { readonly kind: 'doubted'; readonly error: FuturestoreError }
   | { readonly kind: 'reassured' }
+  /** The server of the established link has shown that it reaches a majority. */
+  | { readonly kind: 'majority_shown' }
+  /** The server of the established link has sent new addresses. */
+  | { readonly kind: 'members_changed'; readonly endpoints: readonly string[] }
+  /** The client has other endpoints now. */
+  | { readonly kind: 'reconfigured' }
   /** The time that `alarmAtMs` named has come. */
   | { readonly kind: 'alarm' }
   | { readonly kind: 'close'; readonly error: FuturestoreError };
@@ -120,6 +131,8 @@ type Goaway = Extract<ConnectionEvent, { kind: 'goaway' }>;
 const arrivalMs = 2_000;
 /** After repeated bounces, a load balancer gets this time for its health checks to fail. */
 const bouncePauseMsMin = 1_500;
+/** A load balancer may choose the same server this often by chance. */
+const quickReturnsMax = 2;
 
 export function initialTransition(inputs: TransitionInputs): Transition {
   return startDialing({ history: emptyHistory }, inputs);
@@ -198,6 +211,12 @@ function dialFailed(state: Search, link: LinkId, problem: LinkProblem, inputs: T
   return { state: next, effects: orphanIfOldestEnded(state, next) };
 }
 
+/** Failures and refusals at the former endpoints say nothing about the new ones. */
+function withoutFailures(search: Search): Search {
+  const { wasEverAccepted, fullEndpoints } = search.history;
+  return { ...search, history: { ...emptyHistory, wasEverAccepted, fullEndpoints } };
+}
+
 function whileSearching(state: Search, event: ConnectionEvent, inputs: TransitionInputs): Transition {
   switch (event.kind) {
     case 'reached':
@@ -216,9 +235,13 @@ function whileSearching(state: Search, event: ConnectionEvent, inputs: Transitio
     }
     case 'close':
       return closed(event.error, terminateDials(state));
+    case 'reconfigured':
+      return stay(withoutFailures(state));
     case 'goaway':
     case 'doubted':
     case 'reassured':
+    case 'majority_shown':
+    case 'members_changed':
       return stay(state);
     default:
       return event satisfies never;
@@ -254,7 +277,14 @@ function sentAway(state: Established, { graceMs, hint, here }: Goaway, inputs: T
   const waitMs = Math.max(inputs.spreadMs(graceMs), pauseMs);
   const error = new FuturestoreError('UNAVAILABLE', `${state.endpoint} asked this client to reconnect`);
   const next = { ...waitingToMove(state, inputs.nowMs + waitMs, error), ...(hint !== undefined && { hint }) };
-  return { ...state, kind: 'moving', next, bounces, isSentAway: true, ...(here && { here }) };
+  return {
+    ...state,
+    kind: 'moving',
+    next,
+    bounces,
+    isSentAway: true,
+    ...(here && { here, mayReturn: true }),
+  };
 }
 
 function whileConnected(
@@ -276,9 +306,13 @@ function whileConnected(
     }
     case 'close':
       return closeEstablished(state, event.error, inputs);
+    case 'members_changed':
+      return stay({ ...state, server: { ...state.server, endpoints: event.endpoints } });
     case 'reached':
     case 'welcomed':
     case 'reassured':
+    case 'majority_shown':
+    case 'reconfigured':
     case 'alarm':
       return stay(state);
     default:
@@ -305,6 +339,35 @@ function reassured(moving: Moving): Transition {
   };
 }
 
+/**
+ * Whether a new link is no better than the old one. A load balancer chooses a failing server until its health checks notice. Such a server
+ * may still deliver changes on the old link, but it cannot start a subscription on a new one.
+ */
+const isFutileReturn = ({ server, isSentAway, mayReturn, doubt }: Moving, welcome: Welcome): boolean =>
+  isSentAway &&
+  mayReturn !== true &&
+  doubt === undefined &&
+  welcome.serverId === server.serverId &&
+  welcome.clusterId === server.clusterId;
+
+/** Closes the new link, and continues the search. */
+function declineReturn(state: Moving, link: LinkId, inputs: TransitionInputs): Transition {
+  const { count = 0, sinceMs = inputs.nowMs } = state.returns ?? {};
+  const text = `${state.server.serverName} asked this client to leave, but a new connection led there again`;
+  const problem: LinkProblem = { verdict: 'retry', error: new FuturestoreError('UNAVAILABLE', text) };
+  let next = afterFailure(state.next, link, problem, inputs, state);
+  // Each return costs the failing server a handshake, so the pauses grow with the duration, as in a storm.
+  if (next.kind === 'waiting' && count >= quickReturnsMax)
+    next = {
+      ...next,
+      retryAtMs: inputs.nowMs + bouncePauseMsMin + inputs.busyPauseMs(inputs.nowMs - sinceMs),
+    };
+  return {
+    state: { ...state, next, returns: { count: count + 1, sinceMs } },
+    effects: [{ kind: 'close', link }],
+  };
+}
+
 function whileMoving(state: Moving, event: ConnectionEvent, inputs: TransitionInputs): Transition {
   const { next, bounces } = state;
   switch (event.kind) {
@@ -313,6 +376,7 @@ function whileMoving(state: Moving, event: ConnectionEvent, inputs: TransitionIn
     case 'welcomed': {
       const dial = dialOf(next, event.link);
       if (dial === undefined) return stay(state);
+      if (isFutileReturn(state, event.server)) return declineReturn(state, event.link, inputs);
       const moved = dialSucceeded(next, dial, { server: event.server, sinceMs: inputs.nowMs, bounces });
       const kind = state.doubt === undefined ? 'close' : 'terminate';
       return { state: moved.state, effects: [...moved.effects, { kind, link: state.link }] };
@@ -336,12 +400,19 @@ function whileMoving(state: Moving, event: ConnectionEvent, inputs: TransitionIn
       if (event.link !== state.link) return stay(state);
       // A further `goaway` can shorten the grace period, or allow the same server (`here`).
       const sooner = hurried(next, inputs, inputs.nowMs + inputs.spreadMs(event.graceMs));
-      return stay({ ...state, next: sooner, isSentAway: true, ...(event.here && { here: true }) });
+      const mayReturn = event.here === true;
+      return stay({ ...state, next: sooner, isSentAway: true, mayReturn, ...(mayReturn && { here: true }) });
     }
     case 'doubted':
       return stay({ ...state, next: hurried(next, inputs), doubt: event.error, here: true });
     case 'reassured':
       return reassured(state);
+    case 'majority_shown':
+      return stay(state.mayReturn === true ? state : { ...state, mayReturn: true });
+    case 'members_changed':
+      return stay({ ...state, server: { ...state.server, endpoints: event.endpoints } });
+    case 'reconfigured':
+      return stay({ ...state, next: withoutFailures(next) });
     default:
       return event satisfies never;
   }
@@ -366,6 +437,9 @@ function whileClosing(
     case 'goaway':
     case 'doubted':
     case 'reassured':
+    case 'majority_shown':
+    case 'members_changed':
+    case 'reconfigured':
     case 'close':
       return stay(state);
     default:

@@ -23,9 +23,8 @@ import type {
   Transition,
   TransitionInputs,
 } from './connection-state.ts';
-import type { ClientEnvironment, ClientLogger, Timers } from '../base/index.ts';
+import type { ClientEnvironment, ClientLogger, ServerSettings, Timers } from '../base/index.ts';
 import { KnownServers } from './known-servers.ts';
-import type { ServerMemory } from './known-servers.ts';
 import { problemOfClose } from './link-problems.ts';
 import { Link } from './link.ts';
 import type { ClientIdentity } from './link.ts';
@@ -62,9 +61,7 @@ export interface ConnectionHandlers {
   changed(state: ConnectionState): void;
 }
 
-export interface ConnectionOptions {
-  readonly endpoints: readonly string[];
-  readonly serverMemory: ServerMemory | undefined;
+export interface ConnectionOptions extends ServerSettings {
   readonly identity: ClientIdentity;
   readonly connectTimeoutMs: number;
   readonly reconnectPauseMs: number;
@@ -81,6 +78,7 @@ export class Connection {
   readonly #handlers: ConnectionHandlers;
   readonly #links = new Map<LinkId, Link>();
   readonly #stateAlarm = new CallbackTimer(() => {
+    if (this.#state.kind !== 'closing') this.#followSettings();
     this.#dispatch({ kind: 'alarm' });
   });
   readonly #strandedAlarm: CallbackTimer = new CallbackTimer((nowMs) => {
@@ -119,7 +117,7 @@ export class Connection {
       },
     });
     // Shuffled once, so that agents with the same configuration spread over the servers.
-    this.#servers = new KnownServers(shuffled(options.endpoints, environment), options.serverMemory);
+    this.#servers = new KnownServers({ ...options, endpoints: shuffled(options.endpoints, environment) });
     this.#initialTransition = initialTransition(this.#transitionInputs());
     this.#state = this.#initialTransition.state;
   }
@@ -171,6 +169,22 @@ export class Connection {
   unstalled(): void {
     this.#isStalled = false;
     this.#reassureUnlessInDoubt();
+  }
+
+  /** The present server has answered a request that needs a majority. */
+  majorityShown(): void {
+    this.#servers.majorityShown();
+    if (this.#state.kind === 'moving') this.#dispatch({ kind: 'majority_shown' });
+  }
+
+  /** Continues with the servers of a changed profile. The present connection stays. */
+  #followSettings(): void {
+    const settings = this.#environment.changedServers?.();
+    if (settings === undefined) return;
+    this.#options.logger?.info({ endpoints: settings.endpoints }, 'the profile has changed');
+    this.#servers.reconfigure({ ...settings, endpoints: shuffled(settings.endpoints, this.#environment) });
+    this.#endpointIndex = 0;
+    this.#dispatch({ kind: 'reconfigured' });
   }
 
   #doubt(error: FuturestoreError): void {
@@ -263,6 +277,7 @@ export class Connection {
         if (link === undefined) return;
         this.#isStalled = false;
         this.#silence.start(link);
+        this.#servers.connected(link.endpoint, effect.server);
         this.#handlers.adopted(link, effect.server);
         return;
       }
@@ -379,6 +394,10 @@ export class Connection {
       this.#dispatch({ kind: 'welcomed', link: link.id, server: frame.welcome });
     }
     if (this.#carriesRequests(link.id)) this.#handlers.received(frame);
+    if (frame.endpoints !== undefined && this.#carriesRequests(link.id)) {
+      this.#servers.membersChanged(frame.endpoints);
+      this.#dispatch({ kind: 'members_changed', endpoints: frame.endpoints });
+    }
     if (frame.goaway !== undefined) {
       // The server asks the client to move, preferably to one of `endpoints`. With `here`, it may also reconnect to this server.
       const { graceMs, endpoints = [], here } = frame.goaway;
@@ -394,7 +413,7 @@ export class Connection {
   }
 
   /**
-   * The first of these endpoints that this client already knows, from its configuration or from the welcome. The client never
+   * The first of these endpoints that this client already knows, from its configuration or from the server's list. The client never
    * connects to an unknown endpoint that a server suggests, because anybody could own it.
    */
   #firstKnownEndpoint(endpoints: readonly string[], currentEndpoint: string): string | undefined {
@@ -471,7 +490,7 @@ function twinsOf({ id, endpoint }: Link, state: ConnectionState): readonly Dial[
 function isInternalStep(before: ConnectionState, after: ConnectionState): boolean {
   // `start` applies the state that the constructor has already set. That begins the first attempt.
   if (before === after) return false;
-  if (after.kind === 'moving') return true;
+  if (after.kind === 'moving') return !('server' in before) || before.server === after.server;
   if (before.kind === 'moving' && after.kind === 'connected') return before.link === after.link;
   return before.kind === 'connecting' && after.kind === 'connecting' && before.link === after.link;
 }

@@ -12,7 +12,6 @@ export type { ConnectionOptions } from './connection.ts';
 export { DialPacer } from './dial-pacer.ts';
 export { endpointProblem } from './endpoints.ts';
 export { KnownServers } from './known-servers.ts';
-export type { LearnedServers, ServerMemory } from './known-servers.ts';
 export type { ClientIdentity, Link } from './link.ts';
 export { hostOf, openTunnel, proxyProblem, requestRoute, shownProxy } from './proxy.ts';
 export { TokenRenewal } from './token-renewal.ts';

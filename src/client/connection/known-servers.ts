@@ -1,18 +1,12 @@
-/** The servers that a client tries: those of its configuration, and after them those that it has learned from the cluster. */
+/**
+ * The servers that a client tries: those of its configuration, and after them those that it has learned from the cluster.
+ *
+ * A server's list adds addresses at once. But a server that is cut off, or was removed while it was down, lists the members of the past. So
+ * addresses are forgotten only when the server has shown that it reaches a majority.
+ */
 import { foundingIdLevel, type Welcome } from '../../protocol/index.ts';
+import type { LearnedServers, ServerMemory, ServerSettings } from '../base/index.ts';
 import { endpointProblem, isSameEndpoint } from './endpoints.ts';
-
-/** Servers of the cluster that the configuration does not name. */
-export interface LearnedServers {
-  readonly clusterId: string;
-  readonly endpoints: readonly string[];
-}
-
-/** Stores the learned servers for the next process. Neither function throws. */
-export interface ServerMemory {
-  load(): LearnedServers | undefined;
-  save(learned: LearnedServers): void;
-}
 
 const learnedMax = 64;
 
@@ -22,20 +16,50 @@ export interface Mismatch {
   readonly message: string;
 }
 
+/** The latest list from the server at `endpoint`. */
+interface Listing extends LearnedServers {
+  readonly endpoint: string;
+  /** The server has listed `endpoint`, which is therefore no load balancer. It stays true if that server is removed. */
+  readonly isDirect: boolean;
+  readonly hasMajority: boolean;
+}
+
+const includes = (endpoints: readonly string[], endpoint: string): boolean =>
+  endpoints.some((candidate) => isSameEndpoint(candidate, endpoint));
+
+const nothingLearned: LearnedServers = { clusterId: '', endpoints: [] };
+
 export class KnownServers {
-  readonly #configured: readonly string[];
-  readonly #memory: ServerMemory | undefined;
+  #configured: readonly string[];
+  #memory: ServerMemory | undefined;
   #learned: LearnedServers;
+  /** From the server of the latest connection. */
+  #listing: Listing | undefined;
   /** The last welcome with a founding id. A new process starts without one, which is how an operator accepts another founding. */
   #founding: Pick<Welcome, 'clusterId' | 'foundingId'> | undefined;
   #hasMetSecondCluster = false;
 
-  /** Without `memory`, nothing is learned. */
-  constructor(configured: readonly string[], memory: ServerMemory | undefined) {
-    this.#configured = configured;
-    this.#memory = memory;
-    const { clusterId = '', endpoints = [] } = memory?.load() ?? {};
-    this.#learned = { clusterId, endpoints: this.#learnableEndpoints(endpoints) };
+  constructor({ endpoints, serverMemory }: ServerSettings) {
+    this.#configured = endpoints;
+    this.#memory = serverMemory;
+    this.#learned = this.#load();
+  }
+
+  #load(): LearnedServers {
+    const { clusterId, endpoints } = this.#memory?.load() ?? nothingLearned;
+    return { clusterId, endpoints: this.#learnableEndpoints(endpoints) };
+  }
+
+  /** Keeps what was learned, unless all the new endpoints are unknown: they may then be another cluster's. */
+  reconfigure({ endpoints, serverMemory }: ServerSettings): void {
+    const isSameCluster = endpoints.some((endpoint) => includes(this.endpoints, endpoint));
+    const before = this.#learned;
+    this.#configured = endpoints;
+    this.#memory = serverMemory;
+    this.#learned = this.#load();
+    if (!isSameCluster) this.#listing = undefined;
+    else if (serverMemory !== undefined && before.endpoints.length > 0) this.#replaceLearned(before);
+    this.#learn();
   }
 
   get endpoints(): readonly string[] {
@@ -51,7 +75,7 @@ export class KnownServers {
     return this.#learned.endpoints.includes(endpoint);
   }
 
-  /** Learns the servers that are listed in the welcome, the first message from `endpoint`, unless there is a mismatch. */
+  /** Checks the welcome, the first message from `endpoint`. */
   accept(endpoint: string, welcome: Welcome): Mismatch | undefined {
     if (this.#isLearned(endpoint) && welcome.clusterId !== this.#learned.clusterId)
       return { kind: 'other_cluster', message: `${endpoint} now belongs to another cluster` };
@@ -59,7 +83,6 @@ export class KnownServers {
     if (mismatch?.kind === 'second_cluster') this.#hasMetSecondCluster = true;
     if (mismatch !== undefined) return mismatch;
     if (welcome.foundingId !== undefined) this.#founding = welcome;
-    if (this.#memory !== undefined && this.endpoints.includes(endpoint)) this.learnFrom(endpoint, welcome);
     return undefined;
   }
 
@@ -79,18 +102,48 @@ export class KnownServers {
     return isEmpty ? { kind: 'no_data', message: `${endpoint} has not joined the cluster yet` } : undefined;
   }
 
-  /** The client learns servers only if it has connected to an address that the cluster advertises. */
-  learnFrom(endpoint: string, { clusterId, endpoints: advertisedEndpoints }: LearnedServers): void {
-    if (advertisedEndpoints.some((candidate) => isSameEndpoint(candidate, endpoint))) {
-      this.#replaceLearned({ clusterId, endpoints: this.#learnableEndpoints(advertisedEndpoints) });
-    } else if (!this.#isLearned(endpoint)) {
-      // A configured address that is not advertised may be a load balancer. Forget the learned servers, so as not to bypass it.
-      this.#replaceLearned({ clusterId, endpoints: [] });
-    }
+  /** The client now uses the server at `endpoint`, which has sent this welcome. */
+  connected(endpoint: string, { clusterId, endpoints }: LearnedServers): void {
+    const listing = {
+      endpoint,
+      clusterId,
+      endpoints,
+      isDirect: includes(endpoints, endpoint),
+      hasMajority: false,
+    };
+    // Any other address is a server's suggestion, which may bypass a load balancer.
+    this.#listing = this.endpoints.includes(endpoint) ? listing : undefined;
+    this.#learn();
   }
 
-  #replaceLearned(learned: LearnedServers): void {
+  /** That server has sent a new list. */
+  membersChanged(endpoints: readonly string[]): void {
+    if (this.#listing === undefined) return;
+    const { endpoint, isDirect } = this.#listing;
+    this.#listing = { ...this.#listing, endpoints, isDirect: isDirect || includes(endpoints, endpoint) };
+    this.#learn();
+  }
+
+  /** That server has shown that it reaches a majority. */
+  majorityShown(): void {
+    if (this.#listing?.hasMajority !== false) return;
+    this.#listing = { ...this.#listing, hasMajority: true };
+    this.#learn();
+  }
+
+  /** The client learns servers only if it has connected to an address that the cluster advertises. */
+  #learn(): void {
+    if (this.#listing === undefined || this.#memory === undefined) return;
+    const { endpoint, clusterId, endpoints, isDirect, hasMajority } = this.#listing;
+    const kept = hasMajority || clusterId !== this.#learned.clusterId ? [] : this.#learned.endpoints;
+    if (isDirect) this.#replaceLearned({ clusterId, endpoints: [...endpoints, ...kept] });
+    // A configured address that is not advertised may be a load balancer. Forget the learned servers, so as not to bypass it.
+    else if (includes(this.#configured, endpoint)) this.#replaceLearned({ clusterId, endpoints: kept });
+  }
+
+  #replaceLearned({ clusterId, endpoints }: LearnedServers): void {
     const previous = this.#learned;
+    const learned = { clusterId, endpoints: this.#learnableEndpoints(endpoints) };
     this.#learned = learned;
     // A cluster id without any servers is not worth saving.
     if (previous.endpoints.length === 0 && learned.endpoints.length === 0) return;
@@ -100,7 +153,7 @@ export class KnownServers {
   #learnableEndpoints(endpoints: readonly string[]): readonly string[] {
     return [...new Set(endpoints)]
       .filter((candidate) => endpointProblem(candidate) === undefined)
-      .filter((candidate) => !this.#configured.some((configured) => isSameEndpoint(configured, candidate)))
+      .filter((candidate) => !includes(this.#configured, candidate))
       .slice(0, learnedMax);
   }
 }
