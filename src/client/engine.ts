@@ -34,6 +34,7 @@ import {
 } from './base/index.ts';
 import { requestTimeoutError } from './not-answered.ts';
 import { decryptEvent } from './opened-values.ts';
+import { MajorityCheck } from './majority-check.ts';
 import { Outbox } from './outbox.ts';
 import type { ControlRequest } from './outbox.ts';
 import { abortError, clientFailureError, isTransient, refusalError } from './request-errors.ts';
@@ -87,6 +88,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   readonly #connection: Connection;
   readonly #session: Session;
   readonly #recovery: SessionRecovery;
+  readonly #majority: MajorityCheck;
   readonly #lastingSession: LastingSession | undefined;
   readonly #tokenRenewal: TokenRenewal;
   readonly #pending = new Set<Pending>();
@@ -151,10 +153,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
         this.#scheduleFlush();
       },
       isAnswerDue: () => this.#outbox.isAnswerDue,
-      stranded: () => {
-        // Subscribing needs a majority, so they are current again only if the server has one.
-        for (const one of this.#subscriptions) if (one.isCurrent) this.#restartSubscription(one);
-      },
+      stranded: () => this.#majority.stranded(),
       changed: (state) => this.#onStateChange(state),
     });
     const fail = (pending: Pending, error: FuturestoreError): void => {
@@ -168,16 +167,15 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       pending: this.#pending,
       fail,
     };
-    this.rewinds = new RewindRecovery(
-      {
-        ...shared,
-        subscriptions: this.#subscriptions,
-        ask: (body) => this.#queueControl(body),
-        restart: (subscription) => this.#restartSubscription(subscription),
-        rewound: () => options.changed(this.state),
-      },
-      options.seen,
-    );
+    const asking = {
+      ...shared,
+      subscriptions: this.#subscriptions,
+      ask: (body: RequestBody) => this.#queueControl(body),
+      restart: (subscription: Subscription) => this.#restartSubscription(subscription),
+    };
+    const rewound = (): void => options.changed(this.state);
+    this.rewinds = new RewindRecovery({ ...asking, rewound }, options.seen);
+    this.#majority = new MajorityCheck({ ...asking, shown: () => this.#connection.majorityShown() });
     this.#recovery = new SessionRecovery({
       ...shared,
       session: this.#session,
@@ -374,6 +372,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#subscriptionsByRequest.clear();
     this.#recovery.linkLost();
     this.rewinds.linkLost();
+    this.#majority.end();
     if (this.#closing !== undefined) this.#closing.closeSessionRequest = noRequest;
   }
 
@@ -477,7 +476,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const request = this.#outbox.takeAnswered(answer.id);
     if (request === undefined) return;
     const isOwn = !(request instanceof Pending);
-    this.rewinds.answered(isOwn ? request.request.body : request.content, answer.body, isOwn);
+    const asked = isOwn ? request.request.body : request.content;
+    this.rewinds.answered(asked, answer.body, isOwn);
+    this.#majority.answered(answer.id, asked, answer.body);
     if (isOwn) {
       this.#onControlAnswer(request, answer.body);
       return;

@@ -148,6 +148,13 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#setExact(false);
   }
 
+  /** The server may have lost its majority. The subscription still takes its changes, but is not current until one arrives. */
+  doubt(): void {
+    if (this.#phase.kind !== 'live') return;
+    this.#phase = { kind: 'catching_up', request: this.#phase.request };
+    this.#setExact(false);
+  }
+
   /** Whether the reader may lack a value that it can now see, or have one that is now withheld. */
   isOutdatedBy(visibility: string | undefined): boolean {
     return this.#hasSensitiveKeys && visibility !== this.#visibility;
