@@ -32,6 +32,7 @@ export const withConnections = (plan: Plan): Plan => {
 
 /** In some runs with a maximum age for connections, each agent's profile names only one server that exists. */
 export const withStaleProfiles = (plan: Plan): Plan => {
-  if (plan.connectionMaxAgeMs === undefined || plan.faults.some(({ kind }) => lasting.has(kind))) return plan;
+  const losesServers = plan.moves !== undefined || plan.faults.some(({ kind }) => lasting.has(kind));
+  if (plan.connectionMaxAgeMs === undefined || losesServers) return plan;
   return new Random(plan.seed, 'profiles').chance(0.5) ? { ...plan, oneServerEach: true } : plan;
 };

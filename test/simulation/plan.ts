@@ -316,6 +316,7 @@ export type StoreTheme =
   | 'lost-session-opening'
   | 'lost-sessions'
   | 'member-changes'
+  | 'moving-servers'
   | 'paused-leader'
   | 'old-disk-copies'
   | 'revoked-while-closing'
@@ -334,6 +335,16 @@ export interface LimitsPlan {
   readonly hasSecrets?: true;
   /** Most values expire at once, so that writes race with the deletion of expired keys. */
   readonly hasBriefValues?: true;
+}
+
+/** How all servers move to new addresses (server-moves.ts). */
+export interface MovesPlan {
+  /** The least time between two moves. */
+  readonly pauseMs: number;
+  /** How long a new server takes to start. */
+  readonly startAfterMs: number;
+  /** Whether an old server is stopped as its replacement is requested, so that it never hears of its removal. */
+  readonly stopsFirst: boolean;
 }
 
 export interface Plan {
@@ -391,6 +402,7 @@ export interface Plan {
   readonly hasTransfers?: boolean;
   /** How many programs need each other's values (dependents.ts). */
   readonly dependents?: number;
+  readonly moves?: MovesPlan;
   readonly fleet?: FleetPlan;
   /** With it, only a majority is healed (liveness/). */
   readonly liveness?: LivenessPlan;

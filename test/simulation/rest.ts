@@ -9,6 +9,7 @@ export const unrestOf = (world: World): string | undefined => {
     world.fleet?.unrest,
     world.turnTakers.unrest,
     world.transfers.unrest,
+    world.moves?.unrest,
     ...agentsUnrest(world),
   ].filter((problem) => problem !== undefined);
   return problems.length === 0 ? undefined : problems.join('; ');

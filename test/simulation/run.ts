@@ -135,6 +135,7 @@ const healAll = (world: World, awaitLostProducer = (): boolean => true): void =>
   world.dependents.rest();
   world.turnTakers.rest();
   world.transfers.rest();
+  world.moves?.rest();
   const { fleet, plan, time } = world;
   if (plan.fleet !== undefined && !world.runUntil(time.nowMs + plan.fleet.aloneMs)) return;
   fleet?.rest();

@@ -5,6 +5,7 @@
 import type { Fault, Plan, ServerPlan, StoreTheme, Target } from './plan.ts';
 import { Random, weighted } from './random.ts';
 import { placesMax } from './server-lists.ts';
+import { movingServers } from './server-moves.ts';
 
 type Theme = (plan: Plan, random: Random) => Plan;
 
@@ -556,9 +557,11 @@ interface NamedTheme {
 
 const themes: readonly (readonly [theme: NamedTheme | undefined, weight: number])[] = [
   [{ name: 'lost-session-opening', apply: lostSessionOpening }, 5],
-  // A new theme goes beside this line and takes its weight from it, so that all other seeds keep their themes.
   [{ name: 'changing-lists', apply: changingLists }, 4],
-  [undefined, 10],
+  // A new theme takes its weight from an adjacent `undefined`, so that all other seeds keep their themes. No recorded seed may be in that part.
+  [undefined, 4],
+  [{ name: 'moving-servers', apply: movingServers }, 4],
+  [undefined, 2],
   [{ name: 'lost-sessions', apply: lostSessions }, 1],
   [{ name: 'paused-leader', apply: pausedLeader }, 1],
   [{ name: 'diverging-logs', apply: divergingLogs }, 2],

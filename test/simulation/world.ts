@@ -41,6 +41,7 @@ import type { Plan } from './plan.ts';
 import { hold, type ProgramWorld } from './programs.ts';
 import { Random } from './random.ts';
 import { placesMax, ServerLists } from './server-lists.ts';
+import { replacementsMax, ServerMoves } from './server-moves.ts';
 import { Counts } from './statistics.ts';
 import { Trace } from './trace.ts';
 import { Transfers } from './transfers.ts';
@@ -66,8 +67,9 @@ const describePlace = (place: number): Omit<MachineMember, 'id' | 'join'> => ({
 });
 
 /** Clients know the address of every server that will ever exist, as if somebody kept their profiles up to date. */
-const endpointsOf = ({ servers, faults }: Plan): string[] => {
-  const later = faults.filter(({ kind }) => kind === 'add_member' || kind === 'replace_member').length;
+const endpointsOf = ({ servers, faults, moves }: Plan): string[] => {
+  const changes = faults.filter(({ kind }) => kind === 'add_member' || kind === 'replace_member');
+  const later = moves === undefined ? changes.length : replacementsMax;
   const count = faults.some(({ kind }) => kind === 'change_list') ? placesMax : servers.length + later;
   return Array.from({ length: count }, (_, at) => AgentNetwork.endpointOf(at + 1));
 };
@@ -101,6 +103,8 @@ export class World {
   readonly dependents: Dependents;
   /** Set by `begin`, in runs with relays. */
   fleet: Fleet | undefined;
+  /** Set by `begin`, in runs in which all servers move. */
+  moves: ServerMoves | undefined;
   readonly turnTakers: TurnTakers;
   readonly transfers: Transfers;
   readonly faults: Faults;
@@ -385,6 +389,7 @@ export class World {
       );
     }
     this.turnTakers.start();
+    if (this.plan.moves !== undefined) this.moves = new ServerMoves(this, this.plan.moves);
     this.faults.schedule();
   }
 
