@@ -104,6 +104,8 @@ export interface ServerStatus extends PeerStatus {
   readonly clusterTimeAheadMs: number;
   readonly serversWithOtherPolicies: number;
   readonly unreachedFounders: number;
+  /** How many members the cluster has. Until this server has joined it, those in its settings. */
+  readonly memberCount: number;
   /** The policies that were applied to the whole cluster. Undefined if the policy file applies. */
   readonly policies: PolicyDocument | undefined;
 }

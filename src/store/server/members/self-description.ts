@@ -132,6 +132,7 @@ export class SelfDescription {
       clusterTimeAheadMs: isLeader ? clusterMs() - majorityWallMs() : 0,
       serversWithOtherPolicies: this.#parts.policyAgreement.differing.length,
       unreachedFounders: this.#parts.founding.unreached.length,
+      memberCount: this.#parts.membership.directory.current.length,
       policies: store().access?.policies?.document,
     };
   }
