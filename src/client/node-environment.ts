@@ -10,7 +10,7 @@ import type { Duplex } from 'node:stream';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
-import { trusting } from '../lib/certificates/index.ts';
+import { clientPemProblem, trusting } from '../lib/certificates/index.ts';
 import { answerPings, sharedLookup } from '../lib/network/index.ts';
 import { readTokenText } from '../lib/text/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
@@ -158,11 +158,14 @@ function reloadingSecureContext(
 ): () => SecureContext {
   let loadedJson = JSON.stringify(initialProfile);
   let secureContext = secureContextOf({ ...initialProfile, token });
+  let certInUse = initialProfile.cert;
   return () => {
     try {
       const profile = reloadProfile();
       if (JSON.stringify(profile) === loadedJson) return secureContext;
+      refuseUnusableRenewal(certInUse, profile.cert);
       secureContext = secureContextOf({ ...profile, token });
+      certInUse = profile.cert;
       loadedJson = JSON.stringify(profile);
     } catch (error) {
       // Perhaps only one of the files has been replaced yet. The next connection reads them again.
@@ -170,6 +173,17 @@ function reloadingSecureContext(
     }
     return secureContext;
   };
+}
+
+/** The first certificate is left to the servers, which refuse it with the same words. */
+function refuseUnusableRenewal(inUse: string | undefined, renewed: string | undefined): void {
+  if (inUse === undefined || renewed === undefined) return;
+  const problem = clientPemProblem(renewed);
+  if (problem !== undefined && clientPemProblem(inUse) === undefined)
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `the servers would refuse this client: cert ${problem}`,
+    );
 }
 
 interface Credentials extends Pick<ConnectOptions, 'ca' | 'cert' | 'key'> {

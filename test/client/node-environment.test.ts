@@ -245,6 +245,31 @@ describe('over real TLS', () => {
     rmSync(directory, { recursive: true });
   });
 
+  test('a client with a profile keeps its certificate if the renewed one is not for clients', async () => {
+    const server = await listen();
+    const { directory, write } = profileFor(server.endpoint);
+    const warnings: unknown[] = [];
+    const logger = {
+      debug() {},
+      info() {},
+      error() {},
+      warn: (fields: object) => void warnings.push(fields),
+    };
+    const made = connectWithProfile(join(directory, 'profile.yaml'), { logger });
+    clients.push(made);
+    await made.get('a');
+    const renewed = await issue(agentsCa, { cn: 'renewed', server: ['web1'] });
+    write('cert.pem', renewed.cert);
+    write('key.pem', renewed.key);
+    server.closeAll();
+    await expect.poll(() => server.names).toEqual(['web1', 'web1']);
+    await made.get('a');
+    expect(warnings).toContainEqual({
+      err: expect.objectContaining({ message: expect.stringContaining('cert is not for clients') }),
+    });
+    rmSync(directory, { recursive: true });
+  });
+
   test('a profile with a relative path is still found after the program has changed its directory', async () => {
     const server = await listen();
     const { directory, write } = profileFor(server.endpoint);

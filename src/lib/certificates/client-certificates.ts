@@ -1,5 +1,6 @@
 /** The requirements for a client certificate. Servers check them, and so do producers who seal a value for the client. */
-import type { X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
+import { certificateParts } from './certificate-parts.ts';
 import type { CertificateExtension, CertificateParts } from './certificate-parts.ts';
 import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from './der.ts';
 import type { DerElement } from './der.ts';
@@ -99,6 +100,16 @@ export const clientCertificateProblem = (
   leaf: X509Certificate,
   parts: CertificateParts,
 ): string | undefined => strengthProblem(leaf, parts) ?? usageProblem(leaf, parts.extensions);
+
+/** The same for the first certificate in PEM text, so that a client can check its own. Never throws. */
+export const clientPemProblem = (pem: string): string | undefined => {
+  try {
+    const leaf = new X509Certificate(pem);
+    return clientCertificateProblem(leaf, certificateParts(leaf.raw));
+  } catch {
+    return 'is not valid DER, or its key cannot be read: reissue it';
+  }
+};
 
 const constructedDnsNameTag = 0xa2;
 

@@ -24,7 +24,7 @@ export {
   serialOf,
   trusting,
 } from './certificates.ts';
-export { clientCertificateProblem, dnsNamesIn } from './client-certificates.ts';
+export { clientCertificateProblem, clientPemProblem, dnsNamesIn } from './client-certificates.ts';
 export { certificateFacts, credentialsIn, type CredentialFacts, type PemCredential } from './credentials.ts';
 export { hasNameConstraints, permitsName } from './name-constraints.ts';
 export {
@@ -38,4 +38,5 @@ export {
 } from './paths.ts';
 export { readPem, readPemText, type PemKind } from './pem-files.ts';
 export { RevocationList, revocationListsIn } from './revocation-list.ts';
+export { leadsToRoot, tlsRoleProblem } from './tls-roles.ts';
 export { allowedClockSkewMs, validityOf, validityState, type ValidityState } from './validity.ts';
