@@ -192,7 +192,29 @@ describe('check-config', () => {
 
     test('is refused if it is not for both ends of a connection', async () => {
       const ours = await makeAuthority('CN=Site');
-      expect(await checkWith(ours.pem, ours, '', false)).toMatchObject(refusal('is only for client use'));
+      expect(await checkWith(ours.pem, ours, '', false)).toMatchObject(
+        refusal('does not allow server authentication'),
+      );
+    });
+  });
+
+  test('refuses a certificate for agents that is only for clients', async () => {
+    const settings = readFileSync(at('server-1', 'server.yaml'), 'utf8');
+    writeFileSync(at('server-1', 'swapped.yaml'), settings.replaceAll(/server\.(pem|key)/g, '../admin.$1'));
+    expect(await check('server-1/swapped.yaml')).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(
+        /agents would refuse this server: .*admin\.pem does not allow server authentication/,
+      ),
+    });
+  });
+
+  test('refuses a profile whose certificate is only for servers', async () => {
+    const profile = readFileSync(at('admin.yaml'), 'utf8');
+    writeFileSync(at('swapped.yaml'), profile.replaceAll(/admin\.(pem|key)/g, 'server-1/server.$1'));
+    expect(await check('swapped.yaml')).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('the servers would refuse this client: cert is not for clients'),
     });
   });
 

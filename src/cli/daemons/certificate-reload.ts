@@ -5,6 +5,9 @@
 import { errorMessage } from '../../lib/values/index.ts';
 import type { FileReader, RunningMember } from '../../store/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { agentsFlaws, flawError, peersFlaws } from './certificate-flaws.ts';
+import type { CertificateFlaw } from './certificate-flaws.ts';
+import type { ServerFiles } from './server-files.ts';
 import { readAgentsFiles, readPeersFiles, readPolicyDocument, realmFiles } from './server-files.ts';
 
 interface ReloadLogger {
@@ -14,6 +17,8 @@ interface ReloadLogger {
 
 export interface CertificateReloadDependencies {
   readonly configuration: ServerConfiguration;
+  /** What the server has started with. */
+  readonly inUse: Pick<ServerFiles, 'agents' | 'peers'>;
   readonly gateway: Pick<RunningMember['gateway'], 'replaceCertificate' | 'lookForLists'>;
   readonly member: Pick<RunningMember, 'replaceFileRealms'>;
   readonly transport: Pick<RunningMember['transport'], 'replaceCertificates'>;
@@ -32,7 +37,18 @@ interface FileGroup {
   loadedVersion: string;
   /** The version at the last poll. */
   polledVersion: string;
+  /** Why `loadedVersion` could not be used. */
+  problem?: string | undefined;
 }
+
+/** A kind of flaw that the files in use have too is accepted: the site may work with it, and must be able to renew. */
+const refuseNewFlaws = (flaws: readonly CertificateFlaw[], inUse: readonly CertificateFlaw[]): void => {
+  const added = flaws.find(({ kind }) => !inUse.some((flaw) => flaw.kind === kind));
+  if (added === undefined) return;
+  const mayBeIntended = added.kind === 'chain' || added.kind === 'host name';
+  const advice = mayBeIntended ? '. If the change is intended, restart the server' : '';
+  throw flawError({ ...added, text: added.text + advice });
+};
 
 export class CertificateReload {
   readonly #dependencies: CertificateReloadDependencies;
@@ -47,17 +63,39 @@ export class CertificateReload {
       const version = this.#versionOf(paths);
       return { what, paths, load, loadedVersion: version, polledVersion: version };
     };
+    const inUse = { ...dependencies.inUse };
     this.#groups = [
-      group('agents', [agents.cert, agents.key], () =>
-        gateway.replaceCertificate(readAgentsFiles(configuration, now())),
-      ),
-      group('peers', [peers.ca, peers.cert, peers.key], () =>
-        transport.replaceCertificates(readPeersFiles(configuration, now())),
-      ),
+      group('agents', [agents.cert, agents.key], async () => {
+        const nowMs = now();
+        const files = readAgentsFiles(configuration, nowMs);
+        refuseNewFlaws(
+          agentsFlaws(configuration, files, nowMs),
+          agentsFlaws(configuration, inUse.agents, nowMs),
+        );
+        await gateway.replaceCertificate(files);
+        inUse.agents = files;
+      }),
+      group('peers', [peers.ca, peers.cert, peers.key], () => {
+        const nowMs = now();
+        const files = readPeersFiles(configuration, nowMs);
+        refuseNewFlaws(
+          peersFlaws(configuration, files, nowMs),
+          peersFlaws(configuration, inUse.peers, nowMs),
+        );
+        transport.replaceCertificates(files);
+        inUse.peers = files;
+      }),
       group('realms', realmFiles(configuration), () =>
         member.replaceFileRealms(readPolicyDocument(policyFile).realms),
       ),
     ];
+  }
+
+  /** For the server's status: the old certificates will expire, and a restart would read the new ones. */
+  get warnings(): readonly string[] {
+    return this.#groups.flatMap(({ what, problem }) =>
+      problem === undefined ? [] : [`the changed certificates of ${what} are not in use: ${problem}`],
+    );
   }
 
   /** Call it every few seconds. Changed files are loaded once two polls find the same version, because people replace them one by one. */
@@ -66,7 +104,10 @@ export class CertificateReload {
       const version = this.#versionOf(group.paths);
       const isStable = version === group.polledVersion;
       group.polledVersion = version;
-      if (isStable && version !== group.loadedVersion) await this.#load(group, version);
+      if (!isStable) continue;
+      if (version !== group.loadedVersion) await this.#load(group, version);
+      // A certificate that was refused as not valid yet becomes valid without a change. Realms check dates at each connection.
+      else if (group.problem !== undefined && group.what !== 'realms') await this.#tryToLoad(group);
     }
   }
 
@@ -78,20 +119,28 @@ export class CertificateReload {
   }
 
   async #load(group: FileGroup, version: string): Promise<void> {
-    const { logger } = this.#dependencies;
     group.loadedVersion = version;
     group.polledVersion = version;
-    const fields = { of: group.what, files: group.paths };
+    await this.#tryToLoad(group);
+    if (group.problem === undefined) return;
+    this.#dependencies.logger.error(
+      { of: group.what, files: group.paths, problem: group.problem },
+      'the changed certificates or keys cannot be used, so the old ones remain in use: correct the files',
+    );
+  }
+
+  async #tryToLoad(group: FileGroup): Promise<void> {
     try {
       await group.load();
-      logger.info(fields, 'certificates and keys were reloaded, for new connections');
     } catch (error) {
-      const problem = errorMessage(error);
-      logger.error(
-        { ...fields, problem },
-        'the changed certificates or keys cannot be used, so the old ones remain in use: correct the files',
-      );
+      group.problem = errorMessage(error);
+      return;
     }
+    group.problem = undefined;
+    this.#dependencies.logger.info(
+      { of: group.what, files: group.paths },
+      'certificates and keys were reloaded, for new connections',
+    );
   }
 
   /** A string that changes when any of the files does. */

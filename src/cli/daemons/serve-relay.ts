@@ -14,7 +14,7 @@ import {
   readOrderSettings,
   startRelay,
 } from '../../relay/index.ts';
-import { certificateBlocks, certificateFacts } from '../../lib/certificates/index.ts';
+import { certificateBlocks, certificateFacts, clientPemProblem } from '../../lib/certificates/index.ts';
 import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { openStandardOutput } from './log-output.ts';
@@ -41,10 +41,19 @@ export interface ServeRelayOptions {
 }
 
 const watchCertificates = (profile: string, logger: Logger): CertificateWatch => {
+  let checkedCert: string | undefined;
   const watch = new CertificateWatch({
     sources: () => {
       // `hasToken` keeps the loader from requiring a certificate.
       const { cert, ca } = loadProfile(profile, /* hasToken */ true);
+      // Otherwise an unusable renewal would only show at the next connection, perhaps months later.
+      const problem = cert === undefined || cert === checkedCert ? undefined : clientPemProblem(cert);
+      checkedCert = cert;
+      if (problem !== undefined)
+        logger.error(
+          { profile, problem: `cert ${problem}` },
+          "the servers would refuse the profile's certificate",
+        );
       return [
         ...(cert === undefined ? [] : [{ use: 'client', title: "this relay's certificate", text: cert }]),
         { use: 'servers_ca', title: "the servers' CA", text: ca },

@@ -11,6 +11,7 @@ import { fileReader, filePollMs, startMember } from '../../store/index.ts';
 import type { RunningMember } from '../../store/index.ts';
 import { PolicyFileKeeper } from './policy-file-keeper.ts';
 import { recoveryActions } from '../access/recovery-requests.ts';
+import { checkAtStart } from './certificate-flaws.ts';
 import { CertificateReload } from './certificate-reload.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
@@ -25,6 +26,7 @@ import { MemberListReload } from './member-list-reload.ts';
 import { orchestrateInThreads } from './orchestrator-threads.ts';
 import { packageVersion } from '../package-version.ts';
 import { readServerConfiguration, readServerFiles } from './server-files.ts';
+import type { ServerFiles } from './server-files.ts';
 import { ServerWarnings } from './server-warnings.ts';
 import {
   collectGarbageOfLoading,
@@ -65,18 +67,25 @@ const logOptionsOf = ({ logLevel, self }: ServerConfiguration): LogOptions => ({
   server: self.name,
 });
 
-/** Polls the certificate files and the list of members, and reloads them on SIGHUP. Returns a function that stops the polling. */
+interface Reloading {
+  readonly warnings: () => readonly string[];
+  readonly stop: () => void;
+}
+
+/** Polls the certificate files and the list of members, and reloads them on SIGHUP. */
 const startReloading = (
   member: RunningMember,
   configuration: ServerConfiguration,
+  inUse: ServerFiles,
   logger: Logger,
   onHangup: ServeOptions['onHangup'],
-): (() => void) => {
+): Reloading => {
   const { gateway, transport } = member;
   const now = (): number => Date.now();
   const members = new MemberListReload(configuration, member, logger);
   const reload = new CertificateReload({
     configuration,
+    inUse,
     member,
     gateway,
     transport,
@@ -93,7 +102,7 @@ const startReloading = (
     members.reload();
     void reload.reloadAll();
   });
-  return () => clearInterval(timer);
+  return { warnings: () => reload.warnings, stop: () => clearInterval(timer) };
 };
 
 /** A shutdown that exceeds its grace period by this much is treated as hung. */
@@ -222,10 +231,10 @@ export const serve = async (
   let member: RunningMember | undefined;
   let orchestrator: Supervisor | undefined;
   let jobs: JobThreads | undefined;
-  let stopReloading: (() => void) | undefined;
+  let reloading: Reloading | undefined;
   /** Stops what has been started. */
   const stopAll = async (graceMs: number): Promise<void> => {
-    stopReloading?.();
+    reloading?.stop();
     orchestrator?.stop();
     jobs?.stop();
     await member?.stop(graceMs);
@@ -248,6 +257,7 @@ export const serve = async (
         ...dataLoss.warnings,
         ...policyKeeper.warnings,
         ...(backups?.warnings ?? []),
+        ...(reloading?.warnings() ?? []),
         ...serverWarnings.texts,
       ],
       backupAtMs: () => backups?.newestAtMs,
@@ -260,6 +270,10 @@ export const serve = async (
       onRemoved: () => removedFromCluster.abort(),
       onFatal: fatalErrors.handle,
     });
+    // Only the data tells whether there are peers: the settings may still list servers that were removed.
+    const hasPeers = member.status().memberCount > 1;
+    for (const { text } of checkAtStart(configuration, files, { nowMs: Date.now(), hasPeers }))
+      logger.warn({ problem: text }, 'a certificate needs attention');
     // The store is running. Start what depends on it: monitoring, periodic jobs, the orchestrator and certificate reloading.
     serverWarnings.watch(member);
     policyKeeper.watch(member);
@@ -279,7 +293,7 @@ export const serve = async (
       logger,
       threadLogs,
     });
-    stopReloading = startReloading(member, configuration, logger, onHangup);
+    reloading = startReloading(member, configuration, files, logger, onHangup);
   } catch (error) {
     // The first error is the one to report. Further ones only follow from it.
     await stopAll(0).catch(() => undefined);

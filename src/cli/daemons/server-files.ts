@@ -2,6 +2,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { createSecureContext } from 'node:tls';
 import { errorMessage } from '../../lib/values/index.ts';
 import { parsePolicyFile } from '../../store/index.ts';
 import type { PemKind } from '../../lib/certificates/index.ts';
@@ -95,6 +96,11 @@ const readKeyPair = (
   if (Date.parse(leaf.validTo) <= nowMs) throw invalid(`${files.cert} ${expiredText(cert, nowMs)}`);
   if (!keyMatchesCertificate(key, leaf, files))
     throw invalid(`${files.key} is not the private key of ${files.cert}: use a matching pair`);
+  try {
+    createSecureContext({ cert, key });
+  } catch (error) {
+    throw invalid(`TLS cannot use ${files.cert} (${errorMessage(error)}): have it issued again`, error);
+  }
   return { cert, key, leaf };
 };
 
