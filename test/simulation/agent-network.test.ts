@@ -10,7 +10,6 @@ import { Trace } from './trace.ts';
 
 const frameBytes = 1000;
 const frames = 10;
-const options = { binary: true, compress: false } as const;
 
 interface Connection {
   readonly time: VirtualTime;
@@ -59,7 +58,7 @@ const slowReader = async (): Promise<Connection> => {
   const [socket] = sockets;
   if (socket === undefined) throw new Error('nobody was connected');
   time.stop(client);
-  for (let frame = 0; frame < frames; frame += 1) socket.send(Buffer.alloc(frameBytes, frame), options);
+  for (let frame = 0; frame < frames; frame += 1) socket.sendMessage(Buffer.alloc(frameBytes, frame), true);
   while (time.runNext(1000));
   return { time, client, server, socket, clientSocket, got, judged, left };
 };

@@ -287,7 +287,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     this.#data?.(bytes);
   }
 
-  send(data: Uint8Array): void {
+  sendMessage(data: Uint8Array): void {
     const wire = this.#wire;
     if (wire.gatewayOver || this.ended) return;
     const bytes = Buffer.from(data);

@@ -91,12 +91,12 @@ export const gatewayLimits = {
   silenceMs: connectionTimes.silenceMsMax,
   /** While this much is unsent, the server prepares no more changes for the connection. */
   pushBufferedBytesMax: 64 * 1024,
-  /** While this much is unsent, answers wait unencoded, and nothing more is read from the connection. */
+  /** While this much is unsent, answers wait unencoded … */
   answerBufferedBytesMax: 1024 * 1024,
-  /** How long a socket may make no progress … */
-  stallMs: 10_000,
-  /** … plus the time to send the unsent bytes at this speed, because progress within a large write cannot be seen. */
-  stallBytesPerSecond: 64 * 1024,
+  /** … and after messages of this size, nothing more is read from the connection. Until then, its pongs show its progress. */
+  readBytesWhileFullMax: 16 * 1024,
+  /** How long a congested socket may make no progress. On an overloaded link, TCP itself pauses for tens of seconds. */
+  stallMs: connectionTimes.silenceMsMax,
   /** A gateway thread that hears nothing from its server for this long sends its agents to other servers. */
   serverSilenceMs: 5_000,
   frameBytesBeforeHelloMax: limits.frameBytesBeforeHelloMax,

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
 import type { Socket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { GatewayLimits } from '../../../src/store/gateway/index.ts';
 import { encodeChange, jsonCodec, levelSubprotocol, protobufCodec } from '../../../src/protocol/index.ts';
@@ -194,9 +195,9 @@ describe('pitfall 46: a connection that does not read', () => {
       Array.from({ length: 64 }, (_, index) => push(1, 1, changeOf(11 + index, mebibyte / 4))),
     );
     await othersAreServed(other, 2);
-    rig.clock.advance(9_000);
+    rig.clock.advance(44_000);
     expect(rig.gateway.connections).toBe(2);
-    rig.clock.advance(60_000);
+    rig.clock.advance(3_000);
     expect(rig.gateway.connections).toBe(1);
     expect(rig.port.notices).toContainEqual({ kind: 'closed', connection: 1, session: undefined });
     socketOf(slow).resume();
@@ -208,8 +209,8 @@ describe('pitfall 46: a connection that does not read', () => {
     await othersAreServed(other, 2);
   });
 
-  test('has its answers wait without being encoded, and nothing more is read from it', async () => {
-    await start({ requestsInFlightMax: 64 });
+  test('has its answers wait without being encoded, and little more is read from it', async () => {
+    await start({ requestsInFlightMax: 65, readBytesWhileFullMax: 8 });
     const slow = await rig.greeted();
     const other = await rig.greeted();
     slow.send({
@@ -231,6 +232,8 @@ describe('pitfall 46: a connection that does not read', () => {
       })),
     );
     expect(process.memoryUsage().external - before).toBeLessThan(8 * mebibyte);
+    slow.request({ kind: 'get', key: 'shared/a', stale: false }, 99);
+    await rig.port.until((port) => port.requests.some((request) => request.request === 99));
     slow.request({ kind: 'get', key: 'shared/a', stale: false }, 100);
     await othersAreServed(other, 2);
     expect(rig.port.requests.some((request) => request.connection === 1 && request.request === 100)).toBe(
@@ -239,6 +242,108 @@ describe('pitfall 46: a connection that does not read', () => {
     socketOf(slow).resume();
     await slow.answer(64);
     await rig.port.until((port) => port.requests.some((request) => request.request === 100));
+  });
+});
+
+describe('an agent on a slow link', () => {
+  let slow: TestAgent;
+  let other: TestAgent;
+
+  const connect = async (limits: Partial<GatewayLimits> = {}): Promise<void> => {
+    await start(limits);
+    slow = await rig.greeted();
+    other = await rig.greeted();
+    await subscribed(slow, 1);
+    socketOf(slow).pause();
+  };
+  const send = (count: number, bytes: number): void => {
+    const shared = changeOf(11, bytes);
+    rig.gateway.deliver(Array.from({ length: count }, () => push(1, 1, shared)));
+  };
+  const received = (): number => slow.frames.flatMap((frame) => frame.pushes).length;
+  const tenSecondsPass = async (): Promise<void> => {
+    await othersAreServed(other, 2);
+    rig.clock.advance(10_000);
+  };
+  /** Reads at this speed for this long. The buffers of both kernels play the part of a load balancer. */
+  const read = async (bytesPerSecond: number, seconds: number): Promise<void> => {
+    const socket = socketOf(slow);
+    for (let second = 0; second < seconds; second += 10) {
+      for (let left = 10 * bytesPerSecond; left > 0;) {
+        const chunk = socket.read(Math.min(left, socket.readableLength)) as Buffer | null;
+        if (chunk === null) await setImmediate();
+        else left -= chunk.length;
+        // ws resumes the socket when it has parsed a large chunk.
+        socket.pause();
+      }
+      await tenSecondsPass();
+      expect(rig.gateway.connections, `after ${second + 10} s`).toBe(2);
+    }
+  };
+  const getsAll = async (count: number): Promise<void> => {
+    socketOf(slow).resume();
+    await slow.until(() => received() === count);
+    expect(slow.frames.at(-1)?.pushes[0]?.changes).toHaveLength(1);
+  };
+
+  // Promise: slow-readers
+  test('gets a value of 1 MiB at 4 KiB/s', async () => {
+    await connect();
+    send(1, mebibyte);
+    await read(4 * 1024, 240);
+    expect(received()).toBe(0);
+    await getsAll(1);
+  });
+
+  test('keeps its connection while much more waits, also if it sends a request meanwhile', async () => {
+    await connect();
+    send(24, mebibyte);
+    await othersAreServed(other, 2);
+    slow.request({ kind: 'get', key: 'shared/a', stale: false }, 2);
+    await rig.port.until((port) => port.requests.some(({ request }) => request === 2));
+    await read(8 * 1024, 120);
+    await getsAll(24);
+  });
+
+  test('keeps its connection within one long write, while its pongs are not read', async () => {
+    await connect({ answerBufferedBytesMax: 32 * mebibyte, readBytesWhileFullMax: 0 });
+    send(40, mebibyte);
+    await othersAreServed(other, 2);
+    slow.request({ kind: 'get', key: 'shared/a', stale: false }, 2);
+    await rig.port.until((port) => port.requests.some(({ request }) => request === 2));
+    await read(200 * 1024, 70);
+    await getsAll(40);
+  });
+
+  test('finds too few pings in its buffers to overflow the pongs of ws', async () => {
+    await connect({ answerBufferedBytesMax: 32 * mebibyte });
+    let pings = 0;
+    slow.ws.on('ping', () => (pings += 1));
+    send(16, mebibyte);
+    await getsAll(16);
+    expect(pings).toBeLessThan(50);
+  });
+
+  // Promise: slow-readers
+  test('is closed 45 s after it has stopped reading, although it sends pings and pongs', async () => {
+    await connect();
+    send(24, mebibyte);
+    await read(8 * 1024, 60);
+    for (let second = 0; second < 60; second += 10) {
+      slow.ws.ping();
+      slow.ws.pong(Buffer.alloc(6, 0xff));
+      await tenSecondsPass();
+    }
+    expect(rig.counts.all).toContain('closed 4029');
+  });
+
+  test('is closed within a minute if it is gone, although the kernel accepts its data', async () => {
+    await connect();
+    for (let second = 0; second < 60; second += 10) {
+      send(1, 70 * 1024);
+      await tenSecondsPass();
+    }
+    expect(rig.gateway.connections).toBe(1);
   });
 });
 

@@ -32,7 +32,7 @@ class EmptySocket implements AgentWebSocket, AgentStream {
     return this;
   }
 
-  send(data: Uint8Array): void {
+  sendMessage(data: Uint8Array): void {
     this.#taken(protobufCodec.decodeServerFrame(data));
   }
 

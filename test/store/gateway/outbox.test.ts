@@ -1,10 +1,10 @@
 import { fc } from '@fast-check/vitest';
-import type { WebSocket } from 'ws';
 import { describe, expect, test } from 'vitest';
 import { closeReason } from '../../../src/store/gateway/connection/close-reason.ts';
 import { answerBytes } from '../../../src/store/gateway/connection/answer-sizes.ts';
 import { Outbox } from '../../../src/store/gateway/connection/outbox.ts';
 import { HeldMemory } from '../../../src/store/gateway/quotas/held-memory.ts';
+import type { AgentWebSocket } from '../../../src/store/gateway/index.ts';
 import { gatewayLimits } from '../../../src/store/gateway/index.ts';
 import { encodeChange, protobufCodec, protocolLevel } from '../../../src/protocol/index.ts';
 import type { AnswerBody, Future, ReceivedServerFrame } from '../../../src/protocol/index.ts';
@@ -14,7 +14,7 @@ class FakeSocket {
   bufferedAmount = 0;
   readonly frames: ReceivedServerFrame[] = [];
 
-  send(bytes: Uint8Array): void {
+  sendMessage(bytes: Uint8Array): void {
     this.bufferedAmount += bytes.length;
     this.frames.push(protobufCodec.decodeServerFrame(bytes));
   }
@@ -56,12 +56,11 @@ const make = (limits = {}, level = protocolLevel) => {
     taken,
     progress,
     outbox: new Outbox({
-      ws: socket as unknown as WebSocket,
+      ws: socket as unknown as AgentWebSocket,
       codec: protobufCodec,
       limits: all,
       memory: new HeldMemory(all.bytesPerPrincipalMax),
       owner,
-      nowMs: 0,
       level,
     }),
   };
@@ -186,19 +185,6 @@ describe('the outbox', () => {
     outbox.flush();
     expect(taken).toEqual([first.bytes, second.bytes]);
     expect(outbox.congested).toBe(false);
-  });
-
-  test('counts as stalled after ten seconds without progress, plus a time for the unsent data', () => {
-    const { socket, outbox } = make();
-    outbox.add({ kind: 'answer', request: 1, body: got(128 * 1024) });
-    outbox.flush();
-    outbox.watchFrom(0);
-    expect(outbox.checkStalled(11_900)).toBe(false);
-    expect(outbox.checkStalled(12_100)).toBe(true);
-    socket.take(1);
-    expect(outbox.checkStalled(12_200)).toBe(false);
-    expect(outbox.checkStalled(24_000)).toBe(false);
-    expect(outbox.checkStalled(24_300)).toBe(true);
   });
 
   test('never underestimates the size of an answer', () => {

@@ -29,6 +29,7 @@ import { Outbox } from './outbox.ts';
 import type { OutboxOwner } from './outbox.ts';
 import { Requests } from './requests.ts';
 import type { RequestsOwner } from './requests.ts';
+import { StallWatch } from './stall-watch.ts';
 import { ConnectionStreams } from './streams.ts';
 import { HeldMemory } from '../quotas/held-memory.ts';
 import type { PrincipalMemory } from '../quotas/principal-memory.ts';
@@ -100,7 +101,10 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   #ended = false;
   #lastHeardAtMs: number;
   #isReadingPaused = false;
+  #bytesReadWhileFull = 0;
   #isCongested = false;
+  /** Created at the first congestion. */
+  #stallWatch: StallWatch | undefined;
   #wasAskedToLeave = false;
   /** The deadline that `goaway` gave the agent for reconnecting. */
   #leavesByMs = -Infinity;
@@ -121,15 +125,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#audit = new Audit(setup, id);
     this.#identityRefusal = new IdentityRefusal(setup, this, remote);
     this.#memory = new HeldMemory(setup.limits.bytesPerPrincipalMax);
-    this.#outbox = new Outbox({
-      ws,
-      codec,
-      limits: setup.limits,
-      memory: this.#memory,
-      owner: this,
-      nowMs,
-      level,
-    });
+    this.#outbox = new Outbox({ ws, codec, limits: setup.limits, memory: this.#memory, owner: this, level });
     this.#requests = new Requests({
       connection: id,
       setup,
@@ -222,6 +218,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     if (!this.recheckAccess()) return;
     this.#lastHeardAtMs = this.#setup.clock.nowMs();
     const bytes = asBuffer(data);
+    if (this.#outbox.full) this.#bytesReadWhileFull += bytes.length;
     if (isBinary !== this.#codec.binary) {
       const expectedType = this.#codec.binary ? 'binary' : 'text';
       this.violated(`${this.#codec.subprotocol} allows only ${expectedType} messages`);
@@ -308,16 +305,21 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     const congested = this.#outbox.congested || this.#isReadingPaused;
     if (congested === this.#isCongested) return;
     this.#isCongested = congested;
+    this.#stallWatch ??= new StallWatch();
     if (congested) {
-      this.#outbox.watchFrom(this.#setup.clock.nowMs());
+      this.#stallWatch.start(this.#outbox.progress, this.#setup.clock.nowMs());
       this.#owner.congested(this);
     } else {
+      this.#stallWatch.stop(this.#setup.clock.nowMs());
       this.#owner.congestionEnded(this);
     }
   }
 
   #applyBackpressure(): void {
-    const pause = this.#outbox.full || this.#requests.writeBytes > this.#setup.limits.writeBytesInFlightMax;
+    const { readBytesWhileFullMax, writeBytesInFlightMax } = this.#setup.limits;
+    if (!this.#outbox.full) this.#bytesReadWhileFull = 0;
+    const pause =
+      this.#bytesReadWhileFull > readBytesWhileFullMax || this.#requests.writeBytes > writeBytesInFlightMax;
     if (pause === this.#isReadingPaused) return;
     this.#isReadingPaused = pause;
     if (pause) {
@@ -422,8 +424,13 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.flush();
     // The agent's pings are not read, and it would take this server for frozen.
     if (!this.ended && this.#isReadingPaused && !this.unsent) this.#ping();
-    if (this.ended || !this.#outbox.checkStalled(nowMs)) return;
-    const seconds = Math.round((nowMs - this.#outbox.progressAtMs) / 1000);
+    if (this.ended) return;
+    const stalledMs = this.#stallWatch?.check(this.#outbox.progress, this.#outbox.congested, nowMs) ?? 0;
+    if (stalledMs >= this.#setup.limits.stallMs) this.#closeAsStalled(stalledMs);
+  }
+
+  #closeAsStalled(stalledMs: number): void {
+    const seconds = Math.round(stalledMs / 1000);
     const advice =
       this.#requests.subscriptions.size === 0
         ? 'reconnect and read faster'
@@ -439,9 +446,10 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.flush();
     if (this.ended) return false;
     // An agent that reads its data is alive too. While reading is paused, no pong can be seen, so silence is ignored.
-    const aliveAtMs = Math.max(this.#lastHeardAtMs, this.#outbox.progressAtMs);
+    const aliveAtMs = Math.max(this.#lastHeardAtMs, this.#stallWatch?.readAtMs ?? -Infinity);
     if (!this.#isReadingPaused && nowMs - aliveAtMs >= this.#setup.limits.silenceMs) {
-      this.close(closeCodes.noPong, `no pong for ${Math.round((nowMs - aliveAtMs) / 1000)} s`);
+      if (this.#outbox.congested) this.#closeAsStalled(nowMs - aliveAtMs);
+      else this.close(closeCodes.noPong, `no pong for ${Math.round((nowMs - aliveAtMs) / 1000)} s`);
       return false;
     }
     if (this.#outbox.congested) return false;

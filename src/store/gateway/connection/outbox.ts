@@ -23,6 +23,7 @@ import { firstLevelWithSharedPushes, pushForLevel } from './client-levels.ts';
 import { PushesOfFrame } from './push-merging.ts';
 import type { HeldMemory } from '../quotas/held-memory.ts';
 import type { GatewayLimits } from '../settings.ts';
+import type { SocketProgress } from './stall-watch.ts';
 
 type PushEvent = Extract<GatewayEvent, { kind: 'push' }>;
 
@@ -57,7 +58,6 @@ export interface OutboxParts {
   /** Counts the queued bytes against the memory limit of the client's principal. */
   readonly memory: HeldMemory;
   readonly owner: OutboxOwner;
-  readonly nowMs: number;
   /** The client's protocol level. */
   readonly level: number;
 }
@@ -116,27 +116,23 @@ export class Outbox {
   /** Bytes of pushes that were sent, but not yet reported as taken. */
   #unreportedPushBytes = 0;
   #bytesSent = 0;
-  /** The highest number of bytes that was seen to have left the socket. */
-  #bytesTaken = 0;
-  #socketProgressAtMs: number;
   /** The part of the principal's memory that is counted for the socket's buffer. */
   #chargedBufferBytes = 0;
 
-  constructor({ ws, codec, limits, memory, owner, nowMs, level }: OutboxParts) {
+  constructor({ ws, codec, limits, memory, owner, level }: OutboxParts) {
     this.#ws = ws;
     this.#codec = codec;
     this.#limits = limits;
     this.#memory = memory;
     this.#owner = owner;
     this.level = level;
-    this.#socketProgressAtMs = nowMs;
   }
 
   get #hasQueuedMessages(): boolean {
     return this.#head < this.#queue.length;
   }
 
-  /** While true, no further requests are to be read. */
+  /** Further answers would have to wait. */
   get full(): boolean {
     return this.#hasQueuedMessages || this.#ws.bufferedAmount >= this.#limits.answerBufferedBytesMax;
   }
@@ -151,9 +147,9 @@ export class Outbox {
     return this.#ws.bufferedAmount > 0;
   }
 
-  /** When the socket last made progress while it was congested. */
-  get progressAtMs(): number {
-    return this.#socketProgressAtMs;
+  get progress(): SocketProgress {
+    const { bufferedAmount, bytesTaken = this.#bytesSent - bufferedAmount, bytesConfirmed = 0 } = this.#ws;
+    return { taken: bytesTaken, confirmed: bytesConfirmed };
   }
 
   add(outgoing: Outgoing): void {
@@ -211,28 +207,7 @@ export class Outbox {
   sendNow(frame: ServerFrame): void {
     const bytes = this.#codec.encodeServerFrame(frame);
     this.#bytesSent += bytes.length;
-    this.#ws.send(bytes, { binary: this.#codec.binary, compress: false });
-  }
-
-  /** Records the socket's progress, and returns whether it has been congested without any for too long. Call it about once a second. */
-  checkStalled(nowMs: number): boolean {
-    const bufferedBytes = this.#ws.bufferedAmount;
-    const taken = this.#bytesSent - bufferedBytes;
-    if (taken > this.#bytesTaken || !this.congested) {
-      this.#bytesTaken = Math.max(taken, this.#bytesTaken);
-      this.#socketProgressAtMs = nowMs;
-      return false;
-    }
-    const { stallMs, stallBytesPerSecond } = this.#limits;
-    // Progress within one large write cannot be seen, so allow extra time to send the buffer at the slowest accepted speed.
-    const drainMs = (bufferedBytes / stallBytesPerSecond) * 1000;
-    return nowMs - this.#socketProgressAtMs >= stallMs + drainMs;
-  }
-
-  /** Restarts the stall timer. Called when the connection becomes congested. */
-  watchFrom(nowMs: number): void {
-    this.#bytesTaken = this.#bytesSent - this.#ws.bufferedAmount;
-    this.#socketProgressAtMs = nowMs;
+    this.#ws.sendMessage(bytes, this.#codec.binary);
   }
 
   /** Replaces the waiting answer to the request by a refusal. */

@@ -5,14 +5,18 @@ import type { RealmDocument } from '../../../protocol/scopes/index.ts';
 import type { Identity, IdentityVerdict } from '../identity/identity.ts';
 import type { GatewaySetup } from '../setup.ts';
 
-/** The part of a WebSocket (of the package ws) that is used here. */
+/** What is used here of a WebSocket. The real one is in `agent-web-socket.ts`. */
 export interface AgentWebSocket {
   readonly bufferedAmount: number;
+  /** How many bytes the operating system has accepted, also of an unfinished write. Absent if only `bufferedAmount` tells. */
+  readonly bytesTaken?: number | undefined;
+  /** How many bytes the agent has confirmed in pongs. */
+  readonly bytesConfirmed?: number;
   on(event: 'message', listener: (data: RawData, isBinary: boolean) => void): unknown;
   on(event: 'ping' | 'pong', listener: () => void): unknown;
   on(event: 'close', listener: (code: number) => void): unknown;
   on(event: 'error', listener: (error: Error) => void): unknown;
-  send(data: Uint8Array, options: { readonly binary: boolean; readonly compress: boolean }): void;
+  sendMessage(data: Uint8Array, binary: boolean): void;
   ping(): void;
   pause(): void;
   resume(): void;

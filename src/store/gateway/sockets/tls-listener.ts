@@ -20,6 +20,7 @@ import { TLSSocket } from 'node:tls';
 import type { SecureContextOptions } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
+import type { Server as WebSocketServerOf } from 'ws';
 import { answerPings } from '../../../lib/network/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import {
@@ -81,7 +82,7 @@ export class TlsListener implements AgentListener {
   #stopPolling: (() => void) | undefined;
   readonly #origins: ReadonlySet<string>;
   readonly #server: Server;
-  readonly #webSockets: WebSocketServer;
+  readonly #webSockets: WebSocketServerOf<typeof AgentWebSocket>;
   readonly #onAccepted: (socket: AcceptedSocket) => void;
   /** Every open socket, from its TCP accept on. */
   readonly #sockets = new Set<Socket>();
@@ -160,7 +161,7 @@ export class TlsListener implements AgentListener {
     return server;
   }
 
-  #createWebSocketServer(): WebSocketServer {
+  #createWebSocketServer(): WebSocketServerOf<typeof AgentWebSocket> {
     const { limits } = this.#setup;
     const webSocketOptions = {
       noServer: true,
@@ -385,6 +386,7 @@ export class TlsListener implements AgentListener {
         return;
       }
       answerPings(ws);
+      ws.trackProgress(socket);
       const identity = verdict?.identity;
       if (identity !== undefined) this.#markIdentified(socket, identity);
       const identify = this.#tokenVerifierFor(socket, certificate);
