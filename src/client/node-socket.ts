@@ -1,7 +1,8 @@
 /** Adapts a WebSocket of the `ws` package to the client's socket interface, and classifies why a connection failed. */
+import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
-import { retryAfterMsOfField } from '../protocol/index.ts';
+import { missingCertificateTexts, retryAfterMsOfField } from '../protocol/index.ts';
 import type { ClientSocket, SocketFailure, SocketHandlers } from './base/index.ts';
 
 /** How long the server may take to answer a close frame. */
@@ -10,6 +11,9 @@ const closeTimeoutMs = 1_000;
 const drainedBelowBytes = 1024 * 1024;
 /** A ping waits behind all data before it. With one after every so many bytes, the pongs show that a slow upload makes progress. */
 const bytesBetweenPings = 32 * 1024;
+/** Limits for the body of a refusal, which a server sends together with its status. */
+const refusalLengthMax = 1024;
+const refusalTimeoutMs = 1_000;
 /** The code that ws reports if there was no close frame. */
 const abnormalClosure = 1006;
 
@@ -52,8 +56,12 @@ export class NodeSocket implements ClientSocket {
     });
     socket.on('unexpected-response', (request, response) => {
       this.#failure = failureOfStatus(response.statusCode ?? 0, response.headers['retry-after']);
-      request.destroy();
-      socket.terminate();
+      const hangUp = (): void => {
+        request.destroy();
+        socket.terminate();
+      };
+      if (response.statusCode === 401) this.#readRefusal(response, hangUp);
+      else hangUp();
     });
     socket.on('error', (error) => {
       const awaitingUpgrade = progress.secured && !opened;
@@ -64,6 +72,22 @@ export class NodeSocket implements ClientSocket {
       // A close code from the server says more than an error that may have followed it.
       const failure = code === abnormalClosure ? this.#failure : undefined;
       handlers.onClose(code, reason.toString(), failure);
+    });
+  }
+
+  /** Only the body tells whether the server refuses the certificate, or has received none. */
+  #readRefusal(response: IncomingMessage, hangUp: () => void): void {
+    const timer = setTimeout(hangUp, refusalTimeoutMs);
+    let body = '';
+    response.setEncoding('latin1').on('data', (text: string) => {
+      body += text;
+      if (this.#failure !== undefined && body.includes(missingCertificateTexts.atUpgrade))
+        this.#failure = { ...this.#failure, kind: 'certificate_missing' };
+      if (body.length > refusalLengthMax) hangUp();
+    });
+    response.on('close', () => {
+      clearTimeout(timer);
+      hangUp();
     });
   }
 
@@ -172,6 +196,7 @@ function failureOf(error: Error, awaitingUpgrade: boolean): SocketFailure {
 function failureOfStatus(status: number, retryAfter: string | undefined): SocketFailure {
   const text = `the server answered with HTTP status ${String(status)}`;
   if (status === 401 || status === 403) return { kind: 'identity_refused', text };
+  if (status === 426) return { kind: 'upgrade_missing', text };
   // Overload and server errors can be temporary. Any other status means that this is not a server of ours.
   if (status >= 500 || status === 429)
     return { kind: 'unreachable', text, retryAfterMs: retryAfterMsOfField(retryAfter) };

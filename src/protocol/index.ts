@@ -76,3 +76,4 @@ export { denied, writeRefusal, type Refusal } from './write-permissions.ts';
 export { parseSize } from './scopes/index.ts';
 export type { Revocation } from './scopes/index.ts';
 export { expectAnswer, PortRequests, type AnswerOfKind } from './port-requests.ts';
+export { missingCertificateTexts } from './missing-certificate.ts';

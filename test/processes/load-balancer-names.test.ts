@@ -7,7 +7,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryDirectory } from '../cli/support/command.ts';
-import { haproxyExample } from '../support/haproxy.ts';
+import { balancerExample } from '../support/haproxy.ts';
 import { hasPrograms } from '../support/requirements.ts';
 
 const headerBytes = 12;
@@ -49,7 +49,7 @@ test.skipIf(!hasPrograms('haproxy'))(
     const directory = temporaryDirectory();
     onTestFinished(() => directory.remove());
     const file = join(directory.path, 'haproxy.cfg');
-    const configuration = haproxyExample([
+    const configuration = balancerExample('haproxy', [
       ['bind :443', `bind unix@${directory.path}/agents`],
       ['parse-resolv-conf', `nameserver test 127.0.0.1:${names.address().port}`],
       // libc would ask this machine's name servers.

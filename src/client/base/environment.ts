@@ -11,6 +11,10 @@ export interface SocketFailure {
     | 'busy'
     /** The server does not accept our certificate. */
     | 'identity_refused'
+    /** The server has received no certificate. */
+    | 'certificate_missing'
+    /** The server has received a plain HTTP request, without the headers that ask for a WebSocket. */
+    | 'upgrade_missing'
     /** The server hung up between the TLS handshake and its first answer. Node's servers do so if they refuse a certificate. */
     | 'dropped'
     /** We do not accept the server's certificate. */

@@ -6,7 +6,13 @@
  * - `suspected`: the endpoint either refuses the client or is overloaded.
  * - `fatal`: the client must not connect again.
  */
-import { FuturestoreError, closeCodes, mayReconnect, retryAfterMsOfReason } from '../../protocol/index.ts';
+import {
+  FuturestoreError,
+  closeCodes,
+  mayReconnect,
+  missingCertificateTexts,
+  retryAfterMsOfReason,
+} from '../../protocol/index.ts';
 import type { ErrorCode } from '../../protocol/index.ts';
 import type { LinkProblem } from './connection-state.ts';
 import type { SocketFailure } from '../base/index.ts';
@@ -40,6 +46,21 @@ const fatalAdvice: ReadonlyMap<number, string> = new Map<number, string>([
   ],
 ]);
 
+const passThroughAdvice =
+  'let the proxy pass TCP through (nginx: "stream" instead of "http"), as the load balancer guide shows';
+
+/** A client without a token always has a certificate. */
+function missingCertificate(detail: string, token: TokenSource | undefined): LinkProblem {
+  const dropped = `a proxy that terminates TLS has dropped it; ${passThroughAdvice}`;
+  const advice =
+    token === undefined
+      ? `this client's certificate did not reach the server, so ${dropped}`
+      : `the server accepts no tokens, and has received no certificate: set "cert" and "key". If they are set, ${dropped}`;
+  // `hasAdvice` keeps the command from adding its usual advice about the profile's files.
+  const error = Object.assign(new IdentityRefusedError(`${detail}: ${advice}`), { hasAdvice: true });
+  return { verdict: 'refused', error };
+}
+
 /** `failure` is set if the socket failed. Otherwise `code` and `reason` are those of the WebSocket close. */
 export function problemOfClose(
   endpoint: string,
@@ -48,7 +69,7 @@ export function problemOfClose(
   failure: SocketFailure | undefined,
   token: TokenSource | undefined,
 ): LinkProblem {
-  if (failure !== undefined) return problemOfFailure(endpoint, failure);
+  if (failure !== undefined) return problemOfFailure(endpoint, failure, token);
   // The text comes from the server, so it is made printable.
   const printableReason = reason.replace(/[^\x20-\x7e]/g, '?');
   const detail = printableReason === '' ? String(code) : `${String(code)}, ${printableReason}`;
@@ -65,6 +86,8 @@ export function problemOfClose(
         : new FuturestoreError('UNAVAILABLE', text);
     return { verdict: 'retry', error, retryAfterMs: retryAfterMsOfReason(reason) };
   }
+  if (code === closeCodes.unauthenticated && reason.includes(missingCertificateTexts.atHello))
+    return missingCertificate(`${endpoint} closed the connection (${String(code)})`, token);
   const advice = fatalAdvice.get(code) ?? 'the server asked this client not to reconnect';
   const errorCode = fatalCodes.get(code) ?? 'CONNECTION_CLOSED';
   const text = `${endpoint} closed the connection (${detail}): ${advice}`;
@@ -74,7 +97,11 @@ export function problemOfClose(
   return { verdict: code === closeCodes.unauthenticated ? 'refused' : 'fatal', error };
 }
 
-function problemOfFailure(endpoint: string, failure: SocketFailure): LinkProblem {
+function problemOfFailure(
+  endpoint: string,
+  failure: SocketFailure,
+  token: TokenSource | undefined,
+): LinkProblem {
   const detail = `${endpoint}: ${failure.text}`;
   switch (failure.kind) {
     case 'unreachable':
@@ -90,6 +117,12 @@ function problemOfFailure(endpoint: string, failure: SocketFailure): LinkProblem
     case 'identity_refused': {
       const advice = `the server does not accept this client's certificate; check that "cert" and "key" were issued by the CA that the servers trust for agents, and have not expired`;
       return { verdict: 'refused', error: new IdentityRefusedError(`${detail}: ${advice}`) };
+    }
+    case 'certificate_missing':
+      return missingCertificate(detail, token);
+    case 'upgrade_missing': {
+      const advice = `a proxy has dropped the headers "Upgrade" and "Connection", which ask for a WebSocket; ${passThroughAdvice}`;
+      return { verdict: 'refused', error: new FuturestoreError('PROTOCOL_ERROR', `${detail}: ${advice}`) };
     }
     case 'dropped': {
       const advice =

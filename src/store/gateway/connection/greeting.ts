@@ -5,7 +5,7 @@
  * admission, which decides whether the principal may have one more connection. During either, the socket is paused and frames are held
  * back. Each check ends with a call of `releaseHeldFrames`.
  */
-import { closeCodes, limits as protocolLimits } from '../../../protocol/index.ts';
+import { closeCodes, limits as protocolLimits, missingCertificateTexts } from '../../../protocol/index.ts';
 import type { Hello, ReceivedClientFrame } from '../../../protocol/index.ts';
 import type { ConnectionId, LocalStatus } from '../../server/index.ts';
 import type { Authentication } from '../identity/authentication.ts';
@@ -198,7 +198,7 @@ export class Greeting {
       return 'held';
     }
     if (authentication.identity === undefined) {
-      const problem = 'the client has no certificate, and its hello has no token: connect with one of them';
+      const problem = `${missingCertificateTexts.atHello}: connect with one of them`;
       owner.closeForIdentity(closeCodes.unauthenticated, problem);
       return 'closed';
     }

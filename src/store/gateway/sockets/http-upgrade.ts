@@ -2,13 +2,14 @@
 import type { X509Certificate } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { codecFor, codecs } from '../../../protocol/index.ts';
+import { codecFor, codecs, missingCertificateTexts } from '../../../protocol/index.ts';
 import type { FrameCodec } from '../../../protocol/index.ts';
 
 const codecNames = codecs.map((codec) => codec.subprotocol).join(' and ');
 
 const upgradeText = `This is Futurestore's port for agents: it accepts only WebSocket connections (${codecNames}, GET / with Upgrade).
 Use the futurestore command or the client library. /livez, /readyz and /metrics are on the admin port.
+If a client gets this response, a proxy has dropped its Upgrade header: let the proxy pass TCP through.
 `;
 
 /** Quotes a client's string for a message: shortened, and in printable ASCII. */
@@ -31,7 +32,7 @@ export const codecAmong = (offered: Iterable<string>): FrameCodec | undefined =>
 /** Why a connection without an identity is refused, for the person who configured its certificate. */
 export const certificateProblem = (leaf: X509Certificate | undefined): string =>
   leaf === undefined
-    ? 'a client certificate from one of the realms is required'
+    ? `${missingCertificateTexts.atUpgrade}: if the client has one, a proxy has dropped it, and must pass TCP through instead`
     : `the client certificate (${printable(leaf.subject)}) was not signed by the CA of any realm: request one from a realm's CA`;
 
 /** Why the request cannot be upgraded, with the HTTP status to respond with. Undefined if the request is valid. */
