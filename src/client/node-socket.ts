@@ -11,6 +11,10 @@ const closeTimeoutMs = 1_000;
 const drainedBelowBytes = 1024 * 1024;
 /** A ping waits behind all data before it. With one after every so many bytes, the pongs show that a slow upload makes progress. */
 const bytesBetweenPings = 32 * 1024;
+/** Marks the pings within a large message, so that their pongs can be told from others. */
+const uploadMark = Buffer.from('part');
+/** More than pings and pongs take, and less than a full TLS record. */
+const partBytesMin = 4 * 1024;
 /** Limits for the body of a refusal, which a server sends together with its status. */
 const refusalLengthMax = 1024;
 const refusalTimeoutMs = 1_000;
@@ -41,16 +45,26 @@ export class NodeSocket implements ClientSocket {
     this.#socket = socket;
     this.#handlers = handlers;
     let opened = false;
+    /** What ws has found in the current chunk, which it parses before the listener below runs. */
+    let found: 'message' | 'uploaded part' | undefined;
     socket.on('upgrade', (response) => {
       this.#stream = response.socket;
     });
     socket.on('open', () => {
       opened = true;
       // Pings, pongs, and each part of a message that takes long to arrive.
-      this.#stream?.on('data', () => handlers.onActivity());
+      this.#stream?.on('data', ({ length }: Buffer) => {
+        const isPart = found === undefined ? length >= partBytesMin : found === 'uploaded part';
+        found = undefined;
+        handlers.onActivity(isPart);
+      });
       handlers.onOpen();
     });
+    socket.on('pong', (data) => {
+      if (data.equals(uploadMark)) found ??= 'uploaded part';
+    });
     socket.on('message', (data, binary) => {
+      found = 'message';
       // Always true with the default binaryType.
       if (Buffer.isBuffer(data)) handlers.onMessage(data, binary);
     });
@@ -103,7 +117,7 @@ export class NodeSocket implements ClientSocket {
     while (rest.length > this.#bytesUntilPing) {
       this.#socket.send(rest.subarray(0, this.#bytesUntilPing), { binary: true, fin: false });
       rest = rest.subarray(this.#bytesUntilPing);
-      this.ping();
+      this.ping(bytes.length > bytesBetweenPings ? uploadMark : undefined);
     }
     this.#bytesUntilPing -= rest.length;
     this.#socket.send(rest, { binary: true }, this.#onSent);
@@ -111,9 +125,9 @@ export class NodeSocket implements ClientSocket {
     this.#isBufferFull ||= this.#socket.bufferedAmount > drainedBelowBytes;
   }
 
-  ping(): void {
+  ping(mark?: Buffer): void {
     this.#bytesUntilPing = bytesBetweenPings;
-    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping();
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping(mark);
   }
 
   close(code: number, reason: string): void {

@@ -75,6 +75,36 @@ describe.each([
   });
 });
 
+describe('a server that falls silent in the middle of a large message', () => {
+  const silentAfter = async (transferMs: number) => {
+    const made = cluster();
+    const { world, client, a } = made;
+    await world.advance(1_000);
+    a.handle = ignore;
+    watch(client.get('large'));
+    for (let part = 0; part <= 60; part += 1) {
+      await world.advance(transferMs / 60);
+      a.connection.showLife(true);
+    }
+    a.frozen = true;
+    return made;
+  };
+
+  test('is given time on a slow link, because another one would start the message again', async () => {
+    const { world, b } = await silentAfter(30_000);
+    await world.advance(15_000);
+    expect(world.dials).toHaveLength(1);
+    await world.advance(7_000);
+    expect(b.connection.of('get')).toHaveLength(1);
+  });
+
+  test('is left as soon as ever on a fast link', async () => {
+    const { world, b } = await silentAfter(60);
+    await world.advance(3_000);
+    expect(b.connection.of('get')).toHaveLength(1);
+  });
+});
+
 describe('finding a server', () => {
   test.each([undefined, 'abc'])('a new client gets past two frozen ones (balancer: %s)', async (balanced) => {
     const { world, client, a, b } = cluster(balanced);

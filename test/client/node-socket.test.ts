@@ -15,7 +15,7 @@ async function connected() {
     {
       onOpen: () => events.emit('open'),
       onMessage: (bytes) => events.emit('message', bytes),
-      onActivity: () => events.emit('activity'),
+      onActivity: (isPart) => events.emit('activity', isPart),
       onDrain: () => undefined,
       onClose: () => undefined,
     },
@@ -56,4 +56,17 @@ test('a part of a message is a sign of life', async () => {
   await once(events, 'activity');
   stream.write(Buffer.from([8]));
   expect(await once(events, 'message')).toEqual([Buffer.from([7, 8])]);
+});
+
+test('tells the parts of large messages in both directions from heartbeats and whole messages', async () => {
+  const { socket, events, peer } = await connected();
+  const isPart = async (action: () => void): Promise<unknown> => {
+    action();
+    return (await once(events, 'activity'))[0];
+  };
+  expect(await isPart(() => peer.ping())).toBe(false);
+  expect(await isPart(() => socket.ping())).toBe(false);
+  expect(await isPart(() => peer.send(Buffer.alloc(8192), { fin: false }))).toBe(true);
+  expect(await isPart(() => peer.send(Buffer.alloc(8192), { fin: true }))).toBe(false);
+  expect(await isPart(() => socket.send(Buffer.alloc(40_000)))).toBe(true);
 });

@@ -125,7 +125,7 @@ export class Wire {
         Math.max(this[last], this.network.time.nowMs) + (1000 * Math.min(left, partBytes)) / bytesPerSecond;
       if (left <= partBytes) return;
       if (isUpload) this.clientEnd.ping();
-      else this.toClient(() => this.clientOver || this.handlers.onActivity());
+      else this.toClient(() => this.clientOver || this.handlers.onActivity(true));
     }
   }
 

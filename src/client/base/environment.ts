@@ -36,9 +36,9 @@ export interface SocketHandlers {
   onMessage(bytes: Uint8Array, binary: boolean): void;
   /**
    * A sign of life: the host has accepted the connection, the TLS handshake is done, or a ping or pong has arrived. It is also called
-   * repeatedly while a large message makes progress, in either direction.
+   * repeatedly while a large message makes progress, in either direction, and then with `isPartOfMessage`.
    */
-  onActivity(): void;
+  onActivity(isPartOfMessage?: boolean): void;
   /** The socket has sent enough of its buffer to take more. */
   onDrain(): void;
   /** Called exactly once, when the socket is closed or could not be opened. */

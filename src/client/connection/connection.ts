@@ -291,8 +291,8 @@ export class Connection {
       onMessage: (bytes, binary) => {
         this.#received(link, bytes, binary);
       },
-      onActivity: () => {
-        if (link.isWelcomeReceived) this.#silence.heard(link);
+      onActivity: (isPartOfMessage) => {
+        if (link.isWelcomeReceived) this.#silence.heard(link, isPartOfMessage);
         else this.#dispatch({ kind: 'reached', link: id });
       },
       onDrain: () => {
@@ -356,7 +356,7 @@ export class Connection {
   }
 
   #received(link: Link, bytes: Uint8Array, binary: boolean): void {
-    this.#silence.heard(link);
+    this.#silence.messageReceived(link);
     let frame: ReceivedServerFrame;
     try {
       frame = this.#decode(link, bytes, binary);

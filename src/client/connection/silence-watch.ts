@@ -40,6 +40,8 @@ interface Watched {
   readonly sinceMs: number;
   heardAtMs: number;
   answerDueSinceMs: number | undefined;
+  /** When the first part of an unfinished message was sent or received. */
+  transferSinceMs?: number | undefined;
   /** Nothing has arrived since the last request. Even an await then gets one early ping, which shows that it has reached the server. */
   hasSentLast: boolean;
   /** The ping since which nothing has arrived. */
@@ -107,17 +109,30 @@ export class SilenceWatch {
     this.#arm(watched);
   }
 
-  heard(link: Link): void {
+  heard(link: Link, isPartOfMessage = false): void {
     const watched = this.#watched;
     if (watched?.link !== link) return;
     watched.heardAtMs = this.#environment.now();
     watched.hasSentLast = false;
+    if (isPartOfMessage) this.#partTransferred(watched);
     const { ping } = watched;
     if (ping === undefined) return;
     watched.ping = undefined;
     this.#raisePatience(2 * (watched.heardAtMs - ping.atMs));
     this.#arm(watched);
     if (ping.isOverdue) this.#owner.recovered();
+  }
+
+  messageReceived(link: Link): void {
+    if (this.#watched?.link === link) this.#watched.transferSinceMs = undefined;
+    this.heard(link);
+  }
+
+  /** A new connection would start the message again. So it is worth waiting for as long as the transfer has taken. */
+  #partTransferred(watched: Watched): void {
+    const atMs = watched.heardAtMs;
+    watched.transferSinceMs ??= atMs;
+    this.#raisePatience(atMs - watched.transferSinceMs);
   }
 
   #raisePatience(patienceMs: number): void {

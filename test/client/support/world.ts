@@ -260,8 +260,8 @@ export class ServerConnection implements ClientSocket {
   }
 
   /** A ping, or a part of a message. */
-  showLife(): void {
-    if (this.open) this.#handlers.onActivity();
+  showLife(isPartOfMessage = false): void {
+    if (this.open) this.#handlers.onActivity(isPartOfMessage);
   }
 
   drain(): void {
