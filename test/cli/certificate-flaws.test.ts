@@ -60,7 +60,7 @@ describe('the validation agrees with real TLS', () => {
     ['no extended key usage', { usages: [] }, []],
     ['only server authentication', { usages: [serverAuth] }, ['usage']],
     ['only client authentication', { usages: [clientAuth] }, ['usage']],
-    ['any usage', { usages: ['2.5.29.37.0' as ExtendedKeyUsage] }, ['usage']],
+    ['any usage', { usages: [], extensions: [new ExtendedKeyUsageExtension(['2.5.29.37.0'])] }, ['usage']],
     ['digital signatures', { keyUsages: KeyUsageFlags.digitalSignature }, []],
     ['only key encipherment', { keyUsages: KeyUsageFlags.keyEncipherment, rsaBits: 2048 }, ['usage']],
     ['only data encipherment', { keyUsages: KeyUsageFlags.dataEncipherment, rsaBits: 2048 }, ['usage']],

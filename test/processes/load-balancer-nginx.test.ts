@@ -15,8 +15,10 @@ if (!hasNginx)
     'SKIPPED: there is no nginx with its stream module on this machine (Debian: libnginx-mod-stream)',
   );
 
-const editYaml = <Data>(file: string, change: (data: Data) => object, target = file): void =>
-  writeFileSync(target, stringify(change(parse(readFileSync(file, 'utf8')) as Data)));
+type Sections = Readonly<Record<'agents' | 'realms', object>>;
+
+const editYaml = (file: string, change: (data: Sections) => object, target = file): void =>
+  writeFileSync(target, stringify(change(parse(readFileSync(file, 'utf8')) as Sections)));
 
 /** A cluster that is not started yet, the port for nginx, and the administrator's profile for it. */
 const prepare = async (
@@ -28,12 +30,12 @@ const prepare = async (
   const port = cluster.port + 4;
   const endpoints = [`wss://127.0.0.1:${port}`];
   for (const id of cluster.ids)
-    editYaml<{ agents: object }>(cluster.configuration(id), (settings) => ({
+    editYaml(cluster.configuration(id), (settings) => ({
       ...settings,
       agents: { ...settings.agents, advertise: endpoints },
     }));
   const profile = cluster.path('balanced.yaml');
-  editYaml<object>(cluster.path('admin.yaml'), (settings) => ({ ...settings, endpoints }), profile);
+  editYaml(cluster.path('admin.yaml'), (settings) => ({ ...settings, endpoints }), profile);
   return { cluster, port, profile };
 };
 
@@ -128,7 +130,7 @@ describe.skipIf(!hasNginx)('nginx before the servers', () => {
     ],
   ])('as an HTTP proxy, is blamed for dropping %s', async (_, headers, realms, code, problem) => {
     const { cluster, port, profile } = await prepare(1);
-    editYaml<{ realms: object }>(cluster.path('policy.yaml'), (policies) => ({
+    editYaml(cluster.path('policy.yaml'), (policies) => ({
       ...policies,
       realms: { ...policies.realms, ...realms },
     }));

@@ -51,8 +51,8 @@ export const tlsRoleProblem = (certificate: X509Certificate, role: TlsRole): str
   const { purposes, keyUsages, netscapeTypes } = allowedBy[role];
   const refusal = `does not allow ${role} authentication`;
   // Despite its name, `keyUsage` has the extended key usages.
-  if (certificate.keyUsage?.some((oid) => purposes.includes(oid)) === false)
-    return `${refusal} (extended key usage)`;
+  const allowed = certificate.keyUsage ?? purposes;
+  if (!allowed.some((oid) => purposes.includes(oid))) return `${refusal} (extended key usage)`;
   for (const extension of extensionsOf(certificate)) {
     const { oid, critical } = extension;
     if (critical && !supportedExtensions.has(oid)) return `has the unsupported critical extension ${oid}`;

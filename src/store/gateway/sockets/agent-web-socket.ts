@@ -31,7 +31,7 @@ export class AgentWebSocket extends WebSocket {
   /** Call it once, with the socket below this one. */
   trackProgress(stream: Duplex): void {
     this.#stream = stream;
-    this.on('pong', this.#onPong);
+    this.on('pong', (data) => this.#onPong(data));
   }
 
   #onPong(data: Buffer): void {
