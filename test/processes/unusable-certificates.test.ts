@@ -1,7 +1,8 @@
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
-import { afterEach, expect, test } from 'vitest';
-import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;
 afterEach(() => cluster.close());
@@ -52,4 +53,24 @@ test('a server does not start with a certificate for agents that is only for cli
   copyPair(cluster.path('admin'), cluster.serverPath(1, 'server'));
   expect(await exitCodeOfStart(1)).toBe(2);
   expect(cluster.log(1)).toContain('server.pem does not allow server authentication');
+});
+
+test('a relay starts with a certificate that is only for servers, and logs that before any server refuses it', async () => {
+  cluster = await ProcessCluster.create({ servers: 1 });
+  copyPair(cluster.serverPath(1, 'server'), cluster.path('admin'));
+  const places = ['--socket', cluster.path('relay.sock'), '--state', cluster.path('state')];
+  const relay = spawn(process.execPath, [
+    command,
+    'relay',
+    '--profile',
+    cluster.path('admin.yaml'),
+    ...places,
+  ]);
+  onTestFinished(() => void relay.kill('SIGKILL'));
+  let log = '';
+  relay.stdout.setEncoding('utf8').on('data', (text: string) => (log += text));
+  await eventually('the relay listens', () => Promise.resolve(log.includes('"listening"')));
+  expect(log).toContain('cert is not for clients');
+  relay.kill('SIGKILL');
+  await once(relay, 'exit');
 });
