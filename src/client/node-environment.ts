@@ -10,7 +10,7 @@ import type { Duplex } from 'node:stream';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
-import { trusting } from '../lib/certificates/index.ts';
+import { clientPemProblem, trusting } from '../lib/certificates/index.ts';
 import { answerPings, sharedLookup } from '../lib/network/index.ts';
 import { readTokenText } from '../lib/text/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
@@ -168,8 +168,10 @@ function reloadingSettings(
   const reload = (): void => {
     try {
       const profile = reloadProfile();
-      if (JSON.stringify(profile) !== JSON.stringify(loaded))
+      if (JSON.stringify(profile) !== JSON.stringify(loaded)) {
+        refuseUnusableRenewal(loaded.cert, profile.cert);
         secureContext = secureContextOf({ ...profile, token });
+      }
       loaded = profile;
       lastProblem = undefined;
     } catch (error) {
@@ -198,6 +200,17 @@ function reloadingSettings(
       return serversOf(loaded);
     },
   };
+}
+
+/** The first certificate is left to the servers, which refuse it with the same words. */
+function refuseUnusableRenewal(inUse: string | undefined, renewed: string | undefined): void {
+  if (inUse === undefined || renewed === undefined) return;
+  const problem = clientPemProblem(renewed);
+  if (problem !== undefined && clientPemProblem(inUse) === undefined)
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `the servers would refuse this client: cert ${problem}`,
+    );
 }
 
 interface Credentials extends Pick<ConnectOptions, 'ca' | 'cert' | 'key'> {

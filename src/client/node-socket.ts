@@ -1,7 +1,8 @@
 /** Adapts a WebSocket of the `ws` package to the client's socket interface, and classifies why a connection failed. */
+import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
-import { retryAfterMsOfField } from '../protocol/index.ts';
+import { missingCertificateTexts, retryAfterMsOfField } from '../protocol/index.ts';
 import type { ClientSocket, SocketFailure, SocketHandlers } from './base/index.ts';
 
 /** How long the server may take to answer a close frame. */
@@ -10,6 +11,13 @@ const closeTimeoutMs = 1_000;
 const drainedBelowBytes = 1024 * 1024;
 /** A ping waits behind all data before it. With one after every so many bytes, the pongs show that a slow upload makes progress. */
 const bytesBetweenPings = 32 * 1024;
+/** Marks the pings within a large message, so that their pongs can be told from others. */
+const uploadMark = Buffer.from('part');
+/** More than pings and pongs take, and less than a full TLS record. */
+const partBytesMin = 4 * 1024;
+/** Limits for the body of a refusal, which a server sends together with its status. */
+const refusalLengthMax = 1024;
+const refusalTimeoutMs = 1_000;
 /** The code that ws reports if there was no close frame. */
 const abnormalClosure = 1006;
 
@@ -37,23 +45,37 @@ export class NodeSocket implements ClientSocket {
     this.#socket = socket;
     this.#handlers = handlers;
     let opened = false;
+    /** What ws has found in the current chunk, which it parses before the listener below runs. */
+    let found: 'message' | 'uploaded part' | undefined;
     socket.on('upgrade', (response) => {
       this.#stream = response.socket;
     });
     socket.on('open', () => {
       opened = true;
       // Pings, pongs, and each part of a message that takes long to arrive.
-      this.#stream?.on('data', () => handlers.onActivity());
+      this.#stream?.on('data', ({ length }: Buffer) => {
+        const isPart = found === undefined ? length >= partBytesMin : found === 'uploaded part';
+        found = undefined;
+        handlers.onActivity(isPart);
+      });
       handlers.onOpen();
     });
+    socket.on('pong', (data) => {
+      if (data.equals(uploadMark)) found ??= 'uploaded part';
+    });
     socket.on('message', (data, binary) => {
+      found = 'message';
       // Always true with the default binaryType.
       if (Buffer.isBuffer(data)) handlers.onMessage(data, binary);
     });
     socket.on('unexpected-response', (request, response) => {
       this.#failure = failureOfStatus(response.statusCode ?? 0, response.headers['retry-after']);
-      request.destroy();
-      socket.terminate();
+      const hangUp = (): void => {
+        request.destroy();
+        socket.terminate();
+      };
+      if (response.statusCode === 401) this.#readRefusal(response, hangUp);
+      else hangUp();
     });
     socket.on('error', (error) => {
       const awaitingUpgrade = progress.secured && !opened;
@@ -64,6 +86,22 @@ export class NodeSocket implements ClientSocket {
       // A close code from the server says more than an error that may have followed it.
       const failure = code === abnormalClosure ? this.#failure : undefined;
       handlers.onClose(code, reason.toString(), failure);
+    });
+  }
+
+  /** Only the body tells whether the server refuses the certificate, or has received none. */
+  #readRefusal(response: IncomingMessage, hangUp: () => void): void {
+    const timer = setTimeout(hangUp, refusalTimeoutMs);
+    let body = '';
+    response.setEncoding('latin1').on('data', (text: string) => {
+      body += text;
+      if (this.#failure !== undefined && body.includes(missingCertificateTexts.atUpgrade))
+        this.#failure = { ...this.#failure, kind: 'certificate_missing' };
+      if (body.length > refusalLengthMax) hangUp();
+    });
+    response.on('close', () => {
+      clearTimeout(timer);
+      hangUp();
     });
   }
 
@@ -79,7 +117,7 @@ export class NodeSocket implements ClientSocket {
     while (rest.length > this.#bytesUntilPing) {
       this.#socket.send(rest.subarray(0, this.#bytesUntilPing), { binary: true, fin: false });
       rest = rest.subarray(this.#bytesUntilPing);
-      this.ping();
+      this.ping(bytes.length > bytesBetweenPings ? uploadMark : undefined);
     }
     this.#bytesUntilPing -= rest.length;
     this.#socket.send(rest, { binary: true }, this.#onSent);
@@ -87,9 +125,9 @@ export class NodeSocket implements ClientSocket {
     this.#isBufferFull ||= this.#socket.bufferedAmount > drainedBelowBytes;
   }
 
-  ping(): void {
+  ping(mark?: Buffer): void {
     this.#bytesUntilPing = bytesBetweenPings;
-    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping();
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.ping(mark);
   }
 
   close(code: number, reason: string): void {
@@ -172,6 +210,7 @@ function failureOf(error: Error, awaitingUpgrade: boolean): SocketFailure {
 function failureOfStatus(status: number, retryAfter: string | undefined): SocketFailure {
   const text = `the server answered with HTTP status ${String(status)}`;
   if (status === 401 || status === 403) return { kind: 'identity_refused', text };
+  if (status === 426) return { kind: 'upgrade_missing', text };
   // Overload and server errors can be temporary. Any other status means that this is not a server of ours.
   if (status >= 500 || status === 429)
     return { kind: 'unreachable', text, retryAfterMs: retryAfterMsOfField(retryAfter) };
