@@ -371,7 +371,9 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
     test('refuse sensitive values', async () => {
       await admin.resolve('shared/secrets/db', 'hunter2', { sensitive: true });
       for (const call of ["lookup('shared/secrets/db')", "lookup_all('shared/secrets/*')"])
-        expect(await evaluate(`futurestore::${call}`)).toContain('shared/secrets/db is sensitive');
+        expect(await evaluate(`futurestore::${call}`)).toMatch(
+          /shared\/secrets\/db is sensitive.*placeholder\('shared\/secrets\/db', \{ 'type' => 'token' \}\)/,
+        );
     });
 
     test('an older relay is an error, not a missing value', async () => {

@@ -1,6 +1,6 @@
 /** A Puppet server runs the module in JRuby. Its results must equal those of Ruby and of TypeScript. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { createHash, createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as fc from 'fast-check';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -60,13 +60,31 @@ const stackLabels = new Map<unknown, string>([
   ],
 ]);
 
-const words = ['db-1.example.org', '_ldap', 5432, '192.0.2.7', '192.0.2.256', '192.0.2.07', '192.0.2'];
+const words = [
+  'db-1.example.org',
+  'abcdef.0123456789abcdef',
+  '_ldap',
+  5432,
+  '192.0.2.7',
+  '192.0.2.256',
+  '192.0.2.07',
+  '192.0.2',
+];
 const ipv6 = ['::1', '2001:DB8::7', '::ffff:192.0.2.7'];
+const tokens = ['a/', 'a=', '192.0.2.7/24', '/c2VjcmV0+dA==', '+a_b-c=', 'a'.repeat(254), 'a'.repeat(8_192)];
+const ordinary = [
+  'futurestore future01.example.com future2000 strengths',
+  '10.244.100.100 255.255.255.0 243.125 2001:db8::7 2001:db8:1234:5678:9abc:def0:1234:5678',
+  createHash('shake256', { outputLength: 30_000 }).digest('base64'),
+];
 const unsafe = [
   '',
   '-rf',
   '..',
-  'a'.repeat(254),
+  'a'.repeat(8_193),
+  '=a',
+  'a/../b',
+  '/..',
   ':::',
   '1:2',
   'fe80::1%eth0',
@@ -77,7 +95,7 @@ const unsafe = [
   ['a'],
   -1,
   ...['a', '192.0.2.7', '::1'].flatMap((valid) =>
-    Array.from('\n\r\0 \'"`$;#/\\<,=é', (mark) => valid + mark),
+    Array.from('\n\r\0 \'"`$;#&|(*%\\<,é', (mark) => valid + mark),
   ),
 ];
 
@@ -90,7 +108,9 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
       readonly keySets: unknown;
       readonly digests: unknown;
       readonly labels: unknown;
-      readonly placeholders: Record<'word' | 'ipv4' | 'ipv6', string[]>;
+      readonly placeholders: Record<string, string[]>;
+      readonly unnoticed: unknown;
+      readonly mistaken: unknown;
       readonly pieces: unknown;
       readonly accepted: unknown;
     };
@@ -99,7 +119,8 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
       const input = JSON.stringify({
         keys: [...validKeys, ...invalidKeys],
         answers,
-        values: [...words, ...ipv6, ...unsafe],
+        values: [...words, ...tokens, ...ipv6, ...unsafe],
+        ordinary,
         filters: [...filterLabels.keys()],
         stacks: [...stackLabels.keys()],
       });
@@ -118,17 +139,33 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
 
     test('placeholders look like their type, sort in the order of their calls, and are found in any text', () => {
       const lists = Object.values(result.placeholders);
-      expect(lists.map((list) => [...new Set(list.map((one) => isIP(one)))])).toEqual([[0], [4], [6]]);
+      expect(lists.map((list) => [...new Set(list.map((one) => isIP(one)))])).toEqual([
+        [0],
+        [0],
+        [0],
+        [4],
+        [6],
+      ]);
       for (const list of lists) {
         expect([...new Set(list)].sort()).toEqual(list);
         expect(new Set(list.map((one) => one.length)).size).toBe(1);
       }
-      const [word, v4, v6] = lists.map((list) => list.at(-1));
-      expect(result.pieces).toEqual(['é250.', word, ':', v4, ':', v6, '0']);
+      const [word, host, token, v4, v6] = lists.map((list) => list.at(-1));
+      expect(result.pieces).toEqual(['é250.', word, ':', host, ':', token, ':', v4, ':', v6, '0']);
+    });
+
+    test('pieces of placeholders are found, and ordinary text is not taken for one', () => {
+      expect([result.unnoticed, result.mistaken]).toEqual([[], []]);
     });
 
     test('no value of a placeholder can add a line, a quote, an option or a command', () => {
-      expect(result.accepted).toEqual({ word: words, ipv4: ['192.0.2.7'], ipv6 });
+      expect(result.accepted).toEqual({
+        word: words,
+        host: words,
+        token: [...words, ...tokens],
+        ipv4: ['192.0.2.7'],
+        ipv6,
+      });
     });
 
     test("labels show a collector's filter without secrets, and a query's caller", () => {

@@ -7,9 +7,16 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { publicModules, type Edition } from '../support/public-modules.ts';
 import { puppetVersion } from '../support/puppet-agents.ts';
-import { futureOf, lastResource, secretWord, type Case, type Form } from './literal-oracle/cases.ts';
+import {
+  futureOf,
+  isSecret,
+  lastResource,
+  secretWord,
+  type Case,
+  type Form,
+} from './literal-oracle/cases.ts';
 import { missingForOracle, Oracle, waitingMessage } from './literal-oracle/oracle.ts';
-import { usesOfAnAddress, usesOfAPassword, type Group } from './literal-oracle/uses.ts';
+import { usesOfAnAddress, usesOfAPassword, usesOfAToken, type Group } from './literal-oracle/uses.ts';
 import {
   firstMoved,
   judge,
@@ -62,7 +69,7 @@ const compare = (title: string, load: () => Promise<Group>, mayFail: Partial<Rec
     });
 
     const trials = (Object.keys(mayFail) as Form[]).flatMap((form) =>
-      (form === 'secret' ? (['late'] as const) : timings).map((timing) => [form, timing] as const),
+      (isSecret(form) ? (['late'] as const) : timings).map((timing) => [form, timing] as const),
     );
     test.for(trials)('%s, %s', { timeout: 900_000 }, async ([form, timing]) => {
       const tried = cases.filter((one) => one.value === undefined || futureOf(one, form, '') !== undefined);
@@ -84,7 +91,7 @@ const compare = (title: string, load: () => Promise<Group>, mayFail: Partial<Rec
       for (const { ref, failed, messages } of resources)
         if (failed && !tried.some((one) => owns(one, ref)))
           problems.push(`${ref} failed too: ${messages.join()}`);
-      if (form === 'secret')
+      if (isSecret(form))
         problems.push(
           ...log.filter((line) => line.includes(secretWord)).map((line) => `the log has the secret: ${line}`),
         );
@@ -134,4 +141,5 @@ describe.skipIf(missing)(missing === undefined ? suite : `${suite} needs ${missi
   const rendered = /^(haproxy|apache|nginx|stdlib)::|pg_hba_rule|manage_dropin|template/;
   compare('uses of an address', async () => usesOfAnAddress(edition), { await: rendered, placeholder: none });
   compare('uses of a password', async () => usesOfAPassword(edition), { await: none, secret: none });
+  compare('uses of a token', async () => usesOfAToken(edition), { token: none });
 });

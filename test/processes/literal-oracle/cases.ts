@@ -1,5 +1,5 @@
 /** A case is Puppet code that uses `$value`. This file writes it with the literal value, an await or a placeholder. */
-import { isIPv4, isIPv6 } from 'node:net';
+import { isIP, isIPv6 } from 'node:net';
 
 export interface Case {
   /** The resources with this in their titles belong to the case, and so do the files in /srv/ID. */
@@ -16,8 +16,10 @@ export interface Case {
   readonly resources?: RegExp;
 }
 
-/** `secret` is an await of a sensitive future. */
-export type Form = 'await' | 'placeholder' | 'secret';
+/** `secret` is an await of a sensitive future, and `token` is a placeholder for one. */
+export type Form = 'await' | 'placeholder' | 'secret' | 'token';
+
+export const isSecret = (form: Form): boolean => form === 'secret' || form === 'token';
 
 /** Only values with this word are tested as secrets, because it appears in a log for no other reason. */
 export const secretWord = 'tangerine';
@@ -37,17 +39,27 @@ const literal = (value: unknown): string => {
   return `{ ${entries.join(', ')} }`;
 };
 
-/** Undefined if the form cannot express the case's value. A placeholder stands for the last word of a string. */
+const typeOf = (word: string): string => {
+  if (isIP(word) !== 0) return `ipv${isIP(word)}`;
+  return /[.A-Z]/.test(word) ? 'host' : 'word';
+};
+
+/** Undefined if the form cannot express the case's value. A placeholder stands for the last word of a string, or for its secret. */
 export const futureOf = ({ id, name, value }: Case, form: Form, prefix: string): Future | undefined => {
-  if (value === undefined || (form === 'secret' && !literal(value).includes(secretWord))) return undefined;
+  if (value === undefined || (isSecret(form) && !literal(value).includes(secretWord))) return undefined;
   const key = `${prefix}/${id}`;
-  if (form !== 'placeholder') return { key, value, expression: `Deferred('futurestore::await', ['${key}'])` };
+  if (form === 'await' || form === 'secret')
+    return { key, value, expression: `Deferred('futurestore::await', ['${key}'])` };
   // A placeholder in a metaparameter does not compile.
   if (typeof value !== 'string' || name.startsWith('metaparameter')) return undefined;
-  const parts = isIPv6(value) ? ['', '', value, ''] : /^(.*?)(\w(?:[\w.-]*\w)?)(\W*)$/s.exec(value);
+  const last =
+    form === 'token'
+      ? new RegExp(`^(.*?)(${secretWord}[\\w+/=]*)(.*)$`, 's')
+      : /^(.*?)(\w(?:[\w.-]*\w)?)(\W*)$/s;
+  const parts = isIPv6(value) ? ['', '', value, ''] : last.exec(value);
   if (parts === null) return undefined;
   const [, head, word = '', tail] = parts;
-  const type = isIPv6(word) ? 'ipv6' : isIPv4(word) ? 'ipv4' : 'word';
+  const type = form === 'token' ? form : typeOf(word);
   const call = `futurestore::placeholder('${key}', { 'type' => '${type}' })`;
   return { key, value: word, expression: `[${literal(head)}, ${call}, ${literal(tail)}].join` };
 };

@@ -8,7 +8,7 @@ import type { Client } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/process-cluster.ts';
 import type { PublicModules } from '../../support/public-modules.ts';
 import { PuppetAgents, puppetVersion } from '../../support/puppet-agents.ts';
-import { futureOf, manifestOf, type Case, type Form, type Future } from './cases.ts';
+import { futureOf, isSecret, manifestOf, type Case, type Form, type Future } from './cases.ts';
 import type { Recording, Timing, Trial } from './verdict.ts';
 
 const here = resolve('test', 'processes', 'literal-oracle');
@@ -84,7 +84,7 @@ export class Oracle {
           timing === 'rejected'
             ? this.admin.reject(key, { message: 'the producer failed' })
             : this.admin.resolve(key, typeof value === 'string' ? value : { json: value }, {
-                sensitive: form === 'secret',
+                sensitive: isSecret(form),
               }),
         ),
       );

@@ -172,6 +172,45 @@ const passwordUses: readonly Use[] = [
   },
 ];
 
+const token = `${secretWord}+/c2VjcmV0dA==`;
+
+/** All render the value at compile time. */
+const tokenUses: readonly Use[] = [
+  {
+    name: 'a token in a parameter of the type Stdlib::Base64',
+    value: token,
+    code: "member { '/srv/$id/old': key => $value }",
+    before: "Member['/srv/$id/old']",
+    file: 'old',
+  },
+  {
+    name: 'a token in haproxy::userlist',
+    value: token,
+    code: `include haproxy
+      haproxy::userlist { '$id': users => ["admin insecure-password \${value}"] }`,
+    before: "Service['haproxy']",
+    file: '/etc/haproxy/haproxy.cfg',
+    resources: /haproxy\.cfg\]|Service\[haproxy/,
+  },
+  {
+    name: 'a token in systemd::manage_dropin',
+    isRecent: true,
+    value: token,
+    code: `systemd::manage_dropin { '$id.conf': unit => 'app.service', service_entry => { 'Environment' => ["KEY=\${value}"] } }`,
+    before: "Systemd::Manage_dropin['$id.conf']",
+    file: '/etc/systemd/system/app.service.d/$id.conf',
+  },
+  {
+    ...rendered('a token in stdlib::to_json_pretty', 'stdlib::to_json_pretty({ encrypt => $value })', true),
+    value: token,
+  },
+  { ...rendered('a token in stdlib::to_yaml', 'stdlib::to_yaml({ token => $value })', true), value: token },
+  {
+    ...rendered('a token in stdlib::to_toml', 'stdlib::to_toml({ password => $value })', true),
+    value: token,
+  },
+];
+
 const casesOf = (uses: readonly Use[], edition: Edition): Case[] =>
   uses
     .filter(({ isRecent }) => edition === 'current' || !isRecent)
@@ -194,4 +233,9 @@ export const usesOfAPassword = (edition: Edition): Group => ({
   common:
     'define account(Variant[String, Sensitive[String]] $password) { file { $title: content => $password } }',
   cases: casesOf(passwordUses, edition),
+});
+
+export const usesOfAToken = (edition: Edition): Group => ({
+  common: `define member(Stdlib::Base64 $key) { file { $title: content => inline_template('key = "<%= @key %>"') } }`,
+  cases: casesOf(tokenUses, edition),
 });

@@ -1,5 +1,5 @@
 /** Compares what a case did with a future to what it did with the literal value. */
-import { secretWord, type Case, type Form, type Future } from './cases.ts';
+import { isSecret, secretWord, type Case, type Form, type Future } from './cases.ts';
 
 export type Timing = 'present' | 'late' | 'rejected';
 
@@ -95,7 +95,7 @@ const judgeFailure = (one: Case, future: Future, { timing, run }: Trial): Verdic
 export const judge = (one: Case, literal: Recording, trial: Trial): Verdict => {
   const { form, timing, run } = trial;
   const future = trial.futures.get(one);
-  if (future !== undefined && form === 'secret') {
+  if (future !== undefined && isSecret(form)) {
     const leak = resourcesOf(one, run).find(({ reported }) => reported.includes(secretWord));
     if (leak !== undefined) return wrong(`the report has the secret: ${leak.reported}`);
   }

@@ -39,9 +39,16 @@ end
 labels = request['filters'].map { |filter| PuppetX::Futurestore::Question.collection('Member', filter).label } +
          request['stacks'].map { |stack| PuppetX::Futurestore::Question.query('nodes {}', stack).label }
 tokens = PuppetX::Futurestore::PlaceholderTokens.new
-placeholders = %w[word ipv4 ipv6].to_h { |type| [type, Array.new(200) { tokens.make(type) }] }
+placeholders = %w[word host token ipv4 ipv6].to_h { |type| [type, Array.new(200) { tokens.make(type) }] }
 pieces = tokens.split("é250.#{placeholders.values.map(&:last).join(':')}0")
+word, host, token, v4, v6 = placeholders.values.map(&:last)
+octets = v4.split('.')
+changed = [word[0, 8], word[0, 15], word[-8, 8].upcase, *host.split('.'), host.downcase, token.delete('='), "#{octets[0, 3].join('.')}.1",
+           "#{octets.reverse.join('.')}.in-addr.arpa", "#{v6[0, 18]}::/64", "fe80::#{v6[-19, 19]}", v6.delete(':').reverse.chars.join('.')]
+unnoticed = changed.select { |text| tokens.split("é #{text}").size == 1 }
+mistaken = [*request['ordinary'], "10.#{octets[0, 3].join('.')}"].select { |text| tokens.split(text).size > 1 }
 accepted = placeholders.keys.to_h do |type|
   [type, request['values'].select { |value| PuppetX::Futurestore::PlaceholderType.fits?(type, value) }]
 end
-puts JSON.generate(placeholders: placeholders, pieces: pieces, accepted: accepted, keySets: key_sets, digests: digests, labels: labels)
+puts JSON.generate(placeholders: placeholders, pieces: pieces, unnoticed: unnoticed, mistaken: mistaken, accepted: accepted,
+                   keySets: key_sets, digests: digests, labels: labels)

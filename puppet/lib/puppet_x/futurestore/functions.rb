@@ -12,7 +12,7 @@ module PuppetX
           need = Deferreds.need(keys, options)
           return shown_in_noop(need) if noop?
 
-          need.value(Run.relay) { |futures| may_be_shown('await', futures) }
+          awaited(need, Run.relay)
         rescue ArgumentError => e
           raise Failure.new("futurestore::await: #{e.message}", code: 'INVALID_ARGUMENT')
         end
@@ -110,14 +110,25 @@ module PuppetX
           relay = Run.relay
           return unknown_in_noop(need) unless need.there?(relay)
 
-          need.value(relay) { |found| may_be_shown('await', found) }
+          awaited(need, relay)
         rescue Failure => e
           raise e if e.code == 'INVALID_ARGUMENT'
 
           unknown_in_noop(need)
         end
 
+        def awaited(need, relay)
+          found = nil
+          need.value(relay) { |futures| may_be_shown('await', found = futures) }.tap { hide_old_token(need) unless found }
+        end
+
+        # Without a value, nothing says whether the token is a secret, and a diff would show the one that the node has.
+        def hide_old_token(need)
+          LateResource.resolving&.conceal(nil) if need.placeholder_type == 'token'
+        end
+
         def unknown_in_noop(need)
+          hide_old_token(need)
           need.default? ? need.default : "(not known in noop: #{need})"
         end
 

@@ -39,8 +39,15 @@ module PuppetX
             compilation.inputs.reading(kind, name) { CompilerRelay.new.lookup(request) }.tap { |futures| yield(compilation.inputs, futures) }
           end
         rescue Failure => e
-          hint = ' (add this Puppet server to futurestore::compilers)' if e.code == 'PERMISSION_DENIED' && e.message.include?('acl.get')
-          raise Failure.new("cannot look up #{name}: #{e.message}#{hint}", code: e.code)
+          raise Failure.new("cannot look up #{name}: #{e.message}#{hint(e)}", code: e.code)
+        end
+
+        def hint(failure)
+          if failure.code == 'PERMISSION_DENIED' && failure.message.include?('acl.get')
+            ' (add this Puppet server to futurestore::compilers)'
+          elsif failure.code == 'INVALID_ARGUMENT' && (key = failure.message[/(\S+) is sensitive/, 1])
+            ". In a string or a module's template, use futurestore::placeholder('#{key}', { 'type' => 'token' })"
+          end
         end
 
         # From the certificate: a node can report any facts.

@@ -22,7 +22,7 @@ module PuppetX
       # The failures that a new value can fix.
       UNMET = %w[TIMED_OUT FUTURE_REJECTED CIRCULAR_WAIT SEALED].freeze
 
-      attr_reader :keys, :least_generation, :default
+      attr_reader :keys, :least_generation, :default, :placeholder_type
 
       # @param keys [String, Array<String>]
       # @param options [Hash] timeout, default, any, least_generation
@@ -38,6 +38,7 @@ module PuppetX
         @least_generation = options['least_generation']
         @has_default = options.key?('default')
         @default = options['default']
+        @placeholder_type = PlaceholderType.in_options(options)
         @state = :unmet
         @rejections = {}
       end
@@ -179,21 +180,8 @@ module PuppetX
       # Waits if necessary, and returns the value as Puppet has it.
       # @yieldparam futures [Array<Hash>] the futures, to be checked before their values are used
       # @raise [Failure]
-      def value(relay)
-        futures = consistent(relay)
-        return @default if futures.empty?
-
-        record_used(futures)
-        type = @arguments.last[PlaceholderType::OPTION]
-        futures.each { |future| PlaceholderType.check(type, future) { Values.to_puppet(future) } } if type
-        yield futures
-        Run.current&.record&.use(futures)
-        result(futures)
-      rescue Failure => e
-        raise e unless default? && %w[TIMED_OUT UNAVAILABLE FUTURE_REJECTED CIRCULAR_WAIT].include?(e.code)
-
-        SeenValues.current.answered(self, [])
-        @default
+      def value(relay, &check)
+        value_or_default(relay, &check).tap { |value| PlaceholderType.warn_of_lost_changes(@placeholder_type, to_s, value) }
       end
 
       # @return [Array<Hash>] the futures
@@ -206,6 +194,22 @@ module PuppetX
       end
 
       private
+
+      def value_or_default(relay)
+        futures = consistent(relay)
+        return @default if futures.empty?
+
+        record_used(futures)
+        futures.each { |future| PlaceholderType.check(@placeholder_type, future) { Values.to_puppet(future) } } if @placeholder_type
+        yield futures
+        Run.current&.record&.use(futures)
+        result(futures)
+      rescue Failure => e
+        raise e unless default? && %w[TIMED_OUT UNAVAILABLE FUTURE_REJECTED CIRCULAR_WAIT].include?(e.code)
+
+        SeenValues.current.answered(self, [])
+        @default
+      end
 
       def seen?
         !@gate && !SeenValues.current.answer(self).nil?
@@ -375,7 +379,7 @@ module PuppetX
 
       def check_options(options)
         known = self.class::OPTIONS
-        unknown = options.keys - known - [PlaceholderType::OPTION]
+        unknown = options.keys - known - PlaceholderType::OPTIONS
         raise ArgumentError, "unknown option #{unknown.first.inspect} (valid options: #{known.join(', ')})" if unknown.any?
 
         least = options['least_generation']

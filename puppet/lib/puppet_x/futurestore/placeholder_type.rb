@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require 'ipaddr'
+require 'set'
 require_relative 'errors'
 
 module PuppetX
@@ -8,18 +9,40 @@ module PuppetX
     # The values that may replace a placeholder. A module's validation and escaping saw only the placeholder, so a value
     # must need neither.
     module PlaceholderType
-      # The option of `await` that carries the type. An older module refuses the option and quotes its name.
+      # The options of `await` that carry the type. A module that lacks the type also lacks its option, and quotes the option's name.
       OPTION = 'placeholder (needs a current module on the node, or use futurestore::lookup)'
+      NEWER_OPTION = 'placeholder of type host or token (needs a current module on the node)'
+      OPTIONS = [OPTION, NEWER_OPTION].freeze
       DESCRIPTIONS = {
         'word' => 'a word (up to 253 of A-Z a-z 0-9 _ . -, not starting with . or -)',
+        'host' => 'a host name (up to 253 of A-Z a-z 0-9 _ . -, not starting with . or -)',
+        'token' => 'a token (up to 8192 of A-Z a-z 0-9 _ . - + / =, not starting with . - or =, and without /.)',
         'ipv4' => 'an IPv4 address',
         'ipv6' => 'an IPv6 address'
       }.freeze
       OCTET = /25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d/.freeze
-      PATTERNS = { 'word' => /\A\w[\w.-]{0,252}\z/, 'ipv4' => /\A#{OCTET}(\.#{OCTET}){3}\z/, 'ipv6' => /\A[\h:.]{2,45}\z/ }.freeze
+      WORD = /\A\w[\w.-]{0,252}\z/.freeze
+      PATTERNS = {
+        'word' => WORD,
+        'host' => WORD,
+        # With /../ it could leave a directory.
+        'token' => %r{\A(?!.*/\.)[\w+/][\w.+/=-]{0,8191}\z},
+        'ipv4' => /\A#{OCTET}(\.#{OCTET}){3}\z/,
+        'ipv6' => /\A[\h:.]{2,45}\z/
+      }.freeze
       QUOTED_MAX = 80
 
       class << self
+        # @return [Hash] the option of `await`
+        def to_option(type)
+          { (%w[host token].include?(type) ? NEWER_OPTION : OPTION) => type }
+        end
+
+        # @return [String, nil] nil: the await is no placeholder's
+        def in_options(options)
+          options.values_at(*OPTIONS).compact.first
+        end
+
         def fits?(type, value)
           return false unless (value.is_a?(String) || value.is_a?(Integer)) && PATTERNS.fetch(type).match?(value.to_s.b)
 
@@ -28,21 +51,45 @@ module PuppetX
           false
         end
 
+        # A token is never quoted: it may be a secret, even if nobody has marked it as one.
+        # @return [String] what is wrong with a value that does not fit
+        def mismatch(type, value)
+          return "must be #{DESCRIPTIONS[type]}, not #{value.inspect[0, QUOTED_MAX]}" unless type == 'token'
+
+          "must be #{DESCRIPTIONS[type]}#{', but ends with a newline' if value.is_a?(String) && value.b.end_with?("\n")}"
+        end
+
         # @yieldreturn the future's value
         # @raise [Failure]
         def check(type, future)
-          key = future['key']
-          if future['sensitive']
-            refuse("#{key} is sensitive, so it cannot replace a placeholder: pass Deferred('futurestore::await', ['#{key}']) instead")
-          end
+          key, secret = future.values_at('key', 'sensitive')
+          refuse("#{key} is sensitive, so its placeholder needs { 'type' => 'token' }") if secret && type != 'token'
           value = yield
           return if fits?(type, value)
 
-          refuse("the placeholder for #{key} must be #{DESCRIPTIONS[type]}, not #{value.inspect[0, QUOTED_MAX]}: correct the " \
-                 "value or the placeholder's type, or use futurestore::lookup")
+          refuse("the placeholder for #{key} #{mismatch(type, value)}: correct the value#{alternative(key, value, secret)}")
+        end
+
+        # A word's placeholder has neither, so nothing shows that a manifest has changed them.
+        def warn_of_lost_changes(type, key, value)
+          return unless type == 'word' && value.to_s.match?(/[.A-Z]/) && (@warned ||= Set.new).add?(key)
+
+          Puppet.warning("the placeholder for #{key} is a word, but its value has a dot or a capital. If a manifest shortens it, " \
+                         "lowers its case or replaces its dots, that change is lost. Set 'type' => 'host', which notices such " \
+                         'changes, or use futurestore::lookup')
         end
 
         private
+
+        def alternative(key, value, secret)
+          if secret
+            ". Any other secret cannot pass through a module's template: render the file on the node, with " \
+              "Deferred('inline_epp', ['…<%= $value %>…', { 'value' => Deferred('futurestore::await', ['#{key}']) }])"
+          else
+            fitting = %w[host ipv6 token].find { |type| fits?(type, value) }
+            fitting ? ", or set 'type' => '#{fitting}'" : ', or use futurestore::lookup'
+          end
+        end
 
         def refuse(message)
           raise Failure.new(message, code: 'INVALID_ARGUMENT')

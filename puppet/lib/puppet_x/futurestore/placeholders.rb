@@ -3,6 +3,7 @@
 require_relative 'need'
 require_relative 'placeholder_tokens'
 require_relative 'placeholder_type'
+require_relative 'text_awaits'
 
 module PuppetX
   module Futurestore
@@ -12,6 +13,14 @@ module PuppetX
       Call = Struct.new(:keys, :options, :file, :line, :used) do
         def to_s
           "placeholder for #{Array(keys).join(' or ')}"
+        end
+
+        # A lookup refuses a secret, and recommends a token.
+        def advice
+          return 'use futurestore::lookup for this value' unless PlaceholderType.in_options(options) == 'token'
+
+          'use futurestore::lookup if the value is no secret. A secret can only be copied into a parameter, or passed to a ' \
+            "function on the node, as in Deferred('sha256', [$placeholder])"
         end
       end
 
@@ -52,7 +61,7 @@ module PuppetX
       def token(keys, options)
         type = options.fetch('type', 'word')
         check_call(keys, options, type)
-        awaited = options.reject { |name, _| name == 'type' }.merge(PlaceholderType::OPTION => type)
+        awaited = options.reject { |name, _| name == 'type' }.merge(PlaceholderType.to_option(type))
         token = @made[[keys, awaited]] ||= @tokens.make(type)
         # An ordered class has the variables of site.pp without the resources that use them.
         optional = @compiler.respond_to?(:futurestore_omits?) && @compiler.futurestore_omits?
@@ -65,7 +74,7 @@ module PuppetX
         lost = @calls.each_value.find { |call| !call.used }
         return unless lost
 
-        fail_at(lost, "the #{lost} appears nowhere in the catalog. If it is hashed, encoded or compared, use futurestore::lookup. " \
+        fail_at(lost, "the #{lost} appears nowhere in the catalog. If it is hashed, encoded or compared, #{lost.advice}. " \
                       'If this node does not need it, move the call to where it is used')
       end
 
@@ -85,7 +94,9 @@ module PuppetX
         known = ['type', *Need::OPTIONS]
         unknown = options.keys - known
         raise ArgumentError, "unknown option #{unknown.first.inspect} (valid options: #{known.join(', ')})" if unknown.any?
-        raise ArgumentError, "type must be word, ipv4 or ipv6, not #{type.inspect}" unless PlaceholderType::DESCRIPTIONS.key?(type)
+
+        types = PlaceholderType::DESCRIPTIONS.keys
+        raise ArgumentError, "unknown type #{type.inspect} (valid types: #{types.join(', ')})" unless types.include?(type)
 
         need = Need.new(keys, options.slice(*Need::OPTIONS))
         raise ArgumentError, "it stands for one value: pass one key, or set 'any' => true" if keys.is_a?(Array) && !need.any?
@@ -93,7 +104,7 @@ module PuppetX
         rewrite([keys, options]) { raise ArgumentError, 'its arguments cannot contain a placeholder: use futurestore::lookup for that value' }
         return if !need.default? || PlaceholderType.fits?(type, need.default)
 
-        raise ArgumentError, "default must be #{PlaceholderType::DESCRIPTIONS[type]}, not #{need.default.inspect}"
+        raise ArgumentError, "default #{PlaceholderType.mismatch(type, need.default)}"
       end
 
       def replace_in(resource)
@@ -111,13 +122,12 @@ module PuppetX
       def replacement(resource, name, pieces, fixed)
         refuse(resource, pieces, "is in #{name} of the exported resource") if resource.exported?
         refuse(resource, pieces, "is in the metaparameter #{name} of") if Puppet::Type.metaparam?(name)
-        # The parameters of classes and defined types are only a record.
-        return describe(pieces) unless resource.builtin_type?
+        return record(pieces) unless resource.builtin_type?
 
         refuse(resource, pieces, "is in #{fixed} in #{name} of") if fixed
         use(pieces)
         parts = map_tokens(pieces) do |token|
-          call = @calls[token] || refuse(resource, ['', token], "was altered on its way to #{name} of")
+          call = @calls[token] || refuse(resource, ['', token], "was altered or cut on its way to #{name} of")
           @deferred.new('futurestore::await', [call.keys, call.options])
         end
         @deferred.new('join', [parts.reject { |part| part == '' }, ''])
@@ -153,21 +163,29 @@ module PuppetX
         pieces.each_with_index.map { |piece, index| index.odd? ? yield(piece) : piece }
       end
 
-      def call_of(token)
-        @calls[token] || @calls[@tokens.original(token)]
+      def call_of(found)
+        @calls[@tokens.originals(found).first]
+      end
+
+      # All placeholders start alike, so a short piece does not tell which one it is from.
+      def name_of(found)
+        @tokens.originals(found).one? ? call_of(found).to_s : 'placeholder'
       end
 
       def use(pieces)
         map_tokens(pieces) { |token| call_of(token).used = true }
       end
 
-      def describe(pieces)
-        map_tokens(pieces) { |token| "<#{call_of(token)}>" }.join
+      # The parameters of classes and defined types are only a record. But PuppetDB stores it, and other nodes query it.
+      def record(pieces)
+        label = ->(found) { TextAwaits.label(Array(call_of(found).keys).first) }
+        # The text around a piece has more of the random placeholder.
+        map_tokens(pieces) { |found| @calls.key?(found) ? label.call(found) : (return label.call(found)) }.join
       end
 
       def refuse(resource, pieces, problem)
-        fail_at(resource, "the #{call_of(pieces[1])} #{problem} #{describe(@tokens.split(resource.ref))}, so the node cannot " \
-                          'replace it: use futurestore::lookup for this value')
+        ref = map_tokens(@tokens.split(resource.ref)) { |found| "<#{name_of(found)}>" }.join
+        fail_at(resource, "the #{name_of(pieces[1])} #{problem} #{ref}, so the node cannot replace it: #{call_of(pieces[1]).advice}")
       end
 
       def fail_at(place, message)

@@ -8,7 +8,8 @@
 #   nginx::resource::server { 'shop': proxy => "http://${app}:8080" }
 Puppet::Functions.create_function(:'futurestore::placeholder', Puppet::Functions::InternalFunction) do
   # @param key The key. With the option `any`, several keys.
-  # @param options `type`: what the value must be: `word` (default), `ipv4` or `ipv6`. Also those of `futurestore::await`.
+  # @param options `type`: what the value must be: `word` (default), `host`, `ipv4`, `ipv6`, or `token`, which may be a secret.
+  #   Also those of `futurestore::await`.
   # @return [String] a string of that type
   dispatch :placeholder do
     scope_param
