@@ -1,17 +1,12 @@
 /** Runs the manual's examples for public modules and rspec-puppet, as they are printed. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { blockAfter } from '../support/markdown.ts';
 import { publicModules } from '../support/public-modules.ts';
 import { missingForOracle, Oracle } from './literal-oracle/oracle.ts';
-
-const blockAfter = (page: string, words: string): string => {
-  const block = /```\w+\n(.*?)```/s.exec(readFileSync(page, 'utf8').split(words)[1] ?? '')?.[1];
-  if (block === undefined) throw new Error(`${page} has no example after "${words}"`);
-  return block;
-};
 
 test('an await, a placeholder and a lookup each bring their value into a public module', async (context) => {
   const modules = publicModules('current', ['inifile', 'haproxy', 'mysql', 'concat', 'stdlib']);

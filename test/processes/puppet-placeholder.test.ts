@@ -1,8 +1,12 @@
 /** `futurestore::placeholder`: what the compiler makes of it, and what the node does with that. */
+import { mkdirSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { parseDocument } from 'yaml';
 import { jsonOf } from '../../src/client/index.ts';
 import { readCatalog } from '../../src/orchestration/plans/index.ts';
+import { applyPolicies } from '../support/apply-policies.ts';
 import { CatalogNode, errorOf, hasConcat } from '../support/catalog-node.ts';
+import { blockAfter } from '../support/markdown.ts';
 import { RubyCompiler } from '../support/ruby-compiler.ts';
 
 const prelude = `function ph($name, $options = {}) { futurestore::placeholder("shared/$name", $options) }
@@ -13,7 +17,11 @@ describe.skipIf(!hasConcat)('placeholders', () => {
   const node = new CatalogNode();
 
   let compiler: RubyCompiler;
-  beforeAll(() => {
+  beforeAll(async () => {
+    // As on a Puppet site, nodes may read what others publish.
+    const policy = parseDocument(readFileSync(node.cluster.path('policy.yaml'), 'utf8'));
+    policy.addIn(['policies', 'agent', 0, 'on'], 'nodes/*/out/**');
+    await applyPolicies(node.cluster, policy.toJS() as object, 'site-policy.yaml');
     compiler = new RubyCompiler(node.agents.path('a'), node.agents.socket('a'));
     compiler.write('environments/production/environment.conf', `modulepath = ${node.agents.modules}\n`);
   });
@@ -32,7 +40,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
     const manifest = node.manifest(`${prelude}
       $v4 = assert_type(Stdlib::IP::Address::V4::Nosubnet, ph('v4', { 'type' => 'ipv4' }))
       $v6 = assert_type(Stdlib::IP::Address::V6::Nosubnet, ph('v6', { 'type' => 'ipv6' }))
-      $host = assert_type(Stdlib::Fqdn, ph('host'))
+      $host = assert_type(Stdlib::Fqdn, ph('host', { 'type' => 'host' }))
       concat { "$d/concat": }
       concat::fragment { 'a': target => "$d/concat", content => inline_template('é %s <%= @v4 %> [<%= @v6 %>] <%= @v4 %>') }
       listed { "$d/list": lines => [$host, "\${host}:\${ph('port')}", ph('none', { 'timeout' => 0, default => 'spare' })] }
@@ -85,8 +93,8 @@ describe.skipIf(!hasConcat)('placeholders', () => {
     expect(code, output).toBe(6);
     const errors = {
       line: 'must be a word',
-      address: 'must be an IPv4 address, not "db1"',
-      secret: 'is sensitive',
+      address: `must be an IPv4 address, not "db1": correct the value, or set 'type' => 'host'`,
+      secret: "is sensitive, so its placeholder needs { 'type' => 'token' }",
       wrapped: 'is sensitive',
       late: 'no value for shared/none',
       cycle: 'publishes only after',
@@ -98,17 +106,20 @@ describe.skipIf(!hasConcat)('placeholders', () => {
 
   // Promise: puppet-placeholders
   test('the catalog is always the same, and text that equals an earlier placeholder stays text', async () => {
-    const calls = `$all = ['word', 'ipv4', 'ipv6'].map |$type| { ['a', 'b', 'c'].map |$key| { ph($key, { 'type' => $type }) } }.flatten
-      wrapper { 'w': value => $all.sort.join(' ') }\n`;
+    const calls = `$all = ['word', 'host', 'token', 'ipv4', 'ipv6'].map |$type| { ['a', 'b', 'c'].map |$key| { ph($key, { 'type' => $type }) } }.flatten
+      wrapper { 'w': value => $all.sort.join(' ') }
+      ignoring { 'i': value => $all.map |$one| { $one[0, 24] } }\n`;
     const first = await compile(calls);
     const leak = await compile(`${calls} fail("<\${all.join(' ')}>")`);
     expect(first).toContain('futurestore::await');
     expect(await compile(calls)).toBe(first);
     const text = /<(.{100,})>/.exec(leak)?.[1] ?? expect.fail(leak);
-    const catalog = await compile(
-      `${calls} notify { 'fact': message => $facts['text']; 'literal': message => '${text}' }`,
-      { text },
-    );
+    const again = (): Promise<string> =>
+      compile(`${calls} notify { 'fact': message => $facts['text']; 'literal': message => '${text}' }`, {
+        text,
+      });
+    // Once in 10,000 times, two random addresses share their network, and one is refused as a piece of the other.
+    const catalog = await again().then((result) => (result.includes('altered or cut') ? again() : result));
     expect(catalog.split(`"message":"${text}"`), catalog).toHaveLength(3);
   });
 
@@ -145,10 +156,16 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       [notify('sha256(ph(x))'), /shared\/x appears nowhere.*futurestore::lookup.*line: \d/],
       ['ignoring { i: value => ph(x) }', /appears nowhere/],
       [notify('ph(ph(x))'), /cannot contain a placeholder/],
-      [notify("ph(x, { 'type' => url })"), /type must be word, ipv4 or ipv6, not "url"/],
+      [
+        notify("ph(x, { 'type' => url })"),
+        /unknown type "url" \(valid types: word, host, token, ipv4, ipv6\)/,
+      ],
       [notify('ph(x, { patience => 1 })'), /unknown option "patience" \(valid options: type, timeout/],
       [notify('ph(x, { timeout => soon })'), /timeout must be a number/],
       [notify("ph(x, { 'default' => 'a b' })"), /default must be a word/],
+      [notify("ph(x, { 'type' => token, 'default' => 'a plum' })"), /default must be a token(?!.*plum)/],
+      ["notify { ph(x, { 'type' => token }): }", /lookup if the value is no secret.*Deferred/],
+      [notify("sha256(ph(x, { 'type' => token }))"), /lookup if the value is no secret.*Deferred/],
       [notify('futurestore::placeholder([a, b])'), /pass one key/],
     ];
     for (const [manifest, error] of cases) expect(await compile(manifest), manifest).toMatch(error);
@@ -156,6 +173,213 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       expect(await compile(notify('ph(x)'), { futurestore })).toMatch(
         /a cannot replace placeholders.*futurestore::lookup/,
       );
+  });
+
+  // Promise: puppet-placeholders
+  test('a placeholder that was changed or cut fails the compilation, even if it also appears intact', async () => {
+    const changes = {
+      word: ['$p[0, 8]', '$p[0, 15]', '$p[6, -1]', '$p[-8, 8]'],
+      host: [
+        "$p.split('[.]')[0]",
+        "$p.split('[.]')[1, -1].join('.')",
+        "$p.split('-')[0]",
+        '$p.downcase',
+        "$p.regsubst('[.]', '_', 'G')",
+        "$p.regsubst('-', '_', 'G')",
+      ],
+      token: [
+        '$p.downcase',
+        "$p.regsubst('=', '', 'G')",
+        "$p.regsubst('/', '_', 'G')",
+        `inline_template('<%= URI.encode_www_form_component(@p) %>')`,
+        `inline_template('<%= require "shellwords"; @p.shellescape %>')`,
+      ],
+      ipv4: [
+        "$p.regsubst('[0-9]+$', '0/24')",
+        "$p.regsubst('[0-9]+[.][0-9]+$', '0.0/16')",
+        "($p.split('[.]').reverse_each.map |$n| { $n } << 'in-addr.arpa').join('.')",
+      ],
+      ipv6: ["($p.split(':')[0, 4] << ':/64').join(':')"],
+    };
+    for (const [type, expressions] of Object.entries(changes)) {
+      for (const expression of expressions) {
+        const manifest = `$p = ph(x, { 'type' => ${type} }) notify { 'intact': message => $p }
+          wrapper { 'w': value => Sensitive(${expression}) }`;
+        expect(await compile(manifest), `${type}: ${expression}`).toMatch(
+          /shared\/x was altered or cut on its way to message of Notify\[inner\].*futurestore::lookup/,
+        );
+      }
+    }
+    expect(await compile('notify { n: message => [ph(x), ph(y), ph(y)[0, 8]] }')).toContain(
+      'the placeholder was altered',
+    );
+  });
+
+  test('the node warns once of each word whose value has a dot or a capital, and still uses the value', async () => {
+    await node.publish({ dot: 'db1.example.org', capital: 'DB1', plain: 'db-1', typed: 'DB1.example.org' });
+    const { code, output } = await node.apply(`${prelude}
+      $all = [ph(dot), ph(dot), ph(capital), ph(plain), ph(typed, { 'type' => host }), ph(typed, { 'type' => token }),
+        ph(none, { 'timeout' => 0, 'default' => 'a.b' })]
+      file { "$d/all": content => $all.join(' ') }`).ended;
+    expect([code, node.read('all')], output).toEqual([
+      2,
+      'db1.example.org db1.example.org DB1 db-1 DB1.example.org DB1.example.org a.b',
+    ]);
+    const warned = output.matchAll(
+      /^Warning: the placeholder for shared\/(\w+) is a word.*'type' => 'host'/gm,
+    );
+    expect([...warned].map(([, name = '']) => name).sort()).toEqual(['capital', 'dot', 'none']);
+  });
+
+  // Promise: puppet-secrets
+  test('a secret token reaches files and commands, but no log or report, not even if it is refused', async () => {
+    const secrets = { key: '/tangerine+c2Vj==', line: 'clementine\n', quote: "satsuma'; id" };
+    for (const [name, value] of Object.entries(secrets))
+      await node.admin.resolve(`shared/tokens/${name}`, value, { sensitive: true });
+    await node.publish({ 'tokens/unmarked': 'kumquat!' });
+    for (const name of ['template', 'wrapped', 'concat', 'line']) node.write(name, 'old\n');
+    const { code, output } = await node.apply(
+      `${prelude}
+      function token($name) { ph("tokens/$name", { 'type' => 'token' }) }
+      $key = assert_type(Stdlib::Base64, token(key))
+      file {
+        "$d/template": content => inline_template("key = <%= @key %>\\n");
+        "$d/wrapped": content => inline_epp('key = <%= $key %>', { key => Sensitive($key) });
+        "$d/line": content => token(line);
+        "$d/quote": content => token(quote);
+        "$d/unmarked": content => token(unmarked);
+      }
+      concat { "$d/concat": ensure_newline => true }
+      concat::fragment { 'a': target => "$d/concat", content => 'first'; 'b': target => "$d/concat", content => "key $key" }
+      exec { 'join': command => "echo $key | tee $d/command; false", logoutput => true }
+      notify { 'shown': message => "key $key" }
+      futurestore_value { 'nodes/a/out/join': value => "join --token $key" }`,
+      '--show_diff',
+      '--debug',
+    ).ended;
+    expect(code, output).toBe(6);
+    const expected = {
+      template: `key = ${secrets.key}\n`,
+      wrapped: `key = ${secrets.key}`,
+      concat: `first\nkey ${secrets.key}\n`,
+      command: `${secrets.key}\n`,
+      line: 'old\n',
+    };
+    expect(node.files('quote', 'unmarked', ...Object.keys(expected))).toEqual(expected);
+    expect(errorOf(output, 'line')).toMatch(/must be a token .*, but ends with a newline/);
+    expect(errorOf(output, 'quote')).toMatch(/must be a token .*render the file on the node/);
+    expect(errorOf(output, 'unmarked')).toMatch(/must be a token .*futurestore::lookup/);
+    expect(await node.admin.get('nodes/a/out/join')).toMatchObject({ sensitive: true });
+    const outcome = JSON.stringify(jsonOf(await node.admin.await('nodes/a/run')));
+    expect(node.agents.report('a')).toContain('Exec[join]');
+    expect(output + node.agents.report('a') + outcome).not.toMatch(/tangerine|clementine|satsuma|kumquat/);
+  });
+
+  // Promise: puppet-secrets
+  test('when a token has no value, in noop or with a default, no diff shows the old one', async () => {
+    const manifest = `${prelude}
+      $spare = ph(none, { 'type' => token, 'timeout' => 0, 'default' => 'spare' })
+      file { "$d/spare": content => "key $spare\\n" }
+      concat { "$d/concat": }
+      concat::fragment { 'a': target => "$d/concat", content => "key $spare\\n" }
+      file { "$d/unknown": content => "key \${ph(none, { 'type' => token, 'timeout' => 0 })}\\n" }
+      file { "$d/public": content => "key \${ph(public, { 'type' => token })}\\n" }`;
+    await node.publish({ public: 'bmV3' });
+    node.write('public', 'key b2xk\n');
+    for (const name of ['spare', 'concat', 'unknown']) node.write(name, 'key tangerine\n');
+    for (const mode of ['--noop', '--no-noop']) {
+      const { output } = await node.apply(manifest, mode, '--show_diff').ended;
+      expect(output).toContain('+key bmV3');
+      expect(output).not.toContain('tangerine');
+    }
+    expect(node.files('spare', 'concat')).toEqual({ spare: 'key spare\n', concat: 'key spare\n' });
+  });
+
+  /** Returns Puppet's output. */
+  const applyCatalog = async (catalog: string): Promise<string> => {
+    node.write('catalog.json', catalog);
+    return (await node.apply('', '--catalog', node.path('catalog.json')).ended).output;
+  };
+
+  test("a node that copies another catalog's parameter, as after a PuppetDB query, fails that resource with advice", async () => {
+    const { catalog } = await compiler.compile(
+      `${prelude} class app($db) { notify { 'db': message => $db } } class { 'app': db => "http://\${ph(db)}/" }
+       ignoring { 'cut': value => ph(db)[0, 20] }`,
+      { node: 'db', facts: { futurestore: { placeholders: true } } },
+    );
+    const stored = (title: string, name: string): string =>
+      JSON.stringify(catalog?.resources.find((one) => one.title === title)?.parameters?.[name]);
+    const { code, output } = await node.apply(
+      `file { "$d/class": content => ${stored('App', 'db')}; "$d/define": content => ${stored('cut', 'value')} }`,
+    ).ended;
+    expect([code, node.files('class', 'define')], output).toEqual([4, {}]);
+    for (const name of ['class', 'define'])
+      expect(errorOf(output, name)).toContain("another catalog's placeholder for shared/db");
+  });
+
+  test("the manual's placeholder gets into Hiera data, and other nodes still compile", async () => {
+    const [page, title] = ['puppet/README.md', '### A placeholder in Hiera data'];
+    compiler.write('environments/production/data/web.yaml', blockAfter(page, title, 'yaml'));
+    const manifest = `${blockAfter(page, title)}
+      class profile::shop (String $database_url) { file { '${node.path('url')}': content => $database_url } }
+      node web1 { include profile::shop }
+      node default { }`;
+    const options = {
+      facts: { futurestore: { placeholders: true } },
+      levels: [{ name: 'web', path: 'web.yaml', data_hash: 'yaml_data' }],
+    };
+    expect(await compiler.compile(manifest, { ...options, node: 'db1' })).not.toHaveProperty('error');
+    const { catalog, error } = await compiler.compile(manifest, { ...options, node: 'web1' });
+    await node.admin.resolve('nodes/db1/out/host', 'DB1.example.org');
+    const output = await applyCatalog(error ?? JSON.stringify(catalog));
+    expect(node.read('url'), error ?? output).toBe('postgresql://DB1.example.org/shop');
+  });
+
+  test("the manual's list of peers has a new node before it has published, and then reaches the others", async (context) => {
+    // Lookups need a relay with a Puppet server's permissions.
+    mkdirSync(node.agents.path('server'));
+    node.agents.startRelay('server', node.cluster.path('admin.yaml'));
+    await node.agents.connected('server');
+    const server = new RubyCompiler(node.agents.path('server'), node.agents.socket('server'));
+    context.onTestFinished(() => server.close());
+    const manifest = `${blockAfter('puppet/README.md', '### A list of peers')}
+      notify { 'peers': message => assert_type(Array[String, 1], $peers) }`;
+    const catalogOf = async (name: string, ip: string): Promise<{ peers: unknown; text: string }> => {
+      const { catalog, error } = await server.compile(manifest, {
+        node: name,
+        facts: { networking: { ip } },
+      });
+      const notice = catalog?.resources.find(({ title }) => title === 'peers');
+      return { peers: error ?? notice?.parameters?.['message'], text: JSON.stringify(catalog) };
+    };
+    const [a, b] = ['192.0.2.2', '192.0.2.1'];
+    const first = await catalogOf('a', a);
+    expect(first.peers).toEqual([a]);
+    await applyCatalog(first.text);
+    expect((await catalogOf('a', a)).peers).toEqual([a]);
+    // It has neither a relay nor a record in the store.
+    const joining = await catalogOf('b', b);
+    expect(joining.peers).toEqual([b, a]);
+    await node.agents.add('b');
+    node.write('b.json', joining.text);
+    await node.agents.apply('b', '', { args: ['--catalog', node.path('b.json')] }).ended;
+    expect([(await catalogOf('a', a)).peers, (await catalogOf('b', b)).peers]).toEqual([
+      [b, a],
+      [b, a],
+    ]);
+  });
+
+  test("the manual quotes Puppet's errors for a placeholder where a lookup is needed", async () => {
+    const types = ['Stdlib::Port', 'Integer', 'Array', 'Hash', 'Boolean', 'Enum[a, b]', 'Pattern[/^v/]'];
+    const manifests = types.map((type) => `class app(${type} $value) { } class { 'app': value => ph(x) }`);
+    const table = /^\| Puppet's error \|.*?\n\n/ms.exec(readFileSync('puppet/README.md', 'utf8'))?.[0] ?? '';
+    const quotes = [...table.matchAll(/`(.+?)`/g)].map(([, quote = '']) => quote);
+    const matched: (string | undefined)[] = [];
+    for (const manifest of [...manifests, '$next = ph(x) + 1']) {
+      const error = await compile(manifest);
+      matched.push(quotes.find((quote) => error.includes(quote)) ?? error);
+    }
+    expect(new Set(matched)).toEqual(new Set(quotes));
   });
 
   test('an ordered class gets the placeholders of site.pp, and need not use all of them', async () => {

@@ -1,5 +1,5 @@
 /** What a test needs to know of a page in Markdown: its text without blocks of code, and the anchors of its headings. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Made by tools, or of other projects. */
@@ -33,4 +33,12 @@ export const anchorsOf = (text: string): ReadonlySet<string> => {
     anchors.add(unique);
   }
   return anchors;
+};
+
+/** The first code block after these words. `language` is a regular expression. */
+export const blockAfter = (page: string, words: string, language = '\\w+'): string => {
+  const rest = readFileSync(page, 'utf8').split(words)[1] ?? '';
+  const block = new RegExp(`\`\`\`${language}\\n(.*?)\`\`\``, 's').exec(rest)?.[1];
+  if (block === undefined) throw new Error(`${page} has no example after "${words}"`);
+  return block;
 };
