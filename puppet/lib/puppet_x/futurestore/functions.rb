@@ -125,7 +125,8 @@ module PuppetX
 
         # Without a value, nothing says whether the token is a secret, and a diff would show the one that the node has.
         def hide_old_token(need)
-          LateResource.resolving&.conceal(nil) if need.placeholder_type == 'token'
+          # The Need may be from an older version of the module (see ModuleVersions).
+          LateResource.resolving&.conceal(nil) if need.respond_to?(:placeholder_type) && need.placeholder_type == 'token'
         end
 
         def unknown_in_noop(need)
