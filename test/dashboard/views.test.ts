@@ -437,15 +437,16 @@ test('The state of an unchanged node without runs is reused', () => {
   expect(nodesSnapshot(facts, first).sorted[0]).toBe(first.sorted[0]);
 });
 
-test('a node whose records remain is listed only during its first week offline', () => {
+test('a node whose records remain is listed for a week offline, or while the servers still count that week', () => {
   const lost = (node: string, days: number) => {
     const ended = { state: 'rejected', changedAtMs: nowMs - days * 24 * 3600_000 } as const;
     facts.addRun(node, 'r1', { outcome: 'unchanged' }, ended.changedAtMs);
     return [node, future(`nodes/${node}/relay/connection`, node, ended)] as const;
   };
-  const connections = new Map([lost('web1', 6), lost('web2', 8)]);
-  facts.nodes = { ...facts.nodes, connections };
-  expect(nodesView(snapshot, { filter: '', window }).nodes.rows).toMatchObject([{ node: 'web1' }]);
+  const connections = new Map([lost('web1', 6), lost('web2', 8), lost('web3', 8)]);
+  facts.nodes = { ...facts.nodes, connections, countedAtMs: new Map([['web3', nowMs - 3600_000]]) };
+  const { rows } = nodesView(snapshot, { filter: '', window }).nodes;
+  expect(rows).toMatchObject([{ node: 'web1' }, { node: 'web3' }]);
 });
 
 test('the pages of the store come first while there are no nodes', () => {

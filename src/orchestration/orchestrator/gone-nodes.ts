@@ -1,4 +1,8 @@
-/** Deletes the status records of nodes that have been offline for a week. Their values, and turns that they keep, stay. */
+/**
+ * Deletes the status records of nodes that have been offline for a week. Their values, and turns that they keep, stay.
+ *
+ * Only time in which the servers ran counts. Each sweep adds it up in the store, so the count outlasts elections and restarts.
+ */
 import { limits, type Future, type Operation } from '../../protocol/index.ts';
 import {
   connectionKey,
@@ -8,77 +12,129 @@ import {
   nodeKeysPattern,
   nodeOfKey,
   nodeRecordKey,
+  offlineTimeKey,
   parseTurnKey,
   turnGrantedKey,
   turnsGrantedPattern,
 } from '../../protocol/keys/index.ts';
+import { deleteIfUnchanged } from '../../protocol/waiting/index.ts';
 import { inBatches } from './runtime/batches.ts';
 import { sleep } from './runtime/coroutines.ts';
 import type { Coroutine } from './runtime/driver.ts';
 import type { JobContext } from './runtime/job.ts';
+import type { WriteOutcome } from './runtime/write-outcome.ts';
 
 type Context = Pick<JobContext, 'store' | 'logger'>;
 
 /** A new leader first expires what has become due. */
 const firstSweepMs = 20_000;
 const sweepEachMs = 3600 * 1000;
-
-/** For each node that has neither a valid record nor a session: a future that it has left behind. */
-function* absentNodes({ store }: Context): Coroutine<ReadonlyMap<string, Future>> {
-  const absent = new Map<string, Future>();
-  const present = new Set<string>();
-  // A kept turn that an operator releases outlasts the other records.
-  yield* store.scan([turnsGrantedPattern], { values: false }, (future) => {
-    if (future.state === 'expired') absent.set(nodeOfKey(future.key) ?? '', future);
-  });
-  yield* store.scan([nodeRecordKey('*'), connectionsPattern], { values: false }, (future) => {
-    const node = nodeOfKey(future.key) ?? '';
-    if (isOpen(future)) present.add(node);
-    else absent.set(node, future);
-  });
-  for (const node of present) absent.delete(node);
-  return absent;
-}
+/** Frequent elections do not cause more writes than this allows. */
+const stepMsMin = sweepEachMs / 2;
+/** Running servers add a step sooner, so the rest of a longer one was an outage. */
+const stepMsMax = 2 * sweepEachMs;
 
 const isOpen = (future: Future | undefined): boolean =>
   future?.state === 'pending' || future?.state === 'resolved';
 
-/** The futures to delete. None if the node has shown a sign of life within the week. */
-const leftoversOf = (node: string, status: ReadonlyMap<string, Future>, nowMs: number): readonly Future[] => {
-  if (isOpen(status.get(nodeRecordKey(node))) || isOpen(status.get(connectionKey(node)))) return [];
-  const leftovers = [...status.values()].filter(({ key }) => {
+/** For each node that may be offline, or was at the last sweep: a future that it has left behind. */
+function* absentNodes({ store }: Context): Coroutine<ReadonlyMap<string, Future>> {
+  const absent = new Map<string, Future>();
+  // A kept turn that an operator releases outlasts the other records.
+  yield* store.scan([turnsGrantedPattern], { values: false }, (future) => {
+    if (future.state === 'expired') absent.set(nodeOfKey(future.key) ?? '', future);
+  });
+  yield* store.scan(
+    [offlineTimeKey('*'), nodeRecordKey('*'), connectionsPattern],
+    { values: false },
+    (future) => {
+      const node = nodeOfKey(future.key) ?? '';
+      if (future.key === offlineTimeKey(node) || !isOpen(future)) absent.set(node, future);
+    },
+  );
+  return absent;
+}
+
+/** The futures to delete once the node is gone. */
+const leftoversOf = (node: string, status: ReadonlyMap<string, Future>): readonly Future[] =>
+  [...status.values()].filter(({ key }) => {
     const turn = parseTurnKey(key)?.turn;
     return turn === undefined || !isOpen(status.get(turnGrantedKey(node, turn)));
   });
-  const isRecent = ({ state, changedAtMs }: Future): boolean =>
-    state !== 'expired' && nowMs - changedAtMs < nodeGoneAfterMs;
-  return leftovers.some(isRecent) ? [] : leftovers;
+
+/** The count so far, and since when it has not advanced. A sign of life starts it again. Undefined if everything else has expired. */
+const lastCount = (
+  leftovers: readonly Future[],
+  count: Future | undefined,
+): { readonly offlineMs: number; readonly atMs: number } | undefined => {
+  const [sign] = leftovers
+    .filter(({ key, state }) => state !== 'expired' && key !== count?.key)
+    .sort((one, other) => other.revision - one.revision);
+  if (sign === undefined) return undefined;
+  if (count === undefined || count.revision < sign.revision) return { offlineMs: 0, atMs: sign.changedAtMs };
+  const offlineMs = Number(new TextDecoder().decode(count.value));
+  return { offlineMs: offlineMs > 0 ? offlineMs : 0, atMs: count.changedAtMs };
 };
 
-/** Deletes with the node's own permissions. Returns the reason if it has lost them. */
-function* forgetIfGone(
+const countOperation = (node: string, offlineMs: number, before: Future | undefined): Operation => ({
+  kind: 'resolve',
+  key: offlineTimeKey(node),
+  value: new TextEncoder().encode(String(Math.floor(offlineMs))),
+  contentType: 'text/plain',
+  sensitive: false,
+  supersede: true,
+  preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
+});
+
+const refusalOf = (outcome: WriteOutcome): string | undefined =>
+  outcome.kind === 'refused' ? outcome.failure.message : undefined;
+
+function* forget(
   { store, logger }: Context,
   node: string,
+  leftovers: readonly Future[],
   trace: Future,
 ): Coroutine<string | undefined> {
+  // The count and the trace go last, so that the next sweep finishes an interrupted one.
+  const rank = ({ key }: Future): number => [offlineTimeKey(node), trace.key].lastIndexOf(key);
+  const deletions = leftovers.toSorted((one, other) => rank(one) - rank(other)).map(deleteIfUnchanged);
+  for (const batch of inBatches(deletions, limits.operationsPerWriteMax)) {
+    const outcome = yield* store.write(trace.producer, batch);
+    if (outcome.kind !== 'written') return refusalOf(outcome);
+  }
+  if (deletions.length > 0) logger.info({ node }, 'forgot a node that has been offline for a week');
+  return undefined;
+}
+
+/** Writes with the node's own permissions. Returns the reason if a gone node has lost them. */
+function* countOrForget(context: Context, node: string, trace: Future): Coroutine<string | undefined> {
+  const { store } = context;
   const status = new Map<string, Future>();
   yield* store.scan([nodeKeysPattern(node)], { values: false }, (future) => {
     if (isNodeStatusKey(future.key)) status.set(future.key, future);
   });
-  const deletions = leftoversOf(node, status, yield* store.clusterTimeMs())
-    // The trace goes last, so that the next sweep finds what an interrupted one has left.
-    .toSorted((one, other) => Number(one.key === trace.key) - Number(other.key === trace.key))
-    .map(({ key, revision }): Operation => ({
-      kind: 'delete',
-      key,
-      preconditions: { ifRevision: revision },
-    }));
-  for (const batch of inBatches(deletions, limits.operationsPerWriteMax)) {
-    const outcome = yield* store.write(trace.producer, batch);
-    if (outcome.kind !== 'written') return outcome.kind === 'refused' ? outcome.failure.message : undefined;
+  const count = yield* store.get(offlineTimeKey(node));
+  const connection = status.get(connectionKey(node));
+  const isRegistered = isOpen(status.get(nodeRecordKey(node)));
+  // An older relay, or a node without one, has only a record.
+  if (connection === undefined ? isRegistered : isOpen(connection)) {
+    if (count !== undefined) yield* store.write(count.producer, [deleteIfUnchanged(count)]);
+    return undefined;
   }
-  if (deletions.length > 0) logger.info({ node }, 'forgot a node that has been offline for a week');
-  return undefined;
+  const leftovers = leftoversOf(node, status);
+  const last = lastCount(leftovers, count);
+  if (last === undefined) return yield* forget(context, node, leftovers, trace);
+  // Negative if cluster time was set back.
+  const elapsedMs = (yield* store.clusterTimeMs()) - last.atMs;
+  const offlineMs = last.offlineMs + Math.min(Math.max(0, elapsedMs), stepMsMax);
+  if (offlineMs >= nodeGoneAfterMs)
+    return isRegistered ? undefined : yield* forget(context, node, leftovers, trace);
+  if (Math.abs(elapsedMs) < stepMsMin) return undefined;
+  // As the producer too, so that the count can be deleted with the same permissions.
+  const { producer } = trace;
+  const operation = countOperation(node, offlineMs, count);
+  const outcome = yield* store.write(producer, [operation], { producer, author: undefined });
+  return elapsedMs >= nodeGoneAfterMs ? refusalOf(outcome) : undefined;
 }
 
 export function* forgetGoneNodes(context: Context): Coroutine {
@@ -86,7 +142,7 @@ export function* forgetGoneNodes(context: Context): Coroutine {
   for (;;) {
     let refusal: { readonly node: string; readonly problem: string } | undefined;
     for (const [node, trace] of yield* absentNodes(context)) {
-      const problem = yield* forgetIfGone(context, node, trace);
+      const problem = yield* countOrForget(context, node, trace);
       if (problem !== undefined) refusal ??= { node, problem };
     }
     if (refusal !== undefined)

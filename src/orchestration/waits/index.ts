@@ -22,7 +22,7 @@ export { deadlockText } from './deadlock-text.ts';
 export { missingKeys, urgencyOf } from './missing-keys.ts';
 export type { Cause, JudgedWaiter, MissingKey } from './missing-keys.ts';
 export { nearestKey } from './nearest-key.ts';
-export { bySeverity, isGone, nodeState, offlineNodes, toneOf } from './node-state.ts';
+export { bySeverity, isGone, isLongOffline, nodeState, offlineNodes, toneOf } from './node-state.ts';
 export type {
   Connection,
   ConnectionHint,

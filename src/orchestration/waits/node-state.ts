@@ -98,12 +98,23 @@ const severityRanks: Readonly<Record<NodeTone, number>> = { bad: 0, waiting: 1, 
 export const bySeverity = (a: NodeState, b: NodeState): number =>
   severityRanks[a.tone] - severityRanks[b.tone] || (a.node < b.node ? -1 : 1);
 
-/** Such a node is not listed. The servers delete its records, unless it has lost its permissions. */
-export const isGone = ({ nodeRecord, connection, heard }: NodeFacts, nowMs: number): boolean =>
+/** Only for such a node does `isGone` depend on the future at `offlineTimeKey`. */
+export const isLongOffline = (connection: NodeFacts['connection'], nowMs: number): boolean =>
+  connection?.state === 'rejected' && nowMs - connection.changedAtMs >= nodeGoneAfterMs;
+
+/**
+ * Such a node is not listed. It has lost its permissions, so the servers can neither count its time offline nor delete its records.
+ * `countedAtMs`: when they last counted that time.
+ */
+export const isGone = (
+  { nodeRecord, connection, heard }: NodeFacts,
+  countedAtMs: number | undefined,
+  nowMs: number,
+): boolean =>
   nodeRecord === undefined &&
   heard === undefined &&
-  connection?.state === 'rejected' &&
-  nowMs - connection.changedAtMs >= nodeGoneAfterMs;
+  isLongOffline(connection, nowMs) &&
+  (countedAtMs === undefined || nowMs - countedAtMs >= nodeGoneAfterMs);
 
 export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
   const { node, nodeRecord, runs } = facts;

@@ -51,6 +51,12 @@ export const connectionKey = (node: string): string => `nodes/${node}/relay/conn
 /** Matches the connections of all nodes, and nothing else. */
 export const connectionsPattern = connectionKey('*');
 
+/**
+ * For how many milliseconds the servers have been running without this node. They write it with the node's permissions, which cover this
+ * folder in the policies of earlier releases too. Nothing takes a key of this depth for a waiting record.
+ */
+export const offlineTimeKey = (node: string): string => `nodes/${node}/waiting/relay/offline`;
+
 /** The certificate that the node's relay publishes. */
 export const certificateKey = (node: string): string => `nodes/${node}/relay/certificate`;
 

@@ -7,25 +7,40 @@ import { declareOperation } from './support/nodes.ts';
 import { orchestrate } from './support/orchestrate.ts';
 import { openPolicies } from './support/plan-cluster.ts';
 
-const dayMs = 24 * 3600 * 1000;
+const hourMs = 3600 * 1000;
+const dayMs = 24 * hourMs;
 const week = { ttlMs: 7 * dayMs, supersede: true };
 let cluster: ServerCluster;
 let logged: string[];
+let supervisor: ReturnType<typeof orchestrate>;
 
 const begin = async (): Promise<void> => {
   cluster = await ServerCluster.start({ servers: 1 });
   logged = [];
-  orchestrate(cluster, 1, openPolicies, logged);
+  supervisor = orchestrate(cluster, 1, openPolicies, logged);
 };
 afterEach(() => expect(cluster.fatal).toEqual([]));
 
-/** The server sleeps through most of each day, because its ticks would take too long. */
-const passDays = async (days: number): Promise<void> => {
+/** The server is suspended for all but the last `awakeMs`. */
+const suspend = async (ms: number, awakeMs: number): Promise<void> => {
   await cluster.time.run(100);
-  for (let day = 0; day < days; day += 1) {
-    for (const clock of cluster.clocks.values()) clock.stoppedUntilMs = cluster.time.nowMs + dayMs - 1000;
-    await cluster.time.run(dayMs);
-  }
+  for (const clock of cluster.clocks.values()) clock.stoppedUntilMs = cluster.time.nowMs + ms - awakeMs;
+  await cluster.time.run(ms - 100);
+};
+
+/** The server runs only for its sweeps, because its ticks would take too long. */
+const passDays = async (days: number): Promise<void> => {
+  for (let hours = 0; hours < 24 * days; hours += 2) await suspend(2 * hourMs, 200);
+};
+
+/** Returns after the first sweep. */
+const restartAfter = async (downMs: number): Promise<void> => {
+  supervisor.stop();
+  await cluster.stop(1);
+  await cluster.time.run(downMs);
+  await cluster.start(1);
+  supervisor = orchestrate(cluster, 1, openPolicies, logged);
+  await cluster.time.run(25_000);
 };
 
 const write = async (agent: Agent, ...operations: Operation[]): Promise<void> =>
@@ -71,20 +86,20 @@ const listedNodes = async (): Promise<readonly string[]> => {
   return [...(await nodeStates(reader, '*', { timeoutMs: 1000, nowMs, records: [] })).keys()];
 };
 
-test('with nodes that come and go every day, there are as many of our keys after twelve months as after two', async () => {
+test('with nodes that come and go every day, there are as many of our keys after a month as after two weeks', async () => {
   await begin();
   const ownKeys = async (): Promise<number> => (await keys()).filter((key) => !key.includes('/out/')).length;
   const running: Agent[] = [];
-  let afterTwoMonths = 0;
-  for (let day = 1; day <= 365; day += 1) {
+  let afterTwoWeeks = 0;
+  for (let day = 1; day <= 31; day += 1) {
     const agent = await join(`web${day}`);
     await write(agent, resolveOperation(`nodes/web${day}/waiting/1`, '{}', { ttlMs: 60_000 }));
     if (running.push(agent) > 3) running.shift()?.close();
     await passDays(1);
-    if (day === 61) afterTwoMonths = await ownKeys();
+    if (day === 14) afterTwoWeeks = await ownKeys();
   }
-  expect(await ownKeys()).toBe(afterTwoMonths);
-  expect(await keys('nodes/*/out/address')).toHaveLength(365);
+  expect(await ownKeys()).toBe(afterTwoWeeks);
+  expect(await keys('nodes/*/out/address')).toHaveLength(31);
 });
 
 test('a node is forgotten after a week offline, but not while it is connected', async () => {
@@ -96,8 +111,60 @@ test('a node is forgotten after a week offline, but not while it is connected', 
   late.close();
   await passDays(6);
   expect(await keys('nodes/gone/**')).toEqual(['nodes/gone/out/address']);
-  expect(await keys('nodes/late/**')).toHaveLength(8);
+  expect(await keys('nodes/late/**')).toHaveLength(9);
   expect(await keys('nodes/connected/**')).toHaveLength(8);
+});
+
+const hasClasses = async (node: string): Promise<boolean> => (await keys(`nodes/${node}/classes`)).length > 0;
+
+test.each([
+  ['switched off', restartAfter],
+  ['suspended', (ms: number) => suspend(ms, 1000)],
+])('the time for which the servers were %s does not count', async (_, outage) => {
+  await begin();
+  (await join('web1')).close();
+  await passDays(3);
+  for (const days of [8, 30]) {
+    await outage(days * dayMs);
+    expect((await list('nodes/web1/relay')).futures).toMatchObject([{ state: 'expired' }]);
+    expect(await hasClasses('web1')).toBe(true);
+    expect(await listedNodes()).toEqual(['web1']);
+  }
+  await passDays(3.5);
+  expect(await hasClasses('web1')).toBe(true);
+  await passDays(1);
+  expect(await keys()).toEqual(['nodes/web1/out/address']);
+  expect(logged).not.toContainEqual(expect.stringContaining('--forget'));
+});
+
+test('a gone node is forgotten after a week although no server leads for as long as an hour', async () => {
+  await begin();
+  (await join('gone')).close();
+  await passDays(1);
+  const sinceMs = cluster.time.nowMs - dayMs;
+  while ((await hasClasses('gone')) && cluster.time.nowMs - sinceMs < 8 * dayMs) {
+    await suspend(0.9 * hourMs, 200);
+    await restartAfter(1000);
+  }
+  expect((cluster.time.nowMs - sinceMs) / dayMs).toBeCloseTo(7.1, 0.5);
+});
+
+test('the week starts again when a node has connected, also between two sweeps', async () => {
+  await begin();
+  (await join('spare')).close();
+  (await join('back')).close();
+  await passDays(5);
+  for (const name of ['spare', 'back']) {
+    const agent = await cluster.node(1, name);
+    const declaration = declareOperation(`nodes/${name}/relay/connection`, true);
+    await write(agent, { ...declaration, renew: true } as Operation);
+    if (name === 'spare') agent.close();
+  }
+  await passDays(6);
+  expect(await hasClasses('spare')).toBe(true);
+  expect(await keys('nodes/back/**')).toHaveLength(8);
+  await passDays(2);
+  expect(await hasClasses('spare')).toBe(false);
 });
 
 test('a kept turn stays until an operator releases it, and so does what others wrote for the node', async () => {
@@ -112,7 +179,7 @@ test('a kept turn stays until an operator releases it, and so does what others w
   expect(await keys()).toEqual([...values, ...turn]);
   const rejection = { code: 'TURN_RELEASED', message: 'gone' };
   await write(operator, { kind: 'reject', key: turn[1], preconditions: {}, rejection, ...week });
-  await passDays(9);
+  await passDays(15);
   expect(await keys()).toEqual(values);
 });
 

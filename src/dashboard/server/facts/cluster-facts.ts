@@ -8,16 +8,18 @@
  * Views cache by the identity of `waits`, `nodes`, `plans` and `history`. After changing a map inside one of them, the code therefore
  * replaces that object with a shallow copy.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { pause } from '../../../lib/waiting/index.ts';
 import { withAnySignal } from '../../../lib/signals/index.ts';
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { listAll, type StoreClient, type StoreReader } from '../../../orchestration/operations/index.ts';
-import { TurnQueues } from '../../../orchestration/waits/index.ts';
+import { isLongOffline, TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
   connectionsPattern,
   nodeRecordKey,
   nodeOfKey,
+  offlineTimeKey,
   parseNodeKey,
   ordersOfNodePattern,
   parsePlanOrOrderKey,
@@ -457,6 +459,8 @@ export class ClusterFacts implements Facts {
   /** Subscriptions do not report lost connections, so these keys are polled. */
   async #pollConnections(): Promise<void> {
     const futures = await listAll(this.#reader, connectionsPattern, { timeoutMs });
+    const { nowMs } = this;
+    if (futures.some((future) => isLongOffline(future, nowMs))) await this.#pollOfflineTimes();
     const before = this.#nodes.connections;
     const isSame =
       futures.length === before.size &&
@@ -467,5 +471,12 @@ export class ClusterFacts implements Facts {
     if (isSame) return;
     const connections = new Map(futures.map((future) => [nodeOfKey(future.key) ?? '', future]));
     this.#nodes = { ...this.#nodes, connections };
+  }
+
+  async #pollOfflineTimes(): Promise<void> {
+    const futures = await listAll(this.#reader, offlineTimeKey('*'), { timeoutMs });
+    const countedAtMs = new Map(futures.map(({ key, changedAtMs }) => [nodeOfKey(key) ?? '', changedAtMs]));
+    if (!isDeepStrictEqual(countedAtMs, this.#nodes.countedAtMs))
+      this.#nodes = { ...this.#nodes, countedAtMs };
   }
 }

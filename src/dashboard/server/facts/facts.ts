@@ -56,6 +56,8 @@ export interface NodeFacts {
   readonly nodeRecords: ReadonlyMap<string, NodeRecordFact>;
   /** By node: the future that shows whether its relay is connected. */
   readonly connections: ReadonlyMap<string, Future>;
+  /** By node: when the servers last counted its time offline. */
+  readonly countedAtMs?: ReadonlyMap<string, number>;
 }
 
 export interface PlanRunFact {

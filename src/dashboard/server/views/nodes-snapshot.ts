@@ -43,7 +43,7 @@ export const nodesSnapshot = (
       ...(connection !== undefined && { connection }),
       ...(connectionHint !== undefined && { heard: connectionHint }),
     };
-    if (isGone(inputs, nowMs)) continue;
+    if (isGone(inputs, nodes.countedAtMs?.get(node), nowMs)) continue;
     byName.set(node, reuseOrComputeState(previous?.byName.get(node), inputs, nowMs));
   }
   return { byName, sorted: [...byName.values()].sort(bySeverity) };

@@ -10,12 +10,13 @@ import {
   nodeRecordKey,
   nodeOfKey,
   nodeRunKey,
+  offlineTimeKey,
   ordersOfRunPattern,
   planRunKey,
 } from '../../../protocol/keys/index.ts';
 import { planView, readNodeRecord, readRunFacts, workLeftOf } from '../../plans/index.ts';
 import type { NodeRecord, WorkLeft } from '../../plans/index.ts';
-import { isGone, nodeState } from '../../waits/index.ts';
+import { isGone, isLongOffline, nodeState } from '../../waits/index.ts';
 import type {
   ConnectionHint,
   KnownNodes,
@@ -90,6 +91,10 @@ export const nodeStates = async (
     listAll(client, connectionKey(pattern), { timeoutMs }),
     listAll(client, nodeRunKey(pattern, '*'), { timeoutMs, values: outcomes }),
   ]);
+  const counts = connections.some((connection) => isLongOffline(connection, nowMs))
+    ? await listAll(client, offlineTimeKey(pattern), { timeoutMs })
+    : [];
+  const countedAtMs = new Map(counts.map(({ key, changedAtMs }) => [nodeOf(key), changedAtMs]));
   // A node record expires when its node has been gone for a week.
   const unexpiredRecords = nodeRecords.filter(({ state }) => state === 'resolved');
   const recordByNode = new Map(unexpiredRecords.map((future) => [nodeOf(future.key), future]));
@@ -112,7 +117,7 @@ export const nodeStates = async (
       ...(connection !== undefined && { connection }),
       ...(connectionHint !== undefined && { heard: connectionHint }),
     };
-    if (isGone(facts, nowMs)) continue;
+    if (isGone(facts, countedAtMs.get(node), nowMs)) continue;
     const state = nodeState(facts, nowMs);
     states.set(node, nodeRecord === undefined ? state : { ...state, nodeRecord });
   }

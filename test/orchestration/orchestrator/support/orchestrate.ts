@@ -16,7 +16,7 @@ export const orchestrate = (
   logged: string[] = [],
   limits: OrchestratorOptions['limits'] = {},
   onRerunSummary: OrchestratorOptions['onRerunSummary'] = () => undefined,
-): void => {
+): ReturnType<typeof superviseOrchestrator> => {
   const environment = cluster.time.environment(
     cluster.clocks.get(id) ?? { wallOffsetMs: 0, stoppedUntilMs: 0 },
   );
@@ -25,7 +25,7 @@ export const orchestrate = (
     warn: (_: object, message: string) => void logged.push(message),
     error: (error: object) => void cluster.fatal.push({ id, error }),
   };
-  superviseOrchestrator({
+  return superviseOrchestrator({
     attach: (listener) => cluster.server(id).attachGateway(listener),
     policies,
     environment,
