@@ -20,7 +20,8 @@ export interface MirrorState {
 }
 
 /** A subscription, at the servers or through a relay, that reports `caught_up` after each exact state. */
-export type MirrorSource = AsyncIterable<SubscriptionEvent> & Pick<Subscription, 'isExact' | 'return'>;
+export type MirrorSource = AsyncIterable<SubscriptionEvent> &
+  Pick<Subscription, 'isExact' | 'return'> & { readonly isCurrent?: boolean };
 
 export interface MirrorPort {
   readonly environment: Pick<ClientEnvironment, 'now' | 'setTimer' | 'clearTimer' | 'defer'>;
@@ -49,7 +50,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   readonly #ending = new AbortController();
   readonly #states = this.#generateStates();
 
-  /** The changes since the last commit. Undefined stands for a key without a value. */
+  /** The changes since the last commit. Undefined stands for a deleted key. */
   readonly #staged = new Map<string, Future | undefined>();
   /** Whether the staged changes are a whole state, which replaces the committed one. */
   #isStagingWholeState = true;
@@ -72,6 +73,8 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   /** Settles as the subscription has ended, once `#hasEnded` is set. */
   readonly #following: Promise<void>;
   #hasEnded = false;
+  /** @internal For `futurestore sync`: the changes that lead to each new state, which show why a key has lost its value. */
+  onCommit: ((changes: ReadonlyMap<string, Future | undefined>, isWholeState: boolean) => void) | undefined;
 
   constructor(port: MirrorPort) {
     this.#environment = port.environment;
@@ -107,6 +110,11 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
     if (this.#state === undefined || !isSameState(this.#state, state)) this.#state = state;
     this.#isStateOutdated = false;
     return this.#state;
+  }
+
+  /** @internal Whether changes arrive as they happen. Unlike `isCurrent`, it stays true while an older server has yet to confirm a state. */
+  get isLive(): boolean {
+    return this.#subscription.isCurrent ?? this.#isCurrent;
   }
 
   [Symbol.asyncIterator](): this {
@@ -170,7 +178,8 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
       this.#lapseChecks += 1;
       const { nowMs } = this.#clock;
       for (const [key, future] of this.#staged)
-        if ((future?.expiresAtMs ?? Infinity) <= nowMs) this.#lapsedKeys.add(key);
+        if (future?.state === 'resolved' && (future.expiresAtMs ?? Infinity) <= nowMs)
+          this.#lapsedKeys.add(key);
     }
     return this.#lapsedKeys.size === 0;
   }
@@ -194,17 +203,19 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
       this.#lapseChecks = 0;
     } else {
       this.#lapsedKeys.delete(event.key);
-      const hasValue = event.kind === 'future' && event.future.state === 'resolved';
-      this.#staged.set(event.key, hasValue ? event.future : undefined);
+      if (event.kind === 'future') this.#staged.set(event.key, event.future);
+      // A store that is nearly full deletes expired keys at once. That must not hide the expiry.
+      else if (this.#staged.get(event.key)?.state !== 'expired') this.#staged.set(event.key, undefined);
     }
   }
 
   #commit(position: Position): void {
     if (this.#isStagingWholeState) this.#committed.clear();
     for (const [key, future] of this.#staged) {
-      if (future === undefined) this.#committed.delete(key);
-      else this.#committed.set(key, future);
+      if (future?.state === 'resolved') this.#committed.set(key, future);
+      else this.#committed.delete(key);
     }
+    this.onCommit?.(this.#staged, this.#isStagingWholeState);
     if (this.#isStagingWholeState || this.#staged.size > 0) this.#markOutdated();
     this.#staged.clear();
     this.#isStagingWholeState = false;
