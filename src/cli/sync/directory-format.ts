@@ -67,6 +67,8 @@ const filesOf = (values: NamedValues): ReadonlyMap<string, Uint8Array> => {
   );
 };
 
+const nameOfFile = (file: string): string => (basename(file) === ownValueName ? dirname(file) : file);
+
 /** The version that the path links to. Undefined if the path is anything else. */
 const currentVersion = async ({ path, stateDirectory }: Place): Promise<string | undefined> => {
   if ((await statIfThere(path))?.isSymbolicLink() !== true) return undefined;
@@ -159,6 +161,18 @@ const prepare: Format['prepare'] = async (place, values, next, check) => {
   }
 };
 
+const read: Format['read'] = async (place, names) => {
+  const values = new Map<string, Uint8Array>();
+  const current = await currentVersion(place);
+  if (current === undefined) return values;
+  const files = ((await listedFiles(current)) ?? []).filter((file) => names.has(nameOfFile(file)));
+  await forEach(files, async (file) => {
+    const path = join(current, file);
+    if ((await statIfThere(path))?.isFile() === true) values.set(nameOfFile(file), await readFile(path));
+  });
+  return values;
+};
+
 const removeOldVersions = async (place: Place, report: (text: string) => void): Promise<void> => {
   const current = await currentVersion(place);
   for (const entry of await readdir(place.stateDirectory)) {
@@ -180,8 +194,9 @@ export const directoryFormat: Format = {
   names: async (place) => {
     const current = await currentVersion(place);
     const files = current === undefined ? undefined : await listedFiles(current);
-    return (files ?? []).map((file) => (basename(file) === ownValueName ? dirname(file) : file));
+    return (files ?? []).map(nameOfFile);
   },
+  read,
   prepare,
   removeOldVersions,
 };

@@ -17,10 +17,26 @@ const jsonOf = (values: NamedValues): Uint8Array => {
   return Buffer.from(`${JSON.stringify(Object.fromEntries(members), undefined, 2)}\n`);
 };
 
+/** Undefined for a member that was edited into something else. */
+const bytesOf = (member: unknown): Uint8Array | undefined => {
+  if (typeof member === 'string') return Buffer.from(member);
+  const base64 = (member as { readonly base64?: unknown } | null)?.base64;
+  return typeof base64 === 'string' ? Buffer.from(base64, 'base64') : undefined;
+};
+
 export const jsonFormat: Format = {
   isReplaceable: async (place) => (await statIfThere(place.path))?.isFile() === true && isMarked(place),
 
   names: async ({ path }) => (await readMembers(path)).map(([name]) => name),
+
+  read: async ({ path }, names) => {
+    const values = new Map<string, Uint8Array>();
+    for (const [name, member] of await readMembers(path)) {
+      const bytes = names.has(name) ? bytesOf(member) : undefined;
+      if (bytes !== undefined) values.set(name, bytes);
+    }
+    return values;
+  },
 
   prepare: async (place, values, next, check) => {
     const json = jsonOf(values);

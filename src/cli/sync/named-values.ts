@@ -33,20 +33,22 @@ const readableBytes = ({ key, value, sealed }: Future): Uint8Array => {
   throw new UnreadableValueError('PERMISSION_DENIED', key, 'the policies withhold its sensitive value');
 };
 
+/** `kept`: values that stay in the files although `futures` lacks them. */
 export const namedValues = (
   patterns: readonly string[],
   futures: ReadonlyMap<string, Future>,
+  kept: NamedValues = new Map(),
 ): NamedValues => {
   const prefix = commonPrefix(patterns);
-  const sorted = [...futures].sort(([one], [other]) => (one < other ? -1 : 1));
-  return new Map(
-    sorted.map(([key, future]) => {
-      // The servers check keys too, but this process may be root, and must not let them choose a path.
-      if (keyProblem(key) !== undefined || !key.startsWith(prefix)) {
-        const text = `the key ${JSON.stringify(key)} is invalid or was not requested, so nothing was written: please report this`;
-        throw new FuturestoreError('PROTOCOL_ERROR', text);
-      }
-      return [key.slice(prefix.length), readableBytes(future)];
-    }),
-  );
+  const byName = <Value>([one]: readonly [string, Value], [other]: readonly [string, Value]): number =>
+    one < other ? -1 : 1;
+  const named = [...futures].sort(byName).map(([key, future]) => {
+    // The servers check keys too, but this process may be root, and must not let them choose a path.
+    if (keyProblem(key) !== undefined || !key.startsWith(prefix)) {
+      const text = `the key ${JSON.stringify(key)} is invalid or was not requested, so nothing was written: please report this`;
+      throw new FuturestoreError('PROTOCOL_ERROR', text);
+    }
+    return [key.slice(prefix.length), readableBytes(future)] as const;
+  });
+  return new Map(kept.size === 0 ? named : [...new Map([...kept, ...named])].sort(byName));
 };

@@ -13,7 +13,7 @@ import { outageCheckMs, outageReporter } from '../command/outage-notice.ts';
 import type { CommandOutcome } from './change-command.ts';
 import { namedValues, nameOfKey, UnreadableValueError } from './named-values.ts';
 import { Retry, RunLimit } from './pacing.ts';
-import { Renewals, ttlsOf } from './renewals.ts';
+import { Renewals, ttlsOf, type HeldKey } from './renewals.ts';
 import { CheckFailedError, type Target } from './target.ts';
 
 export interface SyncJob {
@@ -29,6 +29,8 @@ export interface SyncJob {
 const restMs = 500;
 /** How often an idle sync removes old directories. */
 const upkeepMs = 5_000;
+/** How often the files are updated while they keep an expired value. The end of that changes no state of the mirror. */
+const heldCheckMs = 1_000;
 
 const openMirror = ({ client, patterns, interruption }: SyncJob): Mirror =>
   client.mirror(patterns, { localExpiry: false, signal: interruption });
@@ -68,18 +70,21 @@ const update = async (
   job: SyncJob,
   { values, position }: MirrorState,
   isFirst: boolean,
+  held: readonly HeldKey[] = [],
 ): Promise<boolean> => {
   const { target, patterns, runCommand, report } = job;
   if (isFirst && values.size === 0) await refuseForgottenWildcard(job);
-  const hasChanged = await target.write(namedValues(patterns, values), runCommand !== undefined);
-  await target.saveTtls(ttlsOf(values));
+  const kept = await target.read(new Set(held.map(({ key }) => nameOfKey(patterns, key))));
+  const named = namedValues(patterns, values, kept);
+  const hasChanged = await target.write(named, runCommand !== undefined);
+  await target.saveTtls(new Map([...ttlsOf(values), ...held.map(({ key, ttlMs }) => [key, ttlMs] as const)]));
   if (!hasChanged) return false;
-  const keys = values.size === 1 ? '1 key' : `${values.size} keys`;
+  const keys = named.size === 1 ? '1 key' : `${named.size} keys`;
   report(`wrote ${keys} to ${target.path}, at revision ${position.revision}`);
   if (!isFirst) return true;
   const missingKeys = patterns.filter((pattern) => isExactKey(pattern) && !values.has(pattern));
   for (const key of missingKeys) report(missingKeyText(key));
-  if (values.size === 0 && missingKeys.length === 0)
+  if (named.size === 0 && missingKeys.length === 0)
     report(`no value matches ${patterns.join(' or ')}: check the spelling`);
   const closed = await target.parentClosedToGroup();
   if (closed !== undefined)
@@ -150,12 +155,13 @@ class Following {
   /** When to try the mirror's state again, if it does not change. */
   #updateAtMs = Infinity;
   #isFirstUpdate = true;
-  #isAwaitingRenewals = false;
+  #isHolding = false;
 
   constructor(job: SyncJob, mirror: Mirror, renewals: Renewals) {
     this.#job = job;
     this.#mirror = mirror;
     this.#renewals = renewals;
+    mirror.onCommit = (changes, isWholeState) => renewals.commit(changes, isWholeState, performance.now());
     const consequence = `${job.target.path} stays as it is, and may be outdated`;
     this.#reportOutage = outageReporter(job.client, consequence, job.report);
     this.#reportUnreadable = problemReporter(job, 'all values are readable again');
@@ -189,22 +195,24 @@ class Following {
     return runCommand !== undefined && target.isCommandDue ? this.#commandRetry.atMs : Infinity;
   }
 
-  #observe(): MirrorState | undefined {
-    const { state } = this.#mirror;
-    this.#renewals.observe(state, performance.now());
-    this.#reportOutage(state?.isCurrent === true);
-    return state;
+  #observe(): void {
+    const { isLive } = this.#mirror;
+    this.#renewals.observe(isLive, performance.now());
+    this.#reportOutage(isLive);
   }
 
   async #update(): Promise<void> {
     const job = this.#job;
-    const state = this.#observe();
-    this.#updateAtMs = Infinity;
-    if (state === undefined || this.#awaitsRenewals()) return;
+    this.#observe();
+    const { state } = this.#mirror;
+    if (state === undefined) return;
+    const held = this.#renewals.heldKeys();
+    this.#reportHeld(held);
+    this.#updateAtMs = held.length === 0 ? Infinity : performance.now() + heldCheckMs;
     if (performance.now() >= this.#checkRetry.atMs) job.target.forgetFailedCheck();
     try {
       // The change may be the fix for a failing command, so it does not wait for the next retry.
-      if (await update(job, state, this.#isFirstUpdate)) this.#commandRetry.atMs = 0;
+      if (await update(job, state, this.#isFirstUpdate, held)) this.#commandRetry.atMs = 0;
       this.#isFirstUpdate = false;
       this.#checkRetry.succeeded();
       this.#reportUnreadable(undefined);
@@ -213,24 +221,20 @@ class Following {
       if (!(error instanceof CheckFailedError) || job.interruption.aborted) throw error;
       // The cause may be outside the values, such as a file that the check needs.
       if (!error.isRemembered) job.report(`${error.message}: ${this.#checkRetry.failed()}`);
-      this.#updateAtMs = this.#checkRetry.atMs;
+      this.#updateAtMs = Math.min(this.#updateAtMs, this.#checkRetry.atMs);
     }
   }
 
-  #awaitsRenewals(): boolean {
-    const { awaited } = this.#renewals;
-    const [first] = awaited;
-    const wasAwaiting = this.#isAwaitingRenewals;
-    this.#isAwaitingRenewals = first !== undefined;
-    if (first === undefined) return false;
-    const leftMs = awaited.reduce((longestMs, one) => Math.max(longestMs, one.leftMs), 0);
-    this.#updateAtMs = performance.now() + leftMs;
-    const keys = awaited.length === 1 ? first.key : `${first.key} and ${awaited.length - 1} more`;
-    if (!wasAwaiting)
-      this.#job.report(
-        `${this.#job.target.path} stays as it is for up to ${Math.ceil(leftMs / 1000)} s, so that ${keys} can be renewed after the outage`,
-      );
-    return true;
+  #reportHeld(held: readonly HeldKey[]): void {
+    const [first] = held;
+    const wasHolding = this.#isHolding;
+    this.#isHolding = first !== undefined;
+    if (first === undefined || wasHolding) return;
+    const leftMs = held.reduce((longestMs, one) => Math.max(longestMs, one.leftMs), 0);
+    const keys = held.length === 1 ? first.key : `${first.key} and ${held.length - 1} more`;
+    this.#job.report(
+      `${this.#job.target.path} keeps expired values for up to ${Math.ceil(leftMs / 1000)} s, so that ${keys} can be renewed after the outage`,
+    );
   }
 
   async #runCommand(): Promise<void> {

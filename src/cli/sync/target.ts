@@ -41,6 +41,8 @@ export interface Format {
   isReplaceable(place: Place): Promise<boolean>;
   /** The names of the values that the path has. */
   names(place: Place): Promise<readonly string[]>;
+  /** The path's values of these names, as far as it has them. */
+  read(place: Place, names: ReadonlySet<string>): Promise<NamedValues>;
   /** Creates `next`, unless the path already has these values. Returns whether it did. `check` throws to refuse them. */
   prepare(
     place: Place,
@@ -207,6 +209,10 @@ export class Target {
 
   names(): Promise<readonly string[]> {
     return this.#format.names(this.#place);
+  }
+
+  async read(names: ReadonlySet<string>): Promise<NamedValues> {
+    return names.size === 0 ? new Map() : this.#format.read(this.#place, names);
   }
 
   async parentClosedToGroup(): Promise<string | undefined> {

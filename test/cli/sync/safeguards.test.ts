@@ -87,4 +87,27 @@ describe.concurrent('sync', () => {
       await expect.poll(() => rig.runs()).toEqual(['up', 'up again']);
     },
   );
+
+  test.for([toDirectory, toFile])(
+    'writes other changes beside the expired values that an earlier process has left: %s %s',
+    async (to, { expect, onTestFinished }) => {
+      const rig = await Rig.start({ onTestFinished });
+      const content = (): unknown =>
+        to === toFile ? JSON.parse(readFileSync(rig.path('live.json'), 'utf8')) : rig.files();
+      await rig.writer.resolve('shared/a', Uint8Array.of(0xff), { ttlMs: 100_000 });
+      await rig.writer.resolve('shared/a/b', '\ufeffup', { ttlMs: 100_000 });
+      await rig.writer.resolve('shared/c', 'up', { ttlMs: 3_600_000 });
+      await rig.once(...to);
+      const { c: _, ...expiring } = content() as Record<string, unknown>;
+      await rig.site.away();
+      const sync = rig.sync(...to);
+      await sync.said('may be outdated');
+      rig.site.passes(100_000);
+      await rig.site.back();
+      await sync.said('so that shared/a and 1 more can be renewed');
+      await rig.writer.delete('shared/c');
+      await rig.set({ d: 'new' });
+      await expect.poll(content).toEqual({ ...expiring, d: 'new' });
+    },
+  );
 });

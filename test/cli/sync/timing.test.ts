@@ -9,11 +9,17 @@ import { fakeClient, future } from '../support/command.ts';
 
 const passes = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
 
+type Change = 'resolved' | 'expired' | 'expired late' | 'rejected' | 'deleted';
+
 /** Starts with the keys a and b. */
 const following = async (ttlMs = 15_000) => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
   onTestFinished(() => void vi.useRealTimers());
-  const events = new PassThrough({ objectMode: true });
+  const events = Object.assign(new PassThrough({ objectMode: true }), {
+    isExact: true,
+    isCurrent: true,
+    return: () => Promise.resolve({ done: true, value: undefined } as const),
+  });
   let fellBehind = (): void => {};
   const mirror = new Mirror({
     environment: {
@@ -24,13 +30,11 @@ const following = async (ttlMs = 15_000) => {
     },
     subscribe: (watcher) => {
       fellBehind = () => watcher.fellBehind();
-      return Object.assign(events, {
-        isExact: true,
-        return: () => Promise.resolve({ done: true, value: undefined } as const),
-      });
+      return events;
     },
   });
   const written: string[] = [];
+  const reports: string[] = [];
   const startsMs: number[] = [];
   const target = {
     isCommandDue: false,
@@ -40,6 +44,8 @@ const following = async (ttlMs = 15_000) => {
       if (target.isCommandDue) written.push(names);
       return target.isCommandDue;
     },
+    read: (names: ReadonlySet<string>) =>
+      new Map([...names].filter((name) => written.at(-1)?.includes(name)).map((name) => [name, Buffer.of()])),
     markCommandDone: () => (target.isCommandDue = false),
     readTtls: () => new Map(),
     saveTtls: vi.fn(),
@@ -55,31 +61,43 @@ const following = async (ttlMs = 15_000) => {
       startsMs.push(performance.now());
       return Promise.resolve({ exit: 0, text: '' });
     },
-    report: () => {},
+    report: (text) => reports.push(text),
     interruption: new AbortController().signal,
   });
   let revision = 0;
-  const send = async (
-    changes: Readonly<Record<string, 'resolved' | 'expired'>>,
-    thenMs = 1_000,
-  ): Promise<void> => {
+  const push = (changes: Readonly<Record<string, Change>>): void => {
     revision += 1;
-    for (const [key, state] of Object.entries(changes))
-      events.write({
-        kind: 'future',
-        key,
-        revision,
-        future: future(key, { state, revision, changedAtMs: 0, expiresAtMs: ttlMs }),
-      });
+    events.isCurrent = true;
+    for (const [key, change] of Object.entries(changes)) {
+      if (change === 'deleted') {
+        events.write({ kind: 'deleted', key, revision });
+        continue;
+      }
+      const state = change === 'expired late' ? 'expired' : change;
+      const changedAtMs = { resolved: 0, rejected: 0, expired: ttlMs, 'expired late': ttlMs + 5_000 }[change];
+      const changed = future(key, { state, revision, changedAtMs, expiresAtMs: ttlMs });
+      events.write({ kind: 'future', key, revision, future: changed });
+    }
+  };
+  const send = async (changes: Readonly<Record<string, Change>>, thenMs = 1_000): Promise<void> => {
+    push(changes);
     events.write({ kind: 'caught_up', position: { clusterId: 'c', epoch: 1, revision } });
     await passes(thenMs);
   };
+  /** As from a server of 0.3, which confirms a state only with its next heartbeat. */
+  const sendUnconfirmed = async (changes: Readonly<Record<string, Change>>): Promise<void> => {
+    push(changes);
+    fellBehind();
+    await passes(15_000);
+    await send({});
+  };
   const outage = async (ms: number): Promise<void> => {
+    events.isCurrent = false;
     fellBehind();
     await passes(ms);
   };
   await send({ a: 'resolved', b: 'resolved' });
-  return { written, startsMs, send, outage };
+  return { written, reports, startsMs, push, send, sendUnconfirmed, outage };
 };
 
 test('a single change and an ordinary expiry are written at once', async () => {
@@ -121,8 +139,61 @@ test('a value that expires just after the outage is awaited, unless it was renew
 test('servers that hang without losing the connection count as an outage', async () => {
   const { written, send } = await following();
   await passes(20_000);
-  await send({ a: 'expired', b: 'expired' }, 20_000);
+  await send({ a: 'expired late', b: 'expired' }, 20_000);
   expect(written).toEqual(['ab']);
+});
+
+test('a server that confirms its states late causes neither a warning nor a wait, unless it has an outage', async () => {
+  const { written, reports, sendUnconfirmed, outage } = await following(10_000);
+  await sendUnconfirmed({ a: 'resolved', b: 'resolved' });
+  await sendUnconfirmed({ a: 'resolved', b: 'expired', c: 'resolved' });
+  expect(written).toEqual(['ab', 'ac']);
+  expect(reports.filter((text) => !text.startsWith('wrote'))).toEqual([]);
+  await outage(12_000);
+  await sendUnconfirmed({ a: 'expired', c: 'resolved', d: 'resolved' });
+  expect(written.at(-1)).toBe('acd');
+});
+
+// Promise: synced-files
+test.each(['deleted', 'rejected'] as const)(
+  'a key that is %s after an outage is removed at once',
+  async (change) => {
+    const { written, send, outage } = await following();
+    await outage(8_000);
+    await send({ a: change });
+    await send({ b: change });
+    expect(written).toEqual(['ab', 'b', '']);
+  },
+);
+
+test('while an expired value is kept, other changes are written, and so is its own deletion', async () => {
+  const { written, send, outage } = await following();
+  await outage(20_000);
+  await send({ a: 'expired', b: 'resolved' }, 3_000);
+  await send({ c: 'resolved' }, 3_000);
+  await send({ b: 'deleted' }, 3_000);
+  await send({ a: 'deleted' }, 3_000);
+  expect(written).toEqual(['ab', 'abc', 'ac', 'c']);
+});
+
+test('an expired value is also kept if a nearly full store deletes its key', async () => {
+  const { written, push, send, outage } = await following();
+  await send({ c: 'resolved' }, 6_000);
+  await send({ b: 'resolved', c: 'resolved' });
+  await outage(10_000);
+  await send({ a: 'deleted' });
+  push({ b: 'expired' });
+  await send({ b: 'deleted', c: 'expired' }, 100);
+  await send({ c: 'deleted' }, 10_000);
+  expect(written).toEqual(['ab', 'abc']);
+});
+
+test('a restart that is short for the TTL keeps only a value that expires during it', async () => {
+  const { written, send, outage } = await following(60_000);
+  await outage(4_000);
+  await send({ a: 'expired' }, 30_000);
+  await send({ b: 'expired' });
+  expect(written).toEqual(['ab', 'a']);
 });
 
 test("further outages neither use up the producers' time, nor start it again", async () => {
