@@ -48,11 +48,12 @@ export interface Engine {
   flush(): Promise<void>;
   /** Removes a range, in any number of batches without a sync. */
   clear(range: KeyRange): Promise<void>;
-  /**
-   * Frees the space of removed and replaced rows, if the range uses much more than `liveBytes`. It changes no row, and
-   * writes may continue. Returns the bytes that the range still uses, or undefined if there was too little to free.
-   */
-  reclaim(range: KeyRange, liveBytes: number): Promise<number | undefined>;
+  /** How much the engine collects in memory before it writes a table. */
+  readonly bufferBytes: number;
+  /** The approximate disk space of a range, including removed and replaced rows. */
+  usedBytes(range: KeyRange): Promise<number>;
+  /** Frees the space of such rows. It changes no row, and writes may continue. It returns soon after `signal` aborts. */
+  compact(range: KeyRange, signal: AbortSignal): Promise<void>;
   /**
    * The last batch number that was passed to `markSynced` before the engine was opened, if any. It is stored apart from the rows, so that
    * recovery can detect that synced batches were lost.

@@ -450,9 +450,9 @@ export class KeyValueStorage implements Storage {
     if (this.#closed) return;
     this.#closed = true;
     await this.#writeInProgress?.catch(() => undefined);
+    await this.#reclaimer.stop();
     await this.#staging?.whenIdle();
     await Promise.all(this.#generationRemovals);
-    await this.#reclaimer.whenIdle();
     await this.#startupView?.close();
     await this.#engine.close();
   }

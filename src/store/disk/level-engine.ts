@@ -8,6 +8,7 @@ import { FuturestoreError } from '../../protocol/index.ts';
 import { damaged } from './damage.ts';
 import type { Cursor, Engine, EngineBatch, View } from './engine.ts';
 import type { KeyRange } from './keyspaces.ts';
+import { LevelCompactor } from './level-compaction.ts';
 import { LevelCursor } from './level-cursor.ts';
 import { checkLevelFiles, discardHalfCreatedDatabase } from './level-files.ts';
 import { LevelFlusher, type NativeDatabase } from './level-flush.ts';
@@ -45,18 +46,17 @@ const blockBytes = 64 * 1024;
  * is read once.
  */
 const filesOpenMax = 74;
-/**
- * A range is compacted when it uses this many times the size of its live rows plus one buffer. LevelDB merges its
- * tables after four buffers anyway, so that adds little work. The buffers differ, so servers do it at different times.
- */
-const spaceFactorMax = 3;
+/** How many buffers of tables one requested compaction covers. A stop may have to wait for that. */
+const buffersPerSlice = 8;
 
 class LevelBatch implements EngineBatch {
   readonly #batch: ReturnType<Database['batch']>;
   readonly #flusher: LevelFlusher;
+  readonly #compactor: LevelCompactor;
 
-  constructor(database: Database, flusher: LevelFlusher) {
+  constructor(database: Database, flusher: LevelFlusher, compactor: LevelCompactor) {
     this.#flusher = flusher;
+    this.#compactor = compactor;
     this.#batch = database.batch();
   }
 
@@ -73,6 +73,8 @@ class LevelBatch implements EngineBatch {
   }
 
   write(sync: boolean): Promise<void> {
+    const fence = this.#compactor.nextFence();
+    if (fence !== undefined) this.#batch.del(fence);
     return this.#flusher.write(() => this.#batch.write({ sync }));
   }
 }
@@ -148,8 +150,9 @@ const throwIfLocked = async (directory: string): Promise<void> => {
 
 export class LevelEngine implements Engine {
   readonly where: string;
+  readonly bufferBytes: number;
   readonly #database: NativeDatabase;
-  readonly #bufferBytes: number;
+  readonly #compactor: LevelCompactor;
   readonly #flusher: LevelFlusher;
   /** A file beside the database with the number of the last synced batch, to detect lost writes. A new directory has none. */
   readonly #mark: SyncedMark;
@@ -157,7 +160,8 @@ export class LevelEngine implements Engine {
   private constructor(directory: string, database: Database, mark: SyncedMark, bufferBytes: number) {
     this.where = directory;
     this.#database = database as NativeDatabase;
-    this.#bufferBytes = bufferBytes;
+    this.bufferBytes = bufferBytes;
+    this.#compactor = new LevelCompactor(this.#database, buffersPerSlice * bufferBytes);
     this.#flusher = new LevelFlusher(database);
     this.#mark = mark;
   }
@@ -208,7 +212,7 @@ export class LevelEngine implements Engine {
   }
 
   batch(): EngineBatch {
-    return new LevelBatch(this.#database, this.#flusher);
+    return new LevelBatch(this.#database, this.#flusher, this.#compactor);
   }
 
   cursor(range: KeyRange): Cursor {
@@ -237,11 +241,12 @@ export class LevelEngine implements Engine {
     );
   }
 
-  async reclaim({ from, below }: KeyRange, liveBytes: number): Promise<number | undefined> {
-    const usedBytes = await this.#database.approximateSize(from, below);
-    if (usedBytes <= spaceFactorMax * (liveBytes + this.#bufferBytes)) return undefined;
-    await this.#database.compactRange(from, below);
+  usedBytes({ from, below }: KeyRange): Promise<number> {
     return this.#database.approximateSize(from, below);
+  }
+
+  compact(range: KeyRange, signal: AbortSignal): Promise<void> {
+    return this.#compactor.compact(range, signal);
   }
 
   markSynced(batchNumber: number): void {

@@ -17,6 +17,7 @@ type Database = Level<string, Buffer>;
 export type NativeDatabase = Database & {
   compactRange(start: string, end: string): Promise<void>;
   approximateSize(start: string, end: string): Promise<number>;
+  getProperty(name: string): string;
 };
 
 /** A key that sorts after all stored keys. */

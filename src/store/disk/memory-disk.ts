@@ -291,7 +291,9 @@ export class MemoryDisk {
         });
       },
       flush: () => writeIfAlive({ operations: [], sync: true, isFlush: true }),
-      reclaim: () => Promise.resolve(undefined),
+      bufferBytes: 0,
+      usedBytes: () => Promise.resolve(0),
+      compact: () => Promise.resolve(),
       clear: (range) => {
         if (!alive()) return neverSettled();
         const operations = keysIn(this.#current, range).map((key) => [key, undefined] as const);

@@ -7,9 +7,16 @@
 import type { Engine } from './engine.ts';
 import { logKey, stateRange, wholeRange } from './keyspaces.ts';
 
+/**
+ * The state may use this many times its size plus one buffer. LevelDB merges its tables after four buffers anyway, so that adds
+ * little work. The buffers differ, so servers compact at different times.
+ */
+const spaceFactorMax = 3;
+
 export class Reclaimer {
   readonly #engine: Engine;
   readonly #onFailed: (error: unknown) => void;
+  readonly #stopping = new AbortController();
   #running: Promise<void> | undefined;
   /** What the state used beyond its reported size after its last compaction. Another one would not free that either. */
   #unreportedBytes = 0;
@@ -27,14 +34,23 @@ export class Reclaimer {
   }
 
   async #reclaim(logBase: number, stateBytes: number | undefined): Promise<void> {
+    const engine = this.#engine;
+    const { signal } = this.#stopping;
+    const slackBytes = spaceFactorMax * engine.bufferBytes;
+    const allowedBytes = spaceFactorMax * ((stateBytes ?? 0) + this.#unreportedBytes);
     // The range includes the numbers of old batches, which sort before the log.
-    await this.#engine.reclaim({ from: wholeRange.from, below: logKey(logBase + 1) }, 0);
-    if (stateBytes === undefined) return;
-    const leftBytes = await this.#engine.reclaim(stateRange, stateBytes + this.#unreportedBytes);
-    if (leftBytes !== undefined) this.#unreportedBytes = Math.max(0, leftBytes - stateBytes);
+    const cutLog = { from: wholeRange.from, below: logKey(logBase + 1) };
+    // The cut log may use what the state leaves. An import, whose log is as large as its data, then needs no compaction.
+    const spareBytes = Math.max(0, allowedBytes - (await engine.usedBytes(stateRange)));
+    if ((await engine.usedBytes(cutLog)) > slackBytes + spareBytes) await engine.compact(cutLog, signal);
+    if (stateBytes === undefined || (await engine.usedBytes(stateRange)) <= slackBytes + allowedBytes) return;
+    await engine.compact(stateRange, signal);
+    this.#unreportedBytes = Math.max(0, (await engine.usedBytes(stateRange)) - stateBytes);
   }
 
-  async whenIdle(): Promise<void> {
+  /** Waits only for the slice that is being compacted. The first cut after the next start frees the rest. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
     await this.#running;
   }
 }

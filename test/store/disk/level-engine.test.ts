@@ -1,9 +1,11 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { Level } from 'level';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { allRows } from '../../../src/store/disk/engine.ts';
 import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
+import type { NativeDatabase } from '../../../src/store/disk/level-flush.ts';
 import { asLogIndex, asTerm } from '../../../src/store/raft/index.ts';
 import { temporaryDirectory } from './directories.ts';
 import { batch as changes, hardState, identity, point, snapshotParts } from './support.ts';
@@ -123,9 +125,60 @@ test.each([
   await storage.write(
     changes({ stateWrites, compactTo: point(written - kept, 1), stateBytes: kept * recordBytes }),
   );
+  await expect.poll(sizeBytes, { timeout: 60_000 }).toBeLessThan(2 * kept * 100_000);
   await storage.close();
-  expect(sizeBytes()).toBeLessThan(2 * kept * 100_000);
   const reopened = await open();
   expect(reopened.recovered.entries).toHaveLength(kept);
   await reopened.close();
+});
+
+test('closing waits for one slice of a compaction, however much there is to free', async () => {
+  const directory = temporaryDirectory();
+  const engine = await LevelEngine.open(directory, 1, 128 * 1024);
+  const storage = await KeyValueStorage.open(engine, identity, () => new Uint8Array(16));
+  const keys = Array.from({ length: 120 }, (_item, at) => `order/${1000 + at}`);
+  for (const [at, key] of keys.entries()) {
+    const applied = { index: asLogIndex(at + 1), term: asTerm(1) };
+    await storage.write({
+      hardState: hardState(1, at + 1),
+      entries: [{ ...applied, kind: 'commands', payload: Buffer.alloc(10) }],
+      stateWrites: [{ key, value: Buffer.alloc(100_000) }],
+      applied,
+      sync: true,
+    });
+  }
+  await engine.flush();
+  const requests = vi.spyOn(Level.prototype as NativeDatabase, 'compactRange');
+  onTestFinished(() => requests.mockRestore());
+  const closed = new Promise<void>((resolve) =>
+    requests.mockImplementationOnce(function (this: NativeDatabase, from, below) {
+      resolve(storage.close());
+      return this.compactRange(from, below);
+    }),
+  );
+  await storage.write(changes({ compactTo: point(keys.length, 1), stateBytes: 0 }));
+  await closed;
+  // The first call is that of the mock.
+  expect(requests.mock.calls.slice(1)).toEqual([['state/', expect.stringMatching(/order\/10[0-5]\d$/)]]);
+});
+
+test('a compaction finishes although writes keep filling new tables', async () => {
+  const engine = await LevelEngine.open(temporaryDirectory(), 1, 64 * 1024);
+  const write = async (at: number): Promise<void> => {
+    const batch = engine.batch();
+    batch.put(`a/${at}`, Buffer.alloc(10));
+    batch.put(`z/${100_000 + at}`, Buffer.alloc(70_000));
+    await batch.write(false);
+  };
+  for (let at = 0; at < 30; at += 1) await write(at);
+  const compaction = { isDone: false };
+  const done = engine
+    .compact({ from: 'a/', below: 'a0' }, new AbortController().signal)
+    .then(() => (compaction.isDone = true));
+  for (let at = 30; at < 500 && !compaction.isDone; at += 1) await write(at);
+  const log = readFileSync(join(engine.where, 'LOG'), 'utf8');
+  await done;
+  expect(await allRows(engine, { from: 'z0', below: '\x7f' })).toEqual([]);
+  await engine.close();
+  expect(log.match(/Manual compaction at level-0/g)?.length).toBeLessThanOrEqual(3);
 });

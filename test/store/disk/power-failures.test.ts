@@ -108,7 +108,9 @@ class Machine {
         };
       },
       flush: () => this.#inTurn(() => engine.flush()),
-      reclaim: () => Promise.resolve(undefined),
+      bufferBytes: 0,
+      usedBytes: () => Promise.resolve(0),
+      compact: () => Promise.resolve(),
       clear: (range) => this.#inTurn(() => engine.clear(range)),
       cursor: (range) => engine.cursor(range),
       lastKey: (range) => engine.lastKey(range),
