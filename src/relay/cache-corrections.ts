@@ -1,6 +1,6 @@
 /**
  * Removes cached values that some other response has shown to be outdated: a listing, a watch, a stale read or the outcome of a write.
- * Otherwise an outage would bring back a value that a local program has already seen disappear. Nothing is added to the cache here.
+ * Otherwise an outage would bring back a value that a local program has already seen disappear. No key is added to the cache here.
  */
 import type { SubscriptionEvent } from '../client/index.ts';
 import { hasErrorCode } from '../protocol/index.ts';
@@ -8,7 +8,11 @@ import type { ErrorCode, Future, Operation } from '../protocol/index.ts';
 import { matches, parsePattern } from '../protocol/scopes/index.ts';
 import type { Cache } from './cache.ts';
 import type { Follower } from './follower.ts';
+import type { Uplink } from './uplink.ts';
 import { reflectsOperation } from './write-evidence.ts';
+
+/** Two of these are shorter than a reconnect, so a value in doubt is dropped before an outage could serve it. */
+const recheckMs = 2_000;
 
 /** Whether the later state is more than a renewal of the cached one. */
 const replaces = (later: Future, cached: Future): boolean =>
@@ -33,8 +37,14 @@ const explainsFailure = (cached: Future, operation: Operation, code: ErrorCode):
 export class CacheCorrections {
   readonly #cache: Cache;
   readonly #follower: Pick<Follower, 'isSubscribed' | 'reload'>;
+  readonly #uplink: Pick<Uplink, 'client'>;
 
-  constructor(cache: Cache, follower: Pick<Follower, 'isSubscribed' | 'reload'>) {
+  constructor(
+    cache: Cache,
+    follower: Pick<Follower, 'isSubscribed' | 'reload'>,
+    uplink: Pick<Uplink, 'client'>,
+  ) {
+    this.#uplink = uplink;
     this.#cache = cache;
     this.#follower = follower;
   }
@@ -51,18 +61,34 @@ export class CacheCorrections {
     if (!this.#follower.isSubscribed(key)) this.#cache.forget(key);
   }
 
-  /** The servers have denied or withheld the value. If a subscription may still have it, that fetches it again. */
+  /** The servers have denied the value. If a subscription may still have it, that fetches it again. */
   denied(key: string): void {
     if (this.#cache.peek(key) === undefined) return;
     this.#follower.reload(key);
     this.#cache.forget(key);
   }
 
-  /** A denial of patterns names no key. Only secrets are dropped, so that a pattern that is too wide cannot empty the cache. */
-  patternsFailed(patterns: readonly string[], error: unknown): void {
+  /** A denial of patterns names no key. Only secrets are in doubt, so that a pattern that is too wide cannot empty the cache. */
+  async patternsFailed(patterns: readonly string[], error: unknown): Promise<void> {
     if (!hasErrorCode(error, 'PERMISSION_DENIED')) return;
-    for (const key of this.#cachedKeys(patterns))
-      if (this.#cache.peek(key)?.sensitive === true) this.denied(key);
+    const secrets = this.#cachedKeys(patterns).filter((key) => this.#cache.peek(key)?.sensitive === true);
+    await Promise.all(secrets.map((key) => this.#recheck(key)));
+  }
+
+  /** Policies allow each verb and pattern separately, so only a read of the key itself shows whether its value is denied. */
+  async #recheck(key: string): Promise<void> {
+    if (this.#cache.peek(key) === undefined) return;
+    const { client } = this.#uplink;
+    const options = { timeoutMs: recheckMs };
+    const future = await client
+      .get(key, options)
+      .catch((error: unknown) =>
+        hasErrorCode(error, 'PERMISSION_DENIED') ? client.await(key, options) : undefined,
+      )
+      .catch(() => undefined);
+    if (future === undefined) this.denied(key);
+    // Another response may have shown meanwhile that it is outdated.
+    else if (this.#cache.peek(key) !== undefined) this.#cache.update(future);
   }
 
   /** `futures` has every value that matches the pattern, from the key after `after` up to `next`. */
@@ -80,14 +106,15 @@ export class CacheCorrections {
   }
 
   /** Returns the function to call with each event of a watch. `isFromPresent`: the watch starts with the current state. */
-  watcher(patterns: readonly string[], isFromPresent: boolean): (event: SubscriptionEvent) => void {
+  watcher(patterns: readonly string[], isFromPresent: boolean): (event: SubscriptionEvent) => Promise<void> {
     let undelivered = new Set(isFromPresent ? this.#cachedKeys(patterns) : []);
-    return (event) => {
+    return async (event) => {
       switch (event.kind) {
         case 'future':
           undelivered.delete(event.key);
-          if (event.future.state === 'resolved' && event.future.value === undefined) this.denied(event.key);
-          else this.seen(event.future);
+          this.seen(event.future);
+          if (event.future.state === 'resolved' && event.future.value === undefined)
+            await this.#recheck(event.key);
           break;
         case 'deleted':
           if (event.revision > (this.#cache.peek(event.key)?.revision ?? Infinity)) this.drop(event.key);

@@ -165,8 +165,8 @@ export class Reads {
     return this.#fromCacheOrServer<AwaitedMany>(waitOptions, neverCached, async (client, requestOptions) => {
       const futures = await client
         .awaitMany(pattern, { ...options, ...requestOptions })
-        .catch((error: unknown) => {
-          this.#corrections.patternsFailed([pattern], error);
+        .catch(async (error: unknown) => {
+          await this.#corrections.patternsFailed([pattern], error);
           throw error;
         });
       this.#updateCache(futures);

@@ -146,7 +146,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   const follower = new Follower(uplink, cache, logger, limits, host);
   running.follower = follower;
   cache.onEvicted = (key) => follower.unfollow(key);
-  const corrections = new CacheCorrections(cache, follower);
+  const corrections = new CacheCorrections(cache, follower, uplink);
   queue.onOtherOutcome = (operation, error) =>
     error === undefined ? corrections.drop(operation.key) : corrections.writeFailed(operation, error.code);
   const outage = new Outage(uplink, host, limits.reconnectMsMax);

@@ -17,8 +17,8 @@ const progressMs = 15_000;
 const checkMs = 500;
 
 interface WatchOwner {
-  onEvent(event: SubscriptionEvent): void;
-  onError(error: FuturestoreError): void;
+  onEvent(event: SubscriptionEvent): Promise<void>;
+  onError(error: FuturestoreError): Promise<void>;
   /** Why no server answers. */
   connectionError(): FuturestoreError | undefined;
 }
@@ -74,7 +74,7 @@ export const writeWatch = async (
   }, checkMs);
   try {
     for await (const event of subscription) {
-      owner.onEvent(event);
+      await owner.onEvent(event);
       // Programs take an event as a sign of life, so a problem that lasts is reported again.
       if (lastStatus !== 'current') lastStatus = undefined;
       await write(eventAsJson(event, formatFuture));
@@ -82,7 +82,7 @@ export const writeWatch = async (
   } catch (error) {
     if (signal.aborted) return;
     if (!(error instanceof FuturestoreError)) throw error;
-    owner.onError(error);
+    await owner.onError(error);
     await write({ kind: 'ended', error: errorAsJson(error) });
   } finally {
     clearInterval(progress);

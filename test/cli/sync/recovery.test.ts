@@ -23,6 +23,14 @@ const rights = {
     { ...reading, sensitive: false },
     { ...reading, on: 'shared/secret' },
   ],
+  getOnly: [
+    { ...reading, sensitive: false },
+    { allow: ['get'], on: 'shared/secret' },
+  ],
+  awaitOnly: [
+    { ...reading, sensitive: false },
+    { allow: ['await'], on: 'shared/secret' },
+  ],
   none: [{ ...reading, on: 'elsewhere/**' }],
 };
 
@@ -211,5 +219,34 @@ test.concurrent.for(['get', 'pattern await', 'sync', 'refused sync'])(
     await rig.site.away();
     await eventually('the cache is used', async () => (await statusOf('plain')) === 200);
     context.expect(await statusOf('secret', 50)).toBe(503);
+  },
+);
+
+// Promise: relay-cache
+test.concurrent.for([
+  { verb: 'get', pattern: 'shared/**', isReplaced: false },
+  { verb: 'get', pattern: 'shared/**', isReplaced: true },
+  { verb: 'get', pattern: 'shared/secret', isReplaced: false },
+  { verb: 'await', pattern: 'shared/**', isReplaced: false },
+] as const)(
+  'in an outage, a relay serves a secret that only a subscription lacked, unless it was replaced: %o',
+  async ({ verb, pattern, isReplaced }, context) => {
+    const { rig, grant, change, relay } = await startSite(context, 'relay');
+    const read = async (name: string, timeoutMs = 30_000): Promise<number> => {
+      const key = `shared/${name}`;
+      const reply =
+        verb === 'get'
+          ? relay(`futures/${key}?timeout_ms=${timeoutMs}`)
+          : relay('await', { keys: [key], timeout_ms: timeoutMs });
+      return (await reply).status;
+    };
+    await change('plain');
+    await grant(`${verb}Only`);
+    context.expect([await read('secret'), await read('plain')]).toEqual([200, 200]);
+    if (isReplaced) await change('secret');
+    context.expect((await rig.once(pattern, '--directory', 'live')).code).toBe(5);
+    await rig.site.away();
+    await eventually('the cache is used', async () => (await read('plain')) === 200);
+    context.expect(await read('secret', 50)).toBe(isReplaced ? 503 : 200);
   },
 );
