@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ClientState } from '../../src/client/index.ts';
 import { ClusterSource } from '../../src/dashboard/server/cluster-source.ts';
 import { FollowedArchive, type ArchivedRun } from '../../src/dashboard/server/facts/followed-archive.ts';
-import { rerunSettingsKey } from '../../src/protocol/keys/index.ts';
+import { connectionKey, offlineTimeKey, rerunSettingsKey } from '../../src/protocol/keys/index.ts';
 import { welcome } from '../client/support/world.ts';
 import { HugeStore } from './support/huge-store.ts';
 
@@ -92,4 +92,17 @@ test('everything is loaded again when the store has gone back', async () => {
   report?.({ kind: 'connected', endpoint: '', server, rewinds: 1 });
   await vi.advanceTimersByTimeAsync(30_000);
   expect(source.notificationInputs()?.clusterId).toBe('restored');
+});
+
+test('a node that has been offline for a week is listed while the servers still count its time', async () => {
+  useFakeClock();
+  const store = new HugeStore(0, 0);
+  for (const node of ['counted', 'revoked'])
+    store.putRejected(connectionKey(node), node, Date.now() - 8 * 24 * 3600_000);
+  store.put(offlineTimeKey('counted'), 'counted', 3600_000);
+  const source = new ClusterSource({ commandOptions: [], connect: (changed) => store.connect(changed) });
+  onTestFinished(() => source.close());
+  const followed = source.follow({ kind: 'nodes', filter: '', window });
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(followed.view()).toMatchObject({ nodes: { rows: [{ node: 'counted' }] } });
 });

@@ -127,6 +127,10 @@ export class HugeStore implements ClusterClient {
     this.#set(key, producer, Buffer.from(JSON.stringify(value)), changedAtMs);
   }
 
+  putRejected(key: string, producer: string, changedAtMs: number): void {
+    this.#futures.set(key, { ...this.#future(key, producer, changedAtMs), state: 'rejected' });
+  }
+
   get size(): number {
     return this.#futures.size;
   }
