@@ -40,8 +40,8 @@ export class Reclaimer {
     const allowedBytes = spaceFactorMax * ((stateBytes ?? 0) + this.#unreportedBytes);
     // The range includes the numbers of old batches, which sort before the log.
     const cutLog = { from: wholeRange.from, below: logKey(logBase + 1) };
-    // The cut log may use what the state leaves. An import, whose log is as large as its data, then needs no compaction.
-    const spareBytes = Math.max(0, allowedBytes - (await engine.usedBytes(stateRange)));
+    // The log of an import is as large as its data. There is room for that while the state itself has little to free.
+    const spareBytes = Math.max(0, 2 * (stateBytes ?? 0) - (await engine.usedBytes(stateRange)));
     if ((await engine.usedBytes(cutLog)) > slackBytes + spareBytes) await engine.compact(cutLog, signal);
     if (stateBytes === undefined || (await engine.usedBytes(stateRange)) <= slackBytes + allowedBytes) return;
     await engine.compact(stateRange, signal);

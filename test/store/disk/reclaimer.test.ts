@@ -29,8 +29,8 @@ const cutThrice = async (
 
 test.each([
   { log: 100, state: 100, first: undefined },
-  { log: 230, state: 100, first: undefined },
-  { log: 231, state: 100, first: 'log' },
+  { log: 130, state: 100, first: undefined },
+  { log: 131, state: 100, first: 'log' },
   { log: 30, state: 330, first: undefined },
   { log: 31, state: 330, first: 'log' },
   { log: 30, state: 331, first: 'state' },
