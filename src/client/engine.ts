@@ -37,7 +37,7 @@ import { decryptEvent } from './opened-values.ts';
 import { Outbox } from './outbox.ts';
 import type { ControlRequest } from './outbox.ts';
 import { abortError, clientFailureError, isTransient, refusalError } from './request-errors.ts';
-import { Pending, PendingRequest, checkRequest, contentBytes, tooLarge } from './requests.ts';
+import { Pending, PendingRequest, checkRequest, checkRoom, contentBytes } from './requests.ts';
 import type { RequestContent, PendingOwner, WriteOptions } from './requests.ts';
 import { RewindRecovery } from './rewind-recovery.ts';
 import type { SeenStore } from './rewinds.ts';
@@ -50,8 +50,6 @@ import type { SubscriptionOwner, SubscriptionWatcher } from './subscription.ts';
 
 /** If the socket has more than this to send, requests stay in their queues, where they take less memory. */
 const socketBufferedBytesMax = 4 * 1024 * 1024;
-/** How many unanswered requests a client may have: a caller that never waits must not fill the memory. */
-const pendingMax = 100_000;
 /** Space reserved for hello, with the longest name and version. */
 const helloBytes = 512;
 /** How long `close` waits for the answer to `close_session`. */
@@ -208,8 +206,10 @@ export class Engine implements PendingOwner, SubscriptionOwner {
         'this session accepts only named writes: set the option `name`',
       );
     const bytes = contentBytes(content);
-    this.#checkAcceptable(bytes, content, options.signal);
+    this.#checkOpen(options.signal);
+    checkRoom(content, bytes, this.#pending.size);
     const pending = new PendingRequest(content, bytes, options, this.#environment.now(), this, convert);
+    pending.barriersBefore = this.#outbox.barriers.count;
     this.#pending.add(pending);
     this.#armDeadline(pending);
     this.#enqueue(pending);
@@ -228,6 +228,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#checkOpen(signal);
     const subscription = new Subscription(patterns, start, this, signal, watcher);
     this.#subscriptions.add(subscription);
+    if (start.kind === 'only_new') this.#outbox.barriers.add(subscription);
     this.resubscribe(subscription);
     return subscription;
   }
@@ -307,7 +308,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const { request } = subscription;
     if (request !== noRequest && this.#subscriptionsByRequest.delete(request))
       this.#queueControl({ kind: 'cancel', request });
-    if (isFinal) this.#subscriptions.delete(subscription);
+    if (!isFinal) return;
+    this.#subscriptions.delete(subscription);
+    if (this.#outbox.barriers.remove(subscription)) this.#scheduleFlush();
   }
 
   opened(event: SubscriptionEvent): SubscriptionEvent | Promise<SubscriptionEvent> {
@@ -327,7 +330,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #retryOrFailSubscription(subscription: Subscription, failure: Failure): void {
     this.#subscriptionsByRequest.delete(subscription.request);
     if (!isTransient(failure)) {
-      this.#subscriptions.delete(subscription);
+      this.unsubscribe(subscription, /* isFinal */ true);
       subscription.failed(failure);
       return;
     }
@@ -402,15 +405,6 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     if (this.#finalError !== undefined) throw this.#finalError;
     if (signal?.aborted === true)
       throw new CancelledError('the signal was already aborted', /* mayHaveHappened */ false, signal.reason);
-  }
-
-  #checkAcceptable(bytes: number, content: RequestContent, signal: AbortSignal | undefined): void {
-    this.#checkOpen(signal);
-    if (this.#pending.size >= pendingMax) {
-      const message = `this client has ${String(pendingMax)} unanswered requests: wait for some to finish before sending more`;
-      throw new FuturestoreError('LIMIT_EXCEEDED', message);
-    }
-    if (bytes > protocolLimits.frameBytesMax) throw tooLarge(content, bytes, protocolLimits.frameBytesMax);
   }
 
   #enqueue(pending: Pending): void {
@@ -547,6 +541,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       if (this.#subscriptionsByRequest.get(request.id) !== subscription) return;
       if (body.kind === 'subscribed') this.rewinds.subscribed(subscription, body);
       else if (body.kind === 'failed') this.#retryOrFailSubscription(subscription, body.failure);
+      if (subscription.position !== undefined) this.#outbox.barriers.remove(subscription);
       return;
     }
     if (request.body.kind === 'authenticate') {

@@ -13,6 +13,7 @@ import type { FuturestoreError, ProtocolLimits, Request, RequestBody, Welcome } 
 import { Pending, writeSessionLostError, serverTooOld, requestBytesWith, tooLarge } from './requests.ts';
 import type { Session } from './session.ts';
 import type { Subscription } from './subscription.ts';
+import { WriteBarriers } from './write-barriers.ts';
 
 /** The share of the requests in flight that may be awaits. They can wait for long, and must not block the others. */
 const awaitsShare = 0.75;
@@ -32,6 +33,8 @@ export interface ControlRequest {
 }
 
 export class Outbox {
+  /** Unlike the queues, they outlast the link. */
+  readonly barriers = new WriteBarriers();
   readonly #session: Session;
   /** Called with a request that can't be sent, and the reason. It must settle the request, which drops it from its queue. */
   readonly #refuse: (pending: Pending, error: FuturestoreError) => void;
@@ -206,6 +209,7 @@ export class Outbox {
       const isAwait = pending.content.kind === 'await';
       if (isAwait && this.#awaitsInFlight >= awaitsMax) return bytesLeft;
       if (pending.content.kind === 'write') {
+        if (this.barriers.holds(pending)) return bytesLeft;
         const hasSequence = this.#tryAssignSequence(pending);
         if (!hasSequence) return bytesLeft;
       }

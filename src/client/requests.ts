@@ -1,5 +1,5 @@
 /** A request from the call of the user until its answer: its content, its deadline, and whether it was sent. */
-import { FuturestoreError, requestKinds, requestProblem } from '../protocol/index.ts';
+import { FuturestoreError, limits, requestKinds, requestProblem } from '../protocol/index.ts';
 import type {
   AnswerBody,
   Failure,
@@ -75,6 +75,8 @@ export abstract class Pending implements Timed {
   id = 0;
   /** The write's sequence number in the present session. 0: it was not sent in this session. */
   sequence = 0;
+  /** `WriteBarriers.count` when the request was made. */
+  barriersBefore = 0;
   /** It was sent at least once. */
   sent = false;
   /** After it was sent, the connection was lost or the server gave up. So it may have happened. */
@@ -265,6 +267,18 @@ export function checkRequest(content: RequestContent, { timeoutMs, name }: Write
       : content;
   const problem = requestProblem(timeoutMs === undefined ? { id: 1, body } : { id: 1, timeoutMs, body });
   if (problem !== undefined) throw errorOf(problem);
+}
+
+/** How many unanswered requests a client may have: a caller that never waits must not fill the memory. */
+const pendingMax = 100_000;
+
+/** Throws LIMIT_EXCEEDED if the client has too many unanswered requests, or no frame could carry this one. */
+export function checkRoom(content: RequestContent, bytes: number, pendingCount: number): void {
+  if (pendingCount >= pendingMax) {
+    const message = `this client has ${String(pendingMax)} unanswered requests: wait for some to finish before sending more`;
+    throw new FuturestoreError('LIMIT_EXCEEDED', message);
+  }
+  if (bytes > limits.frameBytesMax) throw tooLarge(content, bytes, limits.frameBytesMax);
 }
 
 export const tooLarge = (content: RequestContent, bytes: number, bytesMax: number): FuturestoreError =>

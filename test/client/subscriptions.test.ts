@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Subscription, SubscriptionEvent } from '../../src/client/index.ts';
 import { encodeChange } from '../../src/protocol/index.ts';
 import type { Change } from '../../src/protocol/index.ts';
-import { World, change, failed, watch } from './support/world.ts';
+import { World, change, failed, watch, written } from './support/world.ts';
 import type { Server } from './support/world.ts';
 
 const position = (revision: number, clusterId = 'c1', epoch = 1) => ({ clusterId, epoch, revision });
@@ -356,4 +356,78 @@ test('a slow reader catches up even if its position is always too old to continu
   const last = taken.findLastIndex(({ kind }) => kind === 'reset');
   expect(taken.slice(last + 1)).toHaveLength(count + 1);
   expect(taken.filter(({ kind }) => kind === 'reset')).toHaveLength(1);
+});
+
+// Promise: listen-then-ask
+describe("a write after a subscription with from: 'new'", () => {
+  /** A client whose session is open, and a server that answers everything except `subscribe`. */
+  const setUp = async () => {
+    const world = new World();
+    const server = world.server('wss://a');
+    const keys: string[] = [];
+    server.handle = ({ body }) => {
+      if (body.kind === 'open_session') return { kind: 'session_opened' };
+      if (body.kind !== 'write') return undefined;
+      keys.push(...body.operations.map(({ key }) => key));
+      return written(11);
+    };
+    const client = world.client();
+    void client.declare('first');
+    await world.settle();
+    keys.length = 0;
+    const refuse = (code: Parameters<typeof failed>[0]): void =>
+      server.connection.answer(server.connection.of('subscribe').at(-1)?.id ?? 0, failed(code));
+    return { world, server, client, keys, refuse };
+  };
+
+  test('waits until the subscription has started, across a refusal and a reconnect, and no earlier write does', async () => {
+    const { world, server, client, keys, refuse } = await setUp();
+    void client.declare('before');
+    client.subscribe('replies/*', { from: 'new' });
+    void client.declare('question');
+    await world.settle();
+    refuse('UNAVAILABLE');
+    await world.advance(1_000);
+    server.connection.break();
+    await world.advance(1_000);
+    expect(keys).toEqual(['before']);
+    accept(server, 10);
+    await world.settle();
+    expect(keys).toEqual(['before', 'question']);
+    server.connection.break();
+    void client.declare('later');
+    await world.advance(1_000);
+    expect(server.connection.of('subscribe')[0]?.body.start).toEqual({ kind: 'after', position: position(10) });
+    expect(keys).toContain('later');
+  });
+
+  test('does not wait for later subscriptions, or for those that start elsewhere', async () => {
+    const { world, server, client, keys } = await setUp();
+    client.subscribe('a/*');
+    client.subscribe('a/*', { from: position(3) });
+    client.subscribe('b/*', { from: 'new' });
+    await world.settle();
+    void client.declare('question');
+    client.subscribe('c/*', { from: 'new' });
+    accept(server, 10);
+    await world.settle();
+    expect(keys).toEqual(['question']);
+  });
+
+  test.each(['is refused', 'is left', 'is left while it backs off', 'is closed with the client'])(
+    'is sent if the subscription %s',
+    async (how) => {
+      const { world, client, keys, refuse } = await setUp();
+      const subscription = client.subscribe('replies/*', { from: 'new' });
+      void client.declare('question');
+      await world.settle();
+      if (how === 'is refused') refuse('PERMISSION_DENIED');
+      if (how.endsWith('backs off')) refuse('UNAVAILABLE');
+      await world.settle();
+      if (how.startsWith('is left')) await subscription.return();
+      if (how.startsWith('is closed')) void client.close();
+      await world.settle();
+      expect(keys).toEqual(['question']);
+    },
+  );
 });

@@ -1,5 +1,5 @@
 /** Reads subscriptions and mirrors, and records what they show. */
-import type { Future, MirrorState, Position, SubscriptionEvent } from '../../src/client/index.ts';
+import type { Future, MirrorState, Operation, Position, SubscriptionEvent } from '../../src/client/index.ts';
 import type { HistoryEvent, HistoryFuture, HistoryMirrorState, HistoryRecord } from '../history/index.ts';
 import type { Recorder } from './recorder.ts';
 import { seenOf, type Recorded } from './records.ts';
@@ -65,6 +65,18 @@ export const followSubscription = (
     }
   };
   return { has: (key) => shown.has(key), done: read() };
+};
+
+/** Subscribes to the changes of a key that nobody else writes, and writes it at once. Throws if the subscription misses that write. */
+export const listenThenAsk = async (recorder: Recorder, question: Operation): Promise<void> => {
+  const subscription = recorder.client.subscribe(question.key, { from: 'new' });
+  const [written] = (await recorder.write([question])) ?? [];
+  if (written === undefined) return void (await subscription.return());
+  for await (const event of subscription) {
+    if (event.kind === 'reset' || (event.kind === 'future' && event.revision >= written.revision)) return;
+    if (event.kind === 'caught_up' && event.position.revision >= written.revision)
+      throw new Error(`a new subscription has missed its own client's write at revision ${written.revision}`);
+  }
 };
 
 const isSameVersion = (one: Future | undefined, other: Future): boolean =>

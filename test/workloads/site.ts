@@ -1,7 +1,7 @@
 /** The programs of a small site: a registry of services, settings that change in batches, flags, locks, and all their readers. */
 import { deleteOperation, touchOperation, type Client, type Operation } from '../../src/client/index.ts';
 import type { Rule } from '../history/index.ts';
-import { followMirror, followSubscription, type Follower } from './followers.ts';
+import { followMirror, followSubscription, listenThenAsk, type Follower } from './followers.ts';
 import { Recorder, type Stage } from './recorder.ts';
 import { Registry, type RegistryOptions } from './registry.ts';
 import { RelayRecorder, type RelayPort } from './relay-recorder.ts';
@@ -74,7 +74,7 @@ export class Site {
   readonly #options: SiteOptions;
   readonly #writer: Recorder;
   readonly #registry: Registry;
-  readonly #keys: Readonly<Record<'services' | 'settings' | 'flags' | 'address' | 'primary', string>>;
+  readonly #keys: Readonly<Record<'services' | 'settings' | 'flags' | 'address' | 'question' | 'primary', string>>;
   /** The programs that finish by themselves when the run is over. */
   readonly #running = new Set<Promise<unknown>>();
   #clients = firstId;
@@ -96,6 +96,7 @@ export class Site {
       settings: `${shared}/settings`,
       flags: `${shared}/flags`,
       address: `${shared}/address`,
+      question: `${shared}/question`,
       primary: `${own}/primary`,
     };
     this.#registry = new Registry(this.#writer, this.#keys.services, options);
@@ -150,6 +151,7 @@ export class Site {
       ]);
     });
     this.#repeat(3000, () => writer.write([this.#replacement(this.#keys.address)]));
+    this.#repeat(500, () => listenThenAsk(writer, this.#replacement(this.#keys.question)));
   }
 
   #startReaders(): void {

@@ -18,6 +18,13 @@ const faults: readonly Mutation[] = [
     needs: ['hasCalm'],
   },
   {
+    name: 'write-overtakes-subscription',
+    rule: "A subscription with from: 'new' delivers its client's next write.",
+    file: 'client/outbox.ts',
+    find: 'if (this.barriers.holds(pending)) return bytesLeft;',
+    replace: '',
+  },
+  {
     name: 'busy-key-overtakes-itself',
     rule: 'A key that changes all the time reaches a slow reader.',
     file: 'client/change-buffer.ts',
