@@ -229,6 +229,8 @@ export function contentBytes(content: RequestContent): number {
       return (
         utf8BytesPerUnitMax * requestBytesWith([content.name, ...Object.entries(content.extensions).flat()])
       );
+    case 'clock':
+      return requestBytesWith([content.session ?? '']);
     case 'member_add':
       return requestBytesWith([content.name, content.peersAddress, content.agentsUrl]);
     case 'write':

@@ -140,7 +140,7 @@ function addBody(message: RequestMessage, body: RequestBody): void {
       message.authenticate = { token: body.token };
       break;
     case 'clock':
-      message.clock = {};
+      message.clock = body.session === undefined ? {} : { sessionId: Buffer.from(body.session, 'hex') };
       break;
     case 'status':
       message.status = {};
@@ -284,7 +284,7 @@ const bodyReaders: BodyReaders = {
   openSession: openSessionFromMessage,
   closeSession: () => ({ kind: 'close_session' }),
   waits: waitsFromMessage,
-  clock: () => ({ kind: 'clock' }),
+  clock: ({ sessionId }) => ({ kind: 'clock', ...(isFieldSet(sessionId) && { session: sessionOf(sessionId) }) }),
   status: () => ({ kind: 'status' }),
   memberList: () => ({ kind: 'member_list' }),
   memberAdd: memberAddFromMessage,
@@ -379,13 +379,14 @@ function listFromMessage(message: messages.agent.List.$Properties): RequestBody 
   };
 }
 
+/** `requestProblem` refuses the empty id later. */
+const sessionOf = (bytes: Uint8Array | null | undefined): string =>
+  bytes?.length === limits.sessionIdBytes ? Buffer.from(bytes).toString('hex') : '';
+
 function openSessionFromMessage(message: messages.agent.OpenSession.$Properties): RequestBody {
-  const bytes = message.sessionId;
-  const hasValidLength = bytes?.length === limits.sessionIdBytes;
   return {
     kind: 'open_session',
-    // `requestProblem` refuses the empty id later.
-    session: hasValidLength ? Buffer.from(bytes).toString('hex') : '',
+    session: sessionOf(message.sessionId),
     graceMs: receivedNumber(message.graceMs, 'open_session.grace_ms'),
     resume: message.resume ?? false,
   };

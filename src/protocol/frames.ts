@@ -66,7 +66,8 @@ export type RequestBody =
   | { readonly kind: 'cancel'; readonly request: number }
   /** A newer token of the same principal. */
   | { readonly kind: 'authenticate'; readonly token: string }
-  | { readonly kind: 'clock' }
+  /** With `session`, the answer also tells whether that session has a connection. */
+  | { readonly kind: 'clock'; readonly session?: string }
   | { readonly kind: 'status' }
   | { readonly kind: 'member_list' }
   | {
@@ -344,6 +345,8 @@ export type AnswerBody =
       readonly clusterTimeMs: number;
       readonly revision?: number;
       readonly restoreFloor?: number;
+      /** Absent unless the request has named a session that exists, and whose principal has the caller's name. */
+      readonly sessionConnected?: boolean;
     }
   /** `reset`: the server cannot continue from the requested position, and sends the present state first. */
   | {

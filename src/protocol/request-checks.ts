@@ -90,6 +90,10 @@ function bodyProblem(body: RequestBody): Failure | undefined {
       return waitsProblem(body.pattern, body.after, body.limit);
     case 'subscribe':
       return subscribeProblem(body.patterns, body.start);
+    case 'clock':
+      return body.session === undefined || sessionPattern.test(body.session)
+        ? undefined
+        : invalid(`clock.session_id is not ${limits.sessionIdBytes} bytes: pass a session's id, or omit it`);
     case 'cancel':
       return isRequestId(body.request)
         ? undefined

@@ -167,6 +167,7 @@ export function answerToMessage({ id, body }: Answer): AnswerMessage {
         clusterTimeMs: numberToSend(body.clusterTimeMs),
         ...(body.restoreFloor !== undefined && { restoreFloor: numberToSend(body.restoreFloor) }),
         ...(body.revision !== undefined && { revision: numberToSend(body.revision) }),
+        ...(body.sessionConnected !== undefined && { sessionConnected: body.sessionConnected }),
       };
       break;
     case 'subscribed':
@@ -337,13 +338,14 @@ const bodyReaders: BodyReaders = {
       ...(isFieldSet(visibility) && visibility !== '' && { visibility }),
     };
   },
-  clock: ({ clusterTimeMs, revision, restoreFloor }) => ({
+  clock: ({ clusterTimeMs, revision, restoreFloor, sessionConnected }) => ({
     kind: 'clock',
     clusterTimeMs: receivedNumber(clusterTimeMs, 'answer.clock.cluster_time_ms'),
     ...(isFieldSet(revision) && { revision: receivedNumber(revision, 'answer.clock.revision') }),
     ...(isFieldSet(restoreFloor) && {
       restoreFloor: receivedNumber(restoreFloor, 'answer.clock.restore_floor'),
     }),
+    ...(isFieldSet(sessionConnected) && { sessionConnected }),
   }),
   waits: (message) => ({ kind: 'waits', page: waitsPageFromMessage(message) }),
   status: (message) => ({ kind: 'status', status: statusFromMessage(message) }),

@@ -238,6 +238,7 @@ const requestBody: fc.Arbitrary<RequestBody> = fc.oneof(
   }),
   plain({ kind: fc.constant('cancel' as const), request: identifier }),
   plain({ kind: fc.constantFrom('clock' as const, 'status' as const) }),
+  plain({ kind: fc.constant('clock' as const), session: fc.stringMatching(/^[0-9a-f]{32}$/) }),
   plain({ kind: fc.constant('member_list' as const) }),
   record(
     { kind: fc.constant('member_add' as const), name: memberName, peersAddress, agentsUrl },
@@ -447,6 +448,7 @@ const answerBody: fc.Arbitrary<AnswerBody> = fc.oneof(
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, revision: number }),
   plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, restoreFloor: number }),
+  plain({ kind: fc.constant('clock' as const), clusterTimeMs: number, sessionConnected: fc.boolean() }),
   record(
     { kind: fc.constant('subscribed' as const), position, reset: fc.boolean() },
     { visibility: fc.string({ minLength: 1 }) },

@@ -60,8 +60,10 @@ type ReadRequest =
   | (RequestOf<'list' | 'await'> & { readonly within?: string })
   /** `within` has one element for each pattern, as for `list`. '' means that all keys may be searched. */
   | (RequestOf<'subscribe'> & { readonly within?: readonly string[] })
+  /** `principal` is set if the request asks about a session. */
+  | (RequestOf<'clock'> & { readonly principal?: string })
   /** All other reads, except those about rights, which the gateway answers itself. */
-  | Exclude<RequestWith<'read'>, RequestOf<'list' | 'await' | 'rights' | 'rights_of'>>;
+  | Exclude<RequestWith<'read'>, RequestOf<'list' | 'await' | 'clock' | 'rights' | 'rights_of'>>;
 
 type AdminRequest =
   /** Instructions to servers that need no log entry: transfer leadership, drain, rebalance. */

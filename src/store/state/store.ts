@@ -392,6 +392,16 @@ export class Store {
     return session?.expiresAtMs === atMs ? atMs - session.graceMs : undefined;
   }
 
+  /**
+   * Undefined unless the session exists, and its principal has the name of `principal`, in any realm. Anyone who has read the id of an ended
+   * session can open a session with it.
+   */
+  isSessionAttached(sessionId: string, principal: string): boolean | undefined {
+    const session = this.#tables.sessions.find(sessionId);
+    const name = principal.slice(principal.indexOf(':'));
+    return session?.principal.slice(session.principal.indexOf(':')) === name ? isAttached(session) : undefined;
+  }
+
   hasSessionsAt(member: number): boolean {
     return this.#tables.sessions.attachedTo(member).length > 0;
   }

@@ -352,7 +352,7 @@ export class Requests {
       default:
         if (hasEffect(body, 'read')) {
           this.#inFlight.beginRead(id, body);
-          return { ...common, ...body };
+          return { ...common, ...body, ...('session' in body && { principal: this.#principal }) };
         }
         return this.#clusterRequest(common, body);
     }

@@ -114,14 +114,18 @@ export class LocalReads {
       case 'write':
         this.#owner.stateIsCurrent(inFlight, request);
         return;
-      case 'clock':
+      case 'clock': {
+        const { session, principal = '' } = request;
+        const sessionConnected = session === undefined ? undefined : store.isSessionAttached(session, principal);
         this.#owner.answer(inFlight, {
           kind: 'clock',
           clusterTimeMs: clusterMs,
           revision: store.revision,
           ...(store.restoreFloor > 0 && { restoreFloor: store.restoreFloor }),
+          ...(sessionConnected !== undefined && { sessionConnected }),
         });
         return;
+      }
       case 'status':
         this.#owner.answer(inFlight, { kind: 'status', status: this.#options.clusterStatus() });
         return;
