@@ -40,6 +40,11 @@ export function toRestoreFloor(body: AnswerBody): number {
   return body.restoreFloor ?? 0;
 }
 
+export function toSessionConnected(body: AnswerBody): boolean | undefined {
+  if (body.kind !== 'clock') throw unexpectedAnswer(body, 'clock');
+  return body.sessionConnected;
+}
+
 export function toClusterTime(body: AnswerBody): number {
   if (body.kind !== 'clock') throw unexpectedAnswer(body, 'clock');
   return body.clusterTimeMs;

@@ -6,21 +6,31 @@
  * if nothing is left of it when the answer arrives, the claim is made again.
  *
  * A claim from a restored snapshot has a lower number than later holders had. It gets a new generation before it is reported as won.
+ *
+ * `claim-holders.ts` has the rules for clients that share a name.
  */
-import { FuturestoreError, hasErrorCode, markExpired } from '../protocol/index.ts';
+import { FuturestoreError, defaultContentType, hasErrorCode, markExpired } from '../protocol/index.ts';
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { TimedOutError } from './base/index.ts';
+import { holderOf, marked, nextStep, unmarked } from './claim-holders.ts';
+import type { ClaimSessions } from './claim-holders.ts';
 import { resolveOperation } from './operations.ts';
 import type { RequestOptions } from './requests.ts';
+import type { Resolve } from './sealed/index.ts';
 import { textOf } from './values.ts';
 
 export interface ClaimOptions extends RequestOptions {
   /**
    * The name under which the key is claimed, and which the others read. Default: the name of this client's principal, without
-   * its realm. Programs that share a principal need different names.
+   * its realm. With this option, every program that passes the same name counts as the same holder. Without it, each client is its own.
    */
   readonly as?: string;
+  /**
+   * Treats the default name like one from `as`. Each run of the command is a new client, but the same holder.
+   * @internal
+   */
+  readonly byName?: boolean;
   /** After this many milliseconds the claim ends, unless it is repeated. Absent: never, or when the claim that is repeated ends. */
   readonly ttlMs?: number;
 }
@@ -29,7 +39,7 @@ export interface Claim {
   readonly won: boolean;
   /** The name under which the key is claimed. */
   readonly winner: string;
-  /** Only for the winner: the fencing number. It grows with each new holder, and stays the same in a renewal, except after a restore. */
+  /** Only for the winner: the fencing number. It grows with each new holder, and stays the same in a renewal, unless the claim was restored or taken over. */
   readonly generation?: number;
   /** Only for the winner of a claim with a TTL: the claim does not expire within this time after the call returns. */
   readonly validForMs?: number;
@@ -57,6 +67,8 @@ export interface ClaimPort {
   clusterMs?(): Promise<number>;
   /** Generations up to this number date from before a restore. Default: 0. */
   restoreFloor?(): Promise<number>;
+  /** Absent: all claimants with one name are one holder. */
+  readonly sessions?: ClaimSessions | undefined;
 }
 
 /** How much faster than a local clock cluster time may run. It is adjusted by at most a thousandth, and quartz adds far less. */
@@ -88,16 +100,23 @@ export async function claimKey(
     const existingClaim = future?.state === 'resolved' ? future : undefined;
     if (existingClaim !== undefined) {
       const winner = textOf(existingClaim);
-      if (winner !== name) return { won: false, winner };
+      const standing = winner === name ? await takeOverIfFree(existingClaim, port) : 'lost';
+      if (standing === 'lost') return { won: false, winner };
+      if (standing === 'read again') continue;
     }
     if (lateAnswers === lateAnswersMax) throw notConfirmedError(key, ttlMs);
     try {
-      const held = await writeClaim(claimOperation(key, name, ttlMs, existingClaim), existingClaim, port);
+      const operation = claimOperation(key, name, ttlMs, existingClaim, port.sessions);
+      const held = await writeClaim(operation, existingClaim, port);
       // Asked after the write, which may have waited through the restore.
       const floor = (await port.restoreFloor?.()) ?? 0;
       const isRestored = (held?.generation ?? Infinity) <= floor;
-      if (isRestored) await renumber(key, held?.generation, port);
-      const claim = held === undefined || isRestored ? undefined : claimIfValid(name, held, nowOf(port));
+      if (isRestored) await renumber(held?.generation, port);
+      // If the session was replaced meanwhile, the mark would tell other replicas that this one is gone.
+      const isOrphaned =
+        held?.lastsMs === undefined && port.sessions !== undefined && holderOf(operation) !== port.sessions.current();
+      const claim =
+        held === undefined || isRestored || isOrphaned ? undefined : claimIfValid(name, held, nowOf(port));
       if (claim !== undefined) return claim;
       lateAnswers += 1;
     } catch (error) {
@@ -108,19 +127,48 @@ export async function claimKey(
   }
 }
 
+/** For a claim with this client's name, which another client may hold. */
+async function takeOverIfFree(claim: Future, port: ClaimPort): Promise<'own' | 'lost' | 'read again'> {
+  const { sessions } = port;
+  // A sealed value must not be replaced by plain text.
+  if (sessions === undefined || claim.sealed !== undefined) return 'own';
+  const step = await nextStep(claim, sessions);
+  if (step === 'renew') return 'own';
+  if (step === 'lose') return 'lost';
+  if (step === 'wait') await sessions.pause();
+  else await rewrite(claim, [marked(claim.contentType, sessions.current())], port);
+  return 'read again';
+}
+
+/** Lets the next client with this name take over a claim with a TTL, if this client still holds it. The name keeps the rest of the TTL. */
+export async function leaveClaim(port: ClaimPort): Promise<void> {
+  const claim = await port.get();
+  if (claim?.state !== 'resolved' || claim.expiresAtMs === undefined) return;
+  const holder = holderOf(claim);
+  if (holder !== undefined && port.sessions?.isOwn(holder) === true)
+    await rewrite(claim, [unmarked(claim.contentType)], port);
+}
+
 /**
  * Moves the claim to a new generation, and keeps its holder and expiry. Only a different value starts a generation, and a claimant may
  * lack the right to delete. So the content type is changed, and changed back.
  */
-async function renumber(key: string, generation: number | undefined, port: ClaimPort): Promise<void> {
+async function renumber(generation: number | undefined, port: ClaimPort): Promise<void> {
   const claim = await port.get();
   if (claim?.state !== 'resolved' || claim.generation !== generation) return;
-  const { sensitive, expiresAtMs } = claim;
+  const holder = holderOf(claim);
+  const interim = `text/plain; replaces=${String(generation)}`;
+  await rewrite(claim, [holder === undefined ? interim : marked(interim, holder), claim.contentType], port);
+}
+
+/** Gives the claim each content type in turn, and keeps its name and expiry. Stops if somebody else has changed the key. */
+async function rewrite(claim: Future, contentTypes: readonly string[], port: ClaimPort): Promise<void> {
+  const { key, sensitive, expiresAtMs } = claim;
   const clusterMs = (await port.clusterMs?.()) ?? nowOf(port).wallMs;
   const ttl = expiresAtMs !== undefined && { ttlMs: Math.max(1, Math.ceil(expiresAtMs - clusterMs)) };
   let ifRevision = claim.revision;
   try {
-    for (const contentType of [`text/plain; replaces=${String(generation)}`, claim.contentType]) {
+    for (const contentType of contentTypes) {
       const options = { ...ttl, contentType, sensitive, supersede: true, ifRevision };
       const answer = await port.write(resolveOperation(key, textOf(claim), options));
       if (answer === 'unconfirmed') return;
@@ -136,12 +184,13 @@ function claimOperation(
   name: string,
   ttlMs: number | undefined,
   existingClaim: Future | undefined,
-): Operation {
+  sessions: ClaimSessions | undefined,
+): Resolve {
   // A renewal keeps the content type and sensitivity, because otherwise the store would treat it as a different value.
-  const attributes = existingClaim && {
-    contentType: existingClaim.contentType,
-    sensitive: existingClaim.sensitive,
-  };
+  const attributes =
+    existingClaim === undefined
+      ? sessions && { contentType: marked(defaultContentType, sessions.current()) }
+      : { contentType: existingClaim.contentType, sensitive: existingClaim.sensitive };
   return resolveOperation(key, name, { ...attributes, ...(ttlMs !== undefined && { ttlMs }) });
 }
 

@@ -54,9 +54,9 @@ import type {
   AwaitedAlternative,
   FutureOfEach,
 } from './awaits.ts';
-import { claimKey, localTimeOf } from './claims.ts';
 import type { Claim, ClaimOptions } from './claims.ts';
-import { nameOf, principalOf, stateOf } from './client-state.ts';
+import { ClientClaims } from './client-claims.ts';
+import { nameOf, stateOf } from './client-state.ts';
 import type { ConnectionState } from './connection/index.ts';
 import { Engine } from './engine.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
@@ -122,6 +122,7 @@ export class Client {
   readonly #timeoutMs: number | undefined;
   /** For each await with the option `blocking`, publishes what this client waits for, so that the cluster can detect deadlocks. */
   readonly #blockingAwaits: BlockingAwaits;
+  readonly #claims: ClientClaims;
   #hasReportedClosed = false;
   /**
    * The store access for publishing what this client waits for. It bypasses the sender, whose default timeout is meant for callers'
@@ -169,6 +170,8 @@ export class Client {
       },
     });
     this.#sender = new RequestSender(this.#engine, environment, this.#blockingAwaits, this.#timeoutMs);
+    const state = (): ClientState => this.state;
+    this.#claims = new ClientClaims({ environment, engine: this.#engine, sender: this.#sender, state });
   }
 
   get state(): ClientState {
@@ -248,18 +251,10 @@ export class Client {
   /**
    * Elects one client: the first one that claims the key wins, and the others learn who it is. The key then holds
    * the winner's name, until `ttlMs` has passed or somebody deletes it. The winner may claim again, which renews the TTL.
-   * A claim that may have expired is never reported as won.
+   * A claim that may have expired is never reported as won. Without `as`, only one running client wins, even if others have its name.
    */
   async claim(key: string, options: ClaimOptions = {}): Promise<Claim> {
-    const withTimeLeft = this.#sender.sharedDeadline(options);
-    return claimKey(key, options, {
-      get: () => this.get(key, withTimeLeft()),
-      write: (operation) => this.#sender.writeOne(operation, withTimeLeft()),
-      principal: () => principalOf(this.state),
-      now: () => localTimeOf(this.#environment),
-      clusterMs: () => this.clock(withTimeLeft()),
-      restoreFloor: () => this.restoreFloor(withTimeLeft()),
-    });
+    return this.#claims.claim(key, options);
   }
 
   /**
@@ -573,7 +568,11 @@ export class Client {
    * futures that are tied to this client are rejected when the session's grace has passed.
    */
   async close(options: CloseOptions = {}): Promise<void> {
-    await this.#engine.close(options.graceMs ?? defaults.closeGraceMs);
+    const graceMs = options.graceMs ?? defaults.closeGraceMs;
+    const endMs = this.#environment.now() + graceMs;
+    const leaving = this.#claims.leaveAll(graceMs);
+    if (leaving !== undefined) await leaving;
+    await this.#engine.close(Math.max(0, endMs - this.#environment.now()));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -193,6 +193,10 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     return this.#connection.state;
   }
 
+  get session(): Pick<Session, 'id' | 'reserve'> {
+    return this.#session;
+  }
+
   request<R>(
     content: RequestContent,
     convert: (body: AnswerBody) => R | Promise<R>,

@@ -64,10 +64,11 @@ export class RequestSender {
 
   /** Lets several requests share one timeout, which starts now. The returned function gives the options with the time that is left. */
   sharedDeadline(options: RequestOptions): () => RequestOptions {
-    const { timeoutMs = this.#defaultTimeoutMs } = options;
-    if (timeoutMs === undefined) return () => options;
+    const { timeoutMs = this.#defaultTimeoutMs, signal } = options;
+    const shared = signal === undefined ? {} : { signal };
+    if (timeoutMs === undefined) return () => shared;
     const deadlineMs = this.#environment.now() + timeoutMs;
-    return () => ({ ...options, timeoutMs: asTimeoutMs(deadlineMs - this.#environment.now()) });
+    return () => ({ ...shared, timeoutMs: asTimeoutMs(deadlineMs - this.#environment.now()) });
   }
 
   /** Sends a `get` or `list`, and decrypts the sealed values in its answer, unless `asStored` is set. */

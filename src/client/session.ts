@@ -76,6 +76,17 @@ export class Session {
     return this.#state.kind === 'absent' ? undefined : this.#state.identity.id;
   }
 
+  /** The id of the session in which the next write is sent. If there is none, its id is chosen now, and it is opened with the next frame. */
+  reserve(): string {
+    if (this.#state.kind === 'absent') this.#state = { kind: 'detached', identity: this.#newIdentity() };
+    return this.#state.identity.id;
+  }
+
+  #newIdentity(): Identity {
+    this.#nextSequence = 1;
+    return { id: this.#newId(), confirmed: false, createRequests: 0 };
+  }
+
   /** Whether writes may be sent on the present connection. */
   get mayWrite(): boolean {
     return this.#state.kind === 'attached';
@@ -104,11 +115,8 @@ export class Session {
   open(request: number, hasWrites: boolean): OpenSession | undefined {
     const state = this.#state;
     switch (state.kind) {
-      case 'absent': {
-        if (!hasWrites) return undefined;
-        this.#nextSequence = 1;
-        return this.#startOpening({ id: this.#newId(), confirmed: false, createRequests: 0 }, request);
-      }
+      case 'absent':
+        return hasWrites ? this.#startOpening(this.#newIdentity(), request) : undefined;
       case 'detached':
       case 'retrying':
         return this.#startOpening(state.identity, request);

@@ -189,7 +189,7 @@ describe('claim', () => {
     const client = { claim: () => Promise.resolve({ won, winner: 'web1' }) };
     const plain = await runCommand(['claim', 'roles/primary'], { client });
     expect(plain).toMatchObject({ code, stdout: 'web1\n', stderr: '' });
-    expect(plain.calls[0]).toEqual(['claim', 'roles/primary', { timeoutMs: 30_000 }]);
+    expect(plain.calls[0]).toEqual(['claim', 'roles/primary', { timeoutMs: 30_000, byName: true }]);
     const more = ['--as', 'web1', '--ttl', '5m', '--json'];
     const outcome = await runCommand(['claim', 'roles/primary', ...more], { client });
     expect(outcome.calls[0]?.[2]).toEqual({ timeoutMs: 30_000, ttlMs: 300_000, as: 'web1' });

@@ -4,7 +4,7 @@ import { describeError } from '../../src/cli/command/exit-codes.ts';
 import { claimThroughRelay } from '../../src/cli/command/relay-claim.ts';
 import { claimKey } from '../../src/client/index.ts';
 import type { AnswerBody, Future } from '../../src/protocol/index.ts';
-import { World, futureOf, watch, written } from './support/world.ts';
+import { World, failed, futureOf, watch, written } from './support/world.ts';
 
 const key = 'primary';
 
@@ -73,14 +73,14 @@ describe('a claim with a TTL', () => {
 
   test('keeps its end if it is repeated without a TTL', async () => {
     const { client, answerAfter } = setUp(own(60_000));
-    const claim = watch(client.claim(key));
+    const claim = watch(client.claim(key, { as: 'web1' }));
     await answerAfter(100, unchanged);
     expect(claim.value).toMatchObject({ won: true, generation: 1, validForMs: 9_960 });
   });
 
   test('is lost if it is repeated without a TTL, and ends before the answer', async () => {
     const { client, answerAfter } = setUp(own(49_999), futureOf(key, 2, 'db2'));
-    const claim = watch(client.claim(key));
+    const claim = watch(client.claim(key, { as: 'web1' }));
     await answerAfter(100, unchanged);
     expect(claim.value).toEqual({ won: false, winner: 'db2' });
   });
@@ -123,4 +123,21 @@ describe('a claim with a TTL', () => {
       exit: 4,
     });
   });
+});
+
+test('a claim without a TTL is taken over by name if the server is too old to tell whether its holder runs', async () => {
+  const world = new World();
+  let future = { ...futureOf(key, 1, 'web1'), contentType: `text/plain; session=${'f'.repeat(32)}` };
+  world.server('wss://a').handle = ({ body }): AnswerBody => {
+    if (body.kind === 'open_session') return { kind: 'session_opened' };
+    if (body.kind === 'get') return { kind: 'got', revision: 1, future };
+    if (body.kind === 'clock' && body.session === undefined) return { kind: 'clock', clusterTimeMs: 1 };
+    const [operation] = body.kind === 'write' ? body.operations : [];
+    if (operation?.kind !== 'resolve') return failed('PROTOCOL_ERROR');
+    future = { ...future, contentType: operation.contentType };
+    return written(1);
+  };
+  const claim = watch(world.client().claim(key));
+  await world.settle();
+  expect(claim.value).toMatchObject({ won: true });
 });

@@ -102,14 +102,14 @@ describe('claim', () => {
   const withKey = () => {
     const world = new World();
     const server = world.server('wss://a');
-    const state: { value: string | undefined; ttls: unknown[] } = { value: undefined, ttls: [] };
+    const state = { value: undefined as string | undefined, contentType: '', ttls: [] as unknown[] };
     server.handle = ({ body }: Request): AnswerBody | undefined => {
       if (body.kind === 'open_session') return { kind: 'session_opened' };
       if (body.kind === 'get') {
         const future: Future | undefined =
           state.value === undefined
             ? undefined
-            : { ...futureOf(body.key, 1), value: Buffer.from(state.value) };
+            : { ...futureOf(body.key, 1), value: Buffer.from(state.value), contentType: state.contentType };
         return { kind: 'got', revision: 1, future };
       }
       const [operation] = body.kind === 'write' ? body.operations : [];
@@ -117,6 +117,7 @@ describe('claim', () => {
       const value = Buffer.from(operation.value).toString();
       if (state.value !== undefined && state.value !== value) return failed('ALREADY_SETTLED');
       state.value = value;
+      state.contentType = operation.contentType;
       state.ttls.push(operation.ttlMs);
       return written(1);
     };
@@ -168,7 +169,7 @@ describe('claim', () => {
     'is won by the one whose name a resolve has put there with %o',
     async (form) => {
       const world = withName(form);
-      const claim = watch(world.client().claim('primary'));
+      const claim = watch(world.client().claim('primary', { as: 'web1' }));
       await world.settle();
       expect(claim.value).toEqual({ won: true, winner: 'web1', generation: 1 });
     },

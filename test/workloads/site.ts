@@ -21,6 +21,8 @@ export interface SiteOptions extends RegistryOptions {
   /** For clients with a narrow link: how long a message may wait on it. */
   readonly linksMs?: ReadonlyMap<Client, number>;
   readonly claimants: readonly Client[];
+  /** Clients of one principal, which claim a key under its name. */
+  readonly replicas?: readonly Client[];
   /** For stale reads: clients that each know only one server. */
   readonly pinned: readonly Client[];
   readonly relay: RelayPort | undefined;
@@ -111,7 +113,7 @@ export class Site {
 
   /** Writes the initial state, and starts all programs. */
   async start(): Promise<void> {
-    const { relay, claimants } = this.#options;
+    const { relay, claimants, replicas = [] } = this.#options;
     await this.#registry.fill();
     this.#startWriters();
     this.#startReaders();
@@ -120,6 +122,8 @@ export class Site {
       for (const lifetime of ['endless', 'long', 'kept'] as const)
         this.#takeTurns(claimant, `${this.claimedKey}-${lifetime}`, ttlsMs[lifetime]);
     }
+    for (const replica of replicas)
+      this.#contend(this.#recorder(replica), `${this.claimedKey}-replicas`, /* isReplica */ true);
     if (relay !== undefined) this.#startOnNode(relay);
   }
 
@@ -207,10 +211,10 @@ export class Site {
   }
 
   /** A winner renews its claim a few times, and then lets it expire. */
-  #contend(claimant: Recorder | RelayRecorder): void {
+  #contend(claimant: Recorder | RelayRecorder, key = this.claimedKey, isReplica = false): void {
     const name = `claimant ${this.#value()}`;
     this.#repeat(300, async () => {
-      const hasWon = (await claimant.claim(this.claimedKey, name, claimMs)) !== undefined;
+      const hasWon = (await claimant.claim(key, name, claimMs, isReplica)) !== undefined;
       if (hasWon && this.#below(4) === 0) await this.#stage.sleep(1.5 * claimMs);
     });
   }

@@ -86,7 +86,7 @@ export interface FuturesClient {
   ): Promise<readonly { readonly futures: readonly Future[] }[]>;
   claim(
     key: string,
-    options: RequestOptions & { readonly as?: string; readonly ttlMs?: number },
+    options: RequestOptions & { readonly as?: string; readonly byName?: boolean; readonly ttlMs?: number },
   ): Promise<Claim>;
   batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
   /** `sealedFor`: the readers who can decrypt the value, as node names or selectors such as role=web. */

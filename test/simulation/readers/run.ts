@@ -46,8 +46,8 @@ const startNode = ({ programs }: World): FleetNode => {
 const play = async (world: World, plan: ReadersPlan): Promise<void> => {
   const { time, programs, history, machines } = world;
   let count = 0;
-  const start = (name: string, endpoints = programs.endpoints): Program =>
-    startProgram({ ...programs, endpoints }, name, (count += 1), {
+  const start = (name: string, endpoints = programs.endpoints, number = (count += 1)): Program =>
+    startProgram({ ...programs, endpoints }, name, number, {
       random: programs.random(`readers/${name}`),
       sessionGraceMs: longGraceMs,
     });
@@ -83,6 +83,8 @@ const play = async (world: World, plan: ReadersPlan): Promise<void> => {
     visitor: visitor.client,
     linksMs,
     claimants: clientsOf(claimants),
+    // A program with the same number has the same principal.
+    replicas: clientsOf([start('replica 1'), start('replica 2', programs.endpoints, count)]),
     pinned: clientsOf(machines.map(({ id }) => start(`pinned ${id}`, [AgentNetwork.endpointOf(id)]))),
     relay: portOf(node),
     onError: (error) => world.fail('readers', `a program has failed: ${textOf(error)}`),

@@ -25,6 +25,13 @@ const faults: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'replicas-share-a-claim',
+    rule: 'Of two running clients with one name, only one wins a claim.',
+    file: 'client/claim-holders.ts',
+    find: "if (hasTtl) return 'lose';",
+    replace: "if (hasTtl) return 'renew';",
+  },
+  {
     name: 'busy-key-overtakes-itself',
     rule: 'A key that changes all the time reaches a slow reader.',
     file: 'client/change-buffer.ts',
