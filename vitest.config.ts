@@ -40,14 +40,15 @@ const server = { deps: { external: [/\/build\/shipped\//] } };
 const workers = availableParallelism() + 1;
 
 const watchdog = 'test/support/watchdog.ts';
-const setupFiles = [watchdog, 'test/support/leave-nothing-behind.ts'];
+const knownOptions = 'test/support/only-known-options.ts';
+const setupFiles = [watchdog, knownOptions, 'test/support/leave-nothing-behind.ts'];
 
 const ofModules = {
   ...hung.modules,
   expect,
   experimental,
   server,
-  setupFiles: [watchdog, 'test/support/seeded-properties.ts'],
+  setupFiles: [watchdog, knownOptions, 'test/support/seeded-properties.ts'],
   // The files of a worker share its modules: loading these again for each file took as long as the tests.
   isolate: false,
   restoreMocks: true,

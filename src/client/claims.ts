@@ -114,7 +114,9 @@ export async function claimKey(
       if (isRestored) await renumber(held?.generation, port);
       // If the session was replaced meanwhile, the mark would tell other replicas that this one is gone.
       const isOrphaned =
-        held?.lastsMs === undefined && port.sessions !== undefined && holderOf(operation) !== port.sessions.current();
+        held?.lastsMs === undefined &&
+        port.sessions !== undefined &&
+        holderOf(operation) !== port.sessions.current();
       const claim =
         held === undefined || isRestored || isOrphaned ? undefined : claimIfValid(name, held, nowOf(port));
       if (claim !== undefined) return claim;

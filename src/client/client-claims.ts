@@ -93,7 +93,8 @@ export class ClientClaims {
       principal: () => principalOf(state()),
       now: () => localTimeOf(environment),
       clusterMs: () => sender.request({ kind: 'clock' }, toClusterTime, options()),
-      restoreFloor: () => restoreFloorOf(state(), () => sender.request({ kind: 'clock' }, toRestoreFloor, options())),
+      restoreFloor: () =>
+        restoreFloorOf(state(), () => sender.request({ kind: 'clock' }, toRestoreFloor, options())),
       sessions: {
         current: () => {
           const session = engine.session.reserve();
@@ -102,11 +103,13 @@ export class ClientClaims {
         },
         isOwn: (session) => session === engine.session.id || this.#sessions.has(session),
         isConnected: (session) =>
-          sender.request({ kind: 'clock', session }, toSessionConnected, options()).catch((error: unknown) => {
-            // An older server cannot tell. The name alone then decides, as for its own clients, or a crash would block the key for ever.
-            if (hasErrorCode(error, 'PROTOCOL_ERROR')) return undefined;
-            throw error;
-          }),
+          sender
+            .request({ kind: 'clock', session }, toSessionConnected, options())
+            .catch((error: unknown) => {
+              // An older server cannot tell. The name alone then decides, as for its own clients, or a crash would block the key for ever.
+              if (hasErrorCode(error, 'PROTOCOL_ERROR')) return undefined;
+              throw error;
+            }),
         pause: async () => {
           onPause?.();
           if (this.#leaving !== undefined) throw clientClosed();

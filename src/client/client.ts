@@ -18,6 +18,7 @@ import type {
   WaitsPage,
   WriteResult,
 } from '../protocol/index.ts';
+import { checkArguments, checkMethods } from './argument-checks.ts';
 import { announceWait } from './announced-wait.ts';
 import type { AnnouncedWait, AnnouncingClient } from './announced-wait.ts';
 import { reconnectBackoff } from './connection/index.ts';
@@ -61,18 +62,11 @@ import type { ConnectionState } from './connection/index.ts';
 import { Engine } from './engine.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
 import { Mirror } from './mirror.ts';
-import { warnOfMisnamedOptions } from './misnamed-options.ts';
-import {
-  BatchBuilder,
-  declareOperation,
-  deleteOperation,
-  rejectOperation,
-  resolveOperation,
-  touchOperation,
-} from './operations.ts';
+import { BatchBuilder, toDeclare, toDelete, toReject, toResolve, toTouch, withReason } from './operations.ts';
 import type {
   ConditionOptions,
   DeclareOptions,
+  Reason,
   RejectOptions,
   ResolveOptions,
   SealOptions,
@@ -100,15 +94,12 @@ import type {
   CloseOptions,
 } from './options.ts';
 import { restoreFloorOf } from './restore-floor.ts';
-import type { Resolve, SealedResult, SealPort } from './sealed/index.ts';
+import { sealPortOf, type SealedWriteOptions } from './seal-port.ts';
+import type { Resolve, SealedResult } from './sealed/index.ts';
+import { clientSignatures, connectSignature } from './signatures.ts';
 import { readSnapshotParts, toSnapshotPart } from './snapshot.ts';
 import type { Stream, StreamAcceptor, StreamRequest } from './streams/types.ts';
 import type { Subscription } from './subscription.ts';
-
-interface SealedWriteOptions extends RequestOptions {
-  /** Replaces the client's own write. A relay uses it to send all writes through its queue. */
-  readonly write?: SealPort['write'];
-}
 
 const defaults = { sessionGraceMs: 60_000, connectTimeoutMs: 10_000, closeGraceMs: 2_000 };
 
@@ -137,6 +128,7 @@ export class Client {
   };
 
   constructor(options: ClientOptions, environment: ClientEnvironment) {
+    checkArguments('connect', connectSignature, [options]);
     const { name = 'futurestore-client', onStateChange, logger } = options;
     const {
       sessionGraceMs = defaults.sessionGraceMs,
@@ -289,11 +281,11 @@ export class Client {
     value: Value,
     options: ResolveOptions & SealOptions & RequestOptions = {},
   ): Promise<OperationResult & Partial<SealedResult>> {
-    if (options.sealedFor === undefined)
-      return this.#sender.writeOne(resolveOperation(key, value, options), options);
-    const { sealedFor, ...others } = options;
-    const operation = resolveOperation(key, value, others);
-    return this.resolveSealed(operation, typeof sealedFor === 'string' ? [sealedFor] : sealedFor, others);
+    const operation = toResolve(key, value, options);
+    const { sealedFor } = options;
+    if (sealedFor === undefined) return this.#sender.writeOne(operation, options);
+    const readers = typeof sealedFor === 'string' ? [sealedFor] : [...sealedFor];
+    return this.resolveSealed(operation, readers, this.#sender.sharedDeadline(options)());
   }
 
   /** Like `resolve` with `sealedFor`, but takes a prepared operation. */
@@ -303,7 +295,7 @@ export class Client {
     options: SealedWriteOptions = {},
   ): Promise<SealedResult> {
     const seals = await loadSeals(this.#environment);
-    return seals.resolve(operation, sealedFor, this.#sealPort(options));
+    return seals.resolve(operation, sealedFor, sealPortOf(this, this.#sender, options));
   }
 
   /** Encrypts data of any size for these nodes. Throws SEALED if one of their certificates is not valid. */
@@ -313,7 +305,7 @@ export class Client {
     options: RequestOptions = {},
   ): Promise<Uint8Array> {
     const seals = await loadSeals(this.#environment);
-    return seals.sealPackage(content, nodes, this.#sealPort(options));
+    return seals.sealPackage(content, nodes, sealPortOf(this, this.#sender, options));
   }
 
   /** Decrypts the output of `sealPackage`. Undefined if it is not for this client. Throws if the content is longer than `bytesMax`. */
@@ -329,22 +321,26 @@ export class Client {
     options: RequestOptions = {},
   ): Promise<boolean> {
     const seals = await loadSeals(this.#environment);
-    return seals.isResolved(operation, sealedFor, this.#sealPort(options));
+    return seals.isResolved(operation, sealedFor, sealPortOf(this, this.#sender, options));
   }
 
   /** Settles the future with an error. Everybody who awaits it gets this error. */
-  async reject(key: string, options: RejectOptions & RequestOptions = {}): Promise<OperationResult> {
-    return this.#sender.writeOne(rejectOperation(key, options), options);
+  async reject(
+    key: string,
+    reason?: Reason | (RejectOptions & RequestOptions),
+    options?: RejectOptions & RequestOptions,
+  ): Promise<OperationResult> {
+    return this.#sender.writeOne(toReject(key, reason, options), withReason(reason, options));
   }
 
   /** Announces that the value will come. If this client is lost before, the future is rejected, unless `tied` is false. */
   async declare(key: string, options: DeclareOptions & RequestOptions = {}): Promise<OperationResult> {
-    return this.#sender.writeOne(declareOperation(key, options), options);
+    return this.#sender.writeOne(toDeclare(key, options), options);
   }
 
   /** NOT_FOUND if there is no such key. */
   async delete(key: string, options: ConditionOptions & RequestOptions = {}): Promise<OperationResult> {
-    return this.#sender.writeOne(deleteOperation(key, options), options);
+    return this.#sender.writeOne(toDelete(key, options), options);
   }
 
   /** Gives a settled future a new TTL, from now on. NO_VALUE if it is pending or expired. */
@@ -353,7 +349,7 @@ export class Client {
     ttlMs: number,
     options: ConditionOptions & RequestOptions = {},
   ): Promise<OperationResult> {
-    return this.#sender.writeOne(touchOperation(key, ttlMs, options), options);
+    return this.#sender.writeOne(toTouch(key, ttlMs, options), options);
   }
 
   /** Applies 1 to 256 operations in order, and all or none of them. An OperationFailedError says which one failed. */
@@ -406,7 +402,6 @@ export class Client {
    * connection. TIMED_OUT if the node is offline or its relay is too old, and VERSION_NOT_SUPPORTED if a server is too old.
    */
   async openStream(request: StreamRequest): Promise<Stream> {
-    warnOfMisnamedOptions(request);
     const { timeoutMs = this.#timeoutMs, signal } = request;
     const options = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal && { signal }) };
     const sealForNode = (secret: Uint8Array, node: string): Promise<Uint8Array> =>
@@ -567,8 +562,8 @@ export class Client {
    * Ends awaits and subscriptions, waits a little for other answers, and then closes the session and the connection. Pending
    * futures that are tied to this client are rejected when the session's grace has passed.
    */
-  async close(options: CloseOptions = {}): Promise<void> {
-    const graceMs = options.graceMs ?? defaults.closeGraceMs;
+  async close(options?: CloseOptions): Promise<void> {
+    const graceMs = options?.graceMs ?? defaults.closeGraceMs;
     const endMs = this.#environment.now() + graceMs;
     const leaving = this.#claims.leaveAll(graceMs);
     if (leaving !== undefined) await leaving;
@@ -577,22 +572,6 @@ export class Client {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
-  }
-
-  /** The store access that sealing needs. All of its requests share one timeout. */
-  #sealPort(options: SealedWriteOptions): SealPort {
-    const withTimeLeft = this.#sender.sharedDeadline(options);
-    return {
-      get: (key) => this.get(key, { ...withTimeLeft(), asStored: true }),
-      list: async (pattern) => {
-        const futures: Future[] = [];
-        for await (const future of this.listAll(pattern, { ...withTimeLeft(), values: true, limit: 1000 }))
-          futures.push(future);
-        return futures;
-      },
-      restoreFloor: () => this.restoreFloor(withTimeLeft()),
-      write: options.write ?? ((operation) => this.#sender.writeOne(operation, withTimeLeft())),
-    };
   }
 
   #onStateChange(
@@ -613,3 +592,5 @@ export class Client {
     }
   }
 }
+
+checkMethods(Client.prototype, clientSignatures);

@@ -16,6 +16,10 @@
  * - A stream delivers each byte once and in order, across reconnects and in bounded memory, or it fails.
  * - Requests made in the same event loop iteration share a frame.
  */
+/** @internal */
+export { checkArguments, checkMethods, is } from './argument-checks.ts';
+/** @internal */
+export type { Check, Fields } from './argument-checks.ts';
 export { Client } from './client.ts';
 export type {
   Alternatives,
@@ -82,6 +86,7 @@ export {
 export type {
   ConditionOptions,
   DeclareOptions,
+  Reason,
   RejectOptions,
   ResolveOptions,
   SealOptions,

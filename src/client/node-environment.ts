@@ -15,6 +15,7 @@ import { answerPings, sharedLookup } from '../lib/network/index.ts';
 import { readTokenText } from '../lib/text/index.ts';
 import { errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError, levelSubprotocol, limits, protobufCodec } from '../protocol/index.ts';
+import { checkArguments } from './argument-checks.ts';
 import { Client } from './client.ts';
 import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
@@ -25,6 +26,7 @@ import { loadProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
 import type { Seals } from './sealed/index.ts';
 import { serverMemoryIn } from './server-memory.ts';
+import { connectSignature, profileSignature } from './signatures.ts';
 
 const defaultConnectTimeoutMs = 10_000;
 
@@ -52,6 +54,7 @@ export interface ConnectOptions extends ClientOptions {
  * their timeouts allow. Throws INVALID_ARGUMENT if the options are invalid.
  */
 export function connect(options: ConnectOptions): Client {
+  checkArguments('connect', connectSignature, [options]);
   for (const endpoint of options.endpoints) {
     const problem = endpointProblem(endpoint);
     if (problem !== undefined) throw new FuturestoreError('INVALID_ARGUMENT', `endpoints: ${problem}`);
@@ -88,6 +91,7 @@ export interface ProfileOptions extends Omit<ClientOptions, 'endpoints'> {
  * certificate or CA is used from the next connection on.
  */
 export function connectWithProfile(file: string, options: ProfileOptions = {}): Client {
+  checkArguments('connectWithProfile', profileSignature, [file, options]);
   const { tokenFile, rememberServersIn, ...clientOptions } = options;
   const { logger } = clientOptions;
   const hasToken = tokenFile !== undefined || clientOptions.token !== undefined;

@@ -1,7 +1,16 @@
 /** Makes operations from the arguments of callers. Keys, sizes and numbers are checked later, with the whole request. */
-import { FuturestoreError, defaultContentType, rejectionCodes, resolveTo } from '../protocol/index.ts';
+import { errorMessage } from '../lib/values/index.ts';
+import {
+  FuturestoreError,
+  defaultContentType,
+  isRejectionCode,
+  limits,
+  rejectionCodes,
+  resolveTo,
+} from '../protocol/index.ts';
 import type { Operation, Preconditions } from '../protocol/index.ts';
-import { warnOfMisnamedOptions } from './misnamed-options.ts';
+import { checked, checkMethods } from './argument-checks.ts';
+import { isErrorLike, notSealed, writeSignatures } from './operation-signatures.ts';
 import type { Resolve } from './sealed/index.ts';
 
 /** Conditions of a write. If one of them does not hold, the write fails with PRECONDITION_FAILED. */
@@ -52,6 +61,9 @@ export interface SealOptions {
   readonly sealedFor?: string | readonly string[];
 }
 
+/** Why a future is rejected. An error gives its message, and its `code` if that has the form of one. A long message is shortened. */
+export type Reason = Error | string;
+
 /** Text, bytes, or a JSON value. At most 1 MiB when encoded. */
 export type Value = string | Uint8Array | { readonly json: unknown };
 
@@ -74,18 +86,13 @@ function preconditionsOf(options: ConditionOptions): Preconditions {
   };
 }
 
-export function declareOperation(key: string, options: DeclareOptions = {}): Operation {
-  warnOfMisnamedOptions(options);
+export function toDeclare(key: string, options: DeclareOptions = {}): Operation {
   const { deadlineMs, renew = false, tied = true } = options;
   const deadline = deadlineMs === undefined ? {} : { deadlineMs };
   return { kind: 'declare', key, preconditions: preconditionsOf(options), renew, tied, ...deadline };
 }
 
-export function resolveOperation(key: string, value: Value, options: ResolveOptions = {}): Resolve {
-  // Silently ignoring the option would store the value unencrypted.
-  if ('sealedFor' in options && options.sealedFor !== undefined)
-    throw invalid(`the sealed value for ${key} cannot be in a batch: write it with resolve`);
-  warnOfMisnamedOptions(options);
+export function toResolve(key: string, value: Value, options: ResolveOptions = {}): Resolve {
   const encoded = encodeValue(key, value);
   const { ttlMs, sensitive = false, supersede = false, contentType = encoded.contentType } = options;
   return resolveTo(key, encoded.bytes, {
@@ -97,8 +104,32 @@ export function resolveOperation(key: string, value: Value, options: ResolveOpti
   });
 }
 
-export function rejectOperation(key: string, options: RejectOptions = {}): Operation {
-  warnOfMisnamedOptions(options);
+/** The options of a `reject`, which takes either options, or a reason and options. These override the reason's code and message. */
+export function withReason<Options extends RejectOptions>(
+  reason: Reason | Options | undefined,
+  options: Options | undefined,
+): Partial<Options> & RejectOptions {
+  if (typeof reason !== 'string' && !isErrorLike(reason)) return Object.assign({}, reason, options);
+  const ownCode: unknown = typeof reason !== 'string' && 'code' in reason ? reason.code : undefined;
+  const code =
+    options?.code ?? (typeof ownCode === 'string' && isRejectionCode(ownCode) ? ownCode : undefined);
+  const text: unknown =
+    typeof reason === 'string' || reason instanceof Error ? errorMessage(reason) : (reason as Error).message;
+  const message = options?.message ?? (typeof text === 'string' ? fitted(text) : '');
+  return Object.assign({}, options, code !== undefined && { code }, { message });
+}
+
+/** Shortens and repairs a message, because the waiters must learn of a failure whatever its text is. */
+function fitted(message: string): string {
+  const { rejectionMessageBytesMax: bytesMax } = limits;
+  const bytes = Buffer.from(message);
+  if (bytes.length <= bytesMax) return bytes.toString();
+  // With `stream`, a character that was cut is dropped.
+  return `${new TextDecoder().decode(bytes.subarray(0, bytesMax - Buffer.byteLength('…')), { stream: true })}…`;
+}
+
+export function toReject(key: string, reason?: Reason | RejectOptions, more?: RejectOptions): Operation {
+  const options = withReason(reason, more);
   const { code = rejectionCodes.unspecified, message = '', ttlMs, supersede = false } = options;
   const ttl = ttlMs === undefined ? {} : { ttlMs };
   checkText(`the rejection message for ${key}`, message);
@@ -112,11 +143,11 @@ export function rejectOperation(key: string, options: RejectOptions = {}): Opera
   };
 }
 
-export function deleteOperation(key: string, options: ConditionOptions = {}): Operation {
+export function toDelete(key: string, options: ConditionOptions = {}): Operation {
   return { kind: 'delete', key, preconditions: preconditionsOf(options) };
 }
 
-export function touchOperation(key: string, ttlMs: number, options: ConditionOptions = {}): Operation {
+export function toTouch(key: string, ttlMs: number, options: ConditionOptions = {}): Operation {
   return { kind: 'touch', key, preconditions: preconditionsOf(options), ttlMs };
 }
 
@@ -183,23 +214,23 @@ export class BatchBuilder {
   }
 
   declare(key: string, options?: DeclareOptions): this {
-    return this.#add(declareOperation(key, options));
+    return this.#add(toDeclare(key, options));
   }
 
   resolve(key: string, value: Value, options?: ResolveOptions): this {
-    return this.#add(resolveOperation(key, value, options));
+    return this.#add(toResolve(key, value, options));
   }
 
-  reject(key: string, options?: RejectOptions): this {
-    return this.#add(rejectOperation(key, options));
+  reject(key: string, reason?: Reason | RejectOptions, options?: RejectOptions): this {
+    return this.#add(toReject(key, reason, options));
   }
 
   delete(key: string, options?: ConditionOptions): this {
-    return this.#add(deleteOperation(key, options));
+    return this.#add(toDelete(key, options));
   }
 
   touch(key: string, ttlMs: number, options?: ConditionOptions): this {
-    return this.#add(touchOperation(key, ttlMs, options));
+    return this.#add(toTouch(key, ttlMs, options));
   }
 
   #add(operation: Operation): this {
@@ -207,3 +238,20 @@ export class BatchBuilder {
     return this;
   }
 }
+
+const signatures = writeSignatures({}, notSealed);
+
+checkMethods(BatchBuilder.prototype, {
+  declare: { throws: signatures.declare },
+  resolve: { throws: signatures.resolve },
+  reject: { throws: signatures.reject },
+  delete: { throws: signatures.delete },
+  touch: { throws: signatures.touch },
+});
+
+// For programs. The `to…` functions are for arguments that are already checked.
+export const declareOperation = checked('declareOperation', signatures.declare, toDeclare);
+export const resolveOperation = checked('resolveOperation', signatures.resolve, toResolve);
+export const rejectOperation = checked('rejectOperation', signatures.reject, toReject);
+export const deleteOperation = checked('deleteOperation', signatures.delete, toDelete);
+export const touchOperation = checked('touchOperation', signatures.touch, toTouch);

@@ -5,7 +5,6 @@ import { reconnectBackoff, tokenProblem } from './connection/index.ts';
 import type { ClientLogger } from './base/index.ts';
 import { errorOf } from './base/index.ts';
 import type { ClientIdentity, ServerMemory, TokenSource } from './connection/index.ts';
-import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import type { RequestOptions } from './requests.ts';
 import type { SeenStore } from './rewinds.ts';
 import type { LastingSession } from './session.ts';
@@ -165,7 +164,6 @@ export interface CloseOptions {
 
 /** Throws INVALID_ARGUMENT if the client cannot work with these options. */
 export function checkOptions(options: ClientOptions, identity: ClientIdentity): void {
-  warnOfMisnamedOptions(options);
   const { endpoints, sessionGraceMs, connectTimeoutMs, reconnectPauseMs, timeoutMs } = options;
   if (!Array.isArray(endpoints) || endpoints.length === 0) {
     throw new FuturestoreError(

@@ -11,7 +11,6 @@ import type { AwaitOptions } from './awaits.ts';
 import type { BlockingAwaits } from './blocking.ts';
 import type { Engine } from './engine.ts';
 import type { ClientEnvironment } from './base/index.ts';
-import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import { awaitReadableAnswer, decryptAnswer } from './opened-values.ts';
 import type { RequestContent, RequestOptions, WriteOptions } from './requests.ts';
 import type { Seals } from './sealed/index.ts';
@@ -53,12 +52,11 @@ export class RequestSender {
     convert: (body: AnswerBody) => R | Promise<R>,
     options: WriteOptions,
   ): Promise<R> {
-    warnOfMisnamedOptions(options);
     const { timeoutMs = this.#defaultTimeoutMs, signal, name } = options;
     return this.#engine.request(content, convert, {
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(signal === undefined ? {} : { signal }),
-      ...(name === undefined ? {} : { name }),
+      ...(name === undefined || content.kind !== 'write' ? {} : { name }),
     });
   }
 

@@ -1,4 +1,5 @@
 /** The public API of the operations module: one object, with defaults, that accepts and returns only stable types. */
+import { checkArguments, checkMethods } from '../client/index.ts';
 import type { Client } from '../client/index.ts';
 import {
   addSchedule,
@@ -17,6 +18,7 @@ import {
   listTurns,
   loadRun,
   openQuestions,
+  OrchestrationError,
   pauseSchedule,
   planTexts,
   previewPublished,
@@ -68,6 +70,7 @@ import type {
   TurnEntry,
 } from './operations/index.ts';
 import type { RunPreview, Step } from './plans/index.ts';
+import { constructorSignature, orchestrationSignatures } from './signatures.ts';
 
 export interface OrchestrationOptions {
   /** Where plans come from. Default: there are none. */
@@ -121,6 +124,8 @@ const addressOf = ({ plan, run }: RunAddress): RunAddress => ({ plan, run });
 const listOf = (selectors: string | readonly string[]): readonly string[] =>
   typeof selectors === 'string' ? [selectors] : selectors;
 
+const invalidRequest = (message: string): Error => new OrchestrationError('invalid_request', message);
+
 const emitWarning = ({ kind, text }: Notice): void => {
   if (kind !== 'progress') process.emitWarning(text, 'FuturestoreWarning');
 };
@@ -129,10 +134,9 @@ const emitWarning = ({ kind, text }: Notice): void => {
 export class Orchestration {
   readonly #context: OperationContext;
 
-  constructor(
-    client: Client,
-    { plans = planTexts({}), timeoutMs = 30_000, onNotice = emitWarning }: OrchestrationOptions = {},
-  ) {
+  constructor(client: Client, options: OrchestrationOptions = {}) {
+    checkArguments('Orchestration', constructorSignature, [client, options], invalidRequest);
+    const { plans = planTexts({}), timeoutMs = 30_000, onNotice = emitWarning } = options;
     checkPositive('timeoutMs', timeoutMs);
     this.#context = { client, source: plans, timeoutMs, now: Date.now, notify: onNotice };
   }
@@ -358,3 +362,5 @@ export class Orchestration {
     return releaseTurn(this.#context, { turn, node, reason, when: force ? 'always' : 'idle' });
   }
 }
+
+checkMethods(Orchestration.prototype, orchestrationSignatures, invalidRequest);

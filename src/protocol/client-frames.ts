@@ -284,7 +284,10 @@ const bodyReaders: BodyReaders = {
   openSession: openSessionFromMessage,
   closeSession: () => ({ kind: 'close_session' }),
   waits: waitsFromMessage,
-  clock: ({ sessionId }) => ({ kind: 'clock', ...(isFieldSet(sessionId) && { session: sessionOf(sessionId) }) }),
+  clock: ({ sessionId }) => ({
+    kind: 'clock',
+    ...(isFieldSet(sessionId) && { session: sessionOf(sessionId) }),
+  }),
   status: () => ({ kind: 'status' }),
   memberList: () => ({ kind: 'member_list' }),
   memberAdd: memberAddFromMessage,

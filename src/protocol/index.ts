@@ -71,7 +71,14 @@ export {
 } from './retry-after.ts';
 /** @internal */
 export { openAwaitFromMessage, openAwaitToMessage } from './wait-messages.ts';
-export { helloProblem, isWaitsCursor, operationProblem, requestProblem } from './request-checks.ts';
+export {
+  helloProblem,
+  isWaitsCursor,
+  operationProblem,
+  requestProblem,
+  isRejectionCode,
+  quotedForError,
+} from './request-checks.ts';
 export { denied, writeRefusal, type Refusal } from './write-permissions.ts';
 export { parseSize } from './scopes/index.ts';
 export type { Revocation } from './scopes/index.ts';

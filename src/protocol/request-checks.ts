@@ -22,7 +22,7 @@ import { limits } from './futures.ts';
 import { writeProblem } from './write-checks.ts';
 
 export { quotedForError } from './field-checks.ts';
-export { loneSurrogate, operationProblem } from './write-checks.ts';
+export { isRejectionCode, loneSurrogate, operationProblem } from './write-checks.ts';
 
 const sessionPattern = /^[0-9a-f]{32}$/;
 const tokenPattern = /^[\w-]+\.[\w-]+\.[\w-]*$/;

@@ -13,6 +13,7 @@ import { limits } from './futures.ts';
 import type { Operation, Preconditions } from './futures.ts';
 
 const rejectionCodePattern = /^[A-Z][A-Z0-9_]{0,63}$/;
+export const isRejectionCode = (text: string): boolean => rejectionCodePattern.test(text);
 /** Half a surrogate pair has no UTF-8 form: an encoder would silently replace it by another character. */
 export const loneSurrogate = /\p{Surrogate}/u;
 

@@ -76,7 +76,9 @@ describe.each(lifetimes)('a claim $lifetime', ({ options }) => {
   test('stays with its replica in a restore', async () => {
     const [holder, other] = [start(), start()];
     const { generation = Infinity } = await holder.claim(key, options);
-    await (await site.backUp('snapshot'))();
+    await (
+      await site.backUp('snapshot')
+    )();
     expect(await other.claim(key, options)).toEqual(lost);
     expect((await holder.claim(key, options)).generation).toBeGreaterThan(generation);
     expect(await other.claim(key, options)).toEqual(lost);
@@ -120,7 +122,9 @@ describe('the claim of a client that has crashed, or is cut off,', () => {
     site.server
       .attachGateway({ deliver: (more) => void events.push(...more), connections: 1 })
       .submit([{ kind: 'session_open', connection: 1, request: 1, subject, ...opening }]);
-    await expect.poll(() => events.find(({ kind }) => kind === 'answer')).toMatchObject({ body: { kind: 'session_opened' } });
+    await expect
+      .poll(() => events.find(({ kind }) => kind === 'answer'))
+      .toMatchObject({ body: { kind: 'session_opened' } });
     expect(await start().claim(key)).toMatchObject({ won: true });
   });
 

@@ -397,7 +397,10 @@ describe("a write after a subscription with from: 'new'", () => {
     server.connection.break();
     void client.declare('later');
     await world.advance(1_000);
-    expect(server.connection.of('subscribe')[0]?.body.start).toEqual({ kind: 'after', position: position(10) });
+    expect(server.connection.of('subscribe')[0]?.body.start).toEqual({
+      kind: 'after',
+      position: position(10),
+    });
     expect(keys).toContain('later');
   });
 

@@ -161,11 +161,20 @@ export class Recorder {
   }
 
   /** Returns the fencing number if the claim was won. A replica claims as its principal, so only the history knows its `name`. */
-  async claim(key: string, name: string, ttlMs: number | undefined, isReplica = false): Promise<number | undefined> {
+  async claim(
+    key: string,
+    name: string,
+    ttlMs: number | undefined,
+    isReplica = false,
+  ): Promise<number | undefined> {
     const { history, nowMs } = this.stage;
     const callMs = nowMs();
     const claim = await this.client
-      .claim(key, { ...(!isReplica && { as: name }), ...(ttlMs !== undefined && { ttlMs }), timeoutMs: patientMs })
+      .claim(key, {
+        ...(!isReplica && { as: name }),
+        ...(ttlMs !== undefined && { ttlMs }),
+        timeoutMs: patientMs,
+      })
       .catch(unanswered);
     if (claim?.won !== true) return undefined;
     const { generation, validForMs, validUntilMs } = claim;

@@ -76,7 +76,9 @@ export class Site {
   readonly #options: SiteOptions;
   readonly #writer: Recorder;
   readonly #registry: Registry;
-  readonly #keys: Readonly<Record<'services' | 'settings' | 'flags' | 'address' | 'question' | 'primary', string>>;
+  readonly #keys: Readonly<
+    Record<'services' | 'settings' | 'flags' | 'address' | 'question' | 'primary', string>
+  >;
   /** The programs that finish by themselves when the run is over. */
   readonly #running = new Set<Promise<unknown>>();
   #clients = firstId;
@@ -214,7 +216,11 @@ export class Site {
   #contend(claimant: Recorder | RelayRecorder, key = this.claimedKey, isReplica = false): void {
     const name = `claimant ${this.#value()}`;
     this.#repeat(300, async () => {
-      const hasWon = (await claimant.claim(key, name, claimMs, isReplica)) !== undefined;
+      const claim =
+        claimant instanceof Recorder
+          ? claimant.claim(key, name, claimMs, isReplica)
+          : claimant.claim(key, name, claimMs);
+      const hasWon = (await claim) !== undefined;
       if (hasWon && this.#below(4) === 0) await this.#stage.sleep(1.5 * claimMs);
     });
   }

@@ -53,7 +53,10 @@ const claim = async (environment: CommandEnvironment, key: string, options: Clai
   const timeoutMs = await timeoutOf(options);
   const claimOptions = { timeoutMs, ...(await optionalDuration('ttlMs', '--ttl', options.ttl)) };
   await withFuturesClient(environment, options, async (client) => {
-    const claimed = await client.claim(key, { ...claimOptions, ...(as === undefined ? { byName: true } : { as }) });
+    const claimed = await client.claim(key, {
+      ...claimOptions,
+      ...(as === undefined ? { byName: true } : { as }),
+    });
     if (options.json === true) await writeJson(environment, claimAsJson(key, claimed));
     else environment.stdout.write(`${escapeForTerminal(claimed.winner)}\n`);
     if (!claimed.won) throw new EndedWith(exitCodes.conflict);

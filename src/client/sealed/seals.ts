@@ -8,6 +8,7 @@
  * mark: a keyed hash by which the producer recognises its own value.
  */
 import { createHmac, createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
+import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError, limits, sealedContentType } from '../../protocol/index.ts';
 import type { Future, Operation, OperationResult, Preconditions } from '../../protocol/index.ts';
 import { namesIn } from './certificates.ts';
@@ -184,11 +185,20 @@ export class Seals {
 
   /** Undefined if it is not for this client. */
   async openPackage(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array | undefined> {
-    const jwe = JSON.parse(Buffer.from(bytes).toString()) as GeneralJwe;
     const identity = this.#identity();
-    return identity !== undefined && isEncryptedFor(jwe, identity)
-      ? decrypt(jwe, identity, bytesMax)
-      : undefined;
+    try {
+      const jwe = JSON.parse(Buffer.from(bytes).toString()) as GeneralJwe;
+      return identity !== undefined && isEncryptedFor(jwe, identity)
+        ? await decrypt(jwe, identity, bytesMax)
+        : undefined;
+    } catch (error) {
+      // The parser's message would quote the bytes.
+      const why = error instanceof SyntaxError ? 'it is not JSON' : errorMessage(error);
+      throw new FuturestoreError(
+        'SEALED',
+        `the package cannot be opened (${why}): pass the unchanged result of sealPackage`,
+      );
+    }
   }
 
   /** Whether `resolve` would change nothing. */

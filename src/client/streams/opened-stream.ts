@@ -18,6 +18,7 @@ import {
   timerMsMax,
 } from '../../protocol/index.ts';
 import type { Failure, StreamOpen } from '../../protocol/index.ts';
+import { checkArguments, is } from '../argument-checks.ts';
 import { fullJitter, requestBackoff } from '../connection/index.ts';
 import type { ClientEnvironment, TimerHandle } from '../base/index.ts';
 import { CancelledError, TimedOutError } from '../base/index.ts';
@@ -153,6 +154,7 @@ export class OpenedStream implements Stream {
 
   /** Resolves when the bytes have been sent, or the handler has returned. */
   async write(bytes: Uint8Array): Promise<void> {
+    checkArguments('write', { bytes: is.bytes }, [bytes]);
     if (!this.#isPrivate || this.#isInputEnded) {
       const why = this.#isInputEnded ? 'its input has ended' : 'it is not private';
       throw new FuturestoreError('INVALID_ARGUMENT', `${this.#title} cannot be written to: ${why}`);

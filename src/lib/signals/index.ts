@@ -19,14 +19,15 @@ const followersOf = (source: AbortSignal): Set<AbortController> => {
   return followers;
 };
 
+/** Programs in JavaScript may give null for a source, as they do to `fetch`. */
 const follow = (sources: Sources): { readonly signal: AbortSignal; readonly release: () => void } => {
   const follower = new AbortController();
   const release = (): void => {
-    for (const source of sources) if (source !== undefined) followersBySource.get(source)?.delete(follower);
+    for (const source of sources) if (source) followersBySource.get(source)?.delete(follower);
   };
   const aborted = sources.find((source) => source?.aborted);
   if (aborted !== undefined) follower.abort(aborted.reason);
-  else for (const source of sources) if (source !== undefined) followersOf(source).add(follower);
+  else for (const source of sources) if (source) followersOf(source).add(follower);
   return { signal: follower.signal, release };
 };
 

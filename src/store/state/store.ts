@@ -399,7 +399,9 @@ export class Store {
   isSessionAttached(sessionId: string, principal: string): boolean | undefined {
     const session = this.#tables.sessions.find(sessionId);
     const name = principal.slice(principal.indexOf(':'));
-    return session?.principal.slice(session.principal.indexOf(':')) === name ? isAttached(session) : undefined;
+    return session?.principal.slice(session.principal.indexOf(':')) === name
+      ? isAttached(session)
+      : undefined;
   }
 
   hasSessionsAt(member: number): boolean {

@@ -116,7 +116,8 @@ export class LocalReads {
         return;
       case 'clock': {
         const { session, principal = '' } = request;
-        const sessionConnected = session === undefined ? undefined : store.isSessionAttached(session, principal);
+        const sessionConnected =
+          session === undefined ? undefined : store.isSessionAttached(session, principal);
         this.#owner.answer(inFlight, {
           kind: 'clock',
           clusterTimeMs: clusterMs,

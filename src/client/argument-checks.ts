@@ -1,0 +1,249 @@
+/**
+ * Checks the arguments of public functions against signatures, because plain JavaScript has no compiler to do so. A wrong type is refused,
+ * and so is another spelling of a known option: a dropped `sealed_for` or `if_revision` would silently do harm. Any other unknown option is
+ * ignored, with one warning. Ranges and formats are checked later, with the whole request.
+ */
+import process from 'node:process';
+import { isObject } from '../lib/values/index.ts';
+import { FuturestoreError, quotedForError } from '../protocol/index.ts';
+
+/**
+ * Returns the problem, worded to follow the value's name: ` is null: it must be a string`, or `.key is …`. It never shows a value, which
+ * may be a secret. `owner` is the function's name, for warnings.
+ */
+export type Check = (value: unknown, owner: string) => string | undefined;
+
+/** A check for each field of a type, so that a new option cannot be forgotten. */
+export type Fields<Type> = { readonly [Name in keyof Type]-?: Check };
+
+/** The parameters by name, in their order. */
+export type Signature = Readonly<Record<string, Check>>;
+
+type AnyFunction = (...values: never[]) => unknown;
+type MethodOf<Type> = {
+  [Name in keyof Type & string]: Type[Name] extends AnyFunction ? Name : never;
+}[keyof Type & string];
+
+/** A signature for each method. One that returns no promise must say that it `throws`. */
+export type Signatures<Type> = {
+  readonly [Name in MethodOf<Type>]: Type[Name] extends (...values: never[]) => Promise<unknown>
+    ? Signature
+    : { readonly throws: Signature };
+};
+
+function describe(value: unknown): string {
+  if (value === undefined || value === null) return String(value);
+  if (Array.isArray(value)) return 'an array';
+  if (value instanceof Promise) return 'a promise';
+  return typeof value === 'object' ? 'an object' : `a ${typeof value}`;
+}
+
+const mustBe = (value: unknown, expected: string): string => ` is ${describe(value)}: it must be ${expected}`;
+
+const when =
+  (expected: string, holds: (value: unknown) => boolean): Check =>
+  (value) =>
+    holds(value) ? undefined : mustBe(value, expected);
+
+const isIterable = (value: unknown): value is Iterable<unknown> =>
+  typeof value === 'object' && value !== null && Symbol.iterator in value;
+
+const isIterator = (value: unknown): value is IterableIterator<unknown> =>
+  isIterable(value) && 'next' in value;
+
+const anything: Check = () => undefined;
+const string = when('a string', (value) => typeof value === 'string');
+
+const optional =
+  (check: Check): Check =>
+  (value, owner) =>
+    value === undefined ? undefined : check(value, owner);
+
+const listOf =
+  (check: Check, expected = 'an array'): Check =>
+  (list, owner) => {
+    // Checking an iterator would use it up.
+    if (!isIterable(list) || isIterator(list)) return mustBe(list, expected);
+    let index = 0;
+    for (const element of list) {
+      const problem = check(element, owner);
+      if (problem !== undefined) return `[${index}]${problem}`;
+      index += 1;
+    }
+    return undefined;
+  };
+
+/** Other fields are ignored, because programs pass on records that they have read. */
+function record(fields: Signature, expected = 'an object'): Check {
+  const entries = Object.entries(fields);
+  return (value, owner) => {
+    if (!isObject(value)) return mustBe(value, expected);
+    for (const [name, check] of entries) {
+      const problem = check(value[name], owner);
+      if (problem !== undefined) return `.${name}${problem}`;
+    }
+    return undefined;
+  };
+}
+
+/** A program that passes data as options must not fill the memory or the log. */
+const warningsMax = 100;
+const warned = new Set<string>();
+
+function warnOnce(name: string, message: string): void {
+  if (warned.has(name) || warned.size >= warningsMax) return;
+  warned.add(name);
+  process.emitWarning(message, { code: 'FUTURESTORE_UNKNOWN_OPTION' });
+}
+
+/** `ttl_ms`, `ttl-ms` and `TTLMs` all become `ttlms`. */
+const plainSpelling = (name: string): string => name.toLowerCase().replaceAll(/[\s_-]/g, '');
+
+function options<Type>(fields: Fields<Type>): Check {
+  const checkFields = record(fields, 'an object with options');
+  const known = new Set(Object.keys(fields));
+  const bySpelling = new Map([...known].map((name) => [plainSpelling(name), name]));
+  return (value, owner) => {
+    if (!isObject(value)) return checkFields(value, owner);
+    for (const name of Object.keys(value)) {
+      if (known.has(name) || value[name] === undefined) continue;
+      const meant = bySpelling.get(plainSpelling(name));
+      const withUnit = bySpelling.get(`${plainSpelling(name)}ms`);
+      // Nothing is lost if the program has also set the real option.
+      if (value[meant ?? withUnit ?? ''] !== undefined) continue;
+      if (meant !== undefined) return ` has ${quotedForError(name)}, which would be ignored: write ${meant}`;
+      const shown = /^\w{1,64}$/.test(name) ? name : quotedForError(name);
+      const advice =
+        withUnit === undefined
+          ? `the options of ${owner} are ${[...known].join(', ')}`
+          : `use ${withUnit}, a number of milliseconds`;
+      warnOnce(name, `futurestore ignores the option ${shown}: ${advice}`);
+    }
+    return checkFields(value, owner);
+  };
+}
+
+const nullable =
+  (check: Check): Check =>
+  (value, owner) =>
+    value === undefined || value === null ? undefined : check(value, owner);
+
+const number = when('a number', (value) => typeof value === 'number');
+const strings = listOf(string, 'an array of strings');
+
+/** The parts from which signatures are built. */
+export const is = {
+  anything,
+  string,
+  strings,
+  number,
+  optionalString: optional(string),
+  /** A null is passed on. It either counts as absent, or is refused with the option's range. */
+  optionalNumber: nullable(number),
+  /** Any truthy value turns it on. */
+  flag: anything,
+  bytes: when('a Uint8Array', (value) => ArrayBuffer.isView(value) && 'length' in value),
+  function: when('a function', (value) => typeof value === 'function'),
+  stringOrStrings: ((value, owner) => {
+    if (typeof value === 'string') return undefined;
+    return isIterable(value) ? strings(value, owner) : mustBe(value, 'a string or an array of strings');
+  }) satisfies Check,
+  /** For options that only `true` turns on, so that 1 or 'yes' would be ignored. */
+  trueOrFalse: when('true or false', (value) => value === true || !value),
+  signal: when(
+    "an AbortSignal, such as an AbortController's signal",
+    (value) =>
+      value === undefined ||
+      value === null ||
+      (isObject(value) && typeof value['addEventListener'] === 'function'),
+  ),
+  when,
+  optional,
+  nullable,
+  never: (expected: string): Check => when(expected, () => false),
+  /** An array, or another collection such as a Set. */
+  listOf,
+  arrayOf: (check: Check): Check => {
+    const list = listOf(check);
+    return (value, owner) => (Array.isArray(value) ? list(value, owner) : mustBe(value, 'an array'));
+  },
+  record,
+  options,
+  /** Options that may be omitted as a whole. */
+  optionalOptions: <Type>(fields: Fields<Type>): Check => optional(options<Type>(fields)),
+  /** Chooses the check by the value. */
+  either:
+    (choose: (value: unknown) => Check): Check =>
+    (value, owner) =>
+      choose(value)(value, owner),
+  isIterable,
+};
+
+type Refuse = (message: string) => Error;
+
+const invalidArgument: Refuse = (message) => new FuturestoreError('INVALID_ARGUMENT', message);
+
+/** Returns a function that finds the first problem of a call's arguments. It replaces iterators among them by arrays. */
+function problemFinder(owner: string, signature: Signature): (values: unknown[]) => string | undefined {
+  const parameters = Object.entries(signature);
+  return (values) => {
+    let at = 0;
+    for (const [name, check] of parameters) {
+      const value = values[at];
+      if (isIterator(value)) values[at] = [...value];
+      const problem = check(values[at], owner);
+      if (problem !== undefined) return `${owner}: ${name}${problem}`;
+      at += 1;
+    }
+    return undefined;
+  };
+}
+
+/** Throws unless the values fit the signature. */
+export function checkArguments(
+  owner: string,
+  signature: Signature,
+  values: unknown[],
+  refuse = invalidArgument,
+): void {
+  const problem = problemFinder(owner, signature)(values);
+  if (problem !== undefined) throw refuse(problem);
+}
+
+/** The function, with a check of its arguments. `report` throws the error, or returns it as a rejection. */
+export function checked<Target extends AnyFunction>(
+  owner: string,
+  signature: Signature,
+  target: Target,
+  report = (problem: string): unknown => {
+    throw invalidArgument(problem);
+  },
+): Target {
+  const problemOf = problemFinder(owner, signature);
+  function checkAndCall(this: unknown, ...values: never[]): unknown {
+    const problem = problemOf(values);
+    return problem === undefined ? target.apply(this, values) : report(problem);
+  }
+  return Object.defineProperty(checkAndCall, 'name', { value: owner }) as Target;
+}
+
+/** Makes every method of a class check its arguments. */
+export function checkMethods<Type extends object>(
+  prototype: Type,
+  signatures: Signatures<Type>,
+  refuse = invalidArgument,
+): void {
+  const throwing = (problem: string): never => {
+    throw refuse(problem);
+  };
+  const rejecting = (problem: string): Promise<never> => Promise.reject(refuse(problem));
+  for (const [name, entry] of Object.entries<Signature | { readonly throws: Signature }>(signatures)) {
+    const method = Reflect.get(prototype, name) as AnyFunction;
+    const { throws } = entry;
+    const checkedMethod =
+      typeof throws === 'object'
+        ? checked(name, throws, method, throwing)
+        : checked(name, entry as Signature, method, rejecting);
+    Reflect.set(prototype, name, checkedMethod);
+  }
+}

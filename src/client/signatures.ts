@@ -1,0 +1,225 @@
+/** The parameters and options of the client's methods, and of the functions that create a client. */
+import { isObject } from '../lib/values/index.ts';
+import type { Position } from '../protocol/index.ts';
+import { is } from './argument-checks.ts';
+import type { Check, Fields, Signature } from './argument-checks.ts';
+import type { AwaitManyOptions, AwaitOptions } from './awaits.ts';
+import type { BlockingOptions } from './blocking.ts';
+import type { ClaimOptions } from './claims.ts';
+import { notSealed, preparedOperation, preparedResolve, writeSignatures } from './operation-signatures.ts';
+import type { SealOptions } from './operations.ts';
+import type {
+  ApplyPoliciesOptions,
+  ClientOptions,
+  CloseOptions,
+  DrainServerOptions,
+  GetOptions,
+  ListOptions,
+  MirrorOptions,
+  NewMember,
+  RebalanceOptions,
+  RevokeOptions,
+  SubscribeOptions,
+  TransferOptions,
+  WaitsOptions,
+} from './options.ts';
+import type { RequestOptions, WriteOptions } from './requests.ts';
+import type { StreamRequest } from './streams/types.ts';
+
+const { anything, string, strings, number, flag, signal, optionalString, optionalNumber } = is;
+const { optional, nullable, listOf, record, either, optionalOptions } = is;
+
+const withMethods = (...names: readonly string[]): Check =>
+  record(Object.fromEntries(names.map((name) => [name, is.function])), `an object with ${names.join(', ')}`);
+
+const positionFields: Fields<Position> = { clusterId: string, epoch: number, revision: number };
+
+const sessionId = is.when(
+  'an id that `opened` has got',
+  (id) => typeof id === 'string' && /^[0-9a-f]{32}$/.test(id),
+);
+
+const client: Fields<Omit<ClientOptions, 'endpoints'>> = {
+  serverMemory: nullable(withMethods('load', 'save')),
+  name: optionalString,
+  timeoutMs: optionalNumber,
+  sessionGraceMs: optionalNumber,
+  connectTimeoutMs: optionalNumber,
+  reconnectPauseMs: optionalNumber,
+  closeWhenRefused: flag,
+  // `checkOptions` has the rules for tokens.
+  token: anything,
+  logger: optional(withMethods('debug', 'info', 'warn')),
+  session: optional(record({ id: optional(sessionId), opened: is.function, lost: is.function })),
+  seen: optional(record(positionFields)),
+  onStateChange: nullable(is.function),
+};
+
+/** TLS judges the certificates and the key. */
+const credentials = { ca: anything, cert: anything, key: anything, readersCa: anything };
+
+/** Also for the constructor, to which `connect` passes its options on. */
+export const connectSignature: Signature = {
+  options: is.options({ endpoints: strings, ...credentials, proxy: optionalString, ...client }),
+};
+
+export const profileSignature: Signature = {
+  file: is.when('a path', (value) => typeof value === 'string'),
+  options: optionalOptions({ ...client, tokenFile: optionalString, rememberServersIn: optionalString }),
+};
+
+const request: Fields<RequestOptions> = { timeoutMs: optionalNumber, signal };
+const options = optionalOptions<RequestOptions>(request);
+const write: Fields<WriteOptions> = {
+  ...request,
+  name: optional(record({ session: string, sequence: number }, 'an object with session and sequence')),
+};
+const get: Fields<GetOptions> = { ...request, stale: flag, asStored: is.trueOrFalse };
+const page = { after: optionalString, limit: optionalNumber };
+const listing = { pattern: string, options: optionalOptions<ListOptions>({ ...get, ...page, values: flag }) };
+
+const location = { what: nullable(string), file: nullable(string), line: optionalNumber };
+const blockingOptions = is.options<BlockingOptions>({ ...location, owes: nullable(strings) });
+const awaiting: Fields<AwaitOptions> = {
+  ...request,
+  leastGeneration: optionalNumber,
+  blocking: optional(either((value) => (typeof value === 'boolean' ? anything : blockingOptions))),
+};
+const anyOf = is.arrayOf(is.stringOrStrings);
+const oneOrAlternatives = (expected: string): Check => {
+  const alternatives = record({ anyOf }, expected);
+  return either((value) => (typeof value === 'string' ? anything : alternatives));
+};
+const keyOrAlternatives = oneOrAlternatives('a key, an array of keys, or { anyOf }');
+
+const waitBounds = { ...location, atLeast: optionalNumber, leastGeneration: optionalNumber };
+const waitingRecord = record({
+  run: nullable(string),
+  waits: is.arrayOf(record({ ...waitBounds, sets: optional(listOf(strings)), pattern: optionalString })),
+  owes: is.arrayOf(record({ ...location, key: string, after: nullable(listOf(number)) })),
+});
+
+const position = record(positionFields, "'present', 'new', or a subscription's position");
+const start = either((value) => (value === 'present' || value === 'new' ? anything : position));
+
+const revocations = new Map<unknown, Check>([
+  ['certificate', record({ realm: string, serial: string })],
+  ['principal', record({ realm: string, name: string })],
+  ['token', record({ realm: string, tokenId: string })],
+  ['issued_before', record({ realm: string, name: optionalString, atMs: number })],
+]);
+const noRevocation = is.never(`an object whose kind is one of ${[...revocations.keys()].join(', ')}`);
+const revocation = either((value) => (isObject(value) && revocations.get(value['kind'])) || noRevocation);
+
+const operations = listOf(preparedOperation, 'a function, or an array of operations');
+const closing = is.options<CloseOptions>({ graceMs: optionalNumber });
+
+export const clientSignatures = {
+  get: { key: string, options: optionalOptions<GetOptions>(get) },
+  list: listing,
+  listAll: { throws: listing },
+  await: {
+    keys: either((value) => (is.isIterable(value) ? strings : keyOrAlternatives)),
+    options: optionalOptions<AwaitOptions>(awaiting),
+  },
+  awaitMany: {
+    keys: oneOrAlternatives('a pattern, or { anyOf }'),
+    options: optionalOptions<AwaitManyOptions>({ ...awaiting, atLeast: optionalNumber }),
+  },
+  claim: {
+    key: string,
+    options: optionalOptions<ClaimOptions>({
+      ...request,
+      as: nullable(string),
+      byName: flag,
+      ttlMs: optionalNumber,
+    }),
+  },
+  announceWait: { id: string, record: waitingRecord },
+  waits: { pattern: string, options: optionalOptions<WaitsOptions>({ ...request, ...page }) },
+
+  ...writeSignatures(write, optional(is.stringOrStrings)),
+  batch: {
+    operations: either((value) => (typeof value === 'function' ? anything : operations)),
+    options: optionalOptions<WriteOptions & SealOptions>({ ...write, sealedFor: notSealed }),
+  },
+  resolveSealed: {
+    operation: preparedResolve,
+    sealedFor: strings,
+    options: optionalOptions({ ...request, write: nullable(is.function) }),
+  },
+  isResolvedSealed: { operation: preparedResolve, sealedFor: strings, options },
+  sealPackage: { content: is.bytes, nodes: strings, options },
+  openPackage: { bytes: is.bytes, bytesMax: optional(number) },
+
+  subscribe: {
+    throws: {
+      patterns: is.stringOrStrings,
+      options: optionalOptions<SubscribeOptions>({
+        from: optional(start),
+        signal,
+        markStates: is.trueOrFalse,
+      }),
+    },
+  },
+  mirror: {
+    throws: {
+      patterns: is.stringOrStrings,
+      options: optionalOptions<MirrorOptions>({ signal, localExpiry: flag }),
+    },
+  },
+  openStream: {
+    request: is.options<StreamRequest>({
+      ...request,
+      order: string,
+      kind: string,
+      isPrivate: is.trueOrFalse,
+      offset: optionalNumber,
+      parameters: optionalString,
+    }),
+  },
+  acceptStreams: { throws: { acceptor: withMethods('handlerOf', 'callerKey') } },
+  callerKey: {},
+
+  clock: { options },
+  restoreFloor: { options },
+  status: { options },
+  members: { options },
+  addMember: {
+    member: is.options<NewMember>({
+      name: string,
+      peersAddress: string,
+      agentsUrl: string,
+      replaces: optionalNumber,
+    }),
+    options,
+  },
+  promoteMember: { member: number, options },
+  removeMember: { member: number, options },
+  transferLeader: { options: optionalOptions<TransferOptions>({ ...request, to: optionalNumber }) },
+  drainServer: {
+    member: number,
+    options: optionalOptions<DrainServerOptions>({ ...request, graceMs: optionalNumber, end: flag }),
+  },
+  rebalance: { options: optionalOptions<RebalanceOptions>({ ...request, graceMs: optionalNumber }) },
+
+  access: { options },
+  rights: { options },
+  rightsOf: {
+    name: string,
+    extensions: is.when(
+      'an object whose values are strings',
+      (value) => isObject(value) && Object.values(value).every((one) => typeof one === 'string'),
+    ),
+    options,
+  },
+  applyPolicies: {
+    document: is.bytes,
+    options: optionalOptions<ApplyPoliciesOptions>({ ...request, ifRevision: optionalNumber, force: flag }),
+  },
+  revoke: { revocation, options: optionalOptions<RevokeOptions>({ ...request, untilMs: optionalNumber }) },
+  restore: { revocation, options },
+  readSnapshot: { throws: { options } },
+  // As the listener of a signal or an event, it gets that name or code.
+  close: { options: either((value) => (isObject(value) ? closing : anything)) },
+};
