@@ -34,11 +34,6 @@ const withMethods = (...names: readonly string[]): Check =>
 
 const positionFields: Fields<Position> = { clusterId: string, epoch: number, revision: number };
 
-const sessionId = is.when(
-  'an id that `opened` has got',
-  (id) => typeof id === 'string' && /^[0-9a-f]{32}$/.test(id),
-);
-
 const client: Fields<Omit<ClientOptions, 'endpoints'>> = {
   serverMemory: nullable(withMethods('load', 'save')),
   name: optionalString,
@@ -50,7 +45,7 @@ const client: Fields<Omit<ClientOptions, 'endpoints'>> = {
   // `checkOptions` has the rules for tokens.
   token: anything,
   logger: optional(withMethods('debug', 'info', 'warn')),
-  session: optional(record({ id: optional(sessionId), opened: is.function, lost: is.function })),
+  session: optional(record({ id: optionalString, opened: is.function, lost: is.function })),
   seen: optional(record(positionFields)),
   onStateChange: nullable(is.function),
 };

@@ -263,8 +263,8 @@ function changed<Whole>(
 
 const places = allCalls
   .flatMap((call) => pathsIn(call.values).map((path) => ({ call, path })))
-  // The test's world has no other server. `connect` checks the form of addresses.
-  .filter(({ path }) => path.at(-2) !== 'endpoints');
+  // The test's world throws at another address, or at a session id that a real server refuses.
+  .filter(({ path }) => path.at(-2) !== 'endpoints' && path.join('.') !== '0.session.id');
 
 const spyOnWarnings = (): (() => unknown[]) => {
   const spy = vi.spyOn(process, 'emitWarning').mockImplementation(nothing);

@@ -42,8 +42,9 @@ export const dialEach = async (
   givenTokenFile: string | undefined,
   settings: Pick<ConnectOptions, 'name' | 'connectTimeoutMs'>,
 ): Promise<Dialled[]> => {
-  const { login, ...profile } = loadProfile(file, givenTokenFile !== undefined);
-  const tokenFile = givenTokenFile ?? profile.tokenFile;
+  const loaded = loadProfile(file, givenTokenFile !== undefined);
+  const { login, tokenFile: ownTokenFile, learnServers: _learnServers, ...profile } = loaded;
+  const tokenFile = givenTokenFile ?? ownTokenFile;
   let token: string | undefined;
   if (tokenFile !== undefined) token = await readToken(tokenFile);
   else if (login !== undefined) token = (await consoleToken(login)).token;
