@@ -45,11 +45,11 @@ const when =
   (value) =>
     holds(value) ? undefined : mustBe(value, expected);
 
-const isIterable = (value: unknown): value is Iterable<unknown> =>
-  typeof value === 'object' && value !== null && Symbol.iterator in value;
+const isList = (value: unknown): value is Iterable<unknown> => Array.isArray(value) || value instanceof Set;
 
-const isIterator = (value: unknown): value is IterableIterator<unknown> =>
-  isIterable(value) && 'next' in value;
+/** Such as a Set, or the keys of a Map. */
+const isOtherCollection = (value: unknown): value is Iterable<unknown> =>
+  isObject(value) && Symbol.iterator in value && !ArrayBuffer.isView(value);
 
 const anything: Check = () => undefined;
 const string = when('a string', (value) => typeof value === 'string');
@@ -62,8 +62,7 @@ const optional =
 const listOf =
   (check: Check, expected = 'an array'): Check =>
   (list, owner) => {
-    // Checking an iterator would use it up.
-    if (!isIterable(list) || isIterator(list)) return mustBe(list, expected);
+    if (!isList(list)) return mustBe(list, expected);
     let index = 0;
     for (const element of list) {
       const problem = check(element, owner);
@@ -146,7 +145,7 @@ export const is = {
   function: when('a function', (value) => typeof value === 'function'),
   stringOrStrings: ((value, owner) => {
     if (typeof value === 'string') return undefined;
-    return isIterable(value) ? strings(value, owner) : mustBe(value, 'a string or an array of strings');
+    return isList(value) ? strings(value, owner) : mustBe(value, 'a string or an array of strings');
   }) satisfies Check,
   /** For options that only `true` turns on, so that 1 or 'yes' would be ignored. */
   trueOrFalse: when('true or false', (value) => value === true || !value),
@@ -161,7 +160,7 @@ export const is = {
   optional,
   nullable,
   never: (expected: string): Check => when(expected, () => false),
-  /** An array, or another collection such as a Set. */
+  /** An array or a Set. */
   listOf,
   arrayOf: (check: Check): Check => {
     const list = listOf(check);
@@ -176,21 +175,21 @@ export const is = {
     (choose: (value: unknown) => Check): Check =>
     (value, owner) =>
       choose(value)(value, owner),
-  isIterable,
+  isList,
 };
 
 type Refuse = (message: string) => Error;
 
 const invalidArgument: Refuse = (message) => new FuturestoreError('INVALID_ARGUMENT', message);
 
-/** Returns a function that finds the first problem of a call's arguments. It replaces iterators among them by arrays. */
+/** Returns a function that finds the first problem of a call's arguments. It replaces other collections among them by arrays. */
 function problemFinder(owner: string, signature: Signature): (values: unknown[]) => string | undefined {
   const parameters = Object.entries(signature);
   return (values) => {
     let at = 0;
     for (const [name, check] of parameters) {
       const value = values[at];
-      if (isIterator(value)) values[at] = [...value];
+      if (isOtherCollection(value)) values[at] = [...value];
       const problem = check(values[at], owner);
       if (problem !== undefined) return `${owner}: ${name}${problem}`;
       at += 1;

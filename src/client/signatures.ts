@@ -114,7 +114,7 @@ export const clientSignatures = {
   list: listing,
   listAll: { throws: listing },
   await: {
-    keys: either((value) => (is.isIterable(value) ? strings : keyOrAlternatives)),
+    keys: either((value) => (is.isList(value) ? strings : keyOrAlternatives)),
     options: optionalOptions<AwaitOptions>(awaiting),
   },
   awaitMany: {

@@ -122,7 +122,7 @@ const previewOf = (steps: readonly Step[], author: string): Preview =>
 const addressOf = ({ plan, run }: RunAddress): RunAddress => ({ plan, run });
 
 const listOf = (selectors: string | readonly string[]): readonly string[] =>
-  typeof selectors === 'string' ? [selectors] : selectors;
+  typeof selectors === 'string' ? [selectors] : [...selectors];
 
 const invalidRequest = (message: string): Error => new OrchestrationError('invalid_request', message);
 

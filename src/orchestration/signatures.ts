@@ -11,7 +11,7 @@ import type {
   StartRequest,
 } from './operations/index.ts';
 
-const { string, strings, stringOrStrings, flag, trueOrFalse, optionalString, optionalNumber } = is;
+const { string, stringOrStrings, flag, trueOrFalse, optionalString, optionalNumber } = is;
 const { optional, nullable, record, optionalOptions } = is;
 
 /** The options of a request whose plan is a separate argument. */
@@ -44,7 +44,7 @@ const publishing = {
   plan: string,
   options: optionsOf<PublishRequest>({
     fixed: parameters,
-    nodes: optional(strings),
+    nodes: optional(is.arrayOf(string)),
     commit: optionalString,
     prune: trueOrFalse,
     force: flag,
@@ -70,7 +70,7 @@ export const orchestrationSignatures = {
       parameters,
       noop: trueOrFalse,
       from: optionalString,
-      skip: optional(strings),
+      skip: optional(is.arrayOf(string)),
       windowMs: optionalNumber,
     }),
   },

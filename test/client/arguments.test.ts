@@ -201,13 +201,14 @@ const allCalls: readonly Call[] = Object.entries<Calls>(calls).flatMap(([target,
   ),
 );
 
-/** Makes the call on a connected client, whose server accepts writes, tells the time, and refuses all else. */
+/** Makes the call on a connected client, whose server accepts writes and awaits, tells the time, and refuses all else. */
 const attempt = async ({ target, method, values }: Call) => {
   const world = Object.assign(new World(), { seals: () => Promise.resolve(sealsWith(credentials)) });
   const server = world.server('wss://a');
   server.handle = ({ body }) => {
     if (body.kind === 'open_session') return { kind: 'session_opened' };
     if (body.kind === 'clock') return { kind: 'clock', clusterTimeMs: 1 };
+    if (body.kind === 'await') return undefined;
     return body.kind === 'write' ? written(1, body.operations.length) : failed('PERMISSION_DENIED');
   };
   const client = world.client();
@@ -227,7 +228,9 @@ const attempt = async ({ target, method, values }: Call) => {
       : result;
   };
   const outcome = watch(call());
-  await world.advance(200);
+  await world.settle();
+  // A blocking await publishes its record after 100 ms.
+  if (outcome.state === 'pending') await world.advance(200);
   const requests = server.connections.flatMap((connection) => connection.requests).map(({ body }) => body);
   const operations = requests.flatMap((body) => (body.kind === 'write' ? body.operations : []));
   return { outcome, error: outcome.error, requests, operations };
@@ -301,6 +304,7 @@ describe('a wrong argument', () => {
     [null],
     new Error('odd'),
     new Map([[1, 2]]),
+    new Set(['odd']),
     Buffer.from('odd'),
     new AbortController(),
   ];
