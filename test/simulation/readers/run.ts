@@ -63,6 +63,8 @@ const play = async (world: World, plan: ReadersPlan): Promise<void> => {
   const node = startNode(world);
   const [writer, distant, visitor] = [start('writer'), start('distant'), start('visitor')];
   const claimants = [start('claimant 1'), start('claimant 2')];
+  // These have the number of the last claimant, and so its principal and its faults.
+  const replicas = ['replica 1', 'replica 2'].map((name) => start(name, programs.endpoints, count));
   const narrow = ({ agent, client }: Program, bytesPerSecond: number): [Client, number] => {
     world.agentNetwork.bytesPerSecond.set(agent, bytesPerSecond);
     return [client, (1000 * linkBytes) / bytesPerSecond];
@@ -83,8 +85,7 @@ const play = async (world: World, plan: ReadersPlan): Promise<void> => {
     visitor: visitor.client,
     linksMs,
     claimants: clientsOf(claimants),
-    // A program with the same number has the same principal.
-    replicas: clientsOf([start('replica 1'), start('replica 2', programs.endpoints, count)]),
+    replicas: clientsOf(replicas),
     pinned: clientsOf(machines.map(({ id }) => start(`pinned ${id}`, [AgentNetwork.endpointOf(id)]))),
     relay: portOf(node),
     onError: (error) => world.fail('readers', `a program has failed: ${textOf(error)}`),
