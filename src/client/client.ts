@@ -71,7 +71,7 @@ import type {
   ResolveOptions,
   SealOptions,
   Value,
-} from './operations.ts';
+} from './operation-options.ts';
 import { loadSeals, RequestSender } from './request-sender.ts';
 import type { RequestContent, RequestOptions, WriteOptions } from './requests.ts';
 import { checkOptions, startOf } from './options.ts';

@@ -91,7 +91,7 @@ export type {
   ResolveOptions,
   SealOptions,
   Value,
-} from './operations.ts';
+} from './operation-options.ts';
 export { loadProfile, relayOfProfile, sectionOfProfile } from './profile.ts';
 export type { Profile, ProfileSection } from './profile.ts';
 export type { RequestOptions, WriteName, WriteOptions } from './requests.ts';

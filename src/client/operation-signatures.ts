@@ -9,7 +9,7 @@ import type {
   RejectOptions,
   ResolveOptions,
   SealOptions,
-} from './operations.ts';
+} from './operation-options.ts';
 
 const { string, number, flag, optionalString, optionalNumber } = is;
 

@@ -7,7 +7,7 @@ import type { AwaitManyOptions, AwaitOptions } from './awaits.ts';
 import type { BlockingOptions } from './blocking.ts';
 import type { ClaimOptions } from './claims.ts';
 import { notSealed, preparedOperation, preparedResolve, writeSignatures } from './operation-signatures.ts';
-import type { SealOptions } from './operations.ts';
+import type { SealOptions } from './operation-options.ts';
 import type {
   ApplyPoliciesOptions,
   ClientOptions,

@@ -1,7 +1,7 @@
 /** What programs in plain JavaScript pass to the library. */
 import process from 'node:process';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import * as library from '../../src/client/index.ts';
 import { BatchBuilder, Client, FuturestoreError, resolveOperation } from '../../src/client/index.ts';
@@ -315,7 +315,7 @@ describe('a wrong argument', () => {
       values: changed(call.values, path, ([name]) => [name, value]),
     });
     if (error !== undefined && !(error instanceof FuturestoreError))
-      throw new Error(`${call.target}.${call.method} at ${path.join('.')}: ${String(error)}`, {
+      throw new Error(`${call.target}.${call.method} at ${path.join('.')} has caused a raw error`, {
         cause: error,
       });
   };
