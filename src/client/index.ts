@@ -16,6 +16,10 @@
  * - A stream delivers each byte once and in order, across reconnects and in bounded memory, or it fails.
  * - Requests made in the same event loop iteration share a frame.
  */
+/** @internal */
+export { checkArguments, checkMethods, is } from './argument-checks.ts';
+/** @internal */
+export type { Check, Fields } from './argument-checks.ts';
 export { Client } from './client.ts';
 export type {
   Alternatives,
@@ -85,11 +89,12 @@ export {
 export type {
   ConditionOptions,
   DeclareOptions,
+  Reason,
   RejectOptions,
   ResolveOptions,
   SealOptions,
   Value,
-} from './operations.ts';
+} from './operation-options.ts';
 export { loadProfile, relayOfProfile, sectionOfProfile } from './profile.ts';
 export type { Profile, ProfileSection } from './profile.ts';
 export type { RequestOptions, WriteName, WriteOptions } from './requests.ts';

@@ -11,7 +11,6 @@ import type { AwaitOptions } from './awaits.ts';
 import type { BlockingAwaits } from './blocking.ts';
 import type { Engine } from './engine.ts';
 import type { ClientEnvironment } from './base/index.ts';
-import { warnOfMisnamedOptions } from './misnamed-options.ts';
 import { awaitReadableAnswer, decryptAnswer } from './opened-values.ts';
 import type { RequestContent, RequestOptions, WriteOptions } from './requests.ts';
 import type { Seals } from './sealed/index.ts';
@@ -53,21 +52,21 @@ export class RequestSender {
     convert: (body: AnswerBody) => R | Promise<R>,
     options: WriteOptions,
   ): Promise<R> {
-    warnOfMisnamedOptions(options);
     const { timeoutMs = this.#defaultTimeoutMs, signal, name } = options;
     return this.#engine.request(content, convert, {
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(signal === undefined ? {} : { signal }),
-      ...(name === undefined ? {} : { name }),
+      ...(name === undefined || content.kind !== 'write' ? {} : { name }),
     });
   }
 
   /** Lets several requests share one timeout, which starts now. The returned function gives the options with the time that is left. */
   sharedDeadline(options: RequestOptions): () => RequestOptions {
-    const { timeoutMs = this.#defaultTimeoutMs } = options;
-    if (timeoutMs === undefined) return () => options;
+    const { timeoutMs = this.#defaultTimeoutMs, signal } = options;
+    const shared = signal === undefined ? {} : { signal };
+    if (timeoutMs === undefined) return () => shared;
     const deadlineMs = this.#environment.now() + timeoutMs;
-    return () => ({ ...options, timeoutMs: asTimeoutMs(deadlineMs - this.#environment.now()) });
+    return () => ({ ...shared, timeoutMs: asTimeoutMs(deadlineMs - this.#environment.now()) });
   }
 
   /** Sends a `get` or `list`, and decrypts the sealed values in its answer, unless `asStored` is set. */

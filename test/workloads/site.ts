@@ -1,7 +1,7 @@
 /** The programs of a small site: a registry of services, settings that change in batches, flags, locks, and all their readers. */
 import { deleteOperation, touchOperation, type Client, type Operation } from '../../src/client/index.ts';
 import type { Rule } from '../history/index.ts';
-import { followMirror, followSubscription, type Follower } from './followers.ts';
+import { followMirror, followSubscription, listenThenAsk, type Follower } from './followers.ts';
 import { Recorder, type Stage } from './recorder.ts';
 import { Registry, type RegistryOptions } from './registry.ts';
 import { RelayRecorder, type RelayPort } from './relay-recorder.ts';
@@ -21,6 +21,8 @@ export interface SiteOptions extends RegistryOptions {
   /** For clients with a narrow link: how long a message may wait on it. */
   readonly linksMs?: ReadonlyMap<Client, number>;
   readonly claimants: readonly Client[];
+  /** Clients of one principal, which claim a key under its name. */
+  readonly replicas?: readonly Client[];
   /** For stale reads: clients that each know only one server. */
   readonly pinned: readonly Client[];
   readonly relay: RelayPort | undefined;
@@ -74,7 +76,9 @@ export class Site {
   readonly #options: SiteOptions;
   readonly #writer: Recorder;
   readonly #registry: Registry;
-  readonly #keys: Readonly<Record<'services' | 'settings' | 'flags' | 'address' | 'primary', string>>;
+  readonly #keys: Readonly<
+    Record<'services' | 'settings' | 'flags' | 'address' | 'question' | 'primary', string>
+  >;
   /** The programs that finish by themselves when the run is over. */
   readonly #running = new Set<Promise<unknown>>();
   #clients = firstId;
@@ -96,6 +100,7 @@ export class Site {
       settings: `${shared}/settings`,
       flags: `${shared}/flags`,
       address: `${shared}/address`,
+      question: `${shared}/question`,
       primary: `${own}/primary`,
     };
     this.#registry = new Registry(this.#writer, this.#keys.services, options);
@@ -110,7 +115,7 @@ export class Site {
 
   /** Writes the initial state, and starts all programs. */
   async start(): Promise<void> {
-    const { relay, claimants } = this.#options;
+    const { relay, claimants, replicas = [] } = this.#options;
     await this.#registry.fill();
     this.#startWriters();
     this.#startReaders();
@@ -119,6 +124,8 @@ export class Site {
       for (const lifetime of ['endless', 'long', 'kept'] as const)
         this.#takeTurns(claimant, `${this.claimedKey}-${lifetime}`, ttlsMs[lifetime]);
     }
+    for (const replica of replicas)
+      this.#contend(this.#recorder(replica), `${this.claimedKey}-replicas`, /* isReplica */ true);
     if (relay !== undefined) this.#startOnNode(relay);
   }
 
@@ -150,6 +157,7 @@ export class Site {
       ]);
     });
     this.#repeat(3000, () => writer.write([this.#replacement(this.#keys.address)]));
+    this.#repeat(500, () => listenThenAsk(writer, this.#replacement(this.#keys.question)));
   }
 
   #startReaders(): void {
@@ -205,10 +213,14 @@ export class Site {
   }
 
   /** A winner renews its claim a few times, and then lets it expire. */
-  #contend(claimant: Recorder | RelayRecorder): void {
+  #contend(claimant: Recorder | RelayRecorder, key = this.claimedKey, isReplica = false): void {
     const name = `claimant ${this.#value()}`;
     this.#repeat(300, async () => {
-      const hasWon = (await claimant.claim(this.claimedKey, name, claimMs)) !== undefined;
+      const claim =
+        claimant instanceof Recorder
+          ? claimant.claim(key, name, claimMs, isReplica)
+          : claimant.claim(key, name, claimMs);
+      const hasWon = (await claim) !== undefined;
       if (hasWon && this.#below(4) === 0) await this.#stage.sleep(1.5 * claimMs);
     });
   }

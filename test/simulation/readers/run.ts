@@ -46,8 +46,8 @@ const startNode = ({ programs }: World): FleetNode => {
 const play = async (world: World, plan: ReadersPlan): Promise<void> => {
   const { time, programs, history, machines } = world;
   let count = 0;
-  const start = (name: string, endpoints = programs.endpoints): Program =>
-    startProgram({ ...programs, endpoints }, name, (count += 1), {
+  const start = (name: string, endpoints = programs.endpoints, number = (count += 1)): Program =>
+    startProgram({ ...programs, endpoints }, name, number, {
       random: programs.random(`readers/${name}`),
       sessionGraceMs: longGraceMs,
     });
@@ -63,6 +63,8 @@ const play = async (world: World, plan: ReadersPlan): Promise<void> => {
   const node = startNode(world);
   const [writer, distant, visitor] = [start('writer'), start('distant'), start('visitor')];
   const claimants = [start('claimant 1'), start('claimant 2')];
+  // These have the number of the last claimant, and so its principal and its faults.
+  const replicas = ['replica 1', 'replica 2'].map((name) => start(name, programs.endpoints, count));
   const narrow = ({ agent, client }: Program, bytesPerSecond: number): [Client, number] => {
     world.agentNetwork.bytesPerSecond.set(agent, bytesPerSecond);
     return [client, (1000 * linkBytes) / bytesPerSecond];
@@ -83,6 +85,7 @@ const play = async (world: World, plan: ReadersPlan): Promise<void> => {
     visitor: visitor.client,
     linksMs,
     claimants: clientsOf(claimants),
+    replicas: clientsOf(replicas),
     pinned: clientsOf(machines.map(({ id }) => start(`pinned ${id}`, [AgentNetwork.endpointOf(id)]))),
     relay: portOf(node),
     onError: (error) => world.fail('readers', `a program has failed: ${textOf(error)}`),
