@@ -152,6 +152,14 @@ export class Episodes {
     const world = this.#world;
     const { time } = world;
     const { client, life } = this.#cast.operator;
+    // The snapshot is to have a claim that outlives it.
+    const lastTurn = (): string | undefined =>
+      world.history.findLast(
+        (record) =>
+          (record.kind === 'claim' || record.kind === 'release') &&
+          record.key === `${this.#cast.claimedKey}-endless`,
+      )?.kind;
+    await this.#until(() => lastTurn() === 'claim', 100);
     const saveMs = time.nowMs;
     const parts = await surely(time, life, () => saveSnapshot(client));
     const revision = parts?.[0]?.revision;
