@@ -285,7 +285,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
     await admin.resolve(key, { json: { 'shop::web::version': version } }, { supersede: true });
     const { code, output } = await agents.runServed(web).ended;
     expect(code, output).toBe(2);
-    expect(jsonOf((await admin.get(key))!)).toMatchObject({ 'shop::web::version': version });
+    expect(jsonOf(await admin.await(key))).toMatchObject({ 'shop::web::version': version });
   });
 
   test('without servers, Hiera does not take what a release has set from the cache, which may be older', async () => {
