@@ -160,7 +160,11 @@ describe.skipIf(!hasConcat)('a node that gets the module', () => {
 
   test("keeps its patches beside another module's wrapper", async () => {
     const wrapper = `require 'puppet/transaction'
-      Puppet::Transaction.prepend(Module.new { define_method(:prefetch) { |*arguments| super(*arguments) } })`;
+      Puppet::Transaction.prepend(Module.new { define_method(:prefetch) { |*arguments| super(*arguments) } })
+      Puppet::Transaction.class_eval do
+        alias_method :original, :eval_resource
+        define_method(:eval_resource) { |resource, *rest| original(resource, *rest) }
+      end`;
     const { ours } = await observe(wrapper, '');
     expect(ours).toEqual([expect.stringMatching(/^patched classes: [1-9]/)]);
   });

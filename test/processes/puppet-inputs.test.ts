@@ -332,6 +332,17 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       });
     });
 
+    test("refuses a value that a module's level first reads inside an interpolation", async () => {
+      const data = { 'shop::version': "%{lookup('password')}" };
+      await admin.resolve('shared/hostile', { json: data }, { supersede: true });
+      const hierarchy = [{ ...level, options: { keys: ['shop::version'] } }];
+      compiler.write('modules/shop/hiera.yaml', JSON.stringify({ version: 5, hierarchy }));
+      const result = await evaluate("lookup('motd')", {
+        hiera: { ...hiera, motd: "%{lookup('shop::version')}" },
+      });
+      expect(result).toContain('shared/hostile contains %{, which Hiera could expand');
+    });
+
     test('is unchanged in the next compilation', async () => {
       const manifest = `$primary = '%{trusted.certname}' notify { 'result': message => lookup('variable') }`;
       expect(parametersOf(await compiler.compile(manifest, { hiera }), 'result')).toMatchObject({

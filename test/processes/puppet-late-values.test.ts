@@ -248,7 +248,8 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
           when 'method' then catalog.missing
           when 'frozen' then catalog.resources.freeze << 1
           when 'inspect' then raise "bad: #{inspect}"
-          when 'long' then raise 'long ' * 100_000
+          when 'long' then raise "#{'long ' * 100_000}advice"
+          when 'prose' then raise "no method 'scram' for shop"
           when 'fragment' then raise "refused #{self[:host]}"
           end
         end
@@ -273,13 +274,15 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
     const { output } = await node.applyWith(
       bugs,
       `file { "$d/password": content => Sensitive('tangerine') }
-       buggy { ['method', 'frozen', 'inspect', 'long', 'fragment']: host => await('host') }
+       buggy { ['method', 'frozen', 'inspect', 'long', 'prose', 'fragment']: host => await('host') }
        prying { 'run': what => 'run'; 'reader': }
        notify { 'last': }`,
     ).ended;
     expect(Math.max(...output.split('\n').map((line) => line.length))).toBeLessThan(5000);
     expect(output + node.agents.report('a')).not.toContain('tangerine');
     expect(errorOf(output, 'Buggy[method')).toMatch(/undefined method .missing/);
+    expect(errorOf(output, 'Buggy[long')).toMatch(/long advice/);
+    expect(errorOf(output, 'Buggy[prose')).toContain("no method 'scram' for shop");
     expect(errorOf(output, 'Buggy[frozen')).toContain('frozen Array');
     expect(errorOf(output, 'Prying[run')).toMatch(/undefined method .missing/);
     expect(errorOf(output, 'Buggy[fragment')).toContain('refused db1');

@@ -11,6 +11,7 @@ begin
   # Every Puppet run collects facts before it has a catalog, so the module installs its extensions of Puppet here. It loads all
   # files at once: before a function needs one, a change of environment may replace it with another version.
   names = in_puppet && !defined?(PuppetX::Futurestore::Hooks) ? Dir.glob('*.rb', base: library).sort : []
+  names << 'ordered_run' if in_puppet && !defined?(PuppetX::Futurestore::OrderedRun)
   names << 'node' unless defined?(PuppetX::Futurestore::Node)
   names << 'relay' unless defined?(PuppetX::Futurestore::Relay)
   names.each { |name| require File.join(library, name) }

@@ -9,11 +9,13 @@ module PuppetX
       # In characters.
       MAX = 4000
       # Where Ruby starts to print an object. That may be a resource, which leads to the whole catalog.
-      OBJECT = /method [`'][^']+'\K (?:called )?for .*|can't modify frozen \S+\K: .*|#<[\w:#<>]+:0x\h+.*/m.freeze
+      OBJECT = Regexp.union(/(?:undefined|variable or|private|protected) method [`'][^']+'\K (?:called )?for .*/m,
+                            /can't modify frozen \S+\K: .*/m, /#<[\w:#<>]+:0x\h+.*/m).freeze
 
       def self.of(text)
         kept = text.to_s.scrub.sub(OBJECT, '')
-        kept.size > MAX ? "#{kept[0, MAX]}..." : kept
+        # The reason and the advice come last.
+        kept.size > MAX ? "#{kept[0, MAX / 2]} [...] #{kept[-MAX / 2..-1]}" : kept
       end
     end
 

@@ -34,11 +34,14 @@ module PuppetX
         def protect(name, value)
           return value if steps || escaped(value) == value
 
+          refuse(name, 'because it is first read inside another interpolation') if interpolating?
           Puppet::Pops::Lookup::Invocation.prepend(Invocation)
           scope&.compiler&.instance_variable_set(:@futurestore_hiera_steps, [])
-          return value if steps && results_stay_text?
+          refuse(name, "in Puppet #{Puppet.version}") unless steps && results_stay_text?
 
-          raise Puppet::Error, "#{name} contains #{START}, which Hiera could expand in Puppet #{Puppet.version}: use a value without it"
+          Puppet.warn_once('futurestore', "hiera #{name}", "#{name} contains #{START}, which stays text. In such a compilation, Hiera " \
+            'does not expand the result of any interpolation again', :default, :default)
+          value
         end
 
         # @return [Object] Hiera data that expands to the value
@@ -60,6 +63,15 @@ module PuppetX
 
         def scope
           Puppet.lookup(:global_scope) { nil }
+        end
+
+        def refuse(name, reason)
+          raise Puppet::Error, "#{name} contains #{START}, which Hiera could expand #{reason}: use a value without it"
+        end
+
+        # `steps` would lack an interpolation that has already started, so its result would pass for Hiera data.
+        def interpolating?
+          caller_locations.any? { |frame| frame.label.to_s.include?('interpolate_string') }
         end
 
         # The patch relies on Hiera's internals.

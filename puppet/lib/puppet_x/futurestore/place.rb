@@ -39,7 +39,7 @@ module PuppetX
         accepted = least..(kinds.include?(:rest) ? Float::INFINITY : least + kinds.count(:opt))
         return accepted.cover?(used) && !kinds.include?(:keyreq) unless @hook && defines?(@hook, name)
 
-        kinds.first == :rest || (accepted == used && (kinds - %i[req opt block]).empty?)
+        kinds.include?(:rest) ? accepted.cover?(used) : accepted == used && (kinds - %i[req opt block]).empty?
       end
 
       # Another module's wrapper may just pass all arguments on.
