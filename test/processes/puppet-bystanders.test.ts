@@ -52,7 +52,7 @@ const catalog = `
   file { "$d/out/sensitive": content => Sensitive('tangerine') }
   concat { "$d/out/concat": } concat::fragment { 'one': target => "$d/out/concat", content => 'one' }
   record { 'prefetched': ensure => present, target => "$d/out/records", value => 'x' }
-  inner { "$d/out/inner": text => 'x' }
+  applying { "$d/out/inner": text => 'x' }
   exec { 'false': } ~> exec { 'skipped': command => 'true', refreshonly => true }
   notify { 'left out': noop => true }
   tidy { "$d/out": recurse => 1, matches => 'none' }
@@ -178,7 +178,7 @@ describe.skipIf(!hasConcat)('a node that gets the module', () => {
     // Promise: puppet-guarded-restarts
     test('in a provider, still takes its turn and waits last', async () => {
       const run = node.apply(`
-        inner { "$d/flag": text => 'on' }
+        applying { "$d/flag": text => 'on' }
         file { "$d/late": content => await('after-inner') }
         file { "$d/db.conf": content => 'new' } ~> exec { 'restart': command => 'true', refreshonly => true }
         futurestore_turn { 'db': guards => Exec['restart'] }`);

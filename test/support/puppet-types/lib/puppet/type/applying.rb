@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
 # Writes a file through a catalog of its own, as the provider of puppetlabs/transition does.
-Puppet::Type.newtype(:inner) do
+Puppet::Type.newtype(:applying) do
   newparam(:name)
 
   newproperty(:text) do
