@@ -8,7 +8,14 @@ import type { Connected, UplinkOptions } from '../../src/relay/uplink.ts';
 
 const minuteMs = 60_000;
 const error = new FuturestoreError('CONNECTION_CLOSED', 'another process took over');
-const server = { clusterId: 'c', epoch: 1, principal: 'p', serverId: 1, revision: 1 } as unknown as Connected;
+const server = {
+  clusterId: 'c',
+  epoch: 1,
+  principal: 'p',
+  serverId: 1,
+  revision: 1,
+  endpoints: [],
+} as unknown as Connected;
 
 /** An uplink with clients that the test controls. `made` is when each client was made, in minutes. */
 const start = async (): Promise<{
