@@ -182,14 +182,31 @@ type Refuse = (message: string) => Error;
 
 const invalidArgument: Refuse = (message) => new FuturestoreError('INVALID_ARGUMENT', message);
 
-/** Returns a function that finds the first problem of a call's arguments. It replaces other collections among them by arrays. */
+/** Options that programs often write as `isWanted && value`. */
+const switchable = ['signal', 'onStateChange', 'seen'];
+
+/** The value in the form that the types describe, if it is a looser form of the same. */
+function normalised(value: unknown, check: Check, owner: string): unknown {
+  if (value === null) return check(undefined, owner) === undefined && check(null, owner) ? undefined : null;
+  if (isOtherCollection(value)) return [...value];
+  if (!isObject(value) || !switchable.some((name) => value[name] === false)) return value;
+  return Object.fromEntries(
+    Object.entries(value).filter(([name, one]) => one !== false || !switchable.includes(name)),
+  );
+}
+
+/** As in `keys.map(deleteOperation)`, which also passes an index and the array. Any other number in place of options is a mistake. */
+const isArrayCallback = ([element, index, array]: readonly unknown[]): boolean =>
+  typeof index === 'number' && Array.isArray(array) && array[index] === element;
+
+/** Returns a function that finds the first problem of a call's arguments. It normalises them in place. */
 function problemFinder(owner: string, signature: Signature): (values: unknown[]) => string | undefined {
   const parameters = Object.entries(signature);
   return (values) => {
+    if (isArrayCallback(values)) values.length = 1;
     let at = 0;
     for (const [name, check] of parameters) {
-      const value = values[at];
-      if (isOtherCollection(value)) values[at] = [...value];
+      if (at < values.length) values[at] = normalised(values[at], check, owner);
       const problem = check(values[at], owner);
       if (problem !== undefined) return `${owner}: ${name}${problem}`;
       at += 1;

@@ -142,10 +142,10 @@ async function takeOverIfFree(claim: Future, port: ClaimPort): Promise<'own' | '
   return 'read again';
 }
 
-/** Lets the next client with this name take over a claim with a TTL, if this client still holds it. The name keeps the rest of the TTL. */
+/** Lets the next client with this name take the claim over, if this client still holds it. The name keeps the rest of any TTL. */
 export async function leaveClaim(port: ClaimPort): Promise<void> {
   const claim = await port.get();
-  if (claim?.state !== 'resolved' || claim.expiresAtMs === undefined) return;
+  if (claim?.state !== 'resolved') return;
   const holder = holderOf(claim);
   if (holder !== undefined && port.sessions?.isOwn(holder) === true)
     await rewrite(claim, [unmarked(claim.contentType)], port);

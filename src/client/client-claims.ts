@@ -1,5 +1,5 @@
 /** Makes a client's claims, and remembers their keys, so that closing the client lets its successor renew them. */
-import { hasErrorCode } from '../protocol/index.ts';
+import { hasErrorCode, timerMsMax } from '../protocol/index.ts';
 import { toClusterTime, toFuture, toRestoreFloor, toSessionConnected } from './answers.ts';
 import { clientClosed, TimedOutError } from './base/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
@@ -29,7 +29,7 @@ interface ClaimParts {
 export class ClientClaims {
   readonly #parts: ClaimParts;
   /** The keys that may have this client's mark, oldest first, each with its latest call. */
-  readonly #keys = new Map<string, Promise<unknown>>();
+  readonly #keys = new Map<string, Promise<Claim>>();
   /** The sessions with which this client has marked claims. */
   readonly #sessions = new Set<string>();
   #leaving: Promise<void> | undefined;
@@ -59,16 +59,18 @@ export class ClientClaims {
   /** Call it before the client closes. Never rejects: a claim that was not left in time ends with its TTL. Undefined if there are none. */
   leaveAll(graceMs: number): Promise<void> | undefined {
     if (this.#leaving !== undefined || this.#keys.size === 0) return this.#leaving;
-    const { environment, state } = this.#parts;
+    const { environment, sender, state } = this.#parts;
     const limitMs = state().kind === 'connected' ? Math.max(graceMs, leaveMsMin) : graceMs;
     this.#leaving = new Promise((resolve) => {
       const late = new AbortController();
-      const timer = environment.setTimer(limitMs, () => {
+      const timer = environment.setTimer(Math.min(limitMs, timerMsMax), () => {
         late.abort();
         resolve();
       });
       const left = [...this.#keys].map(async ([key, call]) => {
-        await call.catch(() => undefined);
+        const claim = await call.catch(() => undefined);
+        // The end of the session frees a claim without a TTL.
+        if (claim !== undefined && claim.validForMs === undefined && !sender.hasTiedFutures) return;
         await leaveClaim(this.#portOf(key, () => ({ signal: late.signal })));
       });
       void Promise.allSettled(left).then(() => resolve(environment.clearTimer(timer)));
@@ -76,7 +78,7 @@ export class ClientClaims {
     return this.#leaving;
   }
 
-  #remember(key: string, call: Promise<unknown>): void {
+  #remember(key: string, call: Promise<Claim>): void {
     this.#keys.delete(key);
     this.#keys.set(key, call);
     for (const oldest of this.#keys.keys()) {

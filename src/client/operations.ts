@@ -58,6 +58,8 @@ export function toResolve(key: string, value: Value, options: ResolveOptions = {
   });
 }
 
+const settlingOptions = new Set(['ifRevision', 'ifGeneration', 'ifAbsent', 'ttlMs', 'supersede']);
+
 /** The options of a `reject`, which takes either options, or a reason and options. These override the reason's code and message. */
 export function withReason<Options extends RejectOptions>(
   reason: Reason | Options | undefined,
@@ -70,7 +72,11 @@ export function withReason<Options extends RejectOptions>(
   const text: unknown =
     typeof reason === 'string' || reason instanceof Error ? errorMessage(reason) : (reason as Error).message;
   const message = options?.message ?? (typeof text === 'string' ? fitted(text) : '');
-  return Object.assign({}, options, code !== undefined && { code }, { message });
+  // An object with a name and a message may still be meant as options, and a dropped condition would overwrite.
+  const own = Object.entries(typeof reason === 'string' ? {} : reason).filter(([name]) =>
+    settlingOptions.has(name),
+  );
+  return Object.assign(Object.fromEntries(own), options, code !== undefined && { code }, { message });
 }
 
 /** Shortens and repairs a message, because the waiters must learn of a failure whatever its text is. */

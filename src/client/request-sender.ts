@@ -33,6 +33,7 @@ export class RequestSender {
   readonly #environment: ClientEnvironment;
   readonly #blockingAwaits: BlockingAwaits;
   readonly #defaultTimeoutMs: number | undefined;
+  #hasTiedFutures = false;
 
   constructor(
     engine: Engine,
@@ -84,11 +85,17 @@ export class RequestSender {
     return this.request(content, decryptAndConvert, options);
   }
 
+  /** Whether the session may outlast `close`, because a future that is tied to it is still pending. */
+  get hasTiedFutures(): boolean {
+    return this.#hasTiedFutures;
+  }
+
   write<R>(
     operations: readonly Operation[],
     convert: (body: AnswerBody) => R,
     options: WriteOptions,
   ): Promise<R> {
+    this.#hasTiedFutures ||= operations.some((operation) => operation.kind === 'declare' && operation.tied);
     const convertAndTrack = (body: AnswerBody): R => {
       const result = convert(body);
       // Deadlock detection needs to know which futures this client has declared and not yet settled.

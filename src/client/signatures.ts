@@ -53,9 +53,14 @@ const client: Fields<Omit<ClientOptions, 'endpoints'>> = {
 /** TLS judges the certificates and the key. */
 const credentials = { ca: anything, cert: anything, key: anything, readersCa: anything };
 
+const urls = listOf(
+  either((value) => (value instanceof URL ? anything : string)),
+  'an array of strings',
+);
+
 /** Also for the constructor, to which `connect` passes its options on. */
 export const connectSignature: Signature = {
-  options: is.options({ endpoints: strings, ...credentials, proxy: optionalString, ...client }),
+  options: is.options({ endpoints: urls, ...credentials, proxy: optionalString, ...client }),
 };
 
 export const profileSignature: Signature = {

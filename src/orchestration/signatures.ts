@@ -45,7 +45,7 @@ const publishing = {
   options: optionsOf<PublishRequest>({
     fixed: parameters,
     nodes: optional(is.arrayOf(string)),
-    commit: optionalString,
+    commit: nullable(string),
     prune: trueOrFalse,
     force: flag,
     key: optional(is.options({ name: string, privateKey: string, validForMs: optionalNumber })),
@@ -92,7 +92,7 @@ export const orchestrationSignatures = {
   questions: { run },
   approve: { run, options: optionalOptions({ step: optionalString, question: optionalNumber }) },
   refuse: { run, options: optionalOptions({ step: optionalString, reason: optionalString }) },
-  cancel: { run, options: optionalOptions({ reason: optionalString }) },
+  cancel: { run, options: optionalOptions({ reason: nullable(string) }) },
   resume: { run, options: optionalOptions({ ...repeatable, confirm }) },
   rerun: { selectors: stringOrStrings, options: confirmation },
   startRerunWait: {

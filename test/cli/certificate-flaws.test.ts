@@ -77,6 +77,12 @@ describe('the validation agrees with real TLS', () => {
     expect(agentsFlaws(configuration, files, Date.now()).length === 0).toBe(server);
   });
 
+  test("on a CA's own certificate in place of a server's", async () => {
+    const { pem } = await makeAuthority('CN=Root');
+    const flaws = agentsFlaws(configuration, { cert: pem, key: '' }, Date.now());
+    expect(flaws.map(({ kind }) => kind)).toContain('usage');
+  });
+
   test.each([
     ['does not allow client authentication', { extensions: [new ExtendedKeyUsageExtension([serverAuth])] }],
     ['expired at', { notAfter: -1 }],

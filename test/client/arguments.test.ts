@@ -374,6 +374,14 @@ test('collections, nulls and truthy flags that work without types are accepted',
   expect((await onClient('close', 'SIGTERM')).outcome.state).toBe('fulfilled');
 });
 
+test('so are null for options, false for a signal, and the extra arguments of an array callback', async () => {
+  for (const options of [null, { signal: false }])
+    expect((await onClient('delete', 'k', options)).operations).toMatchObject([{ key: 'k' }]);
+  const deleteOperation = library.deleteOperation as (key: string, ...rest: unknown[]) => unknown;
+  expect(['a', 'b'].map(deleteOperation)).toMatchObject([{ key: 'a' }, { key: 'b' }]);
+  expect((await onClient('resolve', 'k', 'v', 5000)).error).toMatchObject({ code: 'INVALID_ARGUMENT' });
+});
+
 describe('an option', () => {
   const snakeCase = (name: string): string =>
     name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
@@ -475,6 +483,18 @@ describe('reject', () => {
       expect(outcome.state).toBe('fulfilled');
       expect(operations).toMatchObject([{ rejection: { code, message } }]);
     }
+  });
+
+  test('keeps the conditions of options that look like an error', async () => {
+    const { operations } = await onClient('reject', 'k', {
+      name: 'Error',
+      message: 'no',
+      ifRevision: 1,
+      ttlMs: 5,
+    });
+    expect(operations).toMatchObject([
+      { preconditions: { ifRevision: 1 }, ttlMs: 5, rejection: { message: 'no' } },
+    ]);
   });
 
   test('takes options after the reason', async () => {

@@ -14,7 +14,11 @@ const lifetimes = [
 
 let site: Site;
 beforeEach(async () => {
-  const rules = [{ allow: ['get', 'resolve'], on: key }, { allow: ['snapshot.save'] }] as const;
+  const rules = [
+    { allow: ['get', 'resolve'], on: key },
+    { allow: ['declare'], on: 'shared/promised' },
+    { allow: ['snapshot.save'] },
+  ] as const;
   site = await Site.start({ access: { policies: { agent: rules } } });
 });
 afterEach(() => site.close());
@@ -54,6 +58,14 @@ describe.each(lifetimes)('a claim $lifetime', ({ options }) => {
     const addedMs = ((await start().get(key))?.expiresAtMs ?? 0) - (before?.expiresAtMs ?? 0);
     expect(addedMs).toBeGreaterThanOrEqual(0);
     expect(addedMs).toBeLessThan(60_000);
+  });
+
+  test('is renewed at once after a patient close that has left a future pending', async () => {
+    const first = start();
+    await first.claim(key, options);
+    await first.declare('shared/promised');
+    await first.close({ graceMs: Infinity });
+    expect(await start().claim(key, { timeoutMs: 20_000 })).toMatchObject({ won: true });
   });
 
   test('is renewed by name with `as` and through a relay, and stays with its client', async () => {

@@ -80,9 +80,9 @@ export const agentsFlaws = (
 };
 
 /** Each server dials the others, and accepts their links. */
-const peerRoleProblem = (certificate: X509Certificate): string | undefined =>
+const peerRoleProblem = (certificate: X509Certificate, isIssuer = false): string | undefined =>
   withAdvice(
-    tlsRoleProblem(certificate, 'server') ?? tlsRoleProblem(certificate, 'client'),
+    tlsRoleProblem(certificate, 'server', isIssuer) ?? tlsRoleProblem(certificate, 'client', isIssuer),
     'use a certificate that allows both server and client authentication',
   );
 
@@ -113,7 +113,7 @@ export const peersFlaws = (
     'With your own CA, the two files must contain the whole chain up to the root';
   const datesOf = (one: X509Certificate): string | undefined => datesProblem(one, nowMs);
   return flawsOf(`the other servers would refuse this one: ${peers.cert}`, [
-    ['chain', hasRoot ? authorityProblem(peerRoleProblem) : foreignIssuer],
+    ['chain', hasRoot ? authorityProblem((one) => peerRoleProblem(one, /* isIssuer */ true)) : foreignIssuer],
     ['usage', peerRoleProblem(leaf)],
     ['dates', datesOf(leaf) ?? (hasRoot ? authorityProblem(datesOf) : undefined)],
   ]);

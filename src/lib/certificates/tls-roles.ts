@@ -47,7 +47,11 @@ const hasAnyFlag = ({ value }: CertificateExtension, flags: number): boolean => 
 /**
  * Why the certificate cannot be used in this role, or as a CA for it. The result completes the sentence "the certificate …".
  */
-export const tlsRoleProblem = (certificate: X509Certificate, role: TlsRole): string | undefined => {
+export const tlsRoleProblem = (
+  certificate: X509Certificate,
+  role: TlsRole,
+  isIssuer = false,
+): string | undefined => {
   const { purposes, keyUsages, netscapeTypes } = allowedBy[role];
   const refusal = `does not allow ${role} authentication`;
   // Despite its name, `keyUsage` has the extended key usages.
@@ -56,7 +60,7 @@ export const tlsRoleProblem = (certificate: X509Certificate, role: TlsRole): str
   for (const extension of extensionsOf(certificate)) {
     const { oid, critical } = extension;
     if (critical && !supportedExtensions.has(oid)) return `has the unsupported critical extension ${oid}`;
-    if (certificate.ca) continue;
+    if (isIssuer) continue;
     if (oid === keyUsageOid && !hasAnyFlag(extension, keyUsages))
       return 'does not allow digital signatures (key usage)';
     if (oid === netscapeTypeOid && !hasAnyFlag(extension, netscapeTypes))
