@@ -184,6 +184,15 @@ export class Agent {
     });
   }
 
+  /** Returns a function that tells whether a request of this agent was refused temporarily since this call. */
+  #watchDeferrals(): () => boolean {
+    const { time, state } = this.#world;
+    const { realm, name } = this.#principal;
+    const inLog = (): number | undefined => state.deferredWrites.get(`${realm}:${name}`);
+    const [sinceMs, before] = [time.nowMs, inLog()];
+    return () => this.#lastDeferralMs >= sinceMs || inLog() !== before;
+  }
+
   get #principal(): { readonly realm: string; readonly name: string } {
     return { realm: agentRealm, name: nameOf(this.id) };
   }
@@ -329,6 +338,7 @@ export class Agent {
       callMs: this.#world.time.nowMs,
     };
     this.#world.history.push(record);
+    const wasDeferred = this.#watchDeferrals();
     this.#call(`asks ${kind} ${key}`);
     this.#follow(
       life,
@@ -338,7 +348,7 @@ export class Agent {
         if (result === undefined) throw new Error('a write without a result');
         record.returnMs = this.#world.time.nowMs;
         record.output = writtenOf(result);
-        record.mayBeDeferred = this.#lastDeferralMs >= record.callMs;
+        record.mayBeDeferred = wasDeferred();
         this.#operations.saw(key, result);
         this.#call(
           `was answered ${kind} ${key}: generation ${result.generation} ${result.state} @${result.revision}`,
@@ -378,6 +388,7 @@ export class Agent {
       callMs: this.#world.time.nowMs,
     };
     this.#world.history.push(record);
+    const wasDeferred = this.#watchDeferrals();
     this.#call(`asks batch ${operations.map(({ kind, key }) => `${kind} ${key}`).join(', ')}`);
     this.#follow(
       life,
@@ -386,7 +397,7 @@ export class Agent {
       ({ results }) => {
         record.returnMs = this.#world.time.nowMs;
         record.output = results.map(writtenOf);
-        record.mayBeDeferred = this.#lastDeferralMs >= record.callMs;
+        record.mayBeDeferred = wasDeferred();
         this.#call(`was answered batch @${results.map(({ revision }) => revision).join(', ')}`);
       },
       (error) => {

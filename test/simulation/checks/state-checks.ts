@@ -67,6 +67,8 @@ const overdueMs = 5000;
 export class StateChecks {
   readonly sessions = new SessionChecks();
   readonly access = new AccessChecks();
+  /** By principal: how many writes the log has refused temporarily. Their clients may never get that answer. */
+  readonly deferredWrites = new Map<string, number>();
   readonly #quotas = new QuotaChecks();
   readonly #plans = new PlanChecks();
   readonly #approvals = new ApprovalChecks();
@@ -155,6 +157,8 @@ export class StateChecks {
       const changes = ofEach[position] ?? [];
       this.sessions.applied(command, result);
       this.access.applied(command, result);
+      if (command.kind === 'write' && result?.kind === 'failed' && result.failure.code === 'UNAVAILABLE')
+        this.deferredWrites.set(command.principal, (this.deferredWrites.get(command.principal) ?? 0) + 1);
       const isFirst = command.kind === 'write' && result !== undefined && this.#executed(command, result);
       if (isFirst && result.kind === 'written' && result.result.results.some(({ unchanged }) => !unchanged)) {
         const own = entry.changes.filter(({ revision }) => revision === result.result.revision);
