@@ -9,7 +9,8 @@ class futurestore::package {
     $is_empty_disk = "(mountpoint -q ${data} && test -z \"$(ls -A ${data})\")"
     # Remove the node from selectors such as `web*` immediately. Purge the package even if the servers are down or refuse the node.
     exec { "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay || true":
-      environment => ['FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock'],
+      # Without a cache directory, the command leaves no compiled code in root's home.
+      environment => ['FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock', 'XDG_CACHE_HOME=/dev/null/none'],
       onlyif      => '/usr/bin/test -S /run/futurestore-relay/relay.sock -a -x /usr/bin/futurestore',
     }
     -> package { 'futurestore': ensure => purged }
