@@ -50,7 +50,7 @@ const modules = (directory: string): Readonly<Record<string, string>> => ({
   'manifests/web.pp': `class shop::web (String $version, String $greeting) {
     $own = "${directory}/\${trusted['certname']}"
     exec { 'true': unless => 'true' }
-    -> file { $own: content => Deferred('sprintf', ["\${version} \${role} \${greeting} %s", Deferred('futurestore::await', ['nodes/${db}/out/port'])]) }
+    -> file { $own: content => Deferred('sprintf', ["%s \${role} \${greeting} %s", $version, Deferred('futurestore::await', ['nodes/${db}/out/port'])]) }
     -> file { "\${own}.banner": source => 'puppet:///modules/shop/banner' }
     -> futurestore_value { "nodes/\${trusted['certname']}/out/release": value => { 'shop::web::version' => $version, 'shop::web::greeting' => 'not taken' } }
   }`,
