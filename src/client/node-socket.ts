@@ -11,7 +11,7 @@ const closeTimeoutMs = 1_000;
 const drainedBelowBytes = 1024 * 1024;
 /** A ping waits behind all data before it. With one after every so many bytes, the pongs show that a slow upload makes progress. */
 const bytesBetweenPings = 32 * 1024;
-/** Marks the pings within a large message, so that their pongs can be told from others. */
+/** Marks the pings within a large message, to distinguish their pongs from others. */
 const uploadMark = Buffer.from('part');
 /** More than pings and pongs take, and less than a full TLS record. */
 const partBytesMin = 4 * 1024;

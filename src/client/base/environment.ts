@@ -72,7 +72,7 @@ export interface ServerMemory {
   save(learned: LearnedServers): void;
 }
 
-/** What a client is told about its servers. Without `serverMemory`, it learns no others. */
+/** A client's settings for its servers. Without `serverMemory`, it learns no others. */
 export interface ServerSettings {
   readonly endpoints: readonly string[];
   readonly serverMemory: ServerMemory | undefined;

@@ -4,7 +4,7 @@ require 'puppet'
 
 module PuppetX
   module Futurestore
-    # Makes a text fit for a message.
+    # Shortens a string for a message, and removes object dumps from it.
     module Excerpt
       # In characters.
       MAX = 4000
