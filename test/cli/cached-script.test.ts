@@ -1,6 +1,6 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import process from 'node:process';
 import { pathToFileURL } from 'node:url';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
@@ -65,4 +65,19 @@ test('a failed call saves nothing', async () => {
 test('a call works if nothing can be saved', async () => {
   cache = join(bundle, 'below-a-file');
   expect(await call()).toBe(0);
+});
+
+test('a second installation of the same release names its own files in a stack trace', async () => {
+  const other = join(dirname(bundle), 'other.cjs');
+  const stackOf = async (file: string): Promise<string> => {
+    let stack = '';
+    fs.writeFileSync(file, 'exports.stack = () => new Error().stack;');
+    await runCached(pathToFileURL(file), cache, (exports) => {
+      stack = (exports as { stack(): string }).stack();
+      return Promise.resolve(0);
+    });
+    return stack;
+  };
+  await stackOf(bundle);
+  expect(await stackOf(other)).toContain('other.cjs');
 });

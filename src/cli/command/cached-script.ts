@@ -14,10 +14,10 @@ const checksumBytes = 4;
 const writableByOthers = 0o022;
 
 /** V8 checks only its own version and the source's length, and can crash on damaged code. */
-const checksumOf = (source: Buffer, code: Buffer): Buffer =>
-  Buffer.from(Uint32Array.of(crc32(code, crc32(source))).buffer);
+const checksumOf = (origin: number, code: Buffer): Buffer =>
+  Buffer.from(Uint32Array.of(crc32(code, origin)).buffer);
 
-const readCode = (file: string, source: Buffer): Buffer | undefined => {
+const readCode = (file: string, origin: number): Buffer | undefined => {
   let descriptor: number | undefined;
   try {
     descriptor = fs.openSync(file, 'r');
@@ -25,7 +25,7 @@ const readCode = (file: string, source: Buffer): Buffer | undefined => {
     if (uid !== process.getuid?.() || (mode & writableByOthers) !== 0) return undefined;
     const content = fs.readFileSync(descriptor);
     const code = content.subarray(0, -checksumBytes);
-    return checksumOf(source, code).equals(content.subarray(-checksumBytes)) ? code : undefined;
+    return checksumOf(origin, code).equals(content.subarray(-checksumBytes)) ? code : undefined;
   } catch {
     return undefined;
   } finally {
@@ -34,12 +34,12 @@ const readCode = (file: string, source: Buffer): Buffer | undefined => {
 };
 
 /** A call that reads the file half-written finds a wrong checksum. */
-const saveCode = (file: string, source: Buffer, script: Script): void => {
+const saveCode = (file: string, origin: number, script: Script): void => {
   try {
     fs.mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     fs.rmSync(file, { force: true });
     const code = script.createCachedData();
-    fs.writeFileSync(file, Buffer.concat([code, checksumOf(source, code)]), { flag: 'wx', mode: 0o600 });
+    fs.writeFileSync(file, Buffer.concat([code, checksumOf(origin, code)]), { flag: 'wx', mode: 0o600 });
   } catch {
     // The disk is full or read-only. The command works without the cache.
   }
@@ -52,7 +52,9 @@ export const runCached = async (
   use: (exports: unknown) => Promise<number>,
 ): Promise<number> => {
   const source = fs.readFileSync(bundle);
-  const cachedData = cacheFile === undefined ? undefined : readCode(cacheFile, source);
+  // Saved code contains its file's name, so another installation must not use it.
+  const origin = crc32(source, crc32(bundle.href));
+  const cachedData = cacheFile === undefined ? undefined : readCode(cacheFile, origin);
   const wrapped = `(function (exports, require, __filename) {${source.toString()}\n})`;
   const script = new Script(wrapped, { filename: bundle.href, cachedData });
   const exports = {};
@@ -60,6 +62,6 @@ export const runCached = async (
   load(exports, createRequire(bundle), fileURLToPath(bundle));
   const exitCode = await use(exports);
   const isCached = cachedData !== undefined && script.cachedDataRejected !== true;
-  if (cacheFile !== undefined && !isCached && exitCode === 0) saveCode(cacheFile, source, script);
+  if (cacheFile !== undefined && !isCached && exitCode === 0) saveCode(cacheFile, origin, script);
   return exitCode;
 };
