@@ -37,6 +37,7 @@ const uncheckedProgram = (kind: 'command' | 'script' | 'task'): Gap => ({
 
 const coverageByKeyword: Readonly<Record<Keyword, Coverage>> = {
   steps: byCompiler,
+  lockstep: byCompiler,
   name: byCompiler,
   description: { modelled: 'it has no effect on a run' },
   publish: { modelled: 'it has no effect on a run' },

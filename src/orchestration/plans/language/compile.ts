@@ -6,6 +6,7 @@ import type { Plan, Step } from '../plan.ts';
 import { writePlanRun } from '../records/plans.ts';
 import type { TaskValues } from '../tasks/task-values.ts';
 import { flatten } from './flatten.ts';
+import { withLockstep } from './lockstep.ts';
 import { nodesWithoutCluster } from './nodes.ts';
 import type { SelectorData, KnownNode, MissingSelectorData } from './nodes.ts';
 import { defaultPlanTimeoutMs, PlanReader } from './plan-reader.ts';
@@ -46,8 +47,9 @@ export const compilePlan = (
   const reader = new PlanReader(sources, nodes, further, hooks);
   const planArguments = { values: new Map(Object.entries(parameters)) };
   const rootPlan = reader.readPlan(name, planArguments, /* enclosing plans */ []);
+  const items = withLockstep(rootPlan?.items ?? [], rootPlan?.lockstep);
   // Replaces sub-plans with their steps.
-  const steps = flatten(rootPlan?.items ?? []);
+  const steps = flatten(items);
   const errors = reader.problems.filter(({ isWarning }) => isWarning !== true);
   const { wanted } = reader;
   if (rootPlan === undefined || errors.length > 0 || wanted.length > 0)

@@ -10,6 +10,7 @@
 import type { Needs } from '../engine/needs.ts';
 import { minimalNeeds } from '../engine/needs.ts';
 import type { Condition, Step, ValuePath } from '../plan.ts';
+import { needsAfterFailure } from './lockstep.ts';
 import { prerequisitesOf } from './outline.ts';
 import type { Item } from './outline.ts';
 import type { StepDraft } from './step.ts';
@@ -104,11 +105,17 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
     // The blocks so far, by item name. An item's `catch_errors` hides its failure from `require`, but `when` can still test for it.
     const blocksForRequire = new Map<string, Block>();
     const blocksForWhen = new Map<string, Block>();
+    const needsFor = (names: readonly string[]): Needs =>
+      mergeNeeds(names.map((name) => (blocksForRequire.get(name) ?? emptyBlock).needsOfDependents));
+    const ownNeedsOf = (item: Item): Needs => {
+      const needs = needsFor(prerequisitesOf(item, items));
+      const failures = item.lockstep?.failures ?? [];
+      if (failures.length === 0 || item.require !== undefined) return needs;
+      const tested = failures.flatMap((name) => blocksForWhen.get(name)?.steps ?? []);
+      return mergeNeeds([needsAfterFailure(needs, tested, steps), needsFor(item.valueSources)]);
+    };
     for (const item of items) {
-      const requiredBlocks = prerequisitesOf(item, items).map(
-        (name) => blocksForRequire.get(name) ?? emptyBlock,
-      );
-      const ownNeeds = mergeNeeds(requiredBlocks.map(({ needsOfDependents }) => needsOfDependents));
+      const ownNeeds = ownNeedsOf(item);
       const when = item.when.map(({ step, is }) => conditionOn(blocksForWhen.get(step) ?? emptyBlock, is));
       const scope = {
         ...outerScope,

@@ -1,7 +1,7 @@
 /** The keywords of the plan language. `check/coverage.ts` must list each of them. */
 import { settingNames } from '../orders/work.ts';
 
-export const planKeywords = ['description', 'parameters', 'timeout', 'steps', 'publish'] as const;
+export const planKeywords = ['description', 'parameters', 'timeout', 'lockstep', 'steps', 'publish'] as const;
 
 const common = ['name', 'description', 'require', 'when', 'catch_errors'] as const;
 const onTargets = [

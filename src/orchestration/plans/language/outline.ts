@@ -26,6 +26,8 @@ export interface Item {
   readonly comparisons: readonly Comparison[];
   /** The steps whose results it uses, in comparisons or as parameters. */
   readonly valueSources: readonly string[];
+  /** Set in a lockstep plan. `failures` names the items whose failure this one is for, as a rollback is. */
+  readonly lockstep?: { readonly failures: readonly string[] };
 }
 
 /** A plan that runs as one step of another one. */
@@ -35,19 +37,21 @@ interface SubPlan {
   readonly noop: boolean;
   readonly catchErrors: boolean;
   readonly timeoutMs: number | undefined;
+  /** Undefined if the file does not say. */
+  readonly lockstep: boolean | undefined;
 }
 
 /** Whether the item compiles to no step, because all its commands are optional parameters without a value. */
-const isSkipped = ({ content }: Item): boolean => {
+export const isSkipped = ({ content }: Item): boolean => {
   if (content?.kind !== 'plan') return content?.kind === 'nothing';
   const { items } = content.group;
   return items.length > 0 && items.every(isSkipped);
 };
 
-/** The steps that must finish before the item starts, apart from those in `when`. Without `require` or `when`: all steps above it. */
+/** The steps that must finish before the item starts, apart from those in `when`. By default all steps above, unless `when` drops them. */
 export const prerequisitesOf = (item: Item, items: readonly Item[]): readonly string[] => {
   if (item.require !== undefined) return [...new Set([...item.require, ...item.valueSources])];
-  if (item.when.length > 0) return item.valueSources;
+  if (item.when.length > 0 && item.lockstep === undefined) return item.valueSources;
   return items.filter(({ index }) => index < item.index).map(({ name }) => name);
 };
 

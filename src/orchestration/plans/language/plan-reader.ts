@@ -67,6 +67,7 @@ export interface FoundPlan {
   readonly description?: string;
   /** Undefined if the file sets none. */
   readonly timeoutMs: number | undefined;
+  readonly lockstep: boolean | undefined;
   readonly items: readonly Item[];
 }
 
@@ -151,6 +152,7 @@ export class PlanReader {
       file: root.file,
       ...(description !== undefined && { description }),
       timeoutMs,
+      lockstep: root.field('lockstep')?.flag(),
       items: sortedByDependencies(items),
     };
   }
@@ -265,9 +267,9 @@ export class PlanReader {
     if (planStack.length >= nestingMax)
       return part.reportProblem(`plans can be nested at most ${nestingMax} levels deep`);
     const found = this.readPlan(name, { values: new Map(parameters), part }, planStack);
-    return (
-      found && { kind: 'plan', group: { items: found.items, noop, catchErrors, timeoutMs: found.timeoutMs } }
-    );
+    if (found === undefined) return undefined;
+    const { items, timeoutMs, lockstep } = found;
+    return { kind: 'plan', group: { items, noop, catchErrors, timeoutMs, lockstep } };
   }
 }
 

@@ -119,7 +119,7 @@ const targets: Rule = (part, findings) => {
   return listedOrRefused(`limit the publication with --nodes, or ${enumAdvice}`)(part, findings);
 };
 
-const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish'>, Rule>> = {
+const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish' | 'lockstep'>, Rule>> = {
   name: fixedOnly,
   description: anyText,
   require: listedOnly,

@@ -1,0 +1,99 @@
+/**
+ * Implements `lockstep: true` with what compiled steps already have: `waitForAll`, needs and `maxFailures`. The engine knows nothing of it.
+ *
+ * An `Item` is one entry in a list of steps. `Needs` map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
+ */
+import type { Needs } from '../engine/needs.ts';
+import type { Step } from '../plan.ts';
+import { isSkipped, prerequisitesOf, sortedByDependencies } from './outline.ts';
+import type { Item } from './outline.ts';
+import type { StepDraft } from './step.ts';
+
+interface Pace {
+  /** The plan's own `lockstep`, or else that of the plan that includes it. */
+  readonly isLockstep: boolean;
+  /** The plan is a step of a lockstep plan, so it must not start early, even if its own nodes then move at their own pace. */
+  readonly startsInLockstep: boolean;
+}
+
+/** Fills in what `lockstep` implies for a plan's items and those of its sub-plans. A step's own keywords win. */
+export const withLockstep = (items: readonly Item[], lockstep: boolean | undefined): readonly Item[] =>
+  withPace(items, { isLockstep: lockstep === true, startsInLockstep: false });
+
+const withPace = (items: readonly Item[], { isLockstep, startsInLockstep }: Pace): readonly Item[] => {
+  const paced: Item[] = [];
+  for (const item of items.toSorted((a, b) => a.index - b.index)) {
+    const waitsForAll = isLockstep || (startsInLockstep && isFirst(item, items));
+    const content = contentWithPace(item, { isLockstep, startsInLockstep: waitsForAll });
+    paced.push({
+      ...item,
+      ...(content !== undefined && { content }),
+      ...(isLockstep && { lockstep: { failures: failuresTestedBy(item, paced) } }),
+    });
+  }
+  // In lockstep, a step with a condition has more dependencies than when the items were sorted.
+  return sortedByDependencies(paced);
+};
+
+/** Whether the item waits for no step of its own plan. */
+const isFirst = (item: Item, items: readonly Item[]): boolean => {
+  const prerequisites = new Set(prerequisitesOf(item, items));
+  return item.when.length === 0 && items.every((other) => !prerequisites.has(other.name) || isSkipped(other));
+};
+
+const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] => {
+  if (content?.kind === 'plan') {
+    const { group } = content;
+    const items = withPace(group.items, { ...pace, isLockstep: group.lockstep ?? pace.isLockstep });
+    return { ...content, group: { ...group, items } };
+  }
+  if (content?.kind !== 'step' || content.draft.targets.length === 0) return content;
+  const { draft } = content;
+  const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;
+  const stopsAtFirstFailure = pace.isLockstep && isLimited(draft) && draft.maxFailures === undefined;
+  return {
+    ...content,
+    draft: {
+      ...draft,
+      ...(waitsForAll && { waitForAll: true }),
+      ...(stopsAtFirstFailure && { maxFailures: 0 }),
+    },
+  };
+};
+
+const isLimited = ({ concurrency, turn }: StepDraft): boolean =>
+  concurrency !== undefined || turn !== undefined;
+
+/** The items whose failure the item is for. Empty if it belongs to the plan's normal course. `above` have been through `withPace`. */
+const failuresTestedBy = ({ when }: Item, above: readonly Item[]): readonly string[] =>
+  when.flatMap(({ step, is }) => {
+    const tested = above.find(({ name }) => name === step);
+    // `undo.ok` can only be true after the failure that `undo` is for.
+    const inherited = tested?.lockstep?.failures ?? [];
+    if (is === 'failed') return [step, ...inherited];
+    if (is !== 'skipped') return inherited;
+    // A step with a condition is also skipped if nothing has failed, and the item is then its alternative.
+    return tested?.when.length === 0 ? [step] : [];
+  });
+
+/**
+ * The needs of a step for a failure: the steps above must merely have ended. But a refusal also counts as a failure of the steps below the
+ * approval, and must not start their rollback. So approvals stay required, unless the failure itself keeps them from being asked.
+ *
+ * `tested` are the steps whose failure the step is for, and `earlier` all steps so far, each after those that it needs.
+ */
+export const needsAfterFailure = (
+  needs: Needs,
+  tested: readonly string[],
+  earlier: ReadonlyMap<string, Step>,
+): Needs => {
+  const isApproval = (name: string): boolean => earlier.get(name)?.work.kind === 'approve';
+  // `when: gate.failed` is for the refusal itself.
+  const isForRefusal = tested.every(isApproval);
+  const stopped = new Set(tested.filter((name) => isForRefusal || !isApproval(name)));
+  for (const { name, require } of earlier.values())
+    if (require.some((other) => stopped.has(other))) stopped.add(name);
+  return new Map(
+    [...needs].map(([name, need]) => [name, isApproval(name) && !stopped.has(name) ? need : 'ended']),
+  );
+};

@@ -1,0 +1,206 @@
+/** What `lockstep: true` promises, with the real compiler, stored form and engine. */
+import { describe, expect, test } from 'vitest';
+import {
+  planProblemText,
+  planView,
+  readPlanRun,
+  writePlanRun,
+} from '../../../../src/orchestration/plans/index.ts';
+import { ModelRun } from '../engine/support/model.ts';
+import { accepted, approval, compiled, planText, step } from './support/written-plans.ts';
+
+const lockstep = (...steps: readonly string[]): string => planText(true, ...steps);
+
+const modelOf = (...files: Parameters<typeof accepted>): ModelRun => {
+  const stored = readPlanRun(writePlanRun({ plan: accepted(...files).plan, noop: false, skip: [] }));
+  if (!stored.ok) throw new Error(stored.problem);
+  return new ModelRun(stored.value);
+};
+
+/**
+ * Plays events such as `update@a`, `update@a failed`, `gate` and `gate failed`, which end a step on a node or answer an approval. Returns
+ * what has started at the beginning, and after each event.
+ */
+const trace = (model: ModelRun, ...events: readonly string[]): readonly string[] => {
+  const asked = new Set<string>();
+  const start = (): string => {
+    const orders = model.go().map((order) => order.replace(/^(.*)\/(.*)\.1$/, '$2@$1'));
+    const questions = planView(model).steps.flatMap(({ name, asks }) => (asks ? name : []));
+    const newQuestions = questions.filter((name) => !asked.has(name));
+    for (const name of questions) asked.add(name);
+    return [...orders, ...newQuestions].join(' ');
+  };
+  const started = [start()];
+  for (const event of events) {
+    const [task = '', end = 'changed'] = event.split(' ');
+    const [name = '', node] = task.split('@');
+    if (node === undefined) model.approvals.set(name, end === 'failed' ? { refused: 'no' } : 'approved');
+    else model.end(`${node}/${name}.1`, end as 'changed' | 'unchanged' | 'failed');
+    started.push(start());
+  }
+  return started;
+};
+
+describe('a step', () => {
+  const twoSteps = (...more: readonly string[]): ModelRun =>
+    modelOf(lockstep(step('stop', 'a, b'), step('start', 'a, b', ...more)));
+
+  test('starts when the steps above have succeeded on all their nodes', () => {
+    expect(trace(twoSteps(), 'stop@a', 'stop@b')).toEqual(['stop@a stop@b', '', 'start@a start@b']);
+    expect(trace(twoSteps(), 'stop@a', 'stop@b failed')).toEqual(['stop@a stop@b', '', '']);
+  });
+
+  test('lets its nodes start at their own pace with wait_for_all: false', () => {
+    expect(trace(twoSteps('wait_for_all: false'), 'stop@a')).toEqual(['stop@a stop@b', 'start@a']);
+  });
+
+  test('waits only for what it requires', () => {
+    const plan = lockstep(
+      step('one', 'a, b'),
+      step('two', 'c', 'require: []'),
+      step('last', 'a', 'require: one'),
+    );
+    expect(trace(modelOf(plan), 'one@a', 'one@b')).toEqual(['two@c one@a one@b', '', 'last@a']);
+  });
+});
+
+describe('a step with concurrency', () => {
+  test('starts its nodes in the listed order, whichever finishes the step above first', () => {
+    const plan = lockstep(step('fetch', 'a, b'), step('restart', 'b, a', 'concurrency: 1'));
+    expect(trace(modelOf(plan), 'fetch@a', 'fetch@b', 'restart@b').slice(1)).toEqual([
+      '',
+      'restart@b',
+      'restart@a',
+    ]);
+  });
+
+  test('stops at the first failure, unless max_failures says otherwise', () => {
+    const roll = (...more: readonly string[]): ModelRun =>
+      modelOf(lockstep(step('roll', 'a, b, c', 'concurrency: 1', ...more)));
+    expect(trace(roll(), 'roll@a failed')).toEqual(['roll@a', '']);
+    expect(trace(roll('max_failures: 1'), 'roll@a failed', 'roll@b failed')).toEqual([
+      'roll@a',
+      'roll@b',
+      '',
+    ]);
+  });
+
+  test('also stops if a turn is what limits it', () => {
+    const { plan } = accepted(lockstep(step('roll', 'a, b, c', 'turn: { name: db, at_most: 2 }')));
+    expect(plan.steps).toMatchObject([{ maxFailures: 0 }]);
+  });
+});
+
+describe('a condition', () => {
+  const change = lockstep(
+    step('config', 'a'),
+    approval('gate'),
+    step('restart', 'a', 'when: config.changed'),
+  );
+
+  test('removes no dependency', () => {
+    expect(trace(modelOf(change), 'config@a', 'gate')).toEqual(['config@a', 'gate', 'restart@a']);
+    expect(trace(modelOf(change), 'config@a', 'gate failed')).toEqual(['config@a', 'gate', '']);
+    expect(trace(modelOf(change), 'config@a unchanged', 'gate')).toEqual(['config@a', 'gate', '']);
+  });
+
+  test('that chooses an alternative does not run it after a failure', () => {
+    const plan = lockstep(
+      step('config', 'a'),
+      step('restart', 'a', 'when: config.changed'),
+      step('reload', 'a', 'when: restart.skipped'),
+    );
+    expect(trace(modelOf(plan), 'config@a unchanged')).toEqual(['config@a', 'reload@a']);
+    expect(trace(modelOf(plan), 'config@a failed')).toEqual(['config@a', '']);
+  });
+
+  test('can close a cycle, which is refused', () => {
+    const steps = [step('one', 'a'), step('two', 'a', 'require: last'), step('last', 'a', 'when: one.ok')];
+    expect(compiled(planText(false, ...steps)).ok).toBe(true);
+    const result = compiled(lockstep(...steps));
+    expect(result.ok || result.problems.map(planProblemText)).toEqual([
+      expect.stringContaining('these steps wait for each other: two requires last, last comes after two'),
+    ]);
+  });
+});
+
+describe('a step for a failure', () => {
+  const undo = step('undo', 'a', 'when: update.failed');
+
+  test.each(['update.failed', 'smoke.failed', 'smoke.skipped'])(
+    'with when: %s runs once all steps above have ended',
+    (condition) => {
+      const plan = lockstep(
+        step('update', 'a'),
+        step('smoke', 'b'),
+        step('backup', 'c', 'require: []'),
+        step('undo', 'a', `when: ${condition}`),
+      );
+      expect(trace(modelOf(plan), 'update@a failed', 'backup@c failed').slice(1)).toEqual(['', 'undo@a']);
+    },
+  );
+
+  test('can be followed by a step that tests it', () => {
+    const plan = lockstep(step('update', 'a'), undo, step('enable', 'b', 'when: undo.ok'));
+    expect(trace(modelOf(plan), 'update@a failed', 'undo@a').slice(1)).toEqual(['undo@a', 'enable@b']);
+    expect(trace(modelOf(plan), 'update@a failed', 'undo@a failed').slice(1)).toEqual(['undo@a', '']);
+  });
+
+  test('does not run because an approval above was refused', () => {
+    const plan = lockstep(approval('gate'), step('update', 'a'), undo);
+    expect(trace(modelOf(plan), 'gate failed')).toEqual(['gate', '']);
+    expect(trace(modelOf(plan), 'gate', 'update@a failed')).toEqual(['gate', 'update@a', 'undo@a']);
+  });
+
+  test('does not run because the sub-plan that it tests was refused', () => {
+    const update = planText(undefined, approval('gate'), step('work', 'a'));
+    const model = (): ModelRun => modelOf(lockstep('name: update, plan: update', undo), { update });
+    expect(trace(model(), 'update.gate failed').at(-1)).toBe('');
+    expect(trace(model(), 'update.gate', 'update.work@a failed').at(-1)).toBe('undo@a');
+  });
+
+  test('runs although the failure keeps a later approval from being asked', () => {
+    const plan = lockstep(step('update', 'a'), approval('promote'), step('rest', 'b'), undo);
+    expect(trace(modelOf(plan), 'update@a failed')).toEqual(['update@a', 'undo@a']);
+  });
+
+  test('waits for an approval that is asked after the failure', () => {
+    const plan = lockstep(step('update', 'a'), approval('ask', 'when: update.failed'), undo);
+    expect(trace(modelOf(plan), 'update@a failed', 'ask')).toEqual(['update@a', 'ask', 'undo@a']);
+    expect(trace(modelOf(plan), 'update@a failed', 'ask failed')).toEqual(['update@a', 'ask', '']);
+  });
+
+  test('runs after a refusal that it tests', () => {
+    const plan = lockstep(step('canary', 'a'), approval('gate'), step('undo', 'a', 'when: gate.failed'));
+    expect(trace(modelOf(plan), 'canary@a', 'gate failed').at(-1)).toBe('undo@a');
+    expect(trace(modelOf(plan), 'canary@a failed').at(-1)).toBe('undo@a');
+  });
+});
+
+describe('a sub-plan', () => {
+  const including = (outer: boolean | undefined, inner: boolean | undefined): ModelRun =>
+    modelOf(planText(outer, step('fetch', 'a, b'), 'name: sub, plan: sub'), {
+      sub: planText(inner, step('stop', 'a, b'), step('start', 'a, b')),
+    });
+  const events = ['fetch@a', 'fetch@b', 'sub.stop@a'];
+  const together = ['', 'sub.stop@a sub.stop@b'];
+
+  test.each([
+    [true, undefined, [...together, '']],
+    [undefined, true, [...together, '']],
+    [false, true, [...together, '']],
+    [true, false, [...together, 'sub.start@a']],
+    [undefined, undefined, ['sub.stop@a', 'sub.stop@b', 'sub.start@a']],
+  ])('in a plan with lockstep %s, and its own %s', (outer, inner, started) => {
+    expect(trace(including(outer, inner), ...events).slice(1)).toEqual(started);
+  });
+});
+
+test('lockstep must be written in the plan', () => {
+  const result = compiled(
+    `parameters: { safe: { default: true } }\nlockstep: $safe\nsteps: [{ ${step('one', 'a')} }]`,
+  );
+  expect(result.ok || result.problems.map(planProblemText)).toEqual([
+    'main.yaml:2: lockstep: must be true or false, not a string',
+  ]);
+});
