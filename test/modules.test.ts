@@ -174,7 +174,7 @@ const pureModules: Record<string, readonly string[]> = {
   'orchestration/nets': ['@dagrejs/dagre', 'saxes'],
   'orchestration/reruns': ['node:assert/strict', 'node:crypto'],
   'orchestration/waits': ['node:assert/strict'],
-  'orchestration/plans': ['node:assert/strict', 'valibot'],
+  'orchestration/plans': ['node:assert/strict', 'node:zlib', 'valibot'],
 };
 
 /** Each folder of src/ is a wing. What it may import of the others is the map of the product. */

@@ -37,6 +37,7 @@ export { producersMax, selectProducers } from './language/rerun-wait.ts';
 export { resumedRun } from './engine/resume.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
+export { isLoop, parseStepName } from './loops.ts';
 export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules.ts';
 export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';

@@ -75,14 +75,33 @@ export interface RerunWaitWork {
   readonly consumers?: readonly string[];
 }
 
+/** The work of a loop: a step whose targets each go through a sub-plan. `loops.ts` describes how the plan lists those steps. */
+export interface LoopWork {
+  readonly kind: 'for_each';
+  /** The name of the sub-plan. */
+  readonly plan: string;
+}
+
+/** One pass through a loop's sub-plan. */
+export interface Iteration {
+  /** The name of the loop's step. */
+  readonly loop: string;
+  readonly node: string;
+}
+
 export interface Step {
   /** Unique in the plan, and one segment of a key. A step of a sub-plan begins with the name of that step: `undo.stop`. */
   readonly name: string;
   /** The line in the plan file, for messages. */
   readonly line: number;
+  /** Set for the steps inside a loop. */
+  readonly iteration?: Iteration;
   /** What each target does, or an approval or a wait. Those two have no targets. */
   readonly work:
-    Work | RerunWaitWork | { readonly kind: 'approve'; readonly text: string; readonly rule?: ApprovalRule };
+    | Work
+    | LoopWork
+    | RerunWaitWork
+    | { readonly kind: 'approve'; readonly text: string; readonly rule?: ApprovalRule };
   readonly targets: readonly string[];
   /**
    * Steps that must succeed first. A target that is also in the required step continues as soon as it has succeeded there itself.
@@ -96,6 +115,8 @@ export interface Step {
   readonly after: readonly string[];
   /** No target starts until the required steps have finished on all their targets. */
   readonly waitForAll?: boolean;
+  /** A cleanup: it starts when all steps that it depends on have ended, and neither the plan's timeout nor the window stops it. */
+  readonly always?: boolean;
   /** A resumed run repeats the step even where it succeeded, because it checks something that may have changed. */
   readonly repeatOnResume?: boolean;
   /** If any of these is false, the step is skipped, and later steps still run. A sub-plan's steps inherit its conditions. */
@@ -130,8 +151,9 @@ export interface Step {
   readonly signedPlan?: SignedStep;
 }
 
+/** Whether the step's targets get orders for this work. */
 export const isNodeWork = (work: Step['work']): work is Work =>
-  work.kind !== 'approve' && work.kind !== 'reruns';
+  work.kind !== 'approve' && work.kind !== 'reruns' && work.kind !== 'for_each';
 
 /** Whether an operator signed any of the step's work. A signature is valid for one order per node, so such work cannot be repeated. */
 export const isSigned = ({ work }: Pick<Step, 'work'>): boolean =>
@@ -166,6 +188,8 @@ export interface Resumes {
   readonly changed?: readonly string[];
   /** By step: the targets that still have to do the work, without testing `Step.only` again. */
   readonly due?: Readonly<Record<string, readonly string[]>>;
+  /** By loop: the nodes that have started its sub-plan without finishing it. They go first, because they may be out of service. */
+  readonly halfDone?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The value of `plans/PLAN/runs/RUN/result`. */
@@ -187,6 +211,8 @@ export interface StepResult {
   readonly unchanged?: readonly string[];
   /** In a step with `only`: the unfinished targets that passed its comparisons. A resumed run does not test them again. */
   readonly due?: readonly string[];
+  /** In a loop: the nodes that started the sub-plan, and did not succeed. */
+  readonly halfDone?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */
   readonly leftOut: Readonly<Record<string, Pick<OrderResult, 'outcome' | 'cause'>>>;
 }

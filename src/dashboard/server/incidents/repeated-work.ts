@@ -28,6 +28,8 @@ const essenceOf = (work: Work): object => {
       return { service: work.service };
     case 'reruns':
       return { producers: work.producers, consumers: work.consumers };
+    case 'for_each':
+      return { plan: work.plan };
     case 'reboot':
     case 'update':
     case 'approve':

@@ -30,6 +30,7 @@ export const workText = (work: Step['work']): string => {
     case 'file':
       return `${work.action} ${work.source} to ${work.destination}`;
     case 'reruns':
+    case 'for_each':
       return stepWorkText(work);
     case 'approve':
       return `asks: ${work.text}`;

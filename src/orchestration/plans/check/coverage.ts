@@ -73,6 +73,8 @@ const coverageByKeyword: Readonly<Record<Keyword, Coverage>> = {
   require: byEngine,
   catch_errors: byEngine,
   wait_for_all: byEngine,
+  always: byEngine,
+  for_each: byEngine,
   concurrency: byEngine,
   max_failures: byEngine,
   turn: { modelled: 'as a limit that the steps of this plan share' },
@@ -122,6 +124,8 @@ export const uncheckedKeywords = (plan: Plan): readonly UncheckedKeyword[] =>
 const stepFieldHandling: Readonly<Record<keyof Step, 'keep' | 'remove'>> = {
   name: 'keep',
   line: 'keep',
+  iteration: 'keep',
+  always: 'keep',
   work: 'keep',
   targets: 'keep',
   require: 'keep',

@@ -10,14 +10,15 @@
  */
 import { interruptsRelay, withdrawnResult, type Order, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step } from '../plan.ts';
+import { cleanupTimeMs } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
-import { OrderBuilder, type NewOrder } from './order-builder.ts';
+import { OrderBuilder, purposeOf, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
 import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
-import { resultOf } from './result.ts';
+import { interruptedResult, resultOf } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
-import { failsPlan } from './rules.ts';
+import { failsPlan, isBlockedByWindow } from './rules.ts';
 import { isInProgress, runStateAt, runStateOf, type RunState, type StepState } from './run-state.ts';
 import { turnMoves, type TurnMove } from './turns.ts';
 import * as words from './words.ts';
@@ -78,25 +79,55 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
   const state = runStateAt(facts, nowMs);
   if (state.problem !== undefined) return finishWith(resultOf(state, 'failed', state.problem));
 
+  const { currentSteps } = state;
+  const { timeoutMs } = run.plan;
+  const isTimedOut = nowMs >= startedAtMs + timeoutMs;
   const isWindowClosed = nowMs >= (run.untilMs ?? Infinity);
-  const isCutShortByWindow = isWindowClosed && state.steps.some(hasTargetsBlockedByWindow);
-  const areAllStepsFinished = state.steps.every(({ outcome }) => outcome !== undefined);
+  const isCutShortByWindow = isWindowClosed && currentSteps.some(isCutShortByItsWindow);
+  const areAllStepsFinished = currentSteps.every(({ outcome }) => outcome !== undefined);
+  const timeoutCause = words.planTimedOut(timeoutMs);
+  if (areAllStepsFinished && isTimedOut && state.steps.some((step) => wasStoppedFor(timeoutCause, step)))
+    return finishWith(resultOf(state, 'timed_out', timeoutCause));
   if (areAllStepsFinished && !isCutShortByWindow) {
     const failure = failureOf(state);
     return finishWith(resultOf(state, failure === undefined ? 'ok' : 'failed', failure));
   }
-  if (isWindowClosed && !state.steps.some(isInProgress)) return finishWith(resultAfterWindow(facts));
+  if (isWindowClosed && !currentSteps.some(isInProgress)) return finishWith(resultAfterWindow(facts));
 
-  const { timeoutMs } = run.plan;
-  if (nowMs >= startedAtMs + timeoutMs)
-    return finishWith(resultOf(state, 'timed_out', words.planTimedOut(timeoutMs)));
-  return advanceRun(facts, state, { nowMs, leaderSinceMs });
+  if (nowMs >= lastMomentOf(facts)) return finishWith(interruptedResult(state, 'timed_out', timeoutCause));
+  const decision = advanceRun(facts, state, { nowMs, leaderSinceMs });
+  return isTimedOut ? withOnlyCleanupsRunning(facts, decision, timeoutCause) : decision;
 };
 
 const finishWith = (result: PlanResult): Decision => ({ orders: [], ordersToEnd: [], turns: [], result });
 
-const hasTargetsBlockedByWindow = ({ targets }: StepState): boolean =>
-  targets.list.some(({ attempt, reason }) => attempt === 0 && reason === words.windowClosed);
+const isCutShortByItsWindow = (state: StepState): boolean =>
+  state.reason === words.windowClosed ||
+  state.targets.list.some(({ attempt, reason }) => attempt === 0 && reason === words.windowClosed);
+
+const wasStoppedFor = (cause: string, state: StepState): boolean =>
+  [state, ...state.targets.list].some(({ reason }) => reason?.includes(cause));
+
+/** When the run ends, whatever is still in progress. */
+const lastMomentOf = ({ run, id, startedAtMs }: RunFacts): number =>
+  startedAtMs + run.plan.timeoutMs + (preparedRun(run, id).hasCleanups ? cleanupTimeMs : 0);
+
+/** After the plan's timeout: ends all open orders, except those of cleanups. */
+const withOnlyCleanupsRunning = (
+  { run: { plan }, orders }: RunFacts,
+  decision: Decision,
+  cause: string,
+): Decision => {
+  const purposes = new Set(plan.steps.filter(({ always }) => always).map((step) => purposeOf(plan, step)));
+  const isCleanup = (key: string): boolean => purposes.has(orders.get(key)?.order?.purpose ?? '');
+  const stopped = [...orders]
+    .filter(([key, { result }]) => result === undefined && !isCleanup(key))
+    .map(([key]) => ({ key, result: timedOut(cause), unlessBegun: false }));
+  return {
+    ...decision,
+    ordersToEnd: [...stopped, ...decision.ordersToEnd.filter(({ key }) => isCleanup(key))],
+  };
+};
 
 /** The result of a run whose window closed before all targets had started. Unless a step failed, the run counts as timed out. */
 const resultAfterWindow = (facts: RunFacts): PlanResult => {
@@ -109,8 +140,8 @@ const resultAfterWindow = (facts: RunFacts): PlanResult => {
 };
 
 /** Includes steps that were skipped because of another step's failure, or because the window closed. */
-const stepsThatFailPlan = ({ steps }: RunState): readonly StepState[] =>
-  steps.filter(
+const stepsThatFailPlan = ({ currentSteps }: RunState): readonly StepState[] =>
+  currentSteps.filter(
     ({ step, outcome, isExcluded }) => outcome !== undefined && failsPlan(step, { outcome, isExcluded }),
   );
 
@@ -123,14 +154,13 @@ const failureOf = (state: RunState): string | undefined => {
   return words.stepFailed(first.step, first.outcome, first.reason ?? '');
 };
 
-const cleanUpFinishedRun = (facts: RunFacts, result: PlanResult): Decision => {
-  const usesTurns = facts.run.plan.steps.some(({ turn }) => turn);
-  return {
-    orders: [],
-    ordersToEnd: cancelOpenOrders(facts, result),
-    turns: usesTurns ? turnMoves(facts, runStateOf(facts).steps) : [],
-  };
-};
+const usesTurns = ({ run, id }: RunFacts): boolean => preparedRun(run, id).hasTurns;
+
+const cleanUpFinishedRun = (facts: RunFacts, result: PlanResult): Decision => ({
+  orders: [],
+  ordersToEnd: cancelOpenOrders(facts, result),
+  turns: usesTurns(facts) ? turnMoves(facts, runStateOf(facts).steps) : [],
+});
 
 /** Also cancels the orders of lost nodes: these already have a result, but their nodes may still be executing them. */
 const cancelOpenOrders = ({ orders }: RunFacts, planResult: PlanResult): readonly EndedOrder[] => {
@@ -152,7 +182,8 @@ const cancellationOf = ({ outcome, cause }: PlanResult): OrderResult => ({
 });
 
 /** Issues the orders that are due, ends those that have passed their deadline, and finds the time of the next decision. */
-const advanceRun = (facts: RunFacts, { steps }: RunState, times: DecisionTimes): Decision => {
+const advanceRun = (facts: RunFacts, state: RunState, times: DecisionTimes): Decision => {
+  const { currentSteps: steps } = state;
   const { orders, wakeAtMs: nextOrderMs } = ordersToIssue(facts, steps, times.nowMs);
   const { end, wakeAtMs: nextOrderDeadlineMs } = ordersToEnd(facts, steps, times);
   const { changes: rerunWaits, wakeAtMs: nextWaitDeadlineMs } = rerunWaitChanges(facts, steps, times.nowMs);
@@ -166,7 +197,7 @@ const advanceRun = (facts: RunFacts, { steps }: RunState, times: DecisionTimes):
   return {
     orders,
     ordersToEnd: end,
-    turns: turnMoves(facts, steps),
+    turns: usesTurns(facts) ? turnMoves(facts, state.steps) : [],
     wakeAtMs,
     ...(asking.length > 0 && { asking }),
     ...(rerunWaits.length > 0 && { rerunWaits }),
@@ -174,10 +205,27 @@ const advanceRun = (facts: RunFacts, { steps }: RunState, times: DecisionTimes):
 };
 
 /** When the plan times out or its window closes, whichever comes next. */
-const nextRunDeadlineMs = ({ run, startedAtMs }: RunFacts, nowMs: number): number => {
-  const timeoutAtMs = startedAtMs + run.plan.timeoutMs;
-  if (run.untilMs === undefined || run.untilMs <= nowMs) return timeoutAtMs;
-  return Math.min(timeoutAtMs, run.untilMs);
+const nextRunDeadlineMs = (facts: RunFacts, nowMs: number): number => {
+  const { run, startedAtMs } = facts;
+  const deadlines = [startedAtMs + run.plan.timeoutMs, run.untilMs ?? Infinity, lastMomentOf(facts)];
+  return Math.min(...deadlines.filter((atMs) => atMs > nowMs));
+};
+
+/** The time from which the step's first orders must not start any more, if there is one. */
+const windowEndOf = (
+  { run: { untilMs } }: RunFacts,
+  step: Step,
+  steps: readonly StepState[],
+  nowMs: number,
+): number | undefined => {
+  const { iteration } = step;
+  // Recovery steps may start while the window is `closing`: it has passed, but running targets are still finishing.
+  if (iteration === undefined) return isBlockedByWindow(step, 'closing') ? untilMs : undefined;
+  // A node that has started a loop's sub-plan must finish it.
+  const loop = steps.find((one) => one.step.name === iteration.loop);
+  const isStarting =
+    loop?.loop?.startingNodes.has(iteration.node) === true && isBlockedByWindow(loop.step, 'closing');
+  return isStarting && nowMs < (untilMs ?? 0) ? untilMs : undefined;
 };
 
 /** The orders that are due now, and when the next one is. */
@@ -192,6 +240,7 @@ const ordersToIssue = (
   // started.
   for (const { step, targets, probes = [] } of steps.toReversed()) {
     const builder = new OrderBuilder(facts, step, nowMs);
+    const windowEndMs = windowEndOf(facts, step, steps, nowMs);
     for (const probe of probes) {
       if (probe.atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, probe.atMs);
       else orders.push(builder.probeOrder(probe));
@@ -199,7 +248,8 @@ const ordersToIssue = (
     for (const [index, { next: nextOrder, attempt }] of targets.list.entries()) {
       if (nextOrder === undefined) continue;
       if (nextOrder.atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, nextOrder.atMs);
-      else if (attempt === 0) orders.push(builder.firstOrder(nextOrder, step.targets[index] ?? ''));
+      else if (attempt === 0)
+        orders.push(builder.firstOrder(nextOrder, step.targets[index] ?? '', windowEndMs));
       else orders.push(builder.followUpOrder(nextOrder));
     }
   }
@@ -218,7 +268,7 @@ const ordersToEnd = (
 
   // An unclaimed order is withdrawn early if it is unsafe because other members have gone down, or if it blocks queued targets.
   const unsafeOrders = new Set(unclaimed.filter(({ isUnsafe }) => isUnsafe).map(({ key }) => key));
-  const blockingOrders = ordersBlockingQueues(facts, steps);
+  const blockingOrders = ordersBlockingQueues(steps);
   const withdrawAfterMsOf = (key: string): number => {
     if (unsafeOrders.has(key)) return memberReviewMs;
     return blockingOrders.has(key) ? slotReservedMs : Infinity;
@@ -248,12 +298,8 @@ const unclaimedRollingOrders = (
 ): readonly UnclaimedOrder[] => (offline === undefined ? [] : steps.flatMap((step) => step.unclaimed ?? []));
 
 /** The keys of each target's first order, in the steps with queued targets. Follow-up orders are never withdrawn to free a slot. */
-const ordersBlockingQueues = ({ run, id }: RunFacts, steps: readonly StepState[]): ReadonlySet<string> => {
-  const prepared = preparedRun(run, id).steps;
-  return new Set(
-    steps.flatMap(({ hasQueue }, index) => (hasQueue ? (prepared[index]?.firstOrders ?? []) : [])),
-  );
-};
+const ordersBlockingQueues = (steps: readonly StepState[]): ReadonlySet<string> =>
+  new Set(steps.flatMap(({ hasQueue, targets }) => (hasQueue ? targets.firstOrders : [])));
 
 const timedOut = (cause: string): OrderResult => ({ outcome: 'timed_out', cause, runs: [] });
 

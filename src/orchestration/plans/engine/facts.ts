@@ -39,6 +39,8 @@ export interface RunFacts {
 export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'offline' | 'questions'> {
   /** Set once the run's maintenance window, in which it may start work, has passed. */
   readonly window?: ClosedWindow | undefined;
+  /** Set once the plan's timeout has passed, if the run continues for its cleanups. */
+  readonly isTimedOut?: boolean;
   readonly orders: Pick<RunFacts['orders'], 'get'>;
   readonly approvals: Pick<RunFacts['approvals'], 'get'>;
   readonly rerunWaits?: Pick<ReadonlyMap<string, RerunWait>, 'get'>;

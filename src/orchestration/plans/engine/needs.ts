@@ -79,13 +79,14 @@ const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, S
 /** Removes implied needs, and splits the rest into `require` (must have succeeded) and `after` (must have finished). */
 export const minimalNeeds = (
   needs: Needs,
-  step: Pick<Step, 'targets' | 'waitForAll' | 'only' | 'values'>,
+  step: Pick<Step, 'targets' | 'waitForAll' | 'only' | 'values' | 'always'>,
   earlier: ReadonlyMap<string, Step>,
 ): Pick<Step, 'require' | 'after'> => {
   // Always keep the steps whose results this one compares (`only`) or uses as parameters (`values`). A resumed run repeats them, although
   // the steps in between are done.
   const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
-  const implied = impliedBy(needs, step, earlier);
+  // A cleanup waits for its needs to end, and a step that has failed or was skipped has not waited for its own.
+  const implied = step.always === true ? new Map<string, NeedKind>() : impliedBy(needs, step, earlier);
   const isRedundant = (name: string, kind: NeedKind): boolean => {
     if (valueSources.has(name)) return false;
     // An implied 'ok' also covers a need for 'ended'.

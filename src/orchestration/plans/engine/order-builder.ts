@@ -2,11 +2,10 @@
 import assert from 'node:assert/strict';
 import type { Order } from '../orders/order.ts';
 import type { Work } from '../orders/work.ts';
-import type { Step } from '../plan.ts';
+import type { Plan, Step } from '../plan.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import type { RunFacts } from './facts.ts';
 import type { Probe } from './rolling.ts';
-import { isBlockedByWindow } from './rules.ts';
 import type { TargetState } from './target-state.ts';
 import { turnStartOf, type TurnStart } from './turns.ts';
 
@@ -22,6 +21,8 @@ export interface NewOrder {
 /** The key and the work of the order that a target needs next. */
 type NextOrder = NonNullable<TargetState['next']>;
 
+export const purposeOf = ({ name }: Plan, step: Step): string => `${name}, step ${step.name}`;
+
 export class OrderBuilder {
   readonly #facts: RunFacts;
   readonly #step: Step;
@@ -36,11 +37,8 @@ export class OrderBuilder {
     this.#nowMs = nowMs;
   }
 
-  /** A target's first order in the step. Only this one is limited by the run's maintenance window, which ends at `run.untilMs`. */
-  firstOrder(next: NextOrder, node: string): NewOrder {
-    // Recovery steps may start while the window is `closing`: it has passed, but running targets are still finishing.
-    const mustStartWithinWindow = isBlockedByWindow(this.#step, 'closing');
-    const windowEndMs = mustStartWithinWindow ? this.#facts.run.untilMs : undefined;
+  /** A target's first order in the step. Only this one can be limited by the run's maintenance window. */
+  firstOrder(next: NextOrder, node: string, windowEndMs: number | undefined): NewOrder {
     const order = this.#orderForTarget(next, this.#sharedFirstOrders, windowEndMs);
     const turn = turnStartOf(this.#facts, this.#step, node);
     assert(this.#nowMs < (windowEndMs ?? Infinity), 'a node would start after the window');
@@ -81,7 +79,7 @@ export class OrderBuilder {
       noop: run.noop || step.noop,
       beginByMs: Math.min(this.#nowMs + step.beginWithinMs, lastStartInWindowMs, Number.MAX_SAFE_INTEGER),
       timeoutMs: Math.max(1, timeoutMs),
-      purpose: `${run.plan.name}, step ${step.name}`,
+      purpose: purposeOf(run.plan, step),
       ...(step.signedPlan !== undefined && { signedPlan: step.signedPlan }),
     };
   }

@@ -2,6 +2,7 @@
 import { orderKey, questionKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
 import { bypassProblem } from '../approvals/rule.ts';
+import { isLoop, loopProblem, stepsWithLoopsMax, withIterations } from '../loops.ts';
 import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { needsOf, type Need } from './rules.ts';
@@ -9,6 +10,10 @@ import { needsOf, type Need } from './rules.ts';
 export interface PreparedRun {
   /** In the order of the plan. So each step comes after those that it needs. */
   readonly steps: readonly PreparedStep[];
+  /** The steps that are not inside a loop. */
+  readonly outerSteps: readonly PreparedStep[];
+  readonly hasCleanups: boolean;
+  readonly hasTurns: boolean;
   /** Why the plan can't run. Then `steps` is empty. */
   readonly problem?: string;
 }
@@ -32,12 +37,26 @@ export interface PreparedStep {
   readonly passedBeforeResume: ReadonlySet<string>;
   /** The operator asked to skip this step. */
   readonly isSkipped: boolean;
+  /** Only for a loop, in the order in which its nodes start. */
+  readonly iterations?: readonly PreparedIteration[];
+}
+
+export interface PreparedIteration {
+  readonly node: string;
+  /** The node's index in the loop's targets. */
+  readonly index: number;
+  readonly steps: readonly PreparedStep[];
+  /** The node was left half-way in the run being resumed. */
+  readonly isHalfDone: boolean;
 }
 
 /** Limits the cost of a decision, which visits every step. It is checked here, because a stored plan need not come from the compiler. */
 const stepsMax = 1000;
 /** The longest order name that the step can produce: an attempt number has at most 16 digits. */
 const longestOrderName = (step: Step): string => `${step.name}.reboot.${'9'.repeat(16)}`;
+
+/** Whether the step's orders have valid keys. */
+export const hasUsableName = (step: Step): boolean => isSegment(longestOrderName(step));
 
 const firstOrderOf = ({ name }: Step): string => `${name}.1`;
 
@@ -49,7 +68,10 @@ export const preparedRun = (run: PlanRun, id: string): PreparedRun => {
   if (cached !== undefined) return cached;
   // `bypassProblem` refuses a run that could get past a required approval.
   const problem = planProblem(run.plan, id) ?? bypassProblem(run);
-  const result = problem === undefined ? { steps: stepsOf(run, id) } : { steps: [], problem };
+  const result =
+    problem === undefined
+      ? stepsOf(run, id)
+      : { steps: [], outerSteps: [], hasCleanups: false, hasTurns: false, problem };
   cache.set(run, result);
   return result;
 };
@@ -57,7 +79,10 @@ export const preparedRun = (run: PlanRun, id: string): PreparedRun => {
 /** Any client may write a run. So this checks all that the engine relies on, not only what `compilePlan` can get wrong. */
 const planProblem = ({ name, steps }: Plan, id: string): string | undefined => {
   if (steps.length === 0) return 'the plan has no steps';
-  if (steps.length > stepsMax) return `the plan has ${steps.length} steps: the limit is ${stepsMax}`;
+  const outerCount = steps.filter(({ iteration }) => iteration === undefined).length;
+  if (outerCount > stepsMax) return `the plan has ${outerCount} steps: the limit is ${stepsMax}`;
+  if (steps.length > stepsWithLoopsMax)
+    return `the plan has ${steps.length} steps with those of its loops: the limit is ${stepsWithLoopsMax}`;
   const names = new Set(steps.map((step) => step.name));
   const earlier = new Set<string>();
   for (const step of steps) {
@@ -66,7 +91,7 @@ const planProblem = ({ name, steps }: Plan, id: string): string | undefined => {
     if (problem !== undefined) return `step ${step.name}: ${problem}`;
     earlier.add(step.name);
   }
-  return undefined;
+  return loopProblem(steps, stepsMax);
 };
 
 const stepProblem = (
@@ -85,13 +110,14 @@ const stepProblem = (
   ];
   const missing = needed.find((other) => !earlier.has(other));
   if (missing !== undefined) return `no earlier step is called ${missing}`;
-  if (!isSegment(longestOrderName(step))) return 'its name cannot be part of a key';
+  if (!hasUsableName(step)) return 'its name cannot be part of a key';
   // A step called `NAME.reboot` or `NAME.check` would have the same order keys as this step's reboot or check.
   for (const part of ['reboot', 'check'] as const)
     if (step[part] !== undefined && names.has(`${step.name}.${part}`))
       return `it has a ${part}, so no other step can be called ${step.name}.${part}`;
   if (step.work.kind === 'approve' && step.targets.length > 0) return 'an approval has no targets';
-  if (!isNodeWork(step.work)) return step.targets.length > 0 ? 'a wait has no targets' : undefined;
+  if (!isNodeWork(step.work) && !isLoop(step))
+    return step.targets.length > 0 ? 'a wait has no targets' : undefined;
   if (step.targets.length === 0) return 'it has no targets';
   if (new Set(step.targets).size < step.targets.length) return 'a target is named twice';
   const invalid = step.targets.find((node) => !isSegment(node));
@@ -105,7 +131,7 @@ const stepProblem = (
  * target that is already done with B. That target no longer waits at B, and could bypass A and start C. So "C needs A" is restored.
  */
 const restoredNeeds = (
-  { steps }: Plan,
+  steps: readonly Step[],
   doneTargets: ReadonlyMap<string, readonly string[]>,
 ): ReadonlyMap<string, readonly Need[]> => {
   const needsByStep = new Map<string, readonly Need[]>();
@@ -129,20 +155,48 @@ const restoredNeeds = (
   return needsByStep;
 };
 
-const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {
+const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const skipped = new Set(run.skip);
   const done = new Map(Object.entries(run.resumes?.done ?? {}));
   const due = new Map(Object.entries(run.resumes?.due ?? {}));
+  const halfDone = new Map(Object.entries(run.resumes?.halfDone ?? {}));
   const changed = new Set(run.resumes?.changed);
-  const restored = restoredNeeds(run.plan, done);
-  return run.plan.steps.map((step) => ({
-    step,
-    needs: [...needsOf(step), ...(restored.get(step.name) ?? [])],
-    indexByNode: new Map(step.targets.map((node, index) => [node, index])),
-    firstOrders: step.targets.map((node) => orderKey(node, id, firstOrderOf(step))),
-    done: new Set(done.get(step.name)),
-    hasChanged: changed.has(step.name),
-    passedBeforeResume: new Set(due.get(step.name)),
-    isSkipped: skipped.has(step.name),
-  }));
+  const prepare = (steps: readonly Step[]): readonly PreparedStep[] => {
+    const restored = restoredNeeds(steps, done);
+    return steps.map((step) => ({
+      step,
+      needs: [...needsOf(step), ...(restored.get(step.name) ?? [])],
+      indexByNode: new Map(step.targets.map((node, index) => [node, index])),
+      firstOrders: isLoop(step) ? [] : step.targets.map((node) => orderKey(node, id, firstOrderOf(step))),
+      done: new Set(done.get(step.name)),
+      hasChanged: changed.has(step.name),
+      passedBeforeResume: new Set(due.get(step.name)),
+      isSkipped: skipped.has(step.name),
+    }));
+  };
+
+  const outline = withIterations(run.plan.steps);
+  const steps: PreparedStep[] = [];
+  const outerSteps = prepare(outline.map(({ step }) => step)).map((prepared, position): PreparedStep => {
+    const firstNodes = new Set(halfDone.get(prepared.step.name));
+    const iterations = (outline[position]?.iterations ?? []).map((iteration, index) => ({
+      node: iteration.node,
+      index,
+      steps: prepare(iteration.steps),
+      isHalfDone: firstNodes.has(iteration.node),
+    }));
+    steps.push(prepared);
+    for (const iteration of iterations) steps.push(...iteration.steps);
+    if (!isLoop(prepared.step)) return prepared;
+    return {
+      ...prepared,
+      iterations: iterations.toSorted((a, b) => Number(b.isHalfDone) - Number(a.isHalfDone)),
+    };
+  });
+  return {
+    steps,
+    outerSteps,
+    hasCleanups: steps.some(({ step }) => step.always),
+    hasTurns: steps.some(({ step }) => step.turn),
+  };
 };

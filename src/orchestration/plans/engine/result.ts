@@ -1,21 +1,41 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
 import { limits } from '../../../protocol/index.ts';
+import { isLoop } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, StepResult } from '../plan.ts';
+import { storedResultBytes } from '../records/plans.ts';
+import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { dueTargets } from './resume.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
-import { causeSentence, shortened, tooManyFailuresToList } from './words.ts';
+import { causeSentence, shortened, tooManyFailuresToList, withMissedCleanups } from './words.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 
 /** The result that cancels a run when it is written to the run's result key. `cause` names the user and the reason. */
 export const cancelledResult = (facts: RunFacts, cause: string): PlanResult =>
-  resultOf(runStateOf(facts), 'cancelled', cause);
+  interruptedResult(runStateOf(facts), 'cancelled', cause);
 
 /** The result of a run that cannot continue. */
 export const failedResult = (facts: RunFacts, cause: string): PlanResult =>
-  resultOf(runStateOf(facts), 'failed', cause);
+  interruptedResult(runStateOf(facts), 'failed', cause);
+
+/** The result of a run that ends at once. Its cause names the cleanups that this prevents, unless no work has started. */
+export const interruptedResult = (
+  state: RunState,
+  outcome: PlanResult['outcome'],
+  cause: string,
+): PlanResult => {
+  const cleanups = state.currentSteps.some(({ hasStarted }) => hasStarted) ? unfinishedCleanups(state) : [];
+  return resultOf(
+    state,
+    outcome,
+    withMissedCleanups(
+      cause,
+      cleanups.map(({ name }) => name),
+    ),
+  );
+};
 
 /** The outcome given to all steps and targets that are still unfinished when the run ends. */
 export const outcomeOfUnfinished = (
@@ -32,16 +52,36 @@ export const resultOf = (
   cause: string | undefined,
 ): PlanResult => {
   const unfinished = outcomeOfUnfinished(outcome, cause);
-  const stepResults = steps.map((state): StepResult => {
-    const result = stepResult(state, unfinished);
+  const stepResults = steps.map((state, index): StepResult => {
+    const result = {
+      ...stepResult(state, unfinished),
+      ...(isLoop(state.step) && { halfDone: halfDoneNodes(state) }),
+    };
     if (state.step.only === undefined) return result;
     // A step with `only` runs on the targets whose earlier results pass a test. Half-done work could make a target fail that test when the
     // run is resumed, so `due` records the targets that must then run without being tested again.
-    return { ...result, due: dueTargets(state, steps) };
+    return { ...result, due: dueTargets(state, stepsVisibleTo(steps, index)) };
   });
   if (cause === undefined) return shrinkToFit({ outcome, steps: stepResults });
   // 'failed' only chooses the wording that replaces a blank cause.
   return shrinkToFit({ outcome, cause: causeSentence(cause, 'failed'), steps: stepResults });
+};
+
+const halfDoneNodes = ({ step, targets }: StepState): readonly string[] =>
+  step.targets.filter((node) => {
+    const { attempt = 0, outcome = 'cancelled' } = targets.get(node) ?? {};
+    return attempt > 0 && !isOk(outcome);
+  });
+
+/** A step inside a loop sees only those of its own iteration, which are listed together. */
+const stepsVisibleTo = (steps: readonly StepState[], index: number): readonly StepState[] => {
+  const nodeAt = (position: number): string | undefined => steps[position]?.step.iteration?.node;
+  const node = nodeAt(index);
+  if (node === undefined) return steps;
+  let [start, end] = [index, index];
+  while (nodeAt(start - 1) === node) start -= 1;
+  while (nodeAt(end) === node) end += 1;
+  return steps.slice(start, end);
 };
 
 /** Sorts the step's targets into `done` (succeeded) and `leftOut` (failed, skipped or unfinished). */
@@ -78,8 +118,7 @@ const withCause = (outcome: OutcomeWithCause['outcome'], cause: string | undefin
 /** Leaves space for the key and the rest of the write. */
 const bytesMax = limits.valueBytesMax - 16 * 1024;
 
-const isTooLong = (result: PlanResult): boolean =>
-  new TextEncoder().encode(JSON.stringify(result)).length > bytesMax;
+const isTooLong = (result: PlanResult): boolean => storedResultBytes(result) > bytesMax;
 
 /** With ten thousand targets, the result can exceed the value limit. Shortens the causes until it fits. */
 const shrinkToFit = (result: PlanResult): PlanResult => {
@@ -102,7 +141,15 @@ const withShortCauses = (step: StepResult, length: number): StepResult => ({
   ),
 });
 
-const withoutFailedTargets = ({ name, outcome, cause, done, due, leftOut }: StepResult): StepResult => {
+const withoutFailedTargets = ({
+  name,
+  outcome,
+  cause,
+  done,
+  due,
+  halfDone,
+  leftOut,
+}: StepResult): StepResult => {
   const count = Object.keys(leftOut).length;
   const shortCause = cause && shortened(cause, 30);
   const summary = count === 0 ? shortCause : tooManyFailuresToList(shortCause, count);
@@ -112,6 +159,7 @@ const withoutFailedTargets = ({ name, outcome, cause, done, due, leftOut }: Step
     ...(summary !== undefined && { cause: summary }),
     done,
     ...(due && { due }),
+    ...(halfDone && { halfDone }),
     leftOut: {},
   };
 };

@@ -11,6 +11,7 @@
 import { hasApprovalRule } from '../approvals/rule.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { doneInsideLoops, halfDoneAfter } from './resume-loops.ts';
 import { isRecoveryStep } from './rules.ts';
 import type { StepState } from './run-state.ts';
 import { failedComparison, omittedValueProblem } from './step-values.ts';
@@ -24,9 +25,11 @@ import type { TargetState } from './target-state.ts';
 export const resumedRun = (run: PlanRun, id: string, result: PlanResult, startedBy?: string): PlanRun => {
   const changed = changedSteps(run, result);
   const due = dueAfter(run, result);
+  const halfDone = halfDoneAfter(run, result);
   const resumes: Resumes = {
     run: id,
     done: doneAfter(run, result),
+    ...(Object.keys(halfDone).length > 0 && { halfDone }),
     ...(changed.length > 0 && { changed }),
     ...(Object.keys(due).length > 0 && { due }),
   };
@@ -38,7 +41,9 @@ export const resumedRun = (run: PlanRun, id: string, result: PlanResult, started
 
 /** The nodes on which a step has handled a failure, or has tried to. */
 const nodesWithRecovery = ({ plan }: PlanRun, result: PlanResult): ReadonlySet<string> => {
-  const recoverySteps = new Set(plan.steps.filter(isRecoveryStep).map(({ name }) => name));
+  const recoverySteps = new Set(
+    plan.steps.filter((step) => isRecoveryStep(step) && step.iteration === undefined).map(({ name }) => name),
+  );
   const nodes = new Set<string>();
   for (const { name, done, leftOut } of result.steps) {
     if (!recoverySteps.has(name)) continue;
@@ -74,7 +79,7 @@ const doneAfter = (run: PlanRun, result: PlanResult): Resumes['done'] => {
       [...done].filter((node) => !recoveredNodes.has(node)),
     );
   }
-  return Object.fromEntries(doneByStep);
+  return Object.fromEntries([...doneByStep, ...doneInsideLoops(run, result, doneByStep, recoveredNodes)]);
 };
 
 /** The steps that have made a change so far, among those that a `changed` or `unchanged` condition tests. */

@@ -8,7 +8,7 @@
  * docs/internals/orchestration.md explains how to add a keyword.
  */
 import { isOk, type Outcome } from '../orders/order.ts';
-import { isNodeWork, type Condition, type Step } from '../plan.ts';
+import type { Condition, Step } from '../plan.ts';
 import type { ClosedWindow } from './facts.ts';
 import * as words from './words.ts';
 
@@ -75,10 +75,10 @@ export const isRecoveryStep = ({ when }: Step): boolean =>
 
 /**
  * Whether the run's window prevents the step from starting. A window that has passed is `closing` until the running targets have finished.
- * Recovery steps are exempt during that time, so that a bad version can still be rolled back.
+ * Recovery steps are exempt during that time, so that a bad version can still be rolled back. Cleanups are always exempt.
  */
 export const isBlockedByWindow = (step: Step, window: ClosedWindow | undefined): boolean =>
-  window === 'closed' || (window === 'closing' && !isRecoveryStep(step));
+  step.always !== true && (window === 'closed' || (window === 'closing' && !isRecoveryStep(step)));
 
 /** How many of a step's targets are running, and how many finished without success. */
 export interface TargetCounts {
@@ -123,13 +123,13 @@ export const withTurnAsLimit = (step: Step): Step => {
 
 /** The outcome of a step whose targets have all finished. `bad` counts the unsuccessful targets by outcome. */
 export const outcomeOfStep = (
-  { work, maxFailures = 0 }: Step,
+  { targets, maxFailures = 0 }: Step,
   { hasChanged, bad }: { readonly hasChanged: boolean; readonly bad: ReadonlyMap<Outcome, number> },
 ): Outcome => {
   let failures = 0;
   for (const count of bad.values()) failures += count;
   // `max_failures` never overrides a refused approval.
-  const failuresTolerated = isNodeWork(work) ? maxFailures : 0;
+  const failuresTolerated = targets.length > 0 ? maxFailures : 0;
   if (failures <= failuresTolerated) return hasChanged ? 'changed' : 'unchanged';
   // Targets are skipped as a consequence of other problems. If all other bad outcomes agree, such as `timed_out`, the step has that outcome.
   const causes = [...bad.keys()].filter((outcome) => outcome !== 'skipped');
@@ -200,6 +200,10 @@ const largestWhere = (count: number, holdsFor: (number: number) => boolean): num
   return most;
 };
 
-/** Whether the step's outcome makes the whole plan fail. */
-export const failsPlan = ({ catchErrors }: Step, { outcome, isExcluded }: StepEnd): boolean =>
+/** Whether the step's outcome is a failure that nothing catches. Inside a loop, it is a failure of that node. */
+export const isUncaughtFailure = ({ catchErrors }: Step, { outcome, isExcluded }: StepEnd): boolean =>
   !isOk(outcome) && !isExcluded && !catchErrors;
+
+/** Whether the step's outcome makes the whole plan fail. For the steps inside a loop, the loop's own outcome decides. */
+export const failsPlan = (step: Step, end: StepEnd): boolean =>
+  step.iteration === undefined && isUncaughtFailure(step, end);

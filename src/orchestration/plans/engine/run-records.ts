@@ -18,7 +18,7 @@ import { readQuestion, type Question } from '../approvals/questions.ts';
 import { approvalRuleOf } from '../approvals/rule.ts';
 import { approvalBy } from '../approvals/tally.ts';
 import { callerKeyOf } from '../orders/caller-key.ts';
-import type { PlanResult, PlanRun } from '../plan.ts';
+import type { Plan, PlanResult, PlanRun, Step } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
@@ -171,7 +171,7 @@ export class RunRecords {
 
   #rerunWaitFacts(run: Future, { plan }: PlanRun): Pick<RunFacts, 'rerunWaits'> {
     const rerunWaits = new Map<string, RerunWait>();
-    for (const { name, work } of plan.steps) {
+    for (const { name, work } of stepsWithoutTargets(plan).values()) {
       const future = work.kind === 'reruns' ? this.questionFutureOf(name) : undefined;
       const wait = future && readRerunWait(future);
       if (wait?.runGeneration === run.generation) rerunWaits.set(name, wait);
@@ -190,7 +190,7 @@ export class RunRecords {
       const question = part.kind === 'question' ? readQuestion(future, run) : undefined;
       if (question !== undefined) questions.set(part.step, question);
 
-      const step = plan.steps.find(({ name }) => name === part.step);
+      const step = stepsWithoutTargets(plan).get(part.step);
       // No user can answer a wait for reruns.
       if (step?.work.kind === 'reruns') continue;
       const rule = step && approvalRuleOf(step);
@@ -221,6 +221,17 @@ export class RunRecords {
     return this.#parsedRun;
   }
 }
+
+const stepsCache = new WeakMap<Plan, ReadonlyMap<string, Step>>();
+
+/** The approvals and waits by name. Cached, because a plan with a loop can have thousands of steps. */
+const stepsWithoutTargets = (plan: Plan): ReadonlyMap<string, Step> => {
+  const steps =
+    stepsCache.get(plan) ??
+    new Map(plan.steps.filter(({ targets }) => targets.length === 0).map((step) => [step.name, step]));
+  stepsCache.set(plan, steps);
+  return steps;
+};
 
 /** Finds the plan whose run was written first. */
 const planWithFirstRun = (all: Iterable<PlanFutures>): PlanFutures | undefined => {

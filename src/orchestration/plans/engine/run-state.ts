@@ -8,8 +8,11 @@
 import { approvalRuleOf } from '../approvals/rule.ts';
 import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
+import { isLoop } from '../loops.ts';
 import { isNodeWork, type Condition, type Step } from '../plan.ts';
-import type { StateFacts } from './facts.ts';
+import { stoppedByTimeout } from './cleanups.ts';
+import type { RunFacts, StateFacts } from './facts.ts';
+import { excludedLoop, loopProgress, type LoopProgress } from './loop-progress.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
 import { rerunWaitProgress, type RerunWaitProgress } from './rerun-waits.ts';
 import type { Probe, UnclaimedOrder } from './rolling.ts';
@@ -46,6 +49,8 @@ import * as words from './words.ts';
 export interface RunState {
   /** In the order of the plan. */
   readonly steps: readonly StepState[];
+  /** Omits the steps of the nodes that are not inside their loop now, so that a decision need not visit thousands of them. */
+  readonly currentSteps: readonly StepState[];
   /** Why the plan can't run at all. */
   readonly problem?: string;
 }
@@ -71,6 +76,8 @@ export interface StepState extends Pick<RerunWaitProgress, 'awaitsReruns'> {
   readonly mayBeExcluded?: boolean;
   /** Steps that depend on an excluded step inherit its needs, which preserves the ordering. */
   readonly needs: readonly ResolvedNeed[];
+  /** Only for a loop. */
+  readonly loop?: LoopProgress;
 }
 
 /** A dependency on an earlier step, with that step's state. */
@@ -81,15 +88,44 @@ interface ResolvedNeed {
 }
 
 /** The state at the given cluster time. After `untilMs`, the run's maintenance window is over, and no more targets start. */
-export const runStateAt = (facts: StateFacts, nowMs: number): RunState =>
-  runStateOf(nowMs < (facts.run.untilMs ?? Infinity) ? facts : { ...facts, window: 'closing' });
+export const runStateAt = (facts: StateFacts & Pick<RunFacts, 'startedAtMs'>, nowMs: number): RunState => {
+  const { plan, untilMs = Infinity } = facts.run;
+  const window = nowMs < untilMs ? undefined : 'closing';
+  const { hasCleanups } = preparedRun(facts.run, facts.id);
+  if (!hasCleanups) return runStateOf({ ...facts, window });
+  const isTimedOut = nowMs >= facts.startedAtMs + plan.timeoutMs;
+  const state = runStateOf({ ...facts, window, isTimedOut });
+  // Cleanups wait until the steps above have ended, which the steps that the window blocks do only when it is `closed`.
+  const isClosed =
+    window !== undefined && !state.currentSteps.some((one) => one.step.always !== true && isInProgress(one));
+  return isClosed ? runStateOf({ ...facts, window: 'closed', isTimedOut }) : state;
+};
 
 export const runStateOf = (facts: StateFacts): RunState => {
-  const { steps, problem } = preparedRun(facts.run, facts.id);
-  if (problem !== undefined) return { steps: [], problem: words.planCannotRun(problem) };
+  const { outerSteps, problem } = preparedRun(facts.run, facts.id);
+  if (problem !== undefined) return { steps: [], currentSteps: [], problem: words.planCannotRun(problem) };
+  const states = statesOf(facts, outerSteps);
+  if (states.every(({ loop }) => loop === undefined)) return { steps: states, currentSteps: states };
+  let steps: readonly StepState[] | undefined;
+  return {
+    currentSteps: states.flatMap((state) => [state, ...(state.loop?.currentSteps ?? [])]),
+    get steps() {
+      return (steps ??= states.flatMap((state) => [state, ...(state.loop?.allSteps() ?? [])]));
+    },
+  };
+};
+
+/** Takes the steps outside all loops, or those of one iteration. */
+const statesOf = (facts: StateFacts, steps: readonly PreparedStep[]): readonly StepState[] => {
   const earlier = new Map<string, StepState>();
-  for (const prepared of steps) earlier.set(prepared.step.name, stepStateOf(facts, prepared, earlier));
-  return { steps: [...earlier.values()] };
+  for (const prepared of steps) {
+    const state = stepStateOf(facts, prepared, earlier);
+    earlier.set(
+      prepared.step.name,
+      facts.isTimedOut === true ? stoppedByTimeout(facts, prepared, state) : state,
+    );
+  }
+  return [...earlier.values()];
 };
 
 const stepStateOf = (
@@ -108,16 +144,43 @@ const stepStateOf = (
     outcome: 'skipped',
     reason,
     isExcluded: true,
+    ...(isLoop(step) && { loop: excludedLoop(prepared, reason) }),
   });
   if (isSkipped) return excluded(words.skippedByOperator);
   const inclusion = inclusionOf(step, earlier);
   if (inclusion.kind === 'out') return excluded(words.skippedByCondition(inclusion.condition));
-  const conditionGate = inclusion.kind === 'in' ? open : waitsFor(words.waitsForStep(inclusion.step));
-  const gates = new Gates(conditionGate, needs);
-  const progress = isNodeWork(step.work)
-    ? workProgress(facts, prepared, gates, (name) => earlier.get(name))
-    : { targets: noTargets, hasQueue: false, ...progressWithoutTargets(facts, step, gates.of()) };
-  return { step, needs, isExcluded: false, mayBeExcluded: inclusion.kind === 'unknown', ...progress };
+  const gates = new Gates(
+    inclusion.kind === 'in' ? cleanupGate(step, needs) : waitsFor(words.waitsForStep(inclusion.step)),
+    needs,
+  );
+  const state = { step, needs, isExcluded: false, mayBeExcluded: inclusion.kind === 'unknown' };
+  const earlierTargets: EarlierTargets = (name) => earlier.get(name);
+  if (isNodeWork(step.work)) return { ...state, ...workProgress(facts, prepared, gates, earlierTargets) };
+  if (!isLoop(step))
+    return {
+      ...state,
+      targets: noTargets,
+      hasQueue: false,
+      ...progressWithoutTargets(facts, step, gates.of()),
+    };
+  const stateAtGate = loopGates(gates);
+  return { ...state, ...loopProgress(facts, prepared, { stateAtGate, earlier: earlierTargets, statesOf }) };
+};
+
+/** A cleanup waits for every target of the steps before it, even if it requires only its own targets to have succeeded. */
+const cleanupGate = ({ always }: Step, needs: readonly ResolvedNeed[]): Gate => {
+  const unfinished = always === true ? needs.find(({ state }) => state.outcome === undefined) : undefined;
+  return unfinished === undefined ? open : waitsFor(words.waitsForStep(unfinished.state.step.name));
+};
+
+/** A loop waits for the earlier steps as a whole, so that its nodes start in order. It skips a node whose failure they have tolerated. */
+const loopGates = (gates: Gates): ((node: string) => TargetState | undefined) => {
+  const stateAt = (gate: Gate): TargetState | undefined => {
+    if (gate.kind === 'open') return undefined;
+    return gate.kind === 'waits' ? gate.state : skippedState(gate.reason);
+  };
+  const stateOfAll = stateAt(gates.of());
+  return (node) => stateOfAll ?? stateAt(gates.of(node));
 };
 
 /** Looks up the needed steps, and replaces each excluded one with its own needs. */
@@ -217,6 +280,8 @@ class Gates {
 const gateForNode = ({ need, stepGate, targetGate }: GatesOfNeed, node: string): Gate => {
   const earlierTarget = need.state.targets.get(node);
   if (earlierTarget === undefined) return stepGate;
+  // Like any sub-plan, a loop finishes as one step.
+  if (need.state.loop !== undefined && stepGate.kind !== 'open') return stepGate;
   return earlierTarget.outcome === undefined || need.state.mayBeExcluded === true
     ? targetGate
     : gateAfterTarget(need, node, earlierTarget.outcome, earlierTarget);

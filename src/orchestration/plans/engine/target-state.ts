@@ -98,10 +98,16 @@ export const isActive = ({ outcome, attempt, next, turn, awaitsMembers }: Target
 /** The states of all targets of a step, in the order of the step. */
 export class TargetStates {
   readonly list: readonly TargetState[];
+  /** The key of each target's first order. */
+  readonly firstOrders: readonly string[];
   readonly #indexByNode: ReadonlyMap<string, number>;
 
-  constructor({ indexByNode }: Pick<PreparedStep, 'indexByNode'>, list: readonly TargetState[]) {
+  constructor(
+    { indexByNode, firstOrders }: Pick<PreparedStep, 'indexByNode' | 'firstOrders'>,
+    list: readonly TargetState[],
+  ) {
     this.list = list;
+    this.firstOrders = firstOrders;
     this.#indexByNode = indexByNode;
   }
 
@@ -117,7 +123,7 @@ export interface StepTargets {
   readonly targets: TargetStates;
 }
 
-export const noTargets = new TargetStates({ indexByNode: new Map() }, []);
+export const noTargets = new TargetStates({ indexByNode: new Map(), firstOrders: [] }, []);
 
 /** The state of a target that has at least one order in this step. */
 export const targetStateFromOrders = (

@@ -1,6 +1,8 @@
 /** From the text of a plan to a plan that is ready to run. */
 import { FuturestoreError } from '../../../protocol/index.ts';
 import { bypassProblem } from '../approvals/rule.ts';
+import { hasUsableName } from '../engine/prepared-run.ts';
+import { stepsWithLoopsMax } from '../loops.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import type { Plan, Step } from '../plan.ts';
 import { writePlanRun } from '../records/plans.ts';
@@ -77,7 +79,14 @@ const wholePlanProblem = (plan: Plan, nodes: readonly KnownNode[]): string | und
   if (bypass !== undefined) return bypass;
   // A plan that is compiled offline still has selectors as its targets, and is never stored.
   const isOffline = nodes === nodesWithoutCluster;
-  return isOffline ? undefined : storageProblem(plan);
+  return isOffline ? undefined : (loopSizeProblem(plan) ?? storageProblem(plan));
+};
+
+const loopSizeProblem = ({ steps }: Plan): string | undefined => {
+  if (steps.length > stepsWithLoopsMax)
+    return `the plan has ${steps.length} steps, counting those of a for_each once per node, and the limit is ${stepsWithLoopsMax}: split it into several plans`;
+  const tooLong = steps.find((step) => step.iteration !== undefined && !hasUsableName(step));
+  return tooLong && `the name ${tooLong.name} is too long for a key: shorten the names of its steps`;
 };
 
 /** Serialises a run of the plan, only to find out whether it is valid and small enough. */

@@ -9,10 +9,12 @@
  */
 import type { Needs } from '../engine/needs.ts';
 import { minimalNeeds } from '../engine/needs.ts';
-import type { Condition, Step, ValuePath } from '../plan.ts';
+import { nameInIteration } from '../loops.ts';
+import type { Condition, Iteration, Step, ValuePath } from '../plan.ts';
 import { needsAfterFailure } from './lockstep.ts';
-import { prerequisitesOf } from './outline.ts';
-import type { Item } from './outline.ts';
+import type { Loop } from './loop.ts';
+import { cleanedUpBy, draftIn, prerequisitesOf } from './outline.ts';
+import type { Item, SubPlan } from './outline.ts';
 import type { StepDraft } from './step.ts';
 
 /** An item as its siblings see it. */
@@ -29,9 +31,12 @@ interface Block {
 interface Scope {
   /** Put before step names: `undo.` inside a sub-plan that is named `undo`. */
   readonly prefix: string;
+  /** Inside a loop. Its node is put after step names. */
+  readonly iteration?: Iteration;
   readonly needs: Needs;
   readonly when: readonly Condition[];
   readonly noop: boolean;
+  readonly always: boolean;
   readonly catchErrors: boolean;
   /** The longest that one try of a step can take. */
   readonly timeoutMs: number;
@@ -90,15 +95,41 @@ const conditionOn = ({ steps, critical }: Block, is: Condition['is']): Condition
   return caught.length > 0 ? { steps, is, caught } : { steps, is };
 };
 
-const catchesErrors = ({ content }: Item): boolean => {
-  if (content?.kind === 'step') return content.draft.catchErrors;
-  if (content?.kind === 'plan') return content.group.catchErrors;
-  return false;
+const catchesErrors = (item: Item): boolean =>
+  item.content?.kind === 'plan' ? item.content.group.catchErrors : draftIn(item)?.catchErrors === true;
+
+const topLevel: Scope = {
+  prefix: '',
+  needs: new Map(),
+  when: [],
+  noop: false,
+  always: false,
+  catchErrors: false,
+  timeoutMs: Infinity,
 };
 
+const fullName = (name: string, { prefix, iteration }: Scope): string =>
+  iteration === undefined ? prefix + name : nameInIteration(prefix + name, iteration.node);
+
+const scopeInside = (name: string, { noop, timeoutMs = Infinity }: SubPlan, scope: Scope): Scope => ({
+  ...scope,
+  prefix: `${scope.prefix}${name}.`,
+  noop: scope.noop || noop,
+  timeoutMs: Math.min(scope.timeoutMs, timeoutMs),
+});
+
+/** The needs, conditions and `catch_errors` around a loop apply to the loop's own step, so its iterations do not inherit them. */
+const iterationsOf = (name: string, { draft, groups }: Loop, scope: Scope): readonly Step[] =>
+  groups.flatMap((group, index) => {
+    const iteration = { loop: fullName(name, scope), node: draft.targets[index] ?? '' };
+    const outerScope = { ...scope, iteration, needs: new Map(), when: [], catchErrors: false };
+    return flatten(group.items, scopeInside(name, group, outerScope));
+  });
+
 /** Each step comes after those that it needs. */
-export const flatten = (plan: readonly Item[]): readonly Step[] => {
+export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): readonly Step[] => {
   const steps = new Map<string, Step>();
+  const iterationsByLoop = new Map<string, readonly Step[]>();
 
   /** Adds the steps of one plan or sub-plan, and returns their combined block. */
   const addPlan = (items: readonly Item[], outerScope: Scope): Block => {
@@ -109,6 +140,10 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
       mergeNeeds(names.map((name) => (blocksForRequire.get(name) ?? emptyBlock).needsOfDependents));
     const ownNeedsOf = (item: Item): Needs => {
       const needs = needsFor(prerequisitesOf(item, items));
+      if (item.always === true) {
+        const above = cleanedUpBy(item, items).flatMap((name) => blocksForWhen.get(name)?.steps ?? []);
+        return mergeNeeds([needs, needsToHaveEnded(above)]);
+      }
       const failures = item.lockstep?.failures ?? [];
       if (failures.length === 0 || item.require !== undefined) return needs;
       const tested = failures.flatMap((name) => blocksForWhen.get(name)?.steps ?? []);
@@ -121,6 +156,7 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
         ...outerScope,
         needs: mergeNeeds([outerScope.needs, ownNeeds]),
         when: [...outerScope.when, ...when],
+        always: outerScope.always || item.always === true,
         catchErrors: outerScope.catchErrors || catchesErrors(item),
       };
       const block = withNeedsForwarded(addItem(item, scope), ownNeeds, when);
@@ -130,33 +166,39 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
     return joinBlocks([...blocksForRequire.values()]);
   };
 
-  const addItem = ({ name, content, comparisons }: Item, scope: Scope): Block => {
+  const addItem = (item: Item, scope: Scope): Block => {
+    const { name, content, comparisons } = item;
     // An invalid step has no content. 'nothing' is a step whose command is an optional parameter without a value.
     if (content === undefined || content.kind === 'nothing') return emptyBlock;
     if (content.kind === 'step') return addStep(name, content.draft, comparisons, scope);
-    const { items, noop, timeoutMs = Infinity } = content.group;
-    return addPlan(items, {
-      ...scope,
-      prefix: `${scope.prefix}${name}.`,
-      noop: scope.noop || noop,
-      timeoutMs: Math.min(scope.timeoutMs, timeoutMs),
-    });
+    if (content.kind === 'plan') return addPlan(content.group.items, scopeInside(name, content.group, scope));
+    const iterations = iterationsOf(name, content.loop, scope);
+    if (iterations.length === 0) return emptyBlock;
+    iterationsByLoop.set(fullName(name, scope), iterations);
+    return addStep(name, content.loop.draft, comparisons, scope);
   };
 
   const addStep = (ownName: string, draft: StepDraft, only: Item['comparisons'], scope: Scope): Block => {
-    const name = scope.prefix + ownName;
+    const name = fullName(ownName, scope);
     const withPrefix = <T extends ValuePath>(paths: readonly T[]): readonly T[] =>
-      paths.map((path) => ({ ...path, step: scope.prefix + path.step }));
+      paths.map((path) => ({ ...path, step: fullName(path.step, scope) }));
     // Comparisons (`only`) and parameters (`values`) refer to the results of sibling steps, whose names need the prefix too.
     const resultReferences = {
       ...(only.length > 0 && { only: withPrefix(only) }),
       ...(draft.values !== undefined && { values: withPrefix(draft.values) }),
     };
     // Omits the needs that other needs imply.
-    const dependencies = minimalNeeds(scope.needs, { ...draft, ...resultReferences }, steps);
+    const dependencies = minimalNeeds(
+      scope.needs,
+      { ...draft, ...resultReferences, always: scope.always },
+      steps,
+    );
     steps.set(name, {
       name,
+      ...(scope.iteration && { iteration: scope.iteration }),
       ...draft,
+      // A resumed run does the work again that needs the cleanup.
+      ...(scope.always && { always: true, repeatOnResume: true }),
       ...dependencies,
       when: scope.when,
       ...resultReferences,
@@ -167,13 +209,6 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
     return blockOfStep(name);
   };
 
-  addPlan(plan, {
-    prefix: '',
-    needs: new Map(),
-    when: [],
-    noop: false,
-    catchErrors: false,
-    timeoutMs: Infinity,
-  });
-  return [...steps.values()];
+  addPlan(plan, planScope);
+  return [...steps.values()].flatMap((step) => [step, ...(iterationsByLoop.get(step.name) ?? [])]);
 };

@@ -8,6 +8,7 @@ const onTargets = [
   ...common,
   'targets',
   'wait_for_all',
+  'always',
   'repeat_on_resume',
   'turn',
   'concurrency',
@@ -32,7 +33,7 @@ export const stepKeywords = {
   task: ['task', 'parameters', 'run_as', 'parallel', ...onTargets],
   upload: ['upload', 'destination', 'replace', 'mode', 'owner', 'parallel', ...onTargets],
   download: ['download', 'destination', 'parallel', ...onTargets],
-  plan: ['plan', 'parameters', 'noop', ...common],
+  plan: ['plan', 'parameters', 'noop', 'always', 'for_each', 'concurrency', 'max_failures', ...common],
   approve: ['approve', ...common],
   wait_for_reruns: ['wait_for_reruns', 'timeout', ...common],
 } as const;

@@ -6,7 +6,7 @@
 import type { Needs } from '../engine/needs.ts';
 import type { Step } from '../plan.ts';
 import { isSkipped, prerequisitesOf, sortedByDependencies } from './outline.ts';
-import type { Item } from './outline.ts';
+import type { Item, SubPlan } from './outline.ts';
 import type { StepDraft } from './step.ts';
 
 interface Pace {
@@ -42,11 +42,13 @@ const isFirst = (item: Item, items: readonly Item[]): boolean => {
 };
 
 const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] => {
-  if (content?.kind === 'plan') {
-    const { group } = content;
-    const items = withPace(group.items, { ...pace, isLockstep: group.lockstep ?? pace.isLockstep });
-    return { ...content, group: { ...group, items } };
-  }
+  const groupWithPace = (group: SubPlan): SubPlan => ({
+    ...group,
+    items: withPace(group.items, { ...pace, isLockstep: group.lockstep ?? pace.isLockstep }),
+  });
+  if (content?.kind === 'plan') return { ...content, group: groupWithPace(content.group) };
+  if (content?.kind === 'loop')
+    return { ...content, loop: { ...content.loop, groups: content.loop.groups.map(groupWithPace) } };
   if (content?.kind !== 'step' || content.draft.targets.length === 0) return content;
   const { draft } = content;
   const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;

@@ -1,6 +1,7 @@
 /** Validates the references between the steps of one file, and sorts the steps by their dependencies. */
 import type { Comparison } from '../plan.ts';
 import { isProgram } from '../orders/work.ts';
+import type { Loop } from './loop.ts';
 import type { StepDraft, OutcomeTest } from './step.ts';
 import type { YamlPart } from './parts.ts';
 import { nameSuggestion, forMessage } from './problems.ts';
@@ -16,6 +17,7 @@ export interface Item {
   readonly content?:
     | { readonly kind: 'step'; readonly draft: StepDraft }
     | { readonly kind: 'plan'; readonly group: SubPlan }
+    | { readonly kind: 'loop'; readonly loop: Loop }
     /** A step that is skipped, because its command is an optional parameter that has no value. */
     | { readonly kind: 'nothing' };
   /** The steps that it names with the keyword `require`. If absent, it requires all steps above it, unless it has `when`. */
@@ -26,12 +28,14 @@ export interface Item {
   readonly comparisons: readonly Comparison[];
   /** The steps whose results it uses, in comparisons or as parameters. */
   readonly valueSources: readonly string[];
+  /** A cleanup, which runs once all steps above it have ended. */
+  readonly always?: true;
   /** Set in a lockstep plan. `failures` names the items whose failure this one is for, as a rollback is. */
   readonly lockstep?: { readonly failures: readonly string[] };
 }
 
 /** A plan that runs as one step of another one. */
-interface SubPlan {
+export interface SubPlan {
   /** Sorted by dependency. */
   readonly items: readonly Item[];
   readonly noop: boolean;
@@ -43,16 +47,29 @@ interface SubPlan {
 
 /** Whether the item compiles to no step, because all its commands are optional parameters without a value. */
 export const isSkipped = ({ content }: Item): boolean => {
-  if (content?.kind !== 'plan') return content?.kind === 'nothing';
-  const { items } = content.group;
-  return items.length > 0 && items.every(isSkipped);
+  if (content?.kind !== 'plan' && content?.kind !== 'loop') return content?.kind === 'nothing';
+  const [group] = content.kind === 'plan' ? [content.group] : content.loop.groups;
+  return group !== undefined && group.items.length > 0 && group.items.every(isSkipped);
 };
 
 /** The steps that must finish before the item starts, apart from those in `when`. By default all steps above, unless `when` drops them. */
 export const prerequisitesOf = (item: Item, items: readonly Item[]): readonly string[] => {
   if (item.require !== undefined) return [...new Set([...item.require, ...item.valueSources])];
-  if (item.when.length > 0 && item.lockstep === undefined) return item.valueSources;
-  return items.filter(({ index }) => index < item.index).map(({ name }) => name);
+  if (item.always === true || (item.when.length > 0 && item.lockstep === undefined)) return item.valueSources;
+  return namesAbove(item, items);
+};
+
+const namesAbove = (item: Item, items: readonly Item[]): readonly string[] =>
+  items.filter(({ index }) => index < item.index).map(({ name }) => name);
+
+/** The steps that must have ended before a cleanup starts, with any outcome. */
+export const cleanedUpBy = (item: Item, items: readonly Item[]): readonly string[] =>
+  item.always === true ? namesAbove(item, items) : [];
+
+/** The step, or the loop as a step whose targets are its nodes. */
+export const draftIn = ({ content }: Item): StepDraft | undefined => {
+  if (content?.kind === 'loop') return content.loop.draft;
+  return content?.kind === 'step' ? content.draft : undefined;
 };
 
 /** Checks that `producer` has a result for every target of `consumer`. Problems are reported at `reference`. */
@@ -66,7 +83,7 @@ const checkValueSource = (reference: YamlPart, consumer: Item, producer: Item): 
     );
     return;
   }
-  const targets = consumer.content?.kind === 'step' ? consumer.content.draft.targets : [];
+  const targets = draftIn(consumer)?.targets ?? [];
   const uncovered = targets.find((node) => !source.targets.includes(node));
   if (source.targets.length > 1 && uncovered !== undefined)
     reference.reportProblem(
@@ -131,7 +148,11 @@ export const sortedByDependencies = (items: readonly Item[]): readonly Item[] =>
       return;
     }
     path.push(item);
-    for (const name of [...prerequisitesOf(item, items), ...item.when.map(({ step }) => step)]) {
+    for (const name of [
+      ...prerequisitesOf(item, items),
+      ...cleanedUpBy(item, items),
+      ...item.when.map(({ step }) => step),
+    ]) {
       const other = byName.get(name);
       if (other !== undefined && other !== item) visit(other);
     }

@@ -10,10 +10,11 @@ import type { TaskValues } from '../tasks/task-values.ts';
 import type { Work } from '../orders/work.ts';
 import type { LocalFiles } from './file-steps.ts';
 import { planKeywords } from './keywords.ts';
+import { readLoop, reportLoopKeywords } from './loop.ts';
 import { selectNodes } from './nodes.ts';
 import type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from './nodes.ts';
 import { sortedByDependencies } from './outline.ts';
-import type { Item } from './outline.ts';
+import type { Item, SubPlan } from './outline.ts';
 import { substitute, namesDeclared, valuesOf } from './parameters.ts';
 import type { PlanArguments, Values } from './parameters.ts';
 import { isMap, alreadyReported, YamlPart, readUnquoted } from './parts.ts';
@@ -45,6 +46,8 @@ export interface PlanSources {
 export interface ReaderHooks {
   /** Replaces the selection of nodes. */
   readonly select?: (selectors: readonly string[]) => SelectedNodes;
+  /** Replaces the selection of a loop's nodes. `select` does not, because the sub-plan needs their real names. */
+  readonly selectForLoop?: (selectors: readonly string[]) => SelectedNodes;
   /** Whether the value of a parameter stands for one that is not known yet. Its type is not checked. */
   readonly isUnknown?: (value: unknown) => boolean;
   /** Gets each step with its parameters filled in, and returns what is read instead. */
@@ -94,7 +97,12 @@ export class PlanReader {
   /** The parsed files by plan name. An invalid file is cached as undefined, so that its problems are reported once. */
   readonly #files = new Map<string, YamlPart | undefined>();
   readonly #hooks: ReaderHooks;
+  /** By selectors, because each iteration of a loop repeats them. */
+  readonly #selections = new Map<string, SelectedNodes>();
+  /** The steps inside a loop count once. */
   #stepCount = 0;
+  /** Set while the sub-plan of a loop is read. */
+  #loopNode: string | undefined;
 
   constructor(
     sources: PlanSources,
@@ -205,11 +213,12 @@ export class PlanReader {
     const require = part.field('require')?.texts();
     // `when` has two forms: an outcome test (`smoke.failed`) decides for the whole step, and a comparison of results for each target.
     const { outcomeTests, comparisons } = readWhen(part.field('when'));
-    const what = kind && stepsWithoutTargets[kind];
+    const isLoop = kind === 'plan' && part.field('for_each') !== undefined;
+    const what = kind === undefined || isLoop ? undefined : stepsWithoutTargets[kind];
     if (comparisons.length > 0 && what !== undefined) {
       part
         .field('when')
-        ?.reportProblem(`a comparison cannot be used on ${what}, only on a step with targets`);
+        ?.reportProblem(`a comparison cannot be used on ${what}, only on a step with targets or for_each`);
     }
     // A step uses the results of earlier steps in comparisons, and in parameters such as `url: $build.url`.
     const resultParameters = content?.kind === 'step' ? (content.draft.values ?? []) : [];
@@ -220,6 +229,7 @@ export class PlanReader {
       part,
       ...(content !== undefined && { content }),
       ...(require !== undefined && { require }),
+      ...(part.field('always')?.flag() === true && { always: true }),
       when: outcomeTests,
       comparisons,
       valueSources: [...stepsWithUsedResults],
@@ -245,9 +255,18 @@ export class PlanReader {
     return draft && { kind: 'step', draft };
   }
 
-  #select(targets: readonly string[]): SelectedNodes {
-    const selected = this.#hooks.select?.(targets) ?? selectNodes(targets, this.#nodes, this.#selectorData);
+  #select(targets: readonly string[], hook = this.#hooks.select): SelectedNodes {
+    const selected = hook?.(targets) ?? this.#selectKnownNodes(targets);
     if (!selected.ok) this.wanted.push(...selected.wanted);
+    return selected;
+  }
+
+  #selectKnownNodes(targets: readonly string[]): SelectedNodes {
+    // `targets: $node` means that very node, even if its name could also be read as a group or an operator.
+    if (targets.length === 1 && targets[0] === this.#loopNode) return { ok: true, nodes: targets };
+    const key = JSON.stringify(targets);
+    const selected = this.#selections.get(key) ?? selectNodes(targets, this.#nodes, this.#selectorData);
+    this.#selections.set(key, selected);
     return selected;
   }
 
@@ -266,10 +285,53 @@ export class PlanReader {
     }
     if (planStack.length >= nestingMax)
       return part.reportProblem(`plans can be nested at most ${nestingMax} levels deep`);
-    const found = this.readPlan(name, { values: new Map(parameters), part }, planStack);
-    if (found === undefined) return undefined;
-    const { items, timeoutMs, lockstep } = found;
-    return { kind: 'plan', group: { items, noop, catchErrors, timeoutMs, lockstep } };
+    const readWith = (more: PlanArguments['values']): SubPlan | undefined => {
+      const found = this.readPlan(name, { values: new Map([...parameters, ...more]), part }, planStack);
+      return (
+        found && {
+          items: found.items,
+          noop,
+          catchErrors,
+          timeoutMs: found.timeoutMs,
+          lockstep: found.lockstep,
+        }
+      );
+    };
+    if (step.field('for_each') !== undefined) return this.#readLoop(step, name, readWith);
+    reportLoopKeywords(step);
+    const group = readWith(new Map());
+    return group && { kind: 'plan', group };
+  }
+
+  #readLoop(
+    step: YamlPart,
+    plan: string,
+    readWith: (more: PlanArguments['values']) => SubPlan | undefined,
+  ): Item['content'] {
+    if (this.#loopNode !== undefined)
+      return step
+        .field('for_each')
+        ?.reportProblem('cannot be used inside another for_each: use targets with concurrency here');
+    const countBefore = this.#stepCount;
+    const loop = readLoop(step, plan, {
+      select: (selectors) =>
+        this.#select(selectors, this.#hooks.selectForLoop ?? ((all) => this.#selectKnownNodes(all))),
+      readFor: (parameter, node) => {
+        const problemsBefore = this.problems.length;
+        this.#stepCount = countBefore;
+        this.#loopNode = node;
+        const group = readWith(new Map([[parameter, node]]));
+        this.#loopNode = undefined;
+        // The other nodes would only repeat an error, or ask for the same data.
+        const hasFailed =
+          this.wanted.length > 0 ||
+          this.problems.slice(problemsBefore).some(({ isWarning }) => isWarning !== true);
+        return group === undefined || hasFailed
+          ? undefined
+          : { group, stepCount: this.#stepCount - countBefore };
+      },
+    });
+    return loop && { kind: 'loop', loop };
   }
 }
 

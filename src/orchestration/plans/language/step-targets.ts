@@ -1,5 +1,6 @@
 /** Reads the `targets` of a step in a plan file, and checks that those nodes would accept the step's work. */
-import { knowsKind } from '../nodes/node-record.ts';
+import { knowsKind, type NodeRecords } from '../nodes/node-record.ts';
+import { nodeRecordsByName } from '../nodes/unfit-nodes.ts';
 import { featuresUsedBy, type Work } from '../orders/work.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { Interpolated } from './parts.ts';
@@ -69,6 +70,9 @@ const namesText = (names: readonly string[]): string => {
   return names.length > namesShownMax ? `${firstNames} and ${names.length - namesShownMax} more` : firstNames;
 };
 
+/** A loop has thousands of steps. */
+const recordsCache = new WeakMap<readonly KnownNode[], NodeRecords>();
+
 /**
  * Reports the targets that would refuse the work. In a node record, `knows` lists what the relay's version supports, and `takes` lists
  * the kinds of work that its profile accepts. A list that is not available is not checked.
@@ -79,7 +83,8 @@ export const reportUnfitTargets = (
   targets: readonly string[],
   nodes: readonly KnownNode[],
 ): void => {
-  const nodeRecords = new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
+  const nodeRecords = recordsCache.get(nodes) ?? nodeRecordsByName(nodes);
+  recordsCache.set(nodes, nodeRecords);
   for (const setting of new Set(works.flatMap(featuresUsedBy))) {
     const outdatedNodes = targets.filter((name) => nodeRecords.get(name)?.knows?.includes(setting) === false);
     if (outdatedNodes.length > 0)

@@ -44,6 +44,9 @@ export const noExpressionsAdvice =
   "plans do not evaluate expressions: use a step's result as $step.name, or publish a future";
 /** Advice for Bolt keywords that are unsupported, or not allowed in this kind of step. */
 const keywordAdvice: Readonly<Record<string, string>> = {
+  for_each:
+    'only a sub-plan can run once for each node: move this step into a plan of its own, or use targets with concurrency',
+  always: 'only a step with targets, or a sub-plan, can be a cleanup',
   parallel: 'only a command, a script, a task, an upload or a download can run beside other orders',
   resources: 'declare resources in a class, and apply the class',
   run_as: 'only a command, a script or a task can run as another user',
@@ -142,7 +145,7 @@ export const draftOf = (
 type CommonFields = Pick<Step, 'line' | 'tries' | 'trySleepMs' | 'beginWithinMs' | 'noop' | 'catchErrors'>;
 type OwnFields = Omit<StepDraft, keyof CommonFields>;
 
-const commonFieldsOf = (step: YamlPart): CommonFields => ({
+export const commonFieldsOf = (step: YamlPart): CommonFields => ({
   line: step.line ?? 0,
   tries: step.field('tries')?.integerAtLeast(1) ?? 1,
   trySleepMs: step.field('try_sleep')?.duration(/* minMs */ 0) ?? 0,
@@ -310,7 +313,7 @@ const turnOf = (turn: YamlPart | undefined): StepTurn | undefined => {
 };
 
 /** A number, or a share of the targets, rounded down: 10% of 5 nodes are none. */
-const maxFailuresOf = (part: YamlPart | undefined, targetCount: number): number | undefined => {
+export const maxFailuresOf = (part: YamlPart | undefined, targetCount: number): number | undefined => {
   if (part === undefined) return undefined;
   if (typeof part.value !== 'string') return part.integerAtLeast(0);
   const digits = /^(\d{1,3}) ?%$/.exec(part.value.trim())?.[1];

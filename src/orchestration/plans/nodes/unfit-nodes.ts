@@ -25,7 +25,7 @@ const neededKinds = (steps: readonly Step[]): ReadonlyMap<WorkKind, ReadonlySet<
   const needed = new Map<WorkKind, Set<string>>();
   for (const { work, reboot, check, targets } of steps)
     for (const kind of [work.kind, reboot?.kind, check?.work.kind]) {
-      if (kind === undefined || kind === 'approve' || kind === 'reruns') continue;
+      if (kind === undefined || kind === 'approve' || kind === 'reruns' || kind === 'for_each') continue;
       const nodes = needed.get(kind) ?? new Set();
       for (const target of targets) nodes.add(target);
       needed.set(kind, nodes);

@@ -11,7 +11,7 @@ import type { Work } from './work.ts';
 /** Whether the work can return private data, which only the caller may read. */
 export const usesCallerKey = ({
   kind,
-}: Pick<Work, 'kind'> | { readonly kind: 'approve' | 'reruns' }): boolean => kind === 'task';
+}: Pick<Work, 'kind'> | { readonly kind: 'approve' | 'reruns' | 'for_each' }): boolean => kind === 'task';
 
 export const withCallerKey = (contentType: string, callerKey: string | undefined): string =>
   callerKey === undefined ? contentType : `${contentType}; caller-key=${callerKey}`;

@@ -61,6 +61,8 @@ export const workText = (work: Step['work'] | Work, isDetailed = false): string 
       return transferText(work);
     case 'reruns':
       return rerunWaitText(work);
+    case 'for_each':
+      return `run the plan ${work.plan} for each node`;
     case 'approve':
       return `ask: ${work.text}${work.rule === undefined ? '' : ` (${ruleText(work.rule)})`}`;
     default:

@@ -6,6 +6,7 @@
  * lacks one of the features does not open the envelope, and so waits at that step until a newer server leads.
  */
 import type { Plan, PlanRun, Step } from '../plan.ts';
+import { compressed, decompressed } from './compression.ts';
 import { envelopeForms, featureForms, type EnvelopeForm, type Feature } from './features.ts';
 
 const stepName = 'newer_servers';
@@ -25,6 +26,9 @@ const prefixes: Readonly<Record<EnvelopeForm, string>> = {
   two_spaces: '  ',
   requires: 'run:',
 };
+
+/** The steps of a loop repeat for each node, so such a run is compressed. Only servers that have `for_each` look at it. */
+const compressedPrefix = 'deflated:';
 
 /** Wraps the run in the newest form that any of its features needs. */
 export const inEnvelope = (
@@ -49,7 +53,10 @@ export const inEnvelope = (
     noop: false,
     catchErrors: false,
   };
-  const plan = { name, description: prefixes[newestForm] + runJson, steps: [step], timeoutMs };
+  const description = requires.includes('for_each')
+    ? compressedPrefix + compressed(runJson)
+    : prefixes[newestForm] + runJson;
+  const plan = { name, description, steps: [step], timeoutMs };
   // `noop` is false even if the real run has it, because a noop run does not wait for approvals.
   return { plan, noop: false, skip: [] };
 };
@@ -62,6 +69,8 @@ export const openEnvelope = ({ description = '', steps }: Plan): string | undefi
   if (!isEnvelope) return undefined;
   const supportsAllFeatures = featuresListedIn(step).every((feature) => Object.hasOwn(featureForms, feature));
   if (!supportsAllFeatures) return undefined;
+  if (description.startsWith(compressedPrefix))
+    return decompressed(description.slice(compressedPrefix.length));
   const prefix = Object.values(prefixes).find((one) => description.startsWith(`${one}{`));
   return prefix === undefined ? undefined : description.slice(prefix.length);
 };

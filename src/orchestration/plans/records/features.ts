@@ -44,6 +44,8 @@ export const featureForms = {
   script_labels: 'two_spaces',
   signed_plans: 'two_spaces',
   streams: 'two_spaces',
+  always: 'requires',
+  for_each: 'requires',
   upload_access: 'requires',
   wait_for_reruns: 'requires',
 } as const satisfies Record<string, EnvelopeForm>;
@@ -159,6 +161,7 @@ const workRulesByKind: { readonly [Kind in StepWork['kind']]: Rule<Extract<StepW
     ),
   }),
   reruns: fields({ kind: needsFeature('wait_for_reruns'), producers: noFeature, consumers: noFeature }),
+  for_each: fields({ kind: needsFeature('for_each'), plan: noFeature }),
   reboot: fields({
     kind: needsFeature('reboots'),
     message: noFeature,
@@ -198,11 +201,13 @@ const workRule: Rule<StepWork> = (value) => (workRulesByKind[value.kind] as Rule
 const stepRule = fields<Step>({
   name: noFeature,
   line: noFeature,
+  iteration: needsFeature('for_each', fields({ loop: noFeature, node: noFeature })),
   work: workRule,
   targets: noFeature,
   require: noFeature,
   after: noFeature,
   waitForAll: needsFeature('wait_for_all'),
+  always: needsFeature('always'),
   repeatOnResume: needsFeature('repeat_on_resume'),
   when: each(
     fields<StoredCondition>({
@@ -244,8 +249,14 @@ const runRule = fields<PlanRun>({
   plan: fields({ name: noFeature, description: noFeature, steps: each(stepRule), timeoutMs: noFeature }),
   noop: noFeature,
   skip: noFeature,
-  // `changed` and `due` need no feature, because they are stored inside `done` and not as fields of their own.
-  resumes: fields({ run: noFeature, done: noFeature, changed: noFeature, due: noFeature }),
+  // `changed`, `due` and `halfDone` need no feature, because they are stored inside `done` and not as fields of their own.
+  resumes: fields({
+    run: noFeature,
+    done: noFeature,
+    changed: noFeature,
+    due: noFeature,
+    halfDone: noFeature,
+  }),
   requesters: needsFeature('approval_rules'),
   untilMs: needsFeature('windows'),
   publication: needsFeature(

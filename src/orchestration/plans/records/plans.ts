@@ -4,7 +4,7 @@
  * A run that uses newer features is wrapped in an envelope: a dummy run that makes an older server wait instead of failing it.
  */
 import * as v from 'valibot';
-import { limits } from '../../../protocol/index.ts';
+import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import {
   byMember,
   checked,
@@ -20,9 +20,12 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { Problem, RecordReadResult, Schema } from '../../../protocol/schemas/index.ts';
+import { parseStepName, stepsReferredToBy } from '../loops.ts';
 import { outcomes } from '../orders/order.ts';
-import type { PlanResult, PlanRun, Step } from '../plan.ts';
+import type { PlanResult, PlanRun, Step, StepResult } from '../plan.ts';
 import type { RebootWork } from '../orders/work.ts';
+import { jsonText } from '../parameters/parameter-values.ts';
+import { compressed, decompressed, uncompressedBytesMax } from './compression.ts';
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { inEnvelope, openEnvelope } from './envelope.ts';
 import { requiredFeatures } from './features.ts';
@@ -45,8 +48,10 @@ const rerunWaitWork = strictObject({
   producers: list(text, 1),
   consumers: optional(list(text, 1)),
 });
+const loopWork = strictObject({ kind: oneOf(['for_each']), plan: segment });
 const workByKind = (kind: unknown): Schema<Step['work']> => {
   if (kind === 'approve') return approvalWork;
+  if (kind === 'for_each') return loopWork;
   return kind === 'reruns' ? rerunWaitWork : work;
 };
 /** Refers to a value in an earlier step's result. */
@@ -76,6 +81,7 @@ const targetsProblem = ({ work: { kind }, targets }: Step): Problem | undefined 
 const step = strictObject({
   name: segment,
   line: integerFromZero,
+  iteration: optional(strictObject({ loop: segment, node: segment })),
   work: byMember<Step['work']>('kind', workByKind),
   targets: nameList,
   // The steps in `require` must succeed first; those in `after` must only finish.
@@ -87,6 +93,7 @@ const step = strictObject({
   // Parameters that are filled in from earlier results.
   values: optional(list(strictObject({ ...valuePath, parameter: text }))),
   waitForAll: optional(yesOrNo),
+  always: optional(yesOrNo),
   repeatOnResume: optional(yesOrNo),
   // A cluster-wide semaphore that each target must hold.
   turn: optional(strictObject({ name: segment, atMost: integerFromOne })),
@@ -102,14 +109,6 @@ const step = strictObject({
   catchErrors: yesOrNo,
   signedPlan: optional(signedStep),
 });
-
-const stepsReferredToBy = ({ require, after, when, only = [], values = [] }: Step): readonly string[] => [
-  ...require,
-  ...after,
-  ...only.map((comparison) => comparison.step),
-  ...values.map((value) => value.step),
-  ...when.flatMap(({ steps }) => steps),
-];
 
 /** Checks that step names are unique, and that steps refer only to earlier ones, which rules out cycles. */
 const stepOrderProblem = (steps: readonly Step[]): Problem | undefined => {
@@ -144,34 +143,43 @@ const planRun = strictObject({
 
 const outcomeFields = { outcome: oneOf(outcomes), cause: optional(text) };
 
+const stepResults = list(
+  object({
+    name: segment,
+    ...outcomeFields,
+    // The targets that succeeded, and those among them that changed nothing.
+    done: nameList,
+    unchanged: optional(nameList),
+    // The unfinished targets that passed the step's `only` comparisons. A resumed run does not test them again.
+    due: optional(nameList),
+    // The nodes that a loop has left half-way.
+    halfDone: optional(nameList),
+    // The targets that failed or were skipped.
+    leftOut: dictionary(object(outcomeFields)),
+  }),
+);
+
 const planResult = object({
   outcome: oneOf(['ok', 'failed', 'cancelled', 'timed_out']),
   cause: optional(text),
   // The window closed before all targets had started.
   isUnfinished: flag,
-  steps: list(
-    object({
-      name: segment,
-      ...outcomeFields,
-      // The targets that succeeded, and those among them that changed nothing.
-      done: nameList,
-      unchanged: optional(nameList),
-      // The unfinished targets that passed the step's `only` comparisons. A resumed run does not test them again.
-      due: optional(nameList),
-      // The targets that failed or were skipped.
-      leftOut: dictionary(object(outcomeFields)),
-    }),
-  ),
+  steps: stepResults,
+  // With a loop, `steps` omits the steps inside it, and this has all steps, compressed.
+  allSteps: optional(text),
 });
 
-const readStoredRun = (value: Uint8Array): RecordReadResult<PlanRun> => readJson(value, 'the run', planRun);
+const readStoredRun = (value: Uint8Array, bytesMax?: number): RecordReadResult<PlanRun> =>
+  readJson(value, 'the run', planRun, bytesMax);
 
 /** Reads the run inside an envelope. A run without an envelope, or an envelope that this version cannot open, is returned as it is. */
 const readUnwrappedRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
   const outer = readStoredRun(value);
   if (!outer.ok) return outer;
   const innerJson = openEnvelope(outer.value.plan);
-  return innerJson === undefined ? outer : readStoredRun(new TextEncoder().encode(innerJson));
+  return innerJson === undefined
+    ? outer
+    : readStoredRun(new TextEncoder().encode(innerJson), uncompressedBytesMax);
 };
 
 /** Rewrites the plan's conditions and `resumes` in a form that older versions can read. `fromStoredRun` reverses this. */
@@ -194,21 +202,49 @@ export const readPlanRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
   return stored.ok ? { ...stored, value: fromStoredRun(stored.value) } : stored;
 };
 
-export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> =>
-  readJson(value, 'the result', planResult);
+export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> => {
+  const stored = readJson(value, 'the result', planResult);
+  if (!stored.ok) return stored;
+  const { allSteps, ...result } = stored.value;
+  if (allSteps === undefined) return { ok: true, value: result };
+  const steps = readJson(decompressed(allSteps), 'the result', stepResults, uncompressedBytesMax);
+  return steps.ok ? { ok: true, value: { ...result, steps: steps.value } } : steps;
+};
 
 /** Throws INVALID_ARGUMENT if no reader would accept it, or if it is too large for a value. */
 export const writePlanRun = (run: PlanRun): Uint8Array => {
   const stored = toStoredRun(run);
-  const plain = encodeValidated('run', stored, readStoredRun);
   const newerFeatures = requiredFeatures(stored);
+  const hasLoops = newerFeatures.includes('for_each');
+  const plain = encodeValidated('run', stored, (value) =>
+    readStoredRun(value, hasLoops ? uncompressedBytesMax : undefined),
+  );
   if (newerFeatures.length === 0) return plain;
   const envelope = inEnvelope(run.plan, new TextDecoder().decode(plain), newerFeatures);
   const wrapped = new TextEncoder().encode(JSON.stringify(envelope));
+  if (wrapped.length <= limits.valueBytesMax) return wrapped;
   // If the envelope makes the run too large, store it unwrapped, although an older server would then fail it.
-  return wrapped.length > limits.valueBytesMax ? plain : wrapped;
+  if (!hasLoops) return plain;
+  throw new FuturestoreError(
+    'INVALID_ARGUMENT',
+    `The run has ${wrapped.length} bytes even when compressed, more than ${limits.valueBytesMax}: give its for_each fewer nodes`,
+  );
+};
+
+const isOutsideLoops = ({ name }: StepResult): boolean => parseStepName(name).node === undefined;
+
+const toStoredResult = (result: PlanResult): PlanResult & { readonly allSteps?: string } => {
+  const { steps } = result;
+  if (!steps.some(({ halfDone }) => halfDone !== undefined)) return result;
+  return { ...result, steps: steps.filter(isOutsideLoops), allSteps: compressed(jsonText(steps)) };
+};
+
+/** Infinity if readers would refuse to decompress the result. */
+export const storedResultBytes = (result: PlanResult): number => {
+  const bytesOf = (record: object): number => new TextEncoder().encode(JSON.stringify(record)).length;
+  return bytesOf(result) > uncompressedBytesMax ? Infinity : bytesOf(toStoredResult(result));
 };
 
 /** Throws INVALID_ARGUMENT if no reader would accept the result, or if it is too large for a value. */
 export const writePlanResult = (result: PlanResult): Uint8Array =>
-  encodeValidated('result', result, readPlanResult);
+  encodeValidated('result', toStoredResult(result), readPlanResult);

@@ -71,6 +71,8 @@ const actionOf = (work: Step['work']): string => {
       return 'relay update';
     case 'reruns':
       return 'the wait';
+    case 'for_each':
+      return `${work.plan} for each node`;
     case 'reboot':
     case 'approve':
       return work.kind;

@@ -1,0 +1,138 @@
+/** The state of one node's pass through a loop's sub-plan (`../loops.ts`): that of its steps, and their sum as a target of the loop. */
+import { isOk } from '../orders/order.ts';
+import { parseStepName } from '../loops.ts';
+import type { OrderFacts, StateFacts } from './facts.ts';
+import { wasNeverBegun } from './order-state.ts';
+import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
+import { isUncaughtFailure } from './rules.ts';
+import type { StepState } from './run-state.ts';
+import { isActive, noTargets, TargetStates, type TargetState } from './target-state.ts';
+import { unchangedState } from './unstarted-targets.ts';
+import * as words from './words.ts';
+
+export type StatesOf = (facts: StateFacts, steps: readonly PreparedStep[]) => readonly StepState[];
+
+export interface IterationState {
+  readonly steps: readonly StepState[];
+  /** The node's state as a target of the loop. */
+  readonly target: TargetState;
+  /** It has an order that was not withdrawn. */
+  readonly hasEntered: boolean;
+  /** A node has started one of its orders. */
+  readonly hasBegun: boolean;
+  /** It has failed, or is certain to. */
+  readonly hasFailed: boolean;
+}
+
+interface FinishedIteration {
+  readonly state: IterationState;
+  /** The orders that were looked up to derive the state, and what was found. */
+  readonly orders: readonly (readonly [string, OrderFacts | undefined])[];
+  readonly otherFacts: string;
+}
+
+/** Deriving thousands of finished steps again for each order would make a loop's cost quadratic. */
+const finishedIterations = new WeakMap<PreparedIteration, FinishedIteration>();
+
+/** All that the state of a finished iteration depends on, apart from orders. */
+const otherFactsOf = (
+  { isTimedOut, approvals, rerunWaits }: StateFacts,
+  { steps }: PreparedIteration,
+): string => {
+  let text = isTimedOut === true ? 'timed out' : '';
+  for (const { step } of steps)
+    if (step.targets.length === 0)
+      text += JSON.stringify([approvals.get(step.name), rerunWaits?.get(step.name)]);
+  return text;
+};
+
+export const iterationState = (
+  facts: StateFacts,
+  iteration: PreparedIteration,
+  statesOf: StatesOf,
+): IterationState => {
+  const finished = finishedIterations.get(iteration);
+  const otherFacts = otherFactsOf(facts, iteration);
+  if (
+    finished?.otherFacts === otherFacts &&
+    finished.orders.every(([key, order]) => facts.orders.get(key) === order)
+  )
+    return finished.state;
+
+  const orders = new Map<string, OrderFacts | undefined>();
+  const get = (key: string): OrderFacts | undefined => {
+    const order = facts.orders.get(key);
+    orders.set(key, order);
+    return order;
+  };
+  // The window decides only whether a node enters the loop.
+  const steps = statesOf({ ...facts, window: undefined, orders: { get } }, iteration.steps);
+  const found = [...orders.values()].filter((order) => order !== undefined);
+  const state: IterationState = {
+    steps,
+    target: summaryOf(steps),
+    hasEntered: found.some(({ kind }) => kind !== 'withdrawn'),
+    hasBegun: found.some((order) => order.kind !== 'offered' && !wasNeverBegun(order)),
+    hasFailed: steps.some(isCertainToFail),
+  };
+  if (state.target.outcome !== undefined)
+    finishedIterations.set(iteration, { state, orders: [...orders], otherFacts });
+  return state;
+};
+
+const isCertainToFail = ({ step, targets, outcome, isExcluded, mayBeExcluded }: StepState): boolean => {
+  if (outcome !== undefined)
+    return mayBeExcluded !== true && isUncaughtFailure(step, { outcome, isExcluded });
+  const failed = targets.list.filter((target) => target.outcome !== undefined && !isOk(target.outcome));
+  return !step.catchErrors && failed.length > (step.maxFailures ?? 0);
+};
+
+const summaryOf = (steps: readonly StepState[]): TargetState => {
+  const targets = steps.flatMap((state) => state.targets.list);
+  const times = targets.flatMap(({ sinceMs }) => sinceMs ?? []);
+  const sinceMs = times.length === 0 ? undefined : times.reduce((a, b) => Math.max(a, b));
+  const attempt = targets.some((target) => target.attempt > 0) ? 1 : 0;
+  const common = { attempt, sinceMs, runs: [] };
+
+  const unfinished = steps.filter(({ outcome }) => outcome === undefined);
+  const [firstUnfinished] = unfinished;
+  if (firstUnfinished !== undefined) {
+    const { step } =
+      unfinished.find((one) => one.asks !== undefined || one.targets.list.some(isActive)) ?? firstUnfinished;
+    return { ...common, status: 'working', reason: words.isAtStep(parseStepName(step.name).shared) };
+  }
+
+  const failed = steps.filter(isCertainToFail);
+  // A skipped step is only a consequence, so prefer the step that actually failed.
+  const cause = failed.find(({ outcome }) => outcome !== 'skipped') ?? failed[0];
+  if (cause?.outcome === undefined) {
+    const outcome = steps.some((one) => one.outcome === 'changed') ? 'changed' : 'unchanged';
+    return { ...common, status: outcome, outcome };
+  }
+  const { step, outcome, reason = '' } = cause;
+  const sharedStep = { ...step, name: parseStepName(step.name).shared };
+  return { ...common, status: outcome, outcome, reason: words.stepFailed(sharedStep, outcome, reason) };
+};
+
+/** The steps of a node that is outside the loop. They share the node's `state`, unless they are not part of the run. */
+export const idleSteps = (
+  { steps }: PreparedIteration,
+  why: { readonly state: TargetState } | { readonly excludedBecause: string },
+): readonly StepState[] =>
+  steps.map((prepared): StepState => {
+    const { step, done } = prepared;
+    const idle = { step, needs: [], hasStarted: false, hasQueue: false };
+    if (!('state' in why) || prepared.isSkipped) {
+      const reason = 'state' in why ? words.skippedByOperator : why.excludedBecause;
+      return { ...idle, targets: noTargets, isExcluded: true, outcome: 'skipped', reason };
+    }
+    const { outcome, reason } = why.state;
+    const states = step.targets.map((node) => (done.has(node) ? unchangedState : why.state));
+    return {
+      ...idle,
+      targets: new TargetStates(prepared, states),
+      isExcluded: false,
+      ...(outcome !== undefined && { outcome }),
+      ...(reason !== undefined && { reason }),
+    };
+  });

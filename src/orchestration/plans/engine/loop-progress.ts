@@ -1,0 +1,139 @@
+/**
+ * The state of a loop (`../loops.ts`). Each target's state sums up its iteration, and the usual limits decide which node starts next.
+ *
+ * A node has *entered* the loop if its iteration has an order. It then keeps its concurrency slot until all its steps have ended, even after
+ * the window has closed, because it may be out of service. Any other node must be admitted, in order. Only orders count, so that every
+ * leader finds the same nodes inside, and an approval that is given in advance lets no node overtake.
+ */
+import { isOk } from '../orders/order.ts';
+import type { StateFacts } from './facts.ts';
+import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
+import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
+import { admissionOf } from './rules.ts';
+import type { StepState } from './run-state.ts';
+import { summarizeStep } from './step-summary.ts';
+import type { EarlierTargets } from './step-values.ts';
+import { TargetStates, type TargetState } from './target-state.ts';
+import {
+  aboutToStart,
+  finalStateWithoutOrder,
+  skippedState,
+  unchangedState,
+  waitingState,
+} from './unstarted-targets.ts';
+import * as words from './words.ts';
+
+export interface LoopProgress {
+  /** The steps of the nodes that are inside the loop. */
+  readonly currentSteps: readonly StepState[];
+  /** The steps of all iterations, in the order of the plan. */
+  readonly allSteps: () => readonly StepState[];
+  /** The nodes inside the loop on whose behalf no work has started yet. The window still applies to their orders. */
+  readonly startingNodes: ReadonlySet<string>;
+}
+
+interface LoopContext {
+  /** The node's state if earlier steps keep it from starting. */
+  readonly stateAtGate: (node: string) => TargetState | undefined;
+  readonly earlier: EarlierTargets;
+  readonly statesOf: StatesOf;
+}
+
+type Progress = Pick<StepState, 'targets' | 'hasStarted' | 'hasQueue' | 'outcome' | 'reason' | 'loop'>;
+
+const inPlanOrder = ({ iterations = [] }: PreparedStep): readonly PreparedIteration[] =>
+  iterations.toSorted((a, b) => a.index - b.index);
+
+export const excludedLoop = (prepared: PreparedStep, reason: string): LoopProgress => ({
+  currentSteps: [],
+  allSteps: () =>
+    inPlanOrder(prepared).flatMap((iteration) => idleSteps(iteration, { excludedBecause: reason })),
+  startingNodes: new Set(),
+});
+
+const hasOrders = ({ orders }: StateFacts, { steps }: PreparedIteration): boolean =>
+  steps.some(({ firstOrders }) => firstOrders.some((key) => orders.get(key) !== undefined));
+
+export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context: LoopContext): Progress => {
+  const { step, done, iterations = [] } = prepared;
+  const states = step.targets.map(() => aboutToStart);
+  const evaluated = new Map<PreparedIteration, IterationState>();
+  const counts = { running: 0, failed: 0 };
+  const settle = ({ index }: PreparedIteration, state: TargetState): void => {
+    states[index] = state;
+    if (state.outcome !== undefined && !isOk(state.outcome)) counts.failed += 1;
+  };
+  const include = (iteration: PreparedIteration, state: IterationState): void => {
+    evaluated.set(iteration, state);
+    states[iteration.index] = state.target;
+    if (state.target.outcome === undefined) counts.running += 1;
+    // A node stops further ones as soon as it is certain to fail, although its rollback or cleanup may still be running.
+    if (state.hasFailed) counts.failed += 1;
+  };
+  const stateOf = (iteration: PreparedIteration): IterationState =>
+    iterationState(facts, iteration, context.statesOf);
+
+  let queue: PreparedIteration[] = [];
+  const overtaken: PreparedIteration[] = [];
+  for (const iteration of iterations) {
+    const { node, isHalfDone } = iteration;
+    if (done.has(node)) {
+      settle(iteration, unchangedState);
+      continue;
+    }
+    const state = hasOrders(facts, iteration) ? stateOf(iteration) : undefined;
+    if (state?.hasEntered === true) {
+      include(iteration, state);
+      overtaken.push(...queue);
+      queue = [];
+      continue;
+    }
+    // A node that was left half-way must finish, whatever the comparisons say now.
+    const stateOutside =
+      context.stateAtGate(node) ??
+      (isHalfDone ? undefined : finalStateWithoutOrder(prepared, context.earlier, node));
+    if (stateOutside === undefined) queue.push(iteration);
+    else settle(iteration, stateOutside);
+  }
+
+  // An earlier node may have finished without any order, for example because its approval was refused.
+  const stillQueued = overtaken.filter((iteration) => {
+    const state = stateOf(iteration);
+    if (state.target.outcome !== undefined) include(iteration, state);
+    return state.target.outcome === undefined;
+  });
+
+  const isTimedOut = facts.isTimedOut === true && step.always !== true;
+  let blockedState: TargetState | undefined;
+  for (const iteration of [...stillQueued, ...queue]) {
+    if (blockedState === undefined) {
+      const admission = admissionOf(step, counts, facts.window);
+      if (admission.kind === 'never') blockedState = skippedState(admission.reason);
+      else if (isTimedOut) blockedState = skippedState(words.planTimedOut(facts.run.plan.timeoutMs));
+      else if (admission.kind === 'later') blockedState = waitingState(admission.reason);
+    }
+    if (blockedState === undefined) include(iteration, stateOf(iteration));
+    else states[iteration.index] = blockedState;
+  }
+
+  const inside = [...evaluated].filter(([, { target }]) => target.outcome === undefined);
+  const stepsOf = (iteration: PreparedIteration): readonly StepState[] => {
+    const state = states[iteration.index] ?? aboutToStart;
+    // A comparison has not selected the node.
+    const excludedBecause = state.outcome === 'unchanged' ? state.reason : undefined;
+    return (
+      evaluated.get(iteration)?.steps ??
+      idleSteps(iteration, excludedBecause === undefined ? { state } : { excludedBecause })
+    );
+  };
+  return {
+    targets: new TargetStates(prepared, states),
+    hasQueue: false,
+    ...summarizeStep(prepared, states),
+    loop: {
+      currentSteps: inside.flatMap(([, { steps }]) => steps),
+      allSteps: () => inPlanOrder(prepared).flatMap(stepsOf),
+      startingNodes: new Set(inside.filter(([, { hasBegun }]) => !hasBegun).map(([{ node }]) => node)),
+    },
+  };
+};

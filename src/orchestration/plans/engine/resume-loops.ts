@@ -1,0 +1,57 @@
+/** What a resumed run inherits from the loops (`../loops.ts`) of the earlier one. `done` lists, by step, the targets that need no repeat. */
+import { isLoop, withIterations } from '../loops.ts';
+import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { isRecoveryStep } from './rules.ts';
+
+type NodesByStep = ReadonlyMap<string, readonly string[]>;
+
+const resultsByName = ({ steps }: PlanResult): ReadonlyMap<string, StepResult> =>
+  new Map(steps.map((step) => [step.name, step]));
+
+/** Whether the step is a rollback or a cleanup that may have run, and so undone the steps above it. */
+const mayHaveUndone = (step: Step, result: StepResult | undefined): boolean => {
+  if (result === undefined || !(isRecoveryStep(step) || step.always === true)) return false;
+  return result.done.length > 0 || Object.values(result.leftOut).some(({ outcome }) => outcome !== 'skipped');
+};
+
+/**
+ * Corrects `done` for the steps inside loops. A node that has finished repeats none of them, not even a check. A node that was rolled back
+ * or cleaned up, by its own iteration or as one of `recoveredNodes`, repeats them all. Any other node continues where it stopped.
+ */
+export const doneInsideLoops = (
+  { plan }: PlanRun,
+  result: PlanResult,
+  done: NodesByStep,
+  recoveredNodes: ReadonlySet<string>,
+): NodesByStep => {
+  const results = resultsByName(result);
+  const corrected = new Map<string, readonly string[]>();
+  for (const { step: loop, iterations } of withIterations(plan.steps)) {
+    const finishedNodes = new Set(done.get(loop.name));
+    const { done: succeeded = [], halfDone = [] } = results.get(loop.name) ?? {};
+    const [succeededNodes, halfDoneNodes] = [new Set(succeeded), new Set(halfDone)];
+    for (const { node, steps } of iterations) {
+      const wasUndone =
+        halfDoneNodes.has(node) && steps.some((step) => mayHaveUndone(step, results.get(step.name)));
+      if (finishedNodes.has(node)) for (const { name, targets } of steps) corrected.set(name, targets);
+      else if (wasUndone || succeededNodes.has(node) || recoveredNodes.has(node))
+        for (const { name } of steps) corrected.set(name, []);
+    }
+  }
+  return corrected;
+};
+
+/** By loop, the nodes that this or an earlier run has left half-way. */
+export const halfDoneAfter = (
+  { plan, resumes }: PlanRun,
+  result: PlanResult,
+): NonNullable<Resumes['halfDone']> => {
+  const results = resultsByName(result);
+  const inherited = new Map(Object.entries(resumes?.halfDone ?? {}));
+  const entries = plan.steps.filter(isLoop).map(({ name }) => {
+    const nodes = new Set([...(inherited.get(name) ?? []), ...(results.get(name)?.halfDone ?? [])]);
+    for (const node of results.get(name)?.done ?? []) nodes.delete(node);
+    return [name, [...nodes]] as const;
+  });
+  return Object.fromEntries(entries.filter(([, nodes]) => nodes.length > 0));
+};
