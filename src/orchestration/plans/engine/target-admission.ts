@@ -10,7 +10,7 @@ import type { Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { isRolling, RollingMembers, type Probe, type UnclaimedOrder } from './rolling.ts';
-import { admissionOf, concurrencyOf, type Admission } from './rules.ts';
+import { admissionOf, concurrencyOf, overtakenMaxOf, type Admission } from './rules.ts';
 import type { EarlierTargets } from './step-values.ts';
 import type { TargetState } from './target-state.ts';
 import { holdersFirst, stateWithTurn } from './turns.ts';
@@ -95,10 +95,13 @@ export class TargetAdmission {
       if (stopReason === undefined) this.#holdRetriesForProbes(members);
       else this.#stopRollingStep(members, stopReason);
     }
+    const { withdrawn, failed } = this.#targets;
+    const overtakesLeft = overtakenMaxOf(this.#step) - withdrawn.length - failed;
+    if (overtakesLeft < 0) this.#admitWithdrawnTargets();
     this.#admitNewTargets();
-    this.#admitWithdrawnTargets();
-    // Freeing the slot of a node that does not start is pointless in a rolling step that cannot continue without that node.
-    const canSpareNode = members === undefined || members.toleratesAnotherDown;
+    if (overtakesLeft >= 0) this.#admitWithdrawnTargets();
+    // Freeing the slot of a node that does not start is pointless in a step that cannot continue without that node.
+    const canSpareNode = overtakesLeft > 0 && (members === undefined || members.toleratesAnotherDown);
     return {
       states: this.#targets.states,
       hasQueue: this.#hasQueue && canSpareNode,

@@ -91,6 +91,42 @@ describe('a step with concurrency', () => {
   });
 });
 
+describe('a node that does not start its order', () => {
+  const roll = (...more: readonly string[]): ModelRun =>
+    modelOf(lockstep(step('roll', 'a, b, c', 'concurrency: 1', ...more)));
+  const after = (model: ModelRun, minutes: number): readonly string[] => {
+    model.nowMs += minutes * 60_000;
+    return model.go();
+  };
+
+  test('is not overtaken, and fails the step after begin_within', () => {
+    const model = roll();
+    expect([model.go(), after(model, 2), after(model, 9)]).toEqual([['a/roll.1'], [], []]);
+    expect(model.result?.outcome).toBe('failed');
+  });
+
+  test('keeps its place if a new leader withdraws the order', () => {
+    const model = roll();
+    model.go();
+    model.heardSinceMs = model.nowMs + 11 * 60_000;
+    expect(after(model, 11)).toEqual(['a/roll.2']);
+  });
+
+  test('is overtaken only as far as max_failures allows', () => {
+    const model = roll('max_failures: 1');
+    expect([model.go(), after(model, 2), after(model, 2)]).toEqual([['a/roll.1'], ['b/roll.1'], []]);
+  });
+
+  test('is overtaken in a step whose nodes start at their own pace', () => {
+    const model = roll('wait_for_all: false');
+    expect([model.go(), after(model, 2), after(model, 2)]).toEqual([
+      ['a/roll.1'],
+      ['b/roll.1'],
+      ['c/roll.1'],
+    ]);
+  });
+});
+
 describe('a condition', () => {
   const change = lockstep(
     step('config', 'a'),
