@@ -35,6 +35,7 @@ export { cancelledResult, failedResult } from './engine/result.ts';
 export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
 export { producersMax, selectProducers } from './language/rerun-wait.ts';
 export { resumedRun } from './engine/resume.ts';
+export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
 export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules.ts';

@@ -166,6 +166,8 @@ export interface Resumes {
   readonly changed?: readonly string[];
   /** By step: the targets that still have to do the work, without testing `Step.only` again. */
   readonly due?: Readonly<Record<string, readonly string[]>>;
+  /** By step: the targets for which `Step.only` was false, and is tested again. */
+  readonly recompare?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The value of `plans/PLAN/runs/RUN/result`. */
@@ -187,6 +189,8 @@ export interface StepResult {
   readonly unchanged?: readonly string[];
   /** In a step with `only`: the unfinished targets that passed its comparisons. A resumed run does not test them again. */
   readonly due?: readonly string[];
+  /** In a step with `only`: the subset of `unchanged` whose comparisons were false, and which a resumed run tests again. */
+  readonly recompare?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */
   readonly leftOut: Readonly<Record<string, Pick<OrderResult, 'outcome' | 'cause'>>>;
 }

@@ -3,7 +3,13 @@
  *
  * The result is a run, a refusal, or `wanted`: further facts about nodes, such as groups, with which the caller must try again.
  */
-import { nodeRecordsByName, unfitNodesProblem, type PlanRun, type Schedule } from '../plans/index.ts';
+import {
+  nodeRecordsByName,
+  unfitNodesProblem,
+  unknownResultProblem,
+  type PlanRun,
+  type Schedule,
+} from '../plans/index.ts';
 import { newPublishedRun, resumedPublishedRun } from './published-run.ts';
 import type { PublishedResume, PublishedStart } from './published-run.ts';
 import { refused, type BuiltRun, type Inventory } from './types.ts';
@@ -22,6 +28,8 @@ export type RunSource = ScheduledStart | PublishedStart | PublishedResume;
 export const buildRun = (source: RunSource, inventory: Inventory): BuiltRun => {
   const built = uncheckedRun(source, inventory);
   if (!('run' in built)) return built;
+  const unknownResult = unknownResultProblem(built.run);
+  if (unknownResult !== undefined) return refused('invalid_plan', unknownResult);
   const unfit = unfitNodesProblem(built.run.plan.steps, nodeRecordsByName(built.allowedNodes));
   return unfit === undefined ? built : refused('unfit_nodes', unfit);
 };

@@ -13,6 +13,7 @@ import {
   runIdAt,
   runTitle,
   startRunWrite,
+  unknownResultProblem,
   usesCallerKey,
   withSelectors,
 } from '../../plans/index.ts';
@@ -96,6 +97,11 @@ const prepareAttachedSteps = async (
   return { run: { ...run, plan: { ...run.plan, steps } }, localEnds };
 };
 
+const refuseUnknownResults = (run: PlanRun): void => {
+  const problem = unknownResultProblem(run);
+  if (problem !== undefined) throw new OrchestrationError('invalid_request', problem);
+};
+
 /** Checks the targets, writes the run to the store, and starts the exchanges of its attached steps. Does not wait for the result. */
 export const launchRun = async (
   context: OperationContext,
@@ -105,6 +111,7 @@ export const launchRun = async (
   const { known, windowMs, beforeStart } = options;
   const { client, timeoutMs } = context;
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
+  refuseUnknownResults(planned);
   refuseUnfitNodes(planned.plan, known);
   // Confirm before reading any local file: when another user's run is repeated, that user has chosen the paths.
   await beforeStart?.();
@@ -165,6 +172,8 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   const skip = skippedSteps(prepared.plan, request);
   const approvalProblem = bypassProblem({ plan: prepared.plan, skip });
   if (approvalProblem !== undefined) throw new OrchestrationError('approval_required', approvalProblem);
+  // Before anything is stored for the nodes.
+  refuseUnknownResults({ plan: prepared.plan, noop, skip });
   const plan = await withPayloads(context, prepared);
   return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs, isLocal: true });
 };

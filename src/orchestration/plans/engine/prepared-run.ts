@@ -4,7 +4,9 @@ import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
 import { bypassProblem } from '../approvals/rule.ts';
 import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
 import { impliedNeedsOf } from './needs.ts';
+import { recomparedBefore } from './recompare.ts';
 import { needsOf, type Need } from './rules.ts';
+import { withheldSteps, type WithheldBy } from './unknown-results.ts';
 
 export interface PreparedRun {
   /** In the order of the plan. So each step comes after those that it needs. */
@@ -32,6 +34,11 @@ export interface PreparedStep {
   readonly passedBeforeResume: ReadonlySet<string>;
   /** The operator asked to skip this step. */
   readonly isSkipped: boolean;
+  readonly isDryRun: boolean;
+  /** The option of the run that keeps the step from running, if that is known from the start. */
+  readonly withheldBy: WithheldBy | undefined;
+  /** By node: the earlier steps that compare it again. If it then has work in one of them, it is no longer `done` in this step. */
+  readonly recomparedIn: ReadonlyMap<string, readonly string[]> | undefined;
 }
 
 /** Limits the cost of a decision, which visits every step. It is checked here, because a stored plan need not come from the compiler. */
@@ -107,6 +114,7 @@ const stepProblem = (
 const restoredNeeds = (
   { steps }: Plan,
   doneTargets: ReadonlyMap<string, readonly string[]>,
+  mayRepeat: (step: string) => boolean,
 ): ReadonlyMap<string, readonly Need[]> => {
   const needsByStep = new Map<string, readonly Need[]>();
   const earlierSteps = new Map<string, Step>();
@@ -122,7 +130,7 @@ const restoredNeeds = (
     const doneCount = doneTargets.get(step.name)?.length ?? 0;
     if (doneCount > 0) bypassableSteps = new Set(unfinishedSteps);
     // An approval has no targets that could be done, so it counts as unfinished.
-    const isFinished = doneCount > 0 && doneCount >= step.targets.length;
+    const isFinished = doneCount > 0 && doneCount >= step.targets.length && !mayRepeat(step.name);
     if (!isFinished) unfinishedSteps.push(step.name);
     earlierSteps.set(step.name, step);
   }
@@ -134,7 +142,9 @@ const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {
   const done = new Map(Object.entries(run.resumes?.done ?? {}));
   const due = new Map(Object.entries(run.resumes?.due ?? {}));
   const changed = new Set(run.resumes?.changed);
-  const restored = restoredNeeds(run.plan, done);
+  const recompared = recomparedBefore(run);
+  const restored = restoredNeeds(run.plan, done, (step) => recompared.has(step));
+  const withheld = withheldSteps(run);
   return run.plan.steps.map((step) => ({
     step,
     needs: [...needsOf(step), ...(restored.get(step.name) ?? [])],
@@ -144,5 +154,8 @@ const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {
     hasChanged: changed.has(step.name),
     passedBeforeResume: new Set(due.get(step.name)),
     isSkipped: skipped.has(step.name),
+    isDryRun: run.noop || step.noop,
+    withheldBy: withheld.get(step.name),
+    recomparedIn: recompared.get(step.name),
   }));
 };

@@ -3,7 +3,7 @@ import { limits } from '../../../protocol/index.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, StepResult } from '../plan.ts';
 import type { RunFacts } from './facts.ts';
-import { dueTargets } from './resume.ts';
+import { dueTargets, targetsToRecompare } from './resume.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
 import { causeSentence, shortened, tooManyFailuresToList } from './words.ts';
 
@@ -37,7 +37,7 @@ export const resultOf = (
     if (state.step.only === undefined) return result;
     // A step with `only` runs on the targets whose earlier results pass a test. Half-done work could make a target fail that test when the
     // run is resumed, so `due` records the targets that must then run without being tested again.
-    return { ...result, due: dueTargets(state, steps) };
+    return { ...result, due: dueTargets(state, steps), recompare: targetsToRecompare(state, steps) };
   });
   if (cause === undefined) return shrinkToFit({ outcome, steps: stepResults });
   // 'failed' only chooses the wording that replaces a blank cause.
@@ -102,7 +102,17 @@ const withShortCauses = (step: StepResult, length: number): StepResult => ({
   ),
 });
 
-const withoutFailedTargets = ({ name, outcome, cause, done, due, leftOut }: StepResult): StepResult => {
+const withoutFailedTargets = ({
+  name,
+  outcome,
+  cause,
+  done,
+  due,
+  recompare,
+  leftOut,
+}: StepResult): StepResult => {
+  // A resumed run also compares the targets that are not listed at all.
+  const unselected = new Set(recompare);
   const count = Object.keys(leftOut).length;
   const shortCause = cause && shortened(cause, 30);
   const summary = count === 0 ? shortCause : tooManyFailuresToList(shortCause, count);
@@ -110,7 +120,7 @@ const withoutFailedTargets = ({ name, outcome, cause, done, due, leftOut }: Step
     name,
     outcome,
     ...(summary !== undefined && { cause: summary }),
-    done,
+    done: done.filter((node) => !unselected.has(node)),
     ...(due && { due }),
     leftOut: {},
   };

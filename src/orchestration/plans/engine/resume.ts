@@ -3,7 +3,8 @@
  *
  * A step has two kinds of conditions. `when` tests the outcomes of earlier steps. `only` has comparisons, which test an earlier step's
  * result to decide whether a target has work to do, such as "the installed version is not 2.4". Half-done work can make such a comparison
- * false. So the resumed run inherits a list of `due` targets, whose comparisons still count as true.
+ * false. So the resumed run inherits a list of `due` targets, whose comparisons still count as true. For those that were false,
+ * see `recompare.ts`.
  *
  * In a step's result, `done` lists the targets that succeeded, and `leftOut` those that failed or were skipped. A run's own `resumes` is
  * what it inherited, if it was itself resumed.
@@ -11,9 +12,10 @@
 import { hasApprovalRule } from '../approvals/rule.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { outdatedTargets, recompareAfter } from './recompare.ts';
 import { isRecoveryStep } from './rules.ts';
 import type { StepState } from './run-state.ts';
-import { failedComparison, omittedValueProblem } from './step-values.ts';
+import { failedComparison, omittedValueProblem, unknownResult } from './step-values.ts';
 import type { TargetState } from './target-state.ts';
 
 /**
@@ -24,11 +26,13 @@ import type { TargetState } from './target-state.ts';
 export const resumedRun = (run: PlanRun, id: string, result: PlanResult, startedBy?: string): PlanRun => {
   const changed = changedSteps(run, result);
   const due = dueAfter(run, result);
+  const recompare = recompareAfter(run, result);
   const resumes: Resumes = {
     run: id,
-    done: doneAfter(run, result),
+    done: doneAfter(run, result, new Map(Object.entries(recompare))),
     ...(changed.length > 0 && { changed }),
     ...(Object.keys(due).length > 0 && { due }),
+    ...(Object.keys(recompare).length > 0 && { recompare }),
   };
   // The earlier run's window does not apply to the new run.
   const { untilMs: _, ...rest } = run;
@@ -60,7 +64,12 @@ const stepsToRepeat = ({ plan }: PlanRun): ReadonlySet<string> => {
 };
 
 /** By step, the targets that the resumed run need not repeat. */
-const doneAfter = (run: PlanRun, result: PlanResult): Resumes['done'] => {
+const doneAfter = (
+  run: PlanRun,
+  result: PlanResult,
+  recompare: ReadonlyMap<string, readonly string[]>,
+): Resumes['done'] => {
+  const outdated = outdatedTargets(run, result);
   const recoveredNodes = nodesWithRecovery(run, result);
   const repeatedSteps = stepsToRepeat(run);
   const doneInEarlierRuns = new Map(Object.entries(run.resumes?.done ?? {}));
@@ -68,7 +77,11 @@ const doneAfter = (run: PlanRun, result: PlanResult): Resumes['done'] => {
   for (const step of result.steps) {
     if (repeatedSteps.has(step.name)) continue;
     // If this run skipped the step because of its condition, `step.done` lacks the targets that earlier runs have finished.
-    const done = new Set([...step.done, ...(doneInEarlierRuns.get(step.name) ?? [])]);
+    const inherited = (doneInEarlierRuns.get(step.name) ?? []).filter(
+      (node) => outdated.get(step.name)?.has(node) !== true,
+    );
+    const done = new Set([...step.done, ...inherited]);
+    for (const node of recompare.get(step.name) ?? []) done.delete(node);
     doneByStep.set(
       step.name,
       [...done].filter((node) => !recoveredNodes.has(node)),
@@ -135,6 +148,38 @@ const mayHaveChanged = (target: TargetState | undefined): boolean =>
 const sourceNodeFor = (node: string, source: Step): string =>
   source.targets.length === 1 ? (source.targets[0] ?? node) : node;
 
+/** The steps whose results `step` compares, and whether the run itself may have changed a node's values since they ran. */
+const comparedValuesOf = (
+  step: Step,
+  stepStates: readonly StepState[],
+): { readonly sources: readonly StepState[]; readonly valuesMayHaveChanged: (node: string) => boolean } => {
+  const sourceNames = new Set(step.only?.map((comparison) => comparison.step));
+  const isSource = (state: StepState): boolean => sourceNames.has(state.step.name);
+  const sources = stepStates.filter(isSource);
+  const firstSourceIndex = stepStates.findIndex(isSource);
+  const laterSteps = stepStates.slice(firstSourceIndex).filter((state) => !isSource(state));
+  const valuesMayHaveChanged = (node: string): boolean => {
+    const involvedNodes = [node, ...sources.map((source) => sourceNodeFor(node, source.step))];
+    return laterSteps.some((later) => involvedNodes.some((one) => mayHaveChanged(later.targets.get(one))));
+  };
+  return { sources, valuesMayHaveChanged };
+};
+
+/**
+ * Computes `recompare` for a step's result when a run ends. A false comparison is kept for exactly the nodes that keep their true ones
+ * (`dueTargets`). Otherwise a node could mix old and new values, and so miss both of two alternative steps.
+ */
+export const targetsToRecompare = (
+  { step, targets }: StepState,
+  stepStates: readonly StepState[],
+): readonly string[] => {
+  const { sources, valuesMayHaveChanged } = comparedValuesOf(step, stepStates);
+  const comparesAllAgain = sources.some((source) => source.step.repeatOnResume === true);
+  return step.targets.filter(
+    (node) => targets.get(node)?.isUnselected === true && (comparesAllAgain || !valuesMayHaveChanged(node)),
+  );
+};
+
 /**
  * Computes `due` for a step's result when a run ends: the unfinished targets whose comparisons were true, and for which the run itself may
  * have changed the compared values since. A resumed run compares all other targets again, with fresh values.
@@ -148,23 +193,15 @@ export const dueTargets = (
 ): readonly string[] => {
   const byName = new Map(stepStates.map((state) => [state.step.name, state]));
   const stepByName = (name: string): StepState | undefined => byName.get(name);
-  // The sources are the steps whose results are compared, such as `probe`.
-  const sourceNames = new Set(step.only?.map((comparison) => comparison.step));
-  const isSource = (state: StepState): boolean => sourceNames.has(state.step.name);
-  const sources = stepStates.filter(isSource);
-  const firstSourceIndex = stepStates.findIndex(isSource);
-  const laterSteps = stepStates.slice(firstSourceIndex).filter((state) => !isSource(state));
+  const { sources, valuesMayHaveChanged } = comparedValuesOf(step, stepStates);
 
   const comparisonsWereTrue = (node: string): boolean => {
     const sourcesSucceeded = sources.every((source) =>
       isSuccess(source.targets.get(sourceNodeFor(node, source.step))?.outcome),
     );
     const hasAllValues = sourcesSucceeded && omittedValueProblem(step, stepByName, node) === undefined;
-    return hasAllValues && failedComparison(step, stepByName, node) === undefined;
-  };
-  const valuesMayHaveChanged = (node: string): boolean => {
-    const involvedNodes = [node, ...sources.map((source) => sourceNodeFor(node, source.step))];
-    return laterSteps.some((later) => involvedNodes.some((one) => mayHaveChanged(later.targets.get(one))));
+    const areKnown = hasAllValues && unknownResult({ ...step, values: [] }, stepByName, node) === undefined;
+    return areKnown && failedComparison(step, stepByName, node) === undefined;
   };
   return step.targets.filter((node) => {
     const target = targets.get(node);

@@ -33,12 +33,13 @@ import {
   type TargetState,
 } from './target-state.ts';
 import { othersWaitForTurn } from './turns.ts';
+import type { WithheldBy } from './unknown-results.ts';
 import {
   aboutToStart,
   finalStateWithoutOrder,
   skippedState,
+  stateOfDoneTarget,
   stepWithValues,
-  unchangedState,
   waitingState,
 } from './unstarted-targets.ts';
 import * as words from './words.ts';
@@ -67,6 +68,8 @@ export interface StepState extends Pick<RerunWaitProgress, 'awaitsReruns'> {
   readonly asks?: string;
   /** The operator skipped the step, or its condition is false. This is not a failure. */
   readonly isExcluded: boolean;
+  /** The option of the run that keeps the step from running, so that its result is unknown. */
+  readonly withheldBy?: WithheldBy | undefined;
   /** Its condition cannot be evaluated yet. Meanwhile, later steps ignore the outcomes that it has inherited from a resumed run. */
   readonly mayBeExcluded?: boolean;
   /** Steps that depend on an excluded step inherit its needs, which preserves the ordering. */
@@ -97,9 +100,9 @@ const stepStateOf = (
   prepared: PreparedStep,
   earlier: ReadonlyMap<string, StepState>,
 ): StepState => {
-  const { step, isSkipped } = prepared;
+  const { step, isSkipped, withheldBy } = prepared;
   const needs = resolveNeeds(prepared, earlier);
-  const excluded = (reason: string): StepState => ({
+  const excluded = (reason: string, by: WithheldBy | undefined): StepState => ({
     step,
     needs,
     targets: noTargets,
@@ -108,16 +111,28 @@ const stepStateOf = (
     outcome: 'skipped',
     reason,
     isExcluded: true,
+    withheldBy: by,
   });
-  if (isSkipped) return excluded(words.skippedByOperator);
+  if (isSkipped) return excluded(words.skippedByOperator, 'skip');
   const inclusion = inclusionOf(step, earlier);
-  if (inclusion.kind === 'out') return excluded(words.skippedByCondition(inclusion.condition));
+  if (inclusion.kind === 'out')
+    return excluded(
+      words.skippedByCondition(inclusion.condition),
+      optionBehind(inclusion.condition, earlier),
+    );
   const conditionGate = inclusion.kind === 'in' ? open : waitsFor(words.waitsForStep(inclusion.step));
   const gates = new Gates(conditionGate, needs);
   const progress = isNodeWork(step.work)
     ? workProgress(facts, prepared, gates, (name) => earlier.get(name))
     : { targets: noTargets, hasQueue: false, ...progressWithoutTargets(facts, step, gates.of()) };
-  return { step, needs, isExcluded: false, mayBeExcluded: inclusion.kind === 'unknown', ...progress };
+  return {
+    step,
+    needs,
+    isExcluded: false,
+    withheldBy,
+    mayBeExcluded: inclusion.kind === 'unknown',
+    ...progress,
+  };
 };
 
 /** Looks up the needed steps, and replaces each excluded one with its own needs. */
@@ -163,6 +178,18 @@ const inclusionOf = ({ when }: Step, earlier: ReadonlyMap<string, StepState>): I
     if (!conditionHolds(votes)) return { kind: 'out', condition };
   }
   return inclusion;
+};
+
+/** The option of the run that may have made the condition false, by keeping one of its steps from running. */
+const optionBehind = (
+  { steps }: Condition,
+  earlier: ReadonlyMap<string, StepState>,
+): WithheldBy | undefined => {
+  const tested = steps.flatMap((name) => earlier.get(name) ?? []);
+  if (tested.some(({ withheldBy }) => withheldBy === 'skip')) return 'skip';
+  const isCutShort = ({ withheldBy, reason }: StepState): boolean =>
+    withheldBy === 'window' || reason === words.windowClosed;
+  return tested.some(isCutShort) ? 'window' : undefined;
 };
 
 const endOf = ({ outcome = 'skipped', isExcluded }: StepState): StepEnd => ({ outcome, isExcluded });
@@ -316,7 +343,8 @@ const targetsBeforeAdmission = (
   let running = 0;
   let failed = 0;
   const states = step.targets.map((node, index) => {
-    if (doneBeforeResume.has(node)) return unchangedState;
+    const doneState = doneBeforeResume.has(node) ? stateOfDoneTarget(prepared, earlier, node) : undefined;
+    if (doneState !== undefined) return doneState;
 
     const firstOrder = facts.orders.get(firstOrderKeys[index] ?? '');
     if (firstOrder !== undefined) {

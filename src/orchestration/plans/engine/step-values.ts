@@ -11,18 +11,40 @@ import type { OrderResult } from '../orders/order.ts';
 import type { Comparison, Step, ValuePath } from '../plan.ts';
 import type { Work } from '../orders/work.ts';
 import type { StepTargets, TargetState } from './target-state.ts';
+import { resultSourcesOf, type WithheldBy } from './unknown-results.ts';
+import { windowClosed } from './words.ts';
 
 /** Looks up an earlier step and its targets' states by step name. */
 export type EarlierTargets = (step: string) => StepTargets | undefined;
 
-/** The node's own result in the earlier step. If that step has a single target, its result applies to every node. */
-const resultOf = (earlier: EarlierTargets, step: string, node: string): OrderResult | undefined => {
+/** The node's own state in the earlier step. If that step has a single target, its result applies to every node. */
+const sourceTarget = (earlier: EarlierTargets, step: string, node: string): TargetState | undefined => {
   const source = earlier(step);
   if (source === undefined) return undefined;
   const onlyTarget = source.step.targets.length === 1 ? source.targets.list[0] : undefined;
-  const target: TargetState | undefined = source.targets.get(node) ?? onlyTarget;
-  // `last` is the result of the target's latest attempt at the work.
-  return target?.last;
+  return source.targets.get(node) ?? onlyTarget;
+};
+
+/** The result of the target's latest attempt at the work. */
+const resultOf = (earlier: EarlierTargets, step: string, node: string): OrderResult | undefined =>
+  sourceTarget(earlier, step, node)?.last;
+
+/** The option of the run that has kept the earlier step from running for this node, if any. */
+const withheldBy = (earlier: EarlierTargets, step: string, node: string): WithheldBy | undefined =>
+  earlier(step)?.withheldBy ??
+  (sourceTarget(earlier, step, node)?.reason === windowClosed ? 'window' : undefined);
+
+/** The first unknown result among those that the step uses. */
+export const unknownResult = (
+  step: Step,
+  earlier: EarlierTargets,
+  node: string,
+): { readonly source: string; readonly by: WithheldBy } | undefined => {
+  for (const source of resultSourcesOf(step)) {
+    const by = withheldBy(earlier, source, node);
+    if (by !== undefined) return { source, by };
+  }
+  return undefined;
 };
 
 const isMap = (value: ParameterValue | undefined): value is Readonly<Record<string, ParameterValue>> =>
@@ -59,13 +81,14 @@ export const omittedValueProblem = (
   return undefined;
 };
 
-/** The first of the step's `only` comparisons that is false, with the actual value. */
+/** The first of the step's `only` comparisons that is false, with the actual value. One with an unknown result is not false. */
 export const failedComparison = (
   { only = [] }: Step,
   earlier: EarlierTargets,
   node: string,
 ): { readonly comparison: Comparison; readonly actual: string | undefined } | undefined => {
   for (const comparison of only) {
+    if (withheldBy(earlier, comparison.step, node) !== undefined) continue;
     const actual = textOf(valueAt(earlier, comparison, node));
     const holds = comparison.isEqual ? actual === comparison.text : actual !== comparison.text;
     if (!holds) return { comparison, actual };

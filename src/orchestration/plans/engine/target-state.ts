@@ -14,6 +14,7 @@ import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';
 import type { PreparedStep } from './prepared-run.ts';
+import type { WithheldBy } from './unknown-results.ts';
 import {
   attemptFailed,
   checkFailed,
@@ -47,6 +48,8 @@ export interface TargetState {
   readonly awaitsMembers?: true;
   /** It has failed because the node did not start an order. */
   readonly neverBegun?: true;
+  /** It is `unchanged` without an order, because one of the step's comparisons is false. */
+  readonly isUnselected?: true;
 }
 
 interface NextOrder {
@@ -115,6 +118,8 @@ export class TargetStates {
 export interface StepTargets {
   readonly step: Step;
   readonly targets: TargetStates;
+  /** The option of the run that keeps the step from running, so that its result is unknown. */
+  readonly withheldBy?: WithheldBy | undefined;
 }
 
 export const noTargets = new TargetStates({ indexByNode: new Map() }, []);

@@ -170,6 +170,11 @@ export const skippedByComparison = (
   return mustBeEqual ? `${message}, not ${shortened(comparedText, 80)}` : message;
 };
 
+export const resultUnknown = (source: string): string =>
+  `the result of step ${source} is unknown, because the options of this run kept that step from running`;
+export const mayRun = (source: string): string =>
+  `may run, depending on the result of step ${source}, which a dry run does not have`;
+
 export const planTimedOut = (timeoutMs: number): string =>
   `the plan did not finish within ${duration(timeoutMs)}`;
 export const planHasEnded = (outcome: PlanResult['outcome'], cause: string | undefined): string =>

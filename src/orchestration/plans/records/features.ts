@@ -5,6 +5,7 @@
  * Each type within a stored run has a rule, which lists all its fields and the feature that each needs. A new field therefore does not
  * compile until it is listed here. The rules nest as the types do: `runRule` contains `stepRule`, which contains `workRule`.
  */
+import { hasUnknownDryRunResults } from '../engine/unknown-results.ts';
 import type { Attachment, DownloadWork, FileContent, Placement, UploadWork } from '../orders/file-work.ts';
 import type { SignedText } from '../orders/signed-text.ts';
 import type { CatalogSection, ClassSection, StoredPackage } from '../orders/work.ts';
@@ -44,6 +45,7 @@ export const featureForms = {
   script_labels: 'two_spaces',
   signed_plans: 'two_spaces',
   streams: 'two_spaces',
+  unknown_results: 'requires',
   upload_access: 'requires',
   wait_for_reruns: 'requires',
 } as const satisfies Record<string, EnvelopeForm>;
@@ -244,8 +246,14 @@ const runRule = fields<PlanRun>({
   plan: fields({ name: noFeature, description: noFeature, steps: each(stepRule), timeoutMs: noFeature }),
   noop: noFeature,
   skip: noFeature,
-  // `changed` and `due` need no feature, because they are stored inside `done` and not as fields of their own.
-  resumes: fields({ run: noFeature, done: noFeature, changed: noFeature, due: noFeature }),
+  // `changed`, `due` and `recompare` need no feature, because they are stored inside `done` and not as fields of their own.
+  resumes: fields({
+    run: noFeature,
+    done: noFeature,
+    changed: noFeature,
+    due: noFeature,
+    recompare: noFeature,
+  }),
   requesters: needsFeature('approval_rules'),
   untilMs: needsFeature('windows'),
   publication: needsFeature(
@@ -254,6 +262,8 @@ const runRule = fields<PlanRun>({
   ),
 });
 
+const unknownResultsRule: Rule<PlanRun> = (run) => (hasUnknownDryRunResults(run) ? ['unknown_results'] : []);
+
 /** Takes the run in its stored form. Empty if every server that supports plans can execute it. */
 export const requiredFeatures = (stored: PlanRun): readonly Feature[] =>
-  [...new Set(runRule(stored))].toSorted();
+  [...new Set([...runRule(stored), ...unknownResultsRule(stored)])].toSorted();

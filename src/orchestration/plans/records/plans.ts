@@ -158,6 +158,8 @@ const planResult = object({
       unchanged: optional(nameList),
       // The unfinished targets that passed the step's `only` comparisons. A resumed run does not test them again.
       due: optional(nameList),
+      // The targets whose comparisons were false. A resumed run tests them again.
+      recompare: optional(nameList),
       // The targets that failed or were skipped.
       leftOut: dictionary(object(outcomeFields)),
     }),

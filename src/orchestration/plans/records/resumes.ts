@@ -1,9 +1,9 @@
 /**
  * Converts what a resumed run inherits from the earlier run to its stored form, and back. `done` lists, by step, the targets that have
- * succeeded, and `due` the targets that still need the work. `changed` lists the steps that have made a change.
+ * succeeded, `due` those that still need the work, and `recompare` those to compare again. `changed` lists the steps that have made a change.
  *
- * Older versions know only `run` and `done`. They refuse an unknown field, but ignore entries of `done` that name no step. So `changed`
- * and `due` are stored inside `done`, under names that start with a slash, which no step's name does:
+ * Older versions know only `run` and `done`. They refuse an unknown field, but ignore entries of `done` that name no step. So the
+ * other fields are stored inside `done`, under names that start with a slash, which no step's name does:
  *
  *     in memory:  { run, done: { web: ['web1'] }, changed: ['web'], due: { web: ['web2'] } }
  *     stored:     { run, done: { web: ['web1'], '/changed': ['web'], '/due/web': ['web2'] } }
@@ -12,24 +12,30 @@ import type { Resumes } from '../plan.ts';
 
 const changedName = '/changed';
 const duePrefix = '/due/';
+const recomparePrefix = '/recompare/';
 
-export const toStoredResumes = ({ run, done, changed, due = {} }: Resumes): Resumes => {
+export const toStoredResumes = ({ run, done, changed, due = {}, recompare = {} }: Resumes): Resumes => {
   const storedDone: Record<string, readonly string[]> = { ...done };
   if (changed !== undefined) storedDone[changedName] = changed;
   for (const [step, nodes] of Object.entries(due)) storedDone[duePrefix + step] = nodes;
+  for (const [step, nodes] of Object.entries(recompare)) storedDone[recomparePrefix + step] = nodes;
   return { run, done: storedDone };
 };
 
 export const fromStoredResumes = ({ run, done }: Resumes): Resumes => {
   const entries = Object.entries(done);
   const changed = done[changedName];
-  const due = entries
-    .filter(([name]) => name.startsWith(duePrefix))
-    .map(([name, nodes]) => [name.slice(duePrefix.length), nodes] as const);
+  const entriesUnder = (prefix: string): readonly (readonly [string, readonly string[]])[] =>
+    entries
+      .filter(([name]) => name.startsWith(prefix))
+      .map(([name, nodes]) => [name.slice(prefix.length), nodes]);
+  const due = entriesUnder(duePrefix);
+  const recompare = entriesUnder(recomparePrefix);
   return {
     run,
     done: Object.fromEntries(entries.filter(([name]) => !name.startsWith('/'))),
     ...(changed !== undefined && { changed }),
     ...(due.length > 0 && { due: Object.fromEntries(due) }),
+    ...(recompare.length > 0 && { recompare: Object.fromEntries(recompare) }),
   };
 };

@@ -170,11 +170,89 @@ describe('a comparison that was true', () => {
   });
 });
 
+describe('a comparison that was false', () => {
+  // The version stands for a role: 1 is the leader, and 2 a replica.
+  const where = (role: number): Partial<Step> => ({
+    only: [{ step: 'role', path: ['version'], isEqual: true, text: String(role) }],
+  });
+  const replicas = step('replicas', { require: ['role'], ...where(2) });
+  const primary = step('primary', { require: ['role', 'replicas'], waitForAll: true, ...where(1) });
+  const aLeads = { 'a/role': 1, 'b/role': 2 };
+  const bLeads = { 'a/role': 2, 'b/role': 1 };
+  const replicaFails = { ...aLeads, 'b/replicas': 'failed' } as const;
+  const workIn = ({ ordered }: Played): readonly string[] => ordered.filter((one) => !one.endsWith('/role'));
+  const fromOlderServer = (played: Played): Played => {
+    const steps = played.result.steps.map(({ recompare: _recompare, ...rest }) => rest);
+    return { ...played, result: { ...played.result, steps } };
+  };
+
+  describe.each([
+    ['this release', (played: Played): Played => played],
+    ['an older server', fromOlderServer],
+  ])('in a result of %s', (_name, stored) => {
+    test.each([true, false])('is made again, so the old leader is updated (repeat: %s)', (repeatOnResume) => {
+      const first = stored(start([step('role', { repeatOnResume }), replicas, primary], replicaFails));
+      expect(workIn(resume(first, bLeads))).toEqual(expect.arrayContaining(['a/replicas', 'b/primary']));
+      expect(workIn(resume(first, aLeads))).toEqual(['a/primary', 'b/replicas']);
+    });
+
+    const switchover = step('switchover', { require: ['role', 'replicas'], waitForAll: true, ...where(1) });
+    const afterSwitchover = { ...primary, require: ['role', 'switchover'] };
+
+    test('remains false where the run has worked since, so its own switchover is not repeated', () => {
+      const steps = [step('role'), replicas, switchover, afterSwitchover];
+      const first = stored(start(steps, { ...aLeads, 'a/primary': 'failed' }));
+      expect(workIn(resume(first, bLeads))).toEqual(['a/primary']);
+    });
+
+    test('is made again even there if the compared step has repeat_on_resume', () => {
+      const steps = [step('role', { repeatOnResume: true }), replicas, switchover, afterSwitchover];
+      const first = stored(start(steps, { ...aLeads, 'a/primary': 'failed' }));
+      expect(workIn(resume(first, bLeads))).toContain('a/replicas');
+    });
+  });
+
+  describe('and has become true', () => {
+    const enable = step('enable', { require: ['replicas'] });
+    const steps = [step('role', { repeatOnResume: true }), replicas, enable, step('other')];
+    const allReplicas = { 'a/role': 2, 'b/role': 2 };
+
+    test('repeats the dependent steps that the node had passed, which otherwise stay done', () => {
+      const first = start(steps, replicaFails);
+      expect(workIn(first)).toContain('a/enable');
+      expect(workIn(resume(first, aLeads))).toEqual(['b/enable', 'b/replicas']);
+      expect(workIn(resume(first, allReplicas))).toEqual([
+        'a/enable',
+        'a/replicas',
+        'b/enable',
+        'b/replicas',
+      ]);
+    });
+
+    test.each([
+      ['a/role', ['a/enable', 'a/replicas']],
+      ['a/replicas', ['a/enable', 'a/replicas']],
+      ['a/enable', ['a/enable']],
+    ])('repeats them even if the resumed run stops at %s', (order, left) => {
+      for (const end of ['failed', 'running'] as const) {
+        const second = resume(start(steps, replicaFails), { ...allReplicas, [order]: end });
+        expect(workIn(resume(second, allReplicas))).toEqual(left);
+      }
+    });
+  });
+});
+
 test('a resumed run is stored with the fields that older servers know', () => {
-  const resumes = { run: 'r0', done: { config: ['a'] }, changed: ['config'], due: { update: ['b'] } };
+  const resumes = {
+    run: 'r0',
+    done: { config: ['a'] },
+    changed: ['config'],
+    due: { update: ['b'] },
+    recompare: { update: ['a'] },
+  };
   const stored = writePlanRun(runOf(planOf(step('config'), step('update')), { resumes }));
   expect((JSON.parse(Buffer.from(stored).toString()) as PlanRun).resumes).toEqual({
     run: 'r0',
-    done: { config: ['a'], '/changed': ['config'], '/due/update': ['b'] },
+    done: { config: ['a'], '/changed': ['config'], '/due/update': ['b'], '/recompare/update': ['a'] },
   });
 });
