@@ -188,6 +188,8 @@ export interface Resumes {
   readonly changed?: readonly string[];
   /** By step: the targets that still have to do the work, without testing `Step.only` again. */
   readonly due?: Readonly<Record<string, readonly string[]>>;
+  /** By step: the targets for which `Step.only` was false, and is tested again. */
+  readonly recompare?: Readonly<Record<string, readonly string[]>>;
   /** By loop: the nodes that have started its sub-plan without finishing it. They go first, because they may be out of service. */
   readonly halfDone?: Readonly<Record<string, readonly string[]>>;
 }
@@ -211,6 +213,8 @@ export interface StepResult {
   readonly unchanged?: readonly string[];
   /** In a step with `only`: the unfinished targets that passed its comparisons. A resumed run does not test them again. */
   readonly due?: readonly string[];
+  /** In a step with `only`: the subset of `unchanged` whose comparisons were false, and which a resumed run tests again. */
+  readonly recompare?: readonly string[];
   /** In a loop: the nodes that started the sub-plan, and did not succeed. */
   readonly halfDone?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */

@@ -9,10 +9,12 @@ import { randomBytes } from 'node:crypto';
 import {
   bypassProblem,
   needsCaller,
+  parseStepName,
   planOfWork,
   runIdAt,
   runTitle,
   startRunWrite,
+  unknownResultProblem,
   usesCallerKey,
   withSelectors,
 } from '../../plans/index.ts';
@@ -96,6 +98,11 @@ const prepareAttachedSteps = async (
   return { run: { ...run, plan: { ...run.plan, steps } }, localEnds };
 };
 
+const refuseUnknownResults = (run: PlanRun): void => {
+  const problem = unknownResultProblem(run);
+  if (problem !== undefined) throw new OrchestrationError('invalid_request', problem);
+};
+
 /** Checks the targets, writes the run to the store, and starts the exchanges of its attached steps. Does not wait for the result. */
 export const launchRun = async (
   context: OperationContext,
@@ -105,6 +112,7 @@ export const launchRun = async (
   const { known, windowMs, beforeStart } = options;
   const { client, timeoutMs } = context;
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
+  refuseUnknownResults(planned);
   refuseUnfitNodes(planned.plan, known);
   // Confirm before reading any local file: when another user's run is repeated, that user has chosen the paths.
   await beforeStart?.();
@@ -136,18 +144,25 @@ export interface StartRequest extends PlanRequest {
   readonly windowMs?: number | undefined;
 }
 
-/** The names of the steps that are skipped. A sub-plan stands for all of its steps. */
+/** The names of the steps that are skipped. A sub-plan stands for all of its steps, and a step of a loop for that of every node. */
 const skippedSteps = ({ steps }: Plan, { from, skip = [] }: StartRequest): readonly string[] => {
   const names = steps.map(({ name }) => name);
-  const stepsNamed = (stepOrSubPlan: string): readonly string[] => {
-    const found = names.filter((name) => name === stepOrSubPlan || name.startsWith(`${stepOrSubPlan}.`));
+  const sharedName = (name: string): string => parseStepName(name).shared;
+  const stepsNamed = (given: string): readonly string[] => {
+    const found = names.filter((name) => name === given || `${sharedName(name)}.`.startsWith(`${given}.`));
     if (found.length > 0) return found;
     throw new OrchestrationError(
       'invalid_request',
-      `the plan has no step ${stepOrSubPlan}: its steps are ${names.join(', ')}`,
+      `the plan has no step ${given}: its steps are ${[...new Set(names.map(sharedName))].join(', ')}`,
     );
   };
   const firstToRun = from === undefined ? undefined : stepsNamed(from)[0];
+  const loop = steps.find(({ name }) => name === firstToRun)?.iteration?.loop;
+  if (loop !== undefined)
+    throw new OrchestrationError(
+      'invalid_request',
+      `step ${from} is inside the for_each of ${loop}: start from ${loop}, and use --skip for steps inside it`,
+    );
   const stepsBeforeFrom = firstToRun === undefined ? [] : names.slice(0, names.indexOf(firstToRun));
   const skipped = new Set([...stepsBeforeFrom, ...skip.flatMap(stepsNamed)]);
   if (skipped.size === names.length)
@@ -165,6 +180,8 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   const skip = skippedSteps(prepared.plan, request);
   const approvalProblem = bypassProblem({ plan: prepared.plan, skip });
   if (approvalProblem !== undefined) throw new OrchestrationError('approval_required', approvalProblem);
+  // Before anything is stored for the nodes.
+  refuseUnknownResults({ plan: prepared.plan, noop, skip });
   const plan = await withPayloads(context, prepared);
   return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs, isLocal: true });
 };

@@ -1,6 +1,6 @@
 /** Turns local scripts and tasks into work for nodes. Their files are stored once, encrypted for the target nodes. */
 import { amountOfBytes } from '../../../lib/text/index.ts';
-import { jsonText, nodeNamesText, sentBytesMax, sentModesName } from '../../plans/index.ts';
+import { jsonText, nodeNamesText, parseStepName, sentBytesMax, sentModesName } from '../../plans/index.ts';
 import type { CatalogKey, NodeRecord, Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
 import { checksumOf } from '../../work/index.ts';
 import type { OperationContext } from '../context.ts';
@@ -105,16 +105,41 @@ export const sendPayload = async <Work extends ScriptWork | TaskWork>(
   return { ...work, sent: encryptedPackage.place };
 };
 
-/** Stores the payload of each script and task step, and returns the plan with references to those payloads. */
-export const withPayloads = async (
-  context: OperationContext,
-  { plan, known, payloadOf }: PlanToRun,
-): Promise<Plan> => {
-  const steps: Step[] = [];
+/** Steps that need the same files and secrets, such as one step of a loop for all its nodes. */
+interface PayloadGroup {
+  readonly work: ScriptWork | TaskWork;
+  readonly steps: Step[];
+}
+
+const payloadGroupsOf = ({ plan, payloadOf }: PlanToRun): Iterable<PayloadGroup> => {
+  const groups = new Map<string, PayloadGroup>();
   for (const step of plan.steps) {
-    const { work, targets: nodes } = step;
-    if (work.kind !== 'script' && work.kind !== 'task') steps.push(step);
-    else steps.push({ ...step, work: await sendPayload(context, work, payloadOf(work), { nodes, known }) });
+    const { name, work } = step;
+    if (work.kind !== 'script' && work.kind !== 'task') continue;
+    const checksums = work.kind === 'script' ? work.sum : work.sums;
+    const key = jsonText([parseStepName(name).shared, work.name, checksums, payloadOf(work).secrets ?? {}]);
+    const group = groups.get(key) ?? { work, steps: [] };
+    group.steps.push(step);
+    groups.set(key, group);
   }
-  return { ...plan, steps };
+  return groups.values();
+};
+
+/** Stores the payload of each script and task step, and returns the plan with references to those payloads. */
+export const withPayloads = async (context: OperationContext, prepared: PlanToRun): Promise<Plan> => {
+  const { plan, known, payloadOf } = prepared;
+  const places = new Map<Step, ScriptWork['sent']>();
+  for (const { work, steps } of payloadGroupsOf(prepared)) {
+    const nodes = [...new Set(steps.flatMap(({ targets }) => targets))];
+    const { sent } = await sendPayload(context, work, payloadOf(work), { nodes, known });
+    for (const step of steps) places.set(step, sent);
+  }
+  const withPlace = (step: Step): Step => {
+    const sent = places.get(step);
+    const { work } = step;
+    return sent !== undefined && (work.kind === 'script' || work.kind === 'task')
+      ? { ...step, work: { ...work, sent } }
+      : step;
+  };
+  return { ...plan, steps: plan.steps.map(withPlace) };
 };

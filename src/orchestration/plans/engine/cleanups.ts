@@ -22,7 +22,7 @@ export const stoppedByTimeout = (
   prepared: PreparedStep,
   state: StepState,
 ): StepState => {
-  const { step, needs, hasStarted, outcome, loop } = state;
+  const { step, needs, withheldBy, hasStarted, outcome, loop } = state;
   if (step.always === true || outcome !== undefined || loop !== undefined) return state;
   const reason = words.planTimedOut(run.plan.timeoutMs);
   const states = state.targets.list.map((target): TargetState => {
@@ -33,6 +33,7 @@ export const stoppedByTimeout = (
   const stopped = {
     step,
     needs,
+    withheldBy,
     isExcluded: false,
     hasQueue: false,
     targets: new TargetStates(prepared, states),

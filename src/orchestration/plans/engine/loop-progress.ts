@@ -119,8 +119,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   const inside = [...evaluated].filter(([, { target }]) => target.outcome === undefined);
   const stepsOf = (iteration: PreparedIteration): readonly StepState[] => {
     const state = states[iteration.index] ?? aboutToStart;
-    // A comparison has not selected the node.
-    const excludedBecause = state.outcome === 'unchanged' ? state.reason : undefined;
+    const excludedBecause = state.isUnselected === true ? state.reason : undefined;
     return (
       evaluated.get(iteration)?.steps ??
       idleSteps(iteration, excludedBecause === undefined ? { state } : { excludedBecause })

@@ -5,7 +5,9 @@ import { bypassProblem } from '../approvals/rule.ts';
 import { isLoop, loopProblem, stepsWithLoopsMax, withIterations } from '../loops.ts';
 import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
 import { impliedNeedsOf } from './needs.ts';
+import { recomparedBefore } from './recompare.ts';
 import { needsOf, type Need } from './rules.ts';
+import { withheldSteps, type WithheldBy } from './unknown-results.ts';
 
 export interface PreparedRun {
   /** In the order of the plan. So each step comes after those that it needs. */
@@ -37,6 +39,11 @@ export interface PreparedStep {
   readonly passedBeforeResume: ReadonlySet<string>;
   /** The operator asked to skip this step. */
   readonly isSkipped: boolean;
+  readonly isDryRun: boolean;
+  /** The option of the run that keeps the step from running, if that is known from the start. */
+  readonly withheldBy: WithheldBy | undefined;
+  /** By node: the earlier steps that compare it again. If it then has work in one of them, it is no longer `done` in this step. */
+  readonly recomparedIn: ReadonlyMap<string, readonly string[]> | undefined;
   /** Only for a loop, in the order in which its nodes start. */
   readonly iterations?: readonly PreparedIteration[];
 }
@@ -133,6 +140,7 @@ const stepProblem = (
 const restoredNeeds = (
   steps: readonly Step[],
   doneTargets: ReadonlyMap<string, readonly string[]>,
+  mayRepeat: (step: string) => boolean,
 ): ReadonlyMap<string, readonly Need[]> => {
   const needsByStep = new Map<string, readonly Need[]>();
   const earlierSteps = new Map<string, Step>();
@@ -148,7 +156,7 @@ const restoredNeeds = (
     const doneCount = doneTargets.get(step.name)?.length ?? 0;
     if (doneCount > 0) bypassableSteps = new Set(unfinishedSteps);
     // An approval has no targets that could be done, so it counts as unfinished.
-    const isFinished = doneCount > 0 && doneCount >= step.targets.length;
+    const isFinished = doneCount > 0 && doneCount >= step.targets.length && !mayRepeat(step.name);
     if (!isFinished) unfinishedSteps.push(step.name);
     earlierSteps.set(step.name, step);
   }
@@ -161,8 +169,10 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const due = new Map(Object.entries(run.resumes?.due ?? {}));
   const halfDone = new Map(Object.entries(run.resumes?.halfDone ?? {}));
   const changed = new Set(run.resumes?.changed);
+  const recompared = recomparedBefore(run);
+  const withheld = withheldSteps(run);
   const prepare = (steps: readonly Step[]): readonly PreparedStep[] => {
-    const restored = restoredNeeds(steps, done);
+    const restored = restoredNeeds(steps, done, (step) => recompared.has(step));
     return steps.map((step) => ({
       step,
       needs: [...needsOf(step), ...(restored.get(step.name) ?? [])],
@@ -172,6 +182,9 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
       hasChanged: changed.has(step.name),
       passedBeforeResume: new Set(due.get(step.name)),
       isSkipped: skipped.has(step.name),
+      isDryRun: run.noop || step.noop,
+      withheldBy: withheld.get(step.name),
+      recomparedIn: recompared.get(step.name),
     }));
   };
 

@@ -6,7 +6,7 @@ import type { PlanResult, StepResult } from '../plan.ts';
 import { storedResultBytes } from '../records/plans.ts';
 import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
-import { dueTargets } from './resume.ts';
+import { dueTargets, targetsToRecompare } from './resume.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
 import { causeSentence, shortened, tooManyFailuresToList, withMissedCleanups } from './words.ts';
 
@@ -60,7 +60,8 @@ export const resultOf = (
     if (state.step.only === undefined) return result;
     // A step with `only` runs on the targets whose earlier results pass a test. Half-done work could make a target fail that test when the
     // run is resumed, so `due` records the targets that must then run without being tested again.
-    return { ...result, due: dueTargets(state, stepsVisibleTo(steps, index)) };
+    const visible = stepsVisibleTo(steps, index);
+    return { ...result, due: dueTargets(state, visible), recompare: targetsToRecompare(state, visible) };
   });
   if (cause === undefined) return shrinkToFit({ outcome, steps: stepResults });
   // 'failed' only chooses the wording that replaces a blank cause.
@@ -148,8 +149,11 @@ const withoutFailedTargets = ({
   done,
   due,
   halfDone,
+  recompare,
   leftOut,
 }: StepResult): StepResult => {
+  // A resumed run also compares the targets that are not listed at all.
+  const unselected = new Set(recompare);
   const count = Object.keys(leftOut).length;
   const shortCause = cause && shortened(cause, 30);
   const summary = count === 0 ? shortCause : tooManyFailuresToList(shortCause, count);
@@ -157,7 +161,7 @@ const withoutFailedTargets = ({
     name,
     outcome,
     ...(summary !== undefined && { cause: summary }),
-    done,
+    done: done.filter((node) => !unselected.has(node)),
     ...(due && { due }),
     ...(halfDone && { halfDone }),
     leftOut: {},

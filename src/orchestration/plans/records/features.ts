@@ -5,6 +5,7 @@
  * Each type within a stored run has a rule, which lists all its fields and the feature that each needs. A new field therefore does not
  * compile until it is listed here. The rules nest as the types do: `runRule` contains `stepRule`, which contains `workRule`.
  */
+import { hasUnknownDryRunResults } from '../engine/unknown-results.ts';
 import type { Attachment, DownloadWork, FileContent, Placement, UploadWork } from '../orders/file-work.ts';
 import type { SignedText } from '../orders/signed-text.ts';
 import type { CatalogSection, ClassSection, StoredPackage } from '../orders/work.ts';
@@ -46,6 +47,7 @@ export const featureForms = {
   streams: 'two_spaces',
   always: 'requires',
   for_each: 'requires',
+  unknown_results: 'requires',
   upload_access: 'requires',
   wait_for_reruns: 'requires',
 } as const satisfies Record<string, EnvelopeForm>;
@@ -249,12 +251,13 @@ const runRule = fields<PlanRun>({
   plan: fields({ name: noFeature, description: noFeature, steps: each(stepRule), timeoutMs: noFeature }),
   noop: noFeature,
   skip: noFeature,
-  // `changed`, `due` and `halfDone` need no feature, because they are stored inside `done` and not as fields of their own.
+  // The fields after `done` need no feature, because they are stored inside it.
   resumes: fields({
     run: noFeature,
     done: noFeature,
     changed: noFeature,
     due: noFeature,
+    recompare: noFeature,
     halfDone: noFeature,
   }),
   requesters: needsFeature('approval_rules'),
@@ -265,6 +268,8 @@ const runRule = fields<PlanRun>({
   ),
 });
 
+const unknownResultsRule: Rule<PlanRun> = (run) => (hasUnknownDryRunResults(run) ? ['unknown_results'] : []);
+
 /** Takes the run in its stored form. Empty if every server that supports plans can execute it. */
 export const requiredFeatures = (stored: PlanRun): readonly Feature[] =>
-  [...new Set(runRule(stored))].toSorted();
+  [...new Set([...runRule(stored), ...unknownResultsRule(stored)])].toSorted();

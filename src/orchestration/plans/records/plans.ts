@@ -152,6 +152,8 @@ const stepResults = list(
     unchanged: optional(nameList),
     // The unfinished targets that passed the step's `only` comparisons. A resumed run does not test them again.
     due: optional(nameList),
+    // The targets whose comparisons were false. A resumed run tests them again.
+    recompare: optional(nameList),
     // The nodes that a loop has left half-way.
     halfDone: optional(nameList),
     // The targets that failed or were skipped.
