@@ -77,7 +77,7 @@ export const benchmarks: readonly Benchmark[] = [
   {
     name: 'plans',
     about:
-      'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs)',
+      'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs, --for-each)',
     run: () => import('./plans/main.ts'),
   },
   {

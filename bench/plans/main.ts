@@ -6,6 +6,8 @@
  *
  * Last, on a new cluster, what finished runs cost: after 300, 900 and 3,000 commands. `--finished-runs` measures only that,
  * and `--runs N` replaces the 300.
+ *
+ * `--for-each` measures something else instead: the cost of an order in a loop over 100 nodes, and over 1,000.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -23,6 +25,7 @@ import { processorSeconds } from '../machine.ts';
 import { percentile } from '../statistics.ts';
 import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
 import { FinishedRuns } from './finished-runs.ts';
+import { measureLoop } from './loops.ts';
 import { measureOtherWrites } from './other-writes.ts';
 import { measureOutputs } from './outputs.ts';
 import { stepFor } from './steps.ts';
@@ -123,6 +126,24 @@ const printFinishedRuns = async (
   }
 };
 
+const printLoops = async ({ pids }: RunningFuturestore, client: Client): Promise<void> => {
+  // Otherwise the small loop would include the servers' warm-up, and flatter the large one.
+  await measureLoop(client, pids, 200, 'warm-up');
+  const small = await measureLoop(client, pids, 100, 'small');
+  const large = await measureLoop(client, pids, 1000, 'large');
+  for (const { orders, serverMsPerOrder, elapsedMsPerOrder, compileMs, runBytes } of [small, large]) {
+    print(`${orders / 5} nodes: processor time of servers per order`, `${serverMsPerOrder.toFixed(1)} ms`);
+    print('elapsed time per order', `${elapsedMsPerOrder.toFixed(0)} ms`);
+    print('compiling the plan', `${compileMs.toFixed(0)} ms`);
+    print('size of the stored run', `${(runBytes / 1000).toFixed(0)} kB`);
+  }
+  print(
+    'processor time per order, 1,000 by 100 nodes',
+    (large.serverMsPerOrder / small.serverMsPerOrder).toFixed(2),
+    '2',
+  );
+};
+
 const withCluster = async (
   work: (cluster: RunningFuturestore, client: Client) => Promise<void>,
 ): Promise<void> => {
@@ -140,6 +161,7 @@ const { values: flags } = parseArgs({
   options: {
     'other-writes': { type: 'boolean', default: false },
     'finished-runs': { type: 'boolean', default: false },
+    'for-each': { type: 'boolean', default: false },
     runs: { type: 'string', default: '300' },
   },
 });
@@ -147,7 +169,8 @@ if (!/^[1-9]\d*$/.test(flags.runs))
   throw new Error(`--runs must be a positive whole number, not ${flags.runs}`);
 
 console.log(' '.repeat(60) + 'goal'.padStart(16));
-if (!flags['finished-runs'])
+if (flags['for-each']) await withCluster(printLoops);
+else if (!flags['finished-runs'])
   await withCluster(async (cluster, client) => {
     if (!flags['other-writes']) {
       await printNodes(client, cluster.pids);
@@ -156,6 +179,6 @@ if (!flags['finished-runs'])
     }
     await printOtherWrites(client);
   });
-if (!flags['other-writes']) {
+if (!flags['other-writes'] && !flags['for-each']) {
   await withCluster((cluster, client) => printFinishedRuns(cluster, client, Number(flags.runs)));
 }
