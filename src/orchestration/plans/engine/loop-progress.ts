@@ -57,24 +57,26 @@ const hasOrders = ({ orders }: StateFacts, { steps }: PreparedIteration): boolea
 export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context: LoopContext): Progress => {
   const { step, done, iterations = [] } = prepared;
   const states = step.targets.map(() => aboutToStart);
-  const evaluated = new Map<PreparedIteration, IterationState>();
+  /** By the node's index. A decision visits every node, so this function avoids maps and copies. */
+  const evaluated: (IterationState | undefined)[] = Array.from({ length: states.length });
+  const inside: (readonly [PreparedIteration, IterationState])[] = [];
   const counts = { running: 0, failed: 0 };
   const settle = ({ index }: PreparedIteration, state: TargetState): void => {
     states[index] = state;
     if (state.outcome !== undefined && !isOk(state.outcome)) counts.failed += 1;
   };
   const include = (iteration: PreparedIteration, state: IterationState): void => {
-    evaluated.set(iteration, state);
+    evaluated[iteration.index] = state;
     states[iteration.index] = state.target;
-    if (state.target.outcome === undefined) counts.running += 1;
+    if (state.target.outcome === undefined) counts.running = inside.push([iteration, state]);
     // A node stops further ones as soon as it is certain to fail, although its rollback or cleanup may still be running.
     if (state.hasFailed) counts.failed += 1;
   };
   const stateOf = (iteration: PreparedIteration): IterationState =>
     iterationState(facts, iteration, context.statesOf);
 
-  let queue: PreparedIteration[] = [];
-  const overtaken: PreparedIteration[] = [];
+  const queue: PreparedIteration[] = [];
+  let overtakenCount = 0;
   for (const iteration of iterations) {
     const { node, isHalfDone } = iteration;
     if (done.has(node)) {
@@ -84,8 +86,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     const state = hasOrders(facts, iteration) ? stateOf(iteration) : undefined;
     if (state?.hasEntered === true) {
       include(iteration, state);
-      overtaken.push(...queue);
-      queue = [];
+      overtakenCount = queue.length;
       continue;
     }
     // A node that was left half-way must finish, whatever the comparisons say now.
@@ -97,7 +98,8 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   }
 
   // An earlier node may have finished without any order, for example because its approval was refused.
-  const stillQueued = overtaken.filter((iteration) => {
+  const stillQueued = queue.filter((iteration, position) => {
+    if (position >= overtakenCount) return true;
     const state = stateOf(iteration);
     if (state.target.outcome !== undefined) include(iteration, state);
     return state.target.outcome === undefined;
@@ -105,7 +107,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
 
   const isTimedOut = facts.isTimedOut === true && step.always !== true;
   let blockedState: TargetState | undefined;
-  for (const iteration of [...stillQueued, ...queue]) {
+  for (const iteration of stillQueued) {
     if (blockedState === undefined) {
       const admission = admissionOf(step, counts, facts.window);
       if (admission.kind === 'never') blockedState = skippedState(admission.reason);
@@ -116,12 +118,11 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     else states[iteration.index] = blockedState;
   }
 
-  const inside = [...evaluated].filter(([, { target }]) => target.outcome === undefined);
   const stepsOf = (iteration: PreparedIteration): readonly StepState[] => {
     const state = states[iteration.index] ?? aboutToStart;
     const excludedBecause = state.isUnselected === true ? state.reason : undefined;
     return (
-      evaluated.get(iteration)?.steps ??
+      evaluated[iteration.index]?.steps ??
       idleSteps(iteration, excludedBecause === undefined ? { state } : { excludedBecause })
     );
   };
