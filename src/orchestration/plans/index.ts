@@ -34,6 +34,7 @@ export * from './engine/order-state.ts';
 export { cancelledResult, failedResult } from './engine/result.ts';
 export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
 export { producersMax, selectProducers } from './language/rerun-wait.ts';
+export { settledTargets } from './engine/recompare.ts';
 export { resumedRun } from './engine/resume.ts';
 export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';

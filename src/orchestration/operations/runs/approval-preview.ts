@@ -10,6 +10,7 @@ import {
   failureEffects,
   jsonText,
   approvalRuleOf,
+  settledTargets,
   stepsNamedBy,
   stepText,
   tallyText,
@@ -60,7 +61,7 @@ const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string>
   const cachedEffects = effectsCache.get(run);
   if (cachedEffects !== undefined) return cachedEffects;
   const untilMs = now() + effectsMsMax;
-  const { ifFails } = failureEffects(run.plan, () => now() > untilMs);
+  const { ifFails } = failureEffects(run, () => now() > untilMs);
   const effects = new Map(ifFails.map(({ step, effect }) => [step, effect]));
   effectsCache.set(run, effects);
   return effects;
@@ -114,7 +115,7 @@ const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun
 /** All that a run does. If it resumes an earlier run, the work that is already complete is omitted. */
 export const runPreview = (run: PlanRun, now: () => number): Pick<ApprovalPreview, 'terms' | 'steps'> => {
   const effects = effectsOf(run, now);
-  const completedNodesByStep = new Map(Object.entries(run.resumes?.done ?? {}));
+  const completedNodesByStep = settledTargets(run);
   const steps: PreviewedStep[] = [];
   for (const step of run.plan.steps) {
     const completedNodes = new Set(completedNodesByStep.get(step.name));

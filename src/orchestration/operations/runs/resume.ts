@@ -7,6 +7,7 @@ import {
   planRunKey,
   resumableRun,
   resumedRun,
+  settledTargets,
   unfitNodesProblem,
 } from '../../plans/index.ts';
 import type { NodeRecords, PlanRun, Step } from '../../plans/index.ts';
@@ -69,15 +70,17 @@ export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean
   unfitNodesProblem(steps, records) === undefined;
 
 /** The steps that a resumed run has yet to do, each without the targets that earlier runs have completed. */
-const remainingSteps = ({ plan, skip, resumes }: PlanRun): readonly Step[] =>
-  plan.steps.flatMap((step) => {
-    if (skip.includes(step.name)) return [];
-    const completedNodes = new Set(resumes?.done[step.name]);
+const remainingSteps = (run: PlanRun): readonly Step[] => {
+  const completedNodesByStep = settledTargets(run);
+  return run.plan.steps.flatMap((step) => {
+    if (run.skip.includes(step.name)) return [];
+    const completedNodes = new Set(completedNodesByStep.get(step.name));
     const targets = step.targets.filter((node) => !completedNodes.has(node));
     // A step that never had targets, such as an approval, remains.
     const isComplete = step.targets.length > 0 && targets.length === 0;
     return isComplete ? [] : [{ ...step, targets }];
   });
+};
 
 export const resumeRun = async (
   context: OperationContext,

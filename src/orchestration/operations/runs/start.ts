@@ -12,6 +12,7 @@ import {
   planOfWork,
   runIdAt,
   runTitle,
+  settledTargets,
   startRunWrite,
   unknownResultProblem,
   usesCallerKey,
@@ -53,19 +54,14 @@ export interface LaunchOptions {
   readonly isLocal?: true;
 }
 
-/** The nodes that completed the step in the run that this one resumes. */
-const completedNodesOf = ({ resumes }: PlanRun, step: Step): ReadonlySet<string> => {
-  if (resumes === undefined || !Object.hasOwn(resumes.done, step.name)) return new Set();
-  return new Set(resumes.done[step.name]);
-};
-
 /** The attached steps that will run, each without the targets that a resumed run has already completed. */
 const attachedSteps = (run: PlanRun): readonly Step[] => {
   if (run.noop) return [];
+  const completedNodesByStep = settledTargets(run);
   const steps: Step[] = [];
   for (const step of run.plan.steps) {
     if (!needsCaller(step.work) || step.noop || run.skip.includes(step.name)) continue;
-    const completedNodes = completedNodesOf(run, step);
+    const completedNodes = new Set(completedNodesByStep.get(step.name));
     const targets = step.targets.filter((node) => !completedNodes.has(node));
     if (targets.length > 0) steps.push({ ...step, targets });
   }

@@ -1,49 +1,17 @@
-/** Finds out what happens if a step of a plan fails, by simulating one run for each step. A job is one step on one target. */
-import { isOk } from '../orders/order.ts';
-import type { Step } from '../plan.ts';
-import { failsPlan, limitsOf } from '../engine/rules.ts';
-import type { StepState } from '../engine/run-state.ts';
-import type { Event, Job, Simulation, Snapshot } from './simulation.ts';
-
-/** How a whole step has ended in a run. `skipped`: an earlier failure kept it from starting. `left out`: its condition was false. */
-type StepEnding = 'ok' | 'failed' | 'skipped' | 'left out';
-
-/** Undefined if the step has not finished. */
-const endingOf = ({ outcome, isExcluded, hasStarted }: StepState): StepEnding | undefined => {
-  if (outcome === undefined) return undefined;
-  if (isExcluded) return 'left out';
-  // With max_failures, a step can be ok although all of its targets were skipped.
-  if (outcome === 'skipped' || !hasStarted) return 'skipped';
-  return isOk(outcome) ? 'ok' : 'failed';
-};
-
-interface SimulatedRun {
-  readonly failingJobs: ReadonlySet<Job>;
-  readonly stepStates: readonly StepState[];
-  /** By step name. */
-  readonly endings: ReadonlyMap<string, StepEnding | undefined>;
-}
-
-/** Simulates the run in which these jobs fail as soon as they have started, and all others succeed. */
-const simulateWithFailures = (simulation: Simulation, failingJobs: ReadonlySet<Job>): SimulatedRun => {
-  // Even a failing job gets its order and starts. Its failure replaces all its later events.
-  const mustFailAt = (event: Event): boolean => {
-    if (event.kind === 'orders' || event.kind === 'starts') return false;
-    return failingJobs.has(event.job);
-  };
-  let snapshot: Snapshot = simulation.initial;
-  for (;;) {
-    const { state, progress: normalMoves, failures: failureMoves } = simulation.movesAt(snapshot);
-    const wantedFailure = failureMoves.find(({ event }) => mustFailAt(event));
-    const move = wantedFailure ?? normalMoves.find(({ event }) => !mustFailAt(event));
-    if (move === undefined) {
-      // The run has finished or is stuck.
-      const endings = new Map(state.steps.map((stepState) => [stepState.step.name, endingOf(stepState)]));
-      return { failingJobs, stepStates: state.steps, endings };
-    }
-    snapshot = move.next;
-  }
-};
+/**
+ * Finds out what happens if a step of a plan fails. A job is one step on one target.
+ *
+ * Nodes move at their own pace, so the effect depends on which nodes fail, and when. Each step therefore gets several trials, with the
+ * nodes and the timing that let each later step get furthest, and those that stop it soonest.
+ */
+import { settledTargets } from '../engine/recompare.ts';
+import { limitsOf, withLimits } from '../engine/rules.ts';
+import type { PlanRun, Step } from '../plan.ts';
+import { failureText, type Trial } from './failure-text.ts';
+import { trimmedPlan } from './fold.ts';
+import { Simulation, type Job } from './simulation.ts';
+import { trialRun, type Timing, type TrialRun } from './trial-runs.ts';
+import type { KnownValues } from './values.ts';
 
 /** Only this many steps, from the start of the plan, are tried. */
 const triedStepsMax = 200;
@@ -62,61 +30,181 @@ interface FailureTrials {
   readonly executedSteps: ReadonlySet<string>;
 }
 
-/** Simulates a run without failures, and then lets each step fail in turn, to describe the effect. */
-export const tryFailures = (
-  simulation: Simulation,
+interface Pace {
+  readonly simulation: Simulation;
+  readonly timing: Timing;
+}
+
+/** A simulated run, as the starting point for the failure of a later step. */
+interface Baseline {
+  readonly failingJobs: readonly Job[];
+  readonly run: TrialRun;
+}
+
+/** The first pace is the plan as it is. Timing matters only if a limit can keep a target from starting, or catalogs wait for each other. */
+const pacesOf = (run: PlanRun, catalogs: KnownValues): readonly [Pace, ...Pace[]] => {
+  const { plan } = run;
+  const simulation = new Simulation(plan, catalogs, run);
+  const early: Pace = { simulation, timing: 'early' };
+  const canStop = plan.steps.some((step) => limitsOf(step).failuresMaxToContinue < Infinity);
+  if (!canStop && catalogs.size === 0) return [early];
+  const late: Pace = { simulation, timing: 'late' };
+  if (!canStop || plan.steps.every((step) => limitsOf(step).atOnce === Infinity)) return [early, late];
+  // A node that is slow to start moves behind the waiting nodes, so all of these can overtake it, as if there were no limit.
+  const steps = plan.steps.map((step) =>
+    withLimits(step, (limit, kind) => (kind === 'work' ? undefined : limit)),
+  );
+  return [early, late, { simulation: new Simulation({ ...plan, steps }, catalogs, run), timing: 'late' }];
+};
+
+/**
+ * The sets of jobs to fail: all, and just enough to fail the step. The latter are taken from inside and from outside the targets of each
+ * other step, and from each kind of catalog.
+ */
+const failingSetsOf = (
+  step: Step,
+  jobs: readonly Job[],
   steps: readonly Step[],
+): readonly (readonly Job[])[] => {
+  const { failuresMaxToSucceed: tolerated } = limitsOf(step);
+  const count = tolerated < jobs.length ? tolerated + 1 : 1;
+  const preferences: ((job: Job) => boolean)[] = [() => true];
+  for (const { targets } of steps) {
+    const nodes = new Set(targets);
+    preferences.push(
+      ({ node }) => nodes.has(node),
+      ({ node }) => !nodes.has(node),
+    );
+  }
+  // A node alone in its combination of steps, or one that publishes values, can have an effect of its own.
+  const kindOf = ({ node, values }: Job): string =>
+    JSON.stringify([
+      steps.map(({ targets }) => targets.includes(node)),
+      values.publishes.map(({ supplies }) => supplies.map(({ name }) => name)),
+    ]);
+  const kinds = new Map(jobs.map((job) => [job, kindOf(job)]));
+  for (const kind of new Set(kinds.values())) preferences.push((job) => kinds.get(job) === kind);
+  const sets = preferences.map((isPreferred) =>
+    [...jobs.filter(isPreferred), ...jobs.filter((job) => !isPreferred(job))].slice(0, count),
+  );
+  return [...new Map([...sets, jobs].map((set) => [keyOf(set), set])).values()];
+};
+
+const keyOf = (jobs: readonly Job[]): string =>
+  jobs
+    .map(({ offset }) => offset)
+    .toSorted((one, other) => one - other)
+    .join();
+
+class Trials {
+  /** The runs of the plan as it is. The first has no failure. */
+  readonly baselines: Baseline[] = [];
+  readonly #steps: readonly Step[];
+  readonly #paces: readonly [Pace, ...Pace[]];
+  readonly #settled: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly #runs = new Map<string, TrialRun>();
+
+  constructor(run: PlanRun, catalogs: KnownValues) {
+    this.#steps = run.plan.steps;
+    this.#paces = pacesOf(run, catalogs);
+    this.#settled = settledTargets(run);
+    this.#run([], this.#paces[0], () => false);
+  }
+
+  get simulation(): Simulation {
+    return this.#paces[0].simulation;
+  }
+
+  #run(failingJobs: readonly Job[], pace: Pace, isTimeOver: () => boolean): TrialRun | undefined {
+    const key = `${this.#paces.indexOf(pace)}:${keyOf(failingJobs)}`;
+    const known = this.#runs.get(key);
+    if (known !== undefined) return known;
+    const run = trialRun(pace.simulation, failingJobs, pace.timing, isTimeOver);
+    if (run === undefined) return undefined;
+    this.#runs.set(key, run);
+    if (pace.simulation === this.simulation) this.baselines.push({ failingJobs, run });
+    return run;
+  }
+
+  /** The runs in which the step starts. For a step such as a rollback, these are runs in which earlier steps fail. */
+  baselinesOf(step: Step): readonly Baseline[] {
+    const jobs = this.simulation.jobsOf(step.name);
+    const starting = this.baselines.filter(
+      ({ run }) =>
+        run.endings.get(step.name) !== 'failed' &&
+        run.endings.has(step.name) &&
+        jobs.some(({ offset }) => run.started.has(offset)),
+    );
+    if (starting[0]?.failingJobs.length === 0) return starting.slice(0, 1);
+    // One run for each way in which the rest of the plan ends.
+    const rest = this.#steps.slice(this.#steps.indexOf(step));
+    const endOf = ({ run }: Baseline): string =>
+      [run.outcome, ...rest.map(({ name }) => run.endings.get(name))].join();
+    return [...new Map(starting.toReversed().map((baseline) => [endOf(baseline), baseline])).values()];
+  }
+
+  /** Undefined if the time is over first. */
+  trialsOf(
+    step: Step,
+    baselines: readonly Baseline[],
+    isTimeOver: () => boolean,
+  ): readonly Trial[] | undefined {
+    const jobs = this.simulation
+      .jobsOf(step.name)
+      .filter(({ node }) => this.#settled.get(step.name)?.has(node) !== true);
+    const laterSteps = this.#steps.slice(this.#steps.indexOf(step) + 1);
+    const canFail = limitsOf(step).failuresMaxToSucceed < jobs.length;
+    const failingSets = failingSetsOf(step, jobs, laterSteps);
+    const trials: Trial[] = [];
+    for (const { failingJobs: earlierFailures } of baselines)
+      for (const pace of this.#paces)
+        for (const failingJobs of failingSets) {
+          const baseline = this.#run(earlierFailures, pace, isTimeOver);
+          const run = this.#run([...earlierFailures, ...failingJobs], pace, isTimeOver);
+          if (baseline === undefined || run === undefined) return undefined;
+          const failedNodes = new Set(
+            failingJobs.filter(({ offset }) => run.started.has(offset)).map(({ node }) => node),
+          );
+          const hasFailed =
+            failedNodes.size > 0 && (!canFail || (run.endings.get(step.name) ?? 'failed') === 'failed');
+          // Only the plan with its own limits shows whether it gets stuck.
+          if (!hasFailed || (run.outcome === 'stuck' && pace.simulation !== this.simulation)) continue;
+          const jobsOnFailedNodes = this.simulation.jobs.filter(
+            // An approval or a wait has no nodes, so it cannot avoid the failed ones.
+            (job) =>
+              run.started.has(job.offset) && (failedNodes.has(job.node) || job.step.targets.length === 0),
+          );
+          trials.push({
+            baseline,
+            run,
+            stepsOnFailedNodes: new Set(jobsOnFailedNodes.map((job) => job.step.name)),
+          });
+        }
+    return trials;
+  }
+}
+
+/** Simulates the run without failures, and then lets each step fail in turn, to describe the effect. */
+export const tryFailures = (
+  run: PlanRun,
+  catalogs: KnownValues,
   isTimeOver: () => boolean,
 ): FailureTrials => {
-  const runs = [simulateWithFailures(simulation, new Set())];
+  const { plan, catalogValues } = trimmedPlan(run.plan, catalogs, settledTargets(run));
+  const trials = new Trials({ ...run, plan }, catalogValues);
   const ifFails: FailureEffect[] = [];
   let untried = 0;
-  for (const [index, step] of steps.entries()) {
-    // Start from a run in which the step succeeds. For a step such as a rollback, that is a run in which an earlier step fails.
-    const baseline = runs.find(({ endings }) => endings.get(step.name) === 'ok');
-    if (baseline === undefined) continue;
-    if (index >= triedStepsMax || isTimeOver()) {
-      untried += 1;
-      continue;
-    }
-    // Fail one target more than the step tolerates.
-    const jobsToFail = simulation.jobsOf(step.name).slice(0, limitsOf(step).failuresMaxToSucceed + 1);
-    const run = simulateWithFailures(simulation, new Set([...baseline.failingJobs, ...jobsToFail]));
-    runs.push(run);
-    ifFails.push({ step: step.name, effect: effectText(step.name, baseline, run) });
+  for (const [index, step] of plan.steps.entries()) {
+    const baselines = trials.baselinesOf(step);
+    if (baselines.length === 0) continue;
+    const results =
+      index < triedStepsMax && !isTimeOver() ? trials.trialsOf(step, baselines, isTimeOver) : undefined;
+    const otherSteps = plan.steps.filter((other) => other !== step).map(({ name }) => name);
+    if (results === undefined) untried += 1;
+    else if (results.length > 0) ifFails.push({ step: step.name, effect: failureText(otherSteps, results) });
   }
-  const startedSteps = runs.flatMap(({ stepStates }) => stepStates).filter(({ hasStarted }) => hasStarted);
-  return { ifFails, untried, executedSteps: new Set(startedSteps.map(({ step }) => step.name)) };
-};
-
-const endingVerbs: Readonly<Record<StepEnding, { readonly singular: string; readonly plural: string }>> = {
-  ok: { singular: 'runs', plural: 'run' },
-  failed: { singular: 'also fails', plural: 'also fail' },
-  skipped: { singular: 'is skipped', plural: 'are skipped' },
-  'left out': { singular: 'is not needed', plural: 'are not needed' },
-};
-
-const listText = (names: readonly string[]): string =>
-  names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
-
-/** Describes how `run`, in which `failedStep` fails, differs from `baseline`, in which it succeeds. */
-const effectText = (failedStep: string, baseline: SimulatedRun, run: SimulatedRun): string => {
-  const stepsByNewEnding = new Map<StepEnding, string[]>();
-  for (const [name, ending] of run.endings) {
-    if (name === failedStep || ending === undefined || ending === baseline.endings.get(name)) continue;
-    stepsByNewEnding.set(ending, [...(stepsByNewEnding.get(ending) ?? []), name]);
-  }
-  const stepTexts = [...stepsByNewEnding].map(([ending, names]) => {
-    const { singular, plural } = endingVerbs[ending];
-    return `${listText(names)} ${names.length === 1 ? singular : plural}`;
-  });
-  return [...stepTexts, planOutcomeText(run)].join('; ');
-};
-
-const planOutcomeText = ({ stepStates }: SimulatedRun): string => {
-  if (stepStates.some(({ outcome }) => outcome === undefined)) return 'the plan gets stuck';
-  const hasFailed = stepStates.some(
-    ({ step, outcome, isExcluded }) => outcome !== undefined && failsPlan(step, { outcome, isExcluded }),
+  const startedJobs = trials.simulation.jobs.filter(({ offset }) =>
+    trials.baselines.some((baseline) => baseline.run.started.has(offset)),
   );
-  return hasFailed ? 'the plan fails' : 'the plan succeeds';
+  return { ifFails, untried, executedSteps: new Set(startedJobs.map(({ step }) => step.name)) };
 };

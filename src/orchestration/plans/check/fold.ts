@@ -34,14 +34,53 @@ export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   };
 };
 
+/**
+ * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit as it is. That is more targets, but exact numbers of
+ * failures have the same effect as in the whole plan. `doneTargets` has, by step, the targets that a resumed run does not repeat.
+ */
+export const trimmedPlan = (
+  plan: Plan,
+  catalogs: KnownValues,
+  doneTargets: ReadonlyMap<string, ReadonlySet<string>>,
+): Pick<FoldedPlan, 'plan' | 'catalogValues'> => {
+  const limits = plan.steps.map(limitsOf);
+  const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));
+  const tolerated = largest(limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed));
+  const atOnce = largest(
+    limits.filter((one) => one.failuresMaxToContinue < Infinity).map((one) => one.atOnce),
+  );
+  // Enough to fail a step while its slots are in use, and to leave more targets unstarted than a later step tolerates.
+  const keptPerGroup = 2 * (tolerated + 1) + Math.max(atOnce, 1);
+  const groups = interchangeableGroups(plan, catalogs, doneTargets);
+  const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, keptPerGroup)));
+  const steps = plan.steps.map((step) => {
+    const targets = step.targets.filter((node) => keptNodes.has(node));
+    const { atOnce: concurrency, failuresMaxToContinue } = limitsOf(step);
+    // Any other concurrency limit matters only because it keeps a target waiting.
+    const isScaled = concurrency < Infinity && failuresMaxToContinue === Infinity;
+    return {
+      ...step,
+      targets,
+      ...(isScaled && { concurrency: Math.min(concurrency, Math.max(targets.length - 1, 1)) }),
+    };
+  });
+  return { plan: { ...plan, steps }, catalogValues: foldedCatalogs(catalogs, keptNodes) };
+};
+
 const isLimited = (step: Step): boolean => {
   const { atOnce, failuresMaxToContinue } = limitsOf(step);
   return atOnce < Infinity || failuresMaxToContinue < Infinity;
 };
 
-const interchangeableGroups = (plan: Plan, catalogs: KnownValues): readonly (readonly string[])[] => {
+const interchangeableGroups = (
+  plan: Plan,
+  catalogs: KnownValues,
+  doneTargets?: ReadonlyMap<string, ReadonlySet<string>>,
+): readonly (readonly string[])[] => {
   const stepsByNode = new Map<string, string[]>();
-  for (const { name, targets } of plan.steps) for (const node of targets) append(stepsByNode, node, name);
+  for (const { name, targets } of plan.steps)
+    for (const node of targets)
+      append(stepsByNode, node, doneTargets?.get(name)?.has(node) === true ? `${name} (done)` : name);
   const quorumKeys = quorumKeysOf(catalogs);
   const nodesBySignature = new Map<string, string[]>();
   for (const [node, steps] of stepsByNode)

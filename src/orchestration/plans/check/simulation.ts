@@ -7,9 +7,10 @@
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
 import { finishedOrderState } from '../engine/order-state.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
+import { settledTargets } from '../engine/recompare.ts';
 import { dependenciesOf } from '../engine/rules.ts';
 import { runStateOf, type RunState } from '../engine/run-state.ts';
-import { isNodeWork, type Plan, type Step, type StepTurn } from '../plan.ts';
+import { isNodeWork, type Plan, type PlanRun, type Step, type StepTurn } from '../plan.ts';
 import { simulatedStep } from './coverage.ts';
 import {
   contentionOf,
@@ -89,7 +90,7 @@ const orderFacts: readonly (OrderFacts | undefined)[] = [
 const runId = 'check';
 
 /** The run that the engine sees. Its targets get valid node names, because without a cluster a target can be a pattern such as `web*`. */
-const simulatedRun = (plan: Plan): StateFacts['run'] => {
+const simulatedRun = (plan: Plan, run: PlanRun | undefined): StateFacts['run'] => {
   const names = new Map<string, string>();
   const validNameOf = (target: string): string => {
     const name = names.get(target) ?? `node-${names.size}`;
@@ -100,7 +101,15 @@ const simulatedRun = (plan: Plan): StateFacts['run'] => {
     ...simulatedStep(step),
     targets: step.targets.map(validNameOf),
   }));
-  return { plan: { ...plan, steps }, noop: false, skip: [] };
+  const simulated = { plan: { ...plan, steps }, noop: false, skip: run?.skip ?? [] };
+  if (run?.resumes === undefined) return simulated;
+  const done = [...settledTargets(run)].map(
+    ([step, nodes]) => [step, [...nodes].flatMap((node) => names.get(node) ?? [])] as const,
+  );
+  return {
+    ...simulated,
+    resumes: { run: run.resumes.run, done: Object.fromEntries(done), changed: run.resumes.changed ?? [] },
+  };
 };
 
 /** The jobs get consecutive offsets, in the order of steps and targets. */
@@ -142,9 +151,10 @@ export class Simulation {
   /** Groups of jobs that can be swapped without changing what can happen. */
   readonly #interchangeableGroups: readonly (readonly JobOffsets[])[];
 
-  constructor(plan: Plan, catalogs: KnownValues) {
+  /** `run` supplies the steps to skip, and the work that an earlier run has done. */
+  constructor(plan: Plan, catalogs: KnownValues, run?: PlanRun) {
     const { steps } = plan;
-    this.#run = simulatedRun(plan);
+    this.#run = simulatedRun(plan, run);
     this.values = new PlanValues(plan, catalogs);
     const contention = contentionOf(plan, this.values);
 

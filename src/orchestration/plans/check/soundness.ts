@@ -3,7 +3,7 @@
  *
  * The plan is first folded (reduced to a few representative targets), and then simulated. A job is one step on one target.
  */
-import type { Plan, Step } from '../plan.ts';
+import type { Plan, PlanRun, Step } from '../plan.ts';
 import { dependenciesOf, withTurnAsLimit } from '../engine/rules.ts';
 import { uncheckedKeywords, type UncheckedKeyword } from './coverage.ts';
 import { tryFailures } from './failure-trials.ts';
@@ -41,7 +41,7 @@ export const uncheckedText = ({ keyword, steps, aspect }: UncheckedKeyword): str
 const failureTrialsTimeShare = 0.2;
 
 /**
- * First simulates one run per failing step, and then searches exhaustively for what these runs leave open. `catalogValues` has what
+ * First simulates a few runs per failing step, and then searches exhaustively for what these runs leave open. `catalogValues` has what
  * each target's catalog waits for and publishes.
  */
 export const soundnessOfPlan = (
@@ -49,31 +49,35 @@ export const soundnessOfPlan = (
   catalogValues: KnownValues,
   options: Omit<SearchOptions, 'isEnough'>,
 ): PlanSoundness => {
-  const folded = foldWithTurnLimits(plan, catalogValues);
+  const limitedPlan = withTurnLimits(plan);
+  const folded = foldedPlan(limitedPlan, catalogValues);
   const simulation = new Simulation(folded.plan, folded.catalogValues);
   const isTrialTimeOver = (): boolean => options.timeUsed() > failureTrialsTimeShare;
-  const { ifFails, untried, executedSteps } = tryFailures(simulation, folded.plan.steps, isTrialTimeOver);
+  const { ifFails, untried, executedSteps } = tryFailures(
+    { plan: limitedPlan, noop: false, skip: [] },
+    catalogValues,
+    isTrialTimeOver,
+  );
   const unchecked = uncheckedKeywords(plan);
   const verdict = searchForVerdict(folded, simulation, executedSteps, options);
   return { ...verdict, ifFails, untried, others: folded.others, unchecked };
 };
 
-/** Only the effect of each failure, which needs no search. */
+/** Only the effect of each failure in this run, which needs no search. */
 export const failureEffects = (
-  plan: Plan,
+  run: PlanRun,
   isTimeOver: () => boolean,
 ): Pick<PlanSoundness, 'ifFails' | 'untried'> => {
-  const folded = foldWithTurnLimits(plan, /* catalogValues */ new Map());
-  const simulation = new Simulation(folded.plan, folded.catalogValues);
-  const { ifFails, untried } = tryFailures(simulation, folded.plan.steps, isTimeOver);
+  const plan = withTurnLimits(run.plan);
+  const { ifFails, untried } = tryFailures({ ...run, plan }, /* catalogs */ new Map(), isTimeOver);
   return { ifFails, untried };
 };
 
 /** A turn limits how many of a step's targets run at once. That limit is first copied into `concurrency`, which folding scales down. */
-const foldWithTurnLimits = (plan: Plan, catalogValues: KnownValues): FoldedPlan => {
+const withTurnLimits = (plan: Plan): Plan => {
   // `withTurnAsLimit` also removes the turn. Spreading `step` keeps it, because other steps may share it.
   const steps = plan.steps.map((step) => ({ ...step, ...withTurnAsLimit(step) }));
-  return foldedPlan({ ...plan, steps }, catalogValues);
+  return { ...plan, steps };
 };
 
 /** Answers two questions: can a step that waits for values get stuck, and can the steps that no trial has executed run at all? */

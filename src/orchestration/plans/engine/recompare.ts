@@ -91,3 +91,14 @@ export const recompareAfter = (run: PlanRun, result: PlanResult): NodesByStep =>
   }
   return Object.fromEntries(byStep);
 };
+
+/** By step, the targets that a resumed run certainly does not repeat. */
+export const settledTargets = (run: PlanRun): ReadonlyMap<string, ReadonlySet<string>> => {
+  const mayRepeat = recomparedBefore(run);
+  return new Map(
+    Object.entries(run.resumes?.done ?? {}).map(([step, nodes]) => [
+      step,
+      new Set(nodes.filter((node) => mayRepeat.get(step)?.has(node) !== true)),
+    ]),
+  );
+};

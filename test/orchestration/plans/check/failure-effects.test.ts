@@ -1,0 +1,211 @@
+/** What `plan check` and an approver's preview say about a failure is what the engine does, whichever nodes fail, and when. */
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { runPreview } from '../../../../src/orchestration/operations/index.ts';
+import {
+  orderKey,
+  planView,
+  soundnessOfPlan,
+  type Plan,
+  type PlanRun,
+  type Step,
+} from '../../../../src/orchestration/plans/index.ts';
+import { seedOr, shortOrLong } from '../../../support/length.ts';
+import { ModelRun } from '../engine/support/model.ts';
+import { plan as planOf, smallPlans, step as stepOf } from '../support/small-plans.ts';
+
+const count = shortOrLong(300, 5000);
+const options = { memoryBytes: 2 ** 30, timeUsed: () => 0 };
+
+type Random = (below: number) => number;
+
+const randomFrom = (seed: number): Random => {
+  let state = seed;
+  return (below) => {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+    return Math.floor((state / 2 ** 32) * below);
+  };
+};
+
+/** An approval is played as a step with this one node. */
+const person = 'person';
+const nodesOf = ({ targets }: Step): readonly string[] => (targets.length > 0 ? targets : [person]);
+
+/** Plays the real engine in a random order, in which some nodes are slow. `failing` has entries such as `web1/deploy`. */
+const play = (run: PlanRun, failing: ReadonlySet<string>, random: Random): ModelRun => {
+  const model = new ModelRun(run);
+  const speeds = new Map<string, number>();
+  const speedOf = (job: string): number => {
+    speeds.set(job, speeds.get(job) ?? random(100));
+    return speeds.get(job) ?? 0;
+  };
+  let lateStarts = random(3);
+  for (model.go(); model.result === undefined; model.go()) {
+    const asking = planView(model).steps.filter(({ asks }) => asks !== undefined);
+    const open = [...model.open, ...asking.map(({ name }) => `${person}/${name}.1`)];
+    const [order = ''] = open.toSorted((one, other) => speedOf(one) - speedOf(other));
+    const job = order.replace(/\.\d+$/, '');
+    const [node, step = ''] = job.split('/');
+    if (node === person) model.approvals.set(step, failing.has(job) ? { refused: 'no' } : 'approved');
+    else if (lateStarts > 0 && random(3) === 0) {
+      // This node does not start within a minute, so it may lose its place in the queue.
+      lateStarts -= 1;
+      for (const other of model.open) if (other !== order) model.begin(other);
+      model.nowMs += 61_000;
+    } else model.end(order, failing.has(job) ? 'failed' : 'changed');
+  }
+  return model;
+};
+
+const nodesThatRan = (model: ModelRun, step: Step): readonly string[] =>
+  nodesOf(step).filter((node) => {
+    if (node === person) return model.approvals.has(step.name);
+    const orders = [1, 2, 3, 4].map((number) =>
+      model.orders.get(orderKey(node, model.id, `${step.name}.${number}`)),
+    );
+    return orders.some((order) => order !== undefined && order.kind !== 'withdrawn');
+  });
+
+const nodesLeft = ({ resumes }: PlanRun, step: Step): readonly string[] =>
+  nodesOf(step).filter((node) => resumes?.done[step.name]?.includes(node) !== true);
+
+/** By step, or 'the plan': what the sentence says about it, in the singular. */
+const claimsOf = (sentence: string): ReadonlyMap<string, string> =>
+  new Map(
+    sentence.split('; ').flatMap((part) => {
+      const [, names = '', verb = ''] = /^(the plan|s\d(?:(?:, | and )s\d)*) (.*)$/.exec(part) ?? [];
+      const singular = verb.replace(/^are /, 'is ').replace(/^do /, 'does ').replace(/^run$/, 'runs');
+      return names.split(/, | and /).map((name) => [name, singular] as const);
+    }),
+  );
+
+/** Checks one run against the sentence. `usual` is the run without any failure, if the step takes part in that. */
+const expectAgreement = (
+  model: ModelRun,
+  failed: Step,
+  failedNodes: readonly string[],
+  sentence: string,
+  usual?: ModelRun,
+): void => {
+  const claims = claimsOf(sentence);
+  const context = `${failed.name} fails on ${failedNodes.join()}: ${sentence}`;
+  const outcome = model.result?.outcome === 'ok' ? 'succeeds' : 'fails';
+  expect([outcome, 'may fail'], context).toContain(claims.get('the plan'));
+  for (const step of model.run.plan.steps.filter((one) => one !== failed)) {
+    const ran = nodesThatRan(model, step);
+    const claim = claims.get(step.name);
+    const message = `${context}; ${step.name} ran on [${ran.join()}]`;
+    if (claim === undefined)
+      expect(ran, message).toEqual(usual === undefined ? ran : nodesThatRan(usual, step));
+    else if (claim === 'runs') expect(ran, message).toEqual(nodesLeft(model.run, step));
+    else if (claim === 'can still run on other nodes')
+      expect(
+        ran.filter((node) => failedNodes.includes(node)),
+        message,
+      ).toEqual([]);
+    else if (claim !== 'may run') {
+      expect(['is skipped', 'is not needed', 'does not run']).toContain(claim);
+      expect(ran, message).toEqual([]);
+    }
+  }
+};
+
+/** Lets each node of each step fail, alone and with others. Returns how many runs it has compared with a sentence. */
+const compareAll = (
+  run: PlanRun,
+  sentences: ReadonlyMap<string, string | undefined>,
+  random: Random,
+): number => {
+  const usual = play(run, new Set(), random);
+  let compared = 0;
+  for (const [index, step] of run.plan.steps.entries()) {
+    const nodes = nodesLeft(run, step);
+    const isUsual = nodesThatRan(usual, step).length > 0;
+    const sentence = sentences.get(step.name);
+    if (isUsual) expect(sentence).toBeDefined();
+    if (sentence === undefined) continue;
+    const tolerated = step.targets.length > 0 ? (step.maxFailures ?? 0) : 0;
+    for (const node of nodes)
+      for (const share of [0, 1, 2]) {
+        const chosen = nodes.filter((other) => other === node || random(3) < share);
+        // A step such as a rollback needs an earlier failure.
+        const cause = isUsual ? undefined : run.plan.steps[random(index)];
+        const earlier = cause === undefined ? [] : nodesOf(cause).map((one) => `${one}/${cause.name}`);
+        const model = play(run, new Set([...earlier, ...chosen.map((one) => `${one}/${step.name}`)]), random);
+        const failedNodes = nodesThatRan(model, step).filter((one) => chosen.includes(one));
+        // A step that tolerates all its nodes never fails, so its sentence is about any failed node.
+        if (failedNodes.length <= (tolerated < nodes.length ? tolerated : 0)) continue;
+        expectAgreement(model, step, failedNodes, sentence, isUsual ? usual : undefined);
+        compared += 1;
+      }
+  }
+  return compared;
+};
+
+/** With `copies` nodes in place of each, and time for late starts. */
+const enlarged = (plan: Plan, copies: number): Plan => ({
+  ...plan,
+  steps: plan.steps.map((step) => ({
+    ...step,
+    targets: step.targets.flatMap((node) =>
+      Array.from({ length: node === 'a' ? copies : 1 }, (_, copy) => `${node}${copy}`),
+    ),
+    timeoutMs: 600_000,
+    beginWithinMs: 600_000,
+  })),
+});
+
+const plans = fc
+  .tuple(smallPlans(4, { nodesMax: 4 }), fc.constantFrom(1, 1, 1, 2, 10))
+  .map(([plan, copies]) => enlarged(plan, copies));
+
+const sentencesOf = (plan: Plan): ReadonlyMap<string, string> =>
+  new Map(soundnessOfPlan(plan, new Map(), options).ifFails.map(({ step, effect }) => [step, effect]));
+
+const settings = { numRuns: count, seed: seedOr(20_270_102) };
+const timeout = 100_000 + 200 * count;
+
+test('plan check says what the engine does, whichever nodes fail', { timeout }, () => {
+  let compared = 0;
+  fc.assert(
+    fc.property(plans, fc.noShrink(fc.nat()), (plan, seed) => {
+      compared += compareAll({ plan, noop: false, skip: [] }, sentencesOf(plan), randomFrom(seed));
+    }),
+    settings,
+  );
+  expect(compared).toBeGreaterThan(5 * count);
+});
+
+test("so does an approver's preview, also of a run that skips steps or resumes another", { timeout }, () => {
+  let compared = 0;
+  fc.assert(
+    fc.property(plans, fc.noShrink(fc.nat()), (plan, seed) => {
+      const random = randomFrom(seed);
+      const skip = plan.steps.filter(() => random(5) === 0).map(({ name }) => name);
+      const done = plan.steps.map(
+        ({ name, targets }) => [name, targets.filter(() => random(4) === 0)] as const,
+      );
+      const run = {
+        plan,
+        noop: false,
+        skip,
+        ...(random(2) === 0 && { resumes: { run: 'r0', done: Object.fromEntries(done) } }),
+      };
+      const sentences = new Map(runPreview(run, () => 0).steps.map(({ name, ifFails }) => [name, ifFails]));
+      compared += compareAll(run, sentences, random);
+    }),
+    settings,
+  );
+  expect(compared).toBeGreaterThan(3 * count);
+});
+
+test('a step is called skipped only if it waits for all nodes of the failed step', () => {
+  const nodes = Array.from({ length: 1000 }, (_, index) => `db${index}`);
+  const roll = stepOf('roll', nodes, { concurrency: 1, maxFailures: 0 });
+  const effect = (targets: readonly string[], waitForAll: boolean): string | undefined =>
+    sentencesOf(planOf(roll, stepOf('finish', targets, { require: ['roll'], waitForAll }))).get('roll');
+  for (const targets of [['db0'], ['db999'], nodes]) {
+    expect(effect(targets, false)).toBe('finish can still run on other nodes; the plan fails');
+    expect(effect(targets, true)).toBe('finish is skipped; the plan fails');
+  }
+});
