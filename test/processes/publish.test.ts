@@ -100,6 +100,11 @@ test('a developer deploys as the guide says, and can do nothing else', async () 
   );
   expect(await typed('plan diff orchestration', 7)).toMatch(/- +concurrency: 1\n +\+ +concurrency: 2/);
   expect(await typed(`plan published deploy ${asDana}`)).toMatch(/^fixed +stage="production"$/m);
+  writeFileSync(join(home, 'values.json'), '{"version":"2.7"}');
+  await typed(`plan publish deploy --params '{"stage":"test"}'`);
+  const requested = (await typed(`plan start deploy --params @values.json --no-wait ${asDana}`)).trim();
+  await asked();
+  expect(await typed(`plan approve ${requested}`, 2)).toContain('deploying 2.7 to test');
   await typed('plan withdraw deploy');
   expect(await typed(`plan start deploy version=2.6 ${asDana}`, 8)).toContain('no plan deploy is published');
 });

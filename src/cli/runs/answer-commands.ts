@@ -3,8 +3,8 @@
  * an approval to the preview that the user has seen.
  */
 import type { Command } from 'commander';
-import { answerStep, findRun, previewLines } from '../../orchestration/operations/index.ts';
-import type { ApprovalPreview } from '../../orchestration/operations/index.ts';
+import { answerStep, findRun, listRuns, previewLines } from '../../orchestration/operations/index.ts';
+import type { ApprovalPreview, OperationContext, RunAddress } from '../../orchestration/operations/index.ts';
 import { clientCommand, timeoutOf, wholeNumber, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
@@ -33,6 +33,23 @@ const confirmApproval = async (environment: CommandEnvironment, preview: Approva
     );
 };
 
+/** A plan's name selects its newest run in progress. If there are others, names them all, and asks on a terminal. */
+const confirmChoiceOfRun = async (
+  environment: CommandEnvironment,
+  { client, timeoutMs }: OperationContext,
+  { plan, run }: RunAddress,
+  skipsPrompt: boolean,
+): Promise<void> => {
+  const runs = await listRuns(client, plan, { timeoutMs, values: false });
+  const others = runs.filter((other) => other.result === undefined && other.run !== run);
+  if (others.length === 0) return;
+  const lines = [
+    `${plan} has ${others.length + 1} runs in progress. This answers the newest, ${run}.`,
+    `To answer another, give its id: ${others.map((other) => other.run).join(', ')}`,
+  ];
+  await confirm(environment, lines, skipsPrompt, 'Nothing was answered.');
+};
+
 const answer = async (
   environment: CommandEnvironment,
   action: 'approve' | 'refuse',
@@ -48,6 +65,8 @@ const answer = async (
   const needsConfirmation = approved && question === undefined;
   await withOperations(environment, options, timeoutMs, async (context) => {
     const { plan, run } = await findRun(context, runOrPlan, 'running');
+    if (runOrPlan !== run)
+      await confirmChoiceOfRun(environment, context, { plan, run }, question !== undefined);
     const { step, missing: missingApprovals } = await answerStep(
       context,
       { plan, run },

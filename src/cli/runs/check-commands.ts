@@ -24,10 +24,11 @@ import { valuesOfCatalogs } from './graph-catalogs.ts';
 import type { CatalogOptions } from './graph-catalogs.ts';
 import { exitUnlessSound, writeFindings } from './graph-check.ts';
 import { writePlan } from './plan-outline.ts';
+import { parametersHelp, paramsOption, planParameters, type ParameterOptions } from './plan-parameters.ts';
 import { withOperations, withoutCluster } from './with-operations.ts';
 import { toDot, toSvg, writePnml } from '../../orchestration/nets/index.ts';
 
-interface PlanFileOptions extends ClientOptions {
+interface PlanFileOptions extends ClientOptions, ParameterOptions {
   readonly offline?: true;
 }
 
@@ -65,7 +66,7 @@ const check = async (
   const timeoutMs = await timeoutOf(options);
   const request = {
     plan: planFile,
-    parameters: parametersOf(parameterArgs),
+    parameters: await planParameters(environment, planFile, parameterArgs, options),
     compile: options.compile !== false,
   };
   await withOptionalCluster(environment, options, timeoutMs, async (context) => {
@@ -116,14 +117,13 @@ const graph = async (
     throw new UsageError('specify either a plan file or --run');
   if (options.like !== undefined && options.pnml !== true) throw new UsageError('--like requires --pnml');
   const timeoutMs = await timeoutOf(options);
-  if (planFile !== undefined)
+  if (planFile !== undefined) {
+    const parameters = await planParameters(environment, planFile, parameterArgs, options);
     return withOptionalCluster(environment, options, timeoutMs, async (context) => {
-      const { plan } = await preparePlan(context, {
-        plan: planFile,
-        parameters: parametersOf(parameterArgs),
-      });
+      const { plan } = await preparePlan(context, { plan: planFile, parameters });
       await writeGraph(environment, plan, planNet(plan).net, options);
     });
+  }
   await withOperations(environment, options, timeoutMs, async (context) => {
     // `facts` is the run as it is stored, and `view` the status of its steps.
     const { facts, view } = await loadRun(context, await findRun(context, options.run));
@@ -139,7 +139,8 @@ export const planHelp = 'a file, or the name of a plan in orchestration/';
 const planFileCommand = (parent: Command, name: string, fileArgument: string): Command =>
   clientCommand(parent, name)
     .argument(fileArgument, planHelp)
-    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .argument('[parameter...]', parametersHelp)
+    .addOption(paramsOption())
     .option('--offline', 'do not query the cluster for nodes and values');
 
 export const addCheckCommands = (plan: Command, environment: CommandEnvironment): void => {
@@ -164,17 +165,4 @@ export const addCheckCommands = (plan: Command, environment: CommandEnvironment)
     .action((planFile: string | undefined, parameterArgs: string[], options: GraphOptions) =>
       graph(environment, planFile, parameterArgs, options),
     );
-};
-
-/** Parses arguments such as `version=2.4`. */
-export const parametersOf = (parameterArgs: readonly string[]): Readonly<Record<string, string>> => {
-  const parameters = new Map<string, string>();
-  for (const word of parameterArgs) {
-    const [, name, value] = /^([\w-]+)=([^]*)$/.exec(word) ?? [];
-    if (name === undefined || value === undefined)
-      throw new UsageError('a plan parameter must have the form name=value');
-    if (parameters.has(name)) throw new UsageError(`the parameter ${name} is given twice`);
-    parameters.set(name, value);
-  }
-  return Object.fromEntries(parameters);
 };

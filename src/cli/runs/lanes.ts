@@ -3,7 +3,7 @@
  *
  * A step's `asks` is the text of its approval request, and is set only while the step waits for approval.
  */
-import { isOutcome } from '../../orchestration/plans/index.ts';
+import { isOutcome, toleratedText } from '../../orchestration/plans/index.ts';
 import type { PlanView, StepView, TargetStatus, TargetView } from '../../orchestration/plans/index.ts';
 import { Counts } from '../../lib/collections/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
@@ -88,7 +88,8 @@ export const countsText = (statuses: Iterable<TargetStatus>): string => {
 /** A step's status label. An approval step has no nodes: it is 'asks you' while it waits, and 'ok' once approved. */
 export const stepStatus = ({ status, asks, targets }: Omit<StepView, 'name'>): string => {
   if (asks !== undefined) return 'asks you';
-  return targets.length === 0 && (status === 'changed' || status === 'unchanged') ? 'ok' : statusText(status);
+  if (targets.length === 0 && (status === 'changed' || status === 'unchanged')) return 'ok';
+  return toleratedText(status, targets) ?? statusText(status);
 };
 
 /** A step's progress: its targets counted by status, and the step's own reason if it is waiting or has no targets. */

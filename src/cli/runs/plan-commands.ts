@@ -22,10 +22,11 @@ import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { roughDuration, Table, escapeForTerminal } from '../command/output.ts';
 import { addAnswerCommands } from './answer-commands.ts';
-import { addCheckCommands, parametersOf, planHelp, runHelp, runningRunHelp } from './check-commands.ts';
+import { addCheckCommands, planHelp, runHelp, runningRunHelp } from './check-commands.ts';
 import { confirm } from './confirm.ts';
 import { followRun, showRun, showSensitiveOption, showStartedRun } from './follow-command.ts';
 import { nodesText } from './plan-outline.ts';
+import { parametersHelp, paramsOption, planParameters, type ParameterOptions } from './plan-parameters.ts';
 import { addPublishCommands } from './publish-commands.ts';
 import { cancelledLine } from './run-report.ts';
 import { writePlanFiles } from './shown-plans.ts';
@@ -36,7 +37,7 @@ interface PlanOptions extends ClientOptions {
   readonly window?: string;
 }
 
-interface RunOptions extends PlanOptions {
+interface RunOptions extends PlanOptions, ParameterOptions {
   readonly noop?: true;
   readonly from?: string;
   readonly skip?: readonly string[];
@@ -53,7 +54,7 @@ const runPlan = async (
   const { noop, from, skip } = options;
   const request = {
     plan: planFile,
-    parameters: parametersOf(parameterArgs),
+    parameters: await planParameters(environment, planFile, parameterArgs, options),
     noop,
     from,
     skip,
@@ -173,7 +174,8 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
       'run a plan and follow it until it finishes: exit code 0 ok, 3 failed, 4 timed out, 10 cancelled',
     )
     .argument('<file>', planHelp)
-    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .argument('[parameter...]', parametersHelp)
+    .addOption(paramsOption())
     .option('--noop', 'only report what would change')
     .option('--from <step>', 'skip all steps before this one')
     .option('--skip <step>', 'skip this step; can be repeated', collectRepeated)

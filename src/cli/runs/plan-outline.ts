@@ -1,5 +1,5 @@
 /** What a plan would do, step by step. */
-import { concurrencyOf, stepsNamedBy, workText } from '../../orchestration/plans/index.ts';
+import { comparisonText, concurrencyOf, stepsNamedBy, workText } from '../../orchestration/plans/index.ts';
 import type { Condition, Plan, Step } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
@@ -37,14 +37,18 @@ const afterCell = (step: Step, stepsByName: ReadonlyMap<string, Step>): string =
   return [...dependencies, ...conditions].join(', ') || '-';
 };
 
-/** For example: `web1, web2 (1 at a time)`. */
+/** For example: `db1, db2 where role.output == replica (1 at a time)`. */
 const nodesCell = (step: Step): string => {
-  const { targets, turn } = step;
+  const { targets, turn, only = [] } = step;
   const concurrency = concurrencyOf(step);
   const limits: string[] = [];
   if (concurrency < targets.length) limits.push(`${concurrency} at a time`);
   if (turn !== undefined) limits.push(`each holding turn ${turn.name}`);
-  return limits.length === 0 ? nodesText(targets) : `${nodesText(targets)} (${limits.join(', ')})`;
+  const nodes =
+    only.length === 0
+      ? nodesText(targets)
+      : `${nodesText(targets)} where ${only.map(comparisonText).join(' and ')}`;
+  return limits.length === 0 ? nodes : `${nodes} (${limits.join(', ')})`;
 };
 
 export const writePlan = (output: OutputStream, { steps }: Plan): void => {

@@ -20,12 +20,12 @@ import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
-import { parametersOf } from './check-commands.ts';
 import { showStartedRun } from './follow-command.ts';
 import { signerOf } from './order-commands.ts';
+import { parametersHelp, paramsOption, planParameters, type ParameterOptions } from './plan-parameters.ts';
 import { withOperations } from './with-operations.ts';
 
-interface PublishOptions extends ClientOptions {
+interface PublishOptions extends ClientOptions, ParameterOptions {
   readonly nodes?: readonly string[];
   readonly commit?: string;
   readonly prune?: true;
@@ -95,7 +95,8 @@ const publish = async (
   const timeoutMs = await timeoutOf(options);
   const { nodes, commit, prune, force, dryRun } = options;
   const key = await planSignerOf(environment, options);
-  const request = { plan, fixed: parametersOf(parameterArgs), nodes, commit, prune, force, key, dryRun };
+  const fixed = await planParameters(environment, plan, parameterArgs, options);
+  const request = { plan, fixed, nodes, commit, prune, force, key, dryRun };
   await withOperations(environment, options, timeoutMs, async (context) => {
     const plans = await publishPlans(context, request);
     if (options.json === true) writeData(environment, { plans });
@@ -185,7 +186,7 @@ const withdraw = async (
   });
 };
 
-interface StartOptions extends ClientOptions {
+interface StartOptions extends ClientOptions, ParameterOptions {
   readonly noop?: true;
   readonly window?: string;
   readonly idempotencyKey?: string;
@@ -201,7 +202,8 @@ const start = async (
   const timeoutMs = await timeoutOf(options);
   const window = await optionalDuration('windowMs', '--window', options.window);
   const { noop, idempotencyKey } = options;
-  const request = { plan, parameters: parametersOf(parameterArgs), noop, idempotencyKey, ...window };
+  const parameters = await planParameters(environment, undefined, parameterArgs, options);
+  const request = { plan, parameters, noop, idempotencyKey, ...window };
   await withOperations(environment, options, timeoutMs, async (context) =>
     showStartedRun(environment, context, await startPublished(context, request), options),
   );
@@ -215,7 +217,8 @@ const fileCommand = (plan: Command, name: string): Command =>
       '<file>',
       'a plan, as for plan run; or a directory, for all its plans that have the keyword publish',
     )
-    .argument('[parameter...]', 'fixed parameters, which requesters cannot set, as name=value')
+    .argument('[parameter...]', 'fixed parameters, which requesters cannot set, as name=value or name=@FILE')
+    .addOption(paramsOption())
     .option('--nodes <selector>', 'the plan can use only these nodes; can be repeated', collectRepeated)
     .option('--prune', 'with a directory: withdraw the other plans that you have published')
     .option(
@@ -228,7 +231,8 @@ export const addPublishCommands = (plan: Command, environment: CommandEnvironmen
   clientCommand(plan, 'start', 'request')
     .description('ask the servers to run a published plan, and follow it; exit codes as for plan run')
     .argument('<name>', nameHelp)
-    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .argument('[parameter...]', parametersHelp)
+    .addOption(paramsOption())
     .option('--noop', 'only report what would change')
     .option('--idempotency-key <key>', 'a repeated command with this key starts no second run')
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')

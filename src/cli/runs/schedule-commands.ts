@@ -10,6 +10,7 @@ import {
   removeSchedule,
   runSchedule,
   scheduleStatus,
+  showPublication,
 } from '../../orchestration/operations/index.ts';
 import type {
   OperationContext,
@@ -30,14 +31,22 @@ import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, UsageError } from '../command/exit-codes.ts';
 import { roughDuration, Table, escapeForTerminal } from '../command/output.ts';
-import { parametersOf, planHelp } from './check-commands.ts';
+import { planHelp } from './check-commands.ts';
 import { confirm } from './confirm.ts';
 import { showStartedRun } from './follow-command.ts';
 import { machineZone } from './machine-zone.ts';
 import { nodesText } from './plan-outline.ts';
+import {
+  asStrings,
+  declarationsOf,
+  parametersHelp,
+  paramsOption,
+  planParameters,
+  type ParameterOptions,
+} from './plan-parameters.ts';
 import { withOperations } from './with-operations.ts';
 
-interface AddOptions extends ClientOptions {
+interface AddOptions extends ClientOptions, ParameterOptions {
   readonly at?: string;
   readonly every?: string;
   readonly zone?: string;
@@ -108,13 +117,19 @@ const add = async (
   checkScheduleName(name);
   const timing = timingOf(options);
   const zone = zoneOf(environment, options);
+  const localFile = options.published === true ? undefined : planFile;
+  const parameters = await planParameters(environment, localFile, parameterArgs, options);
   await withOperations(environment, options, timeoutMs, async (context) => {
+    const needsPublishedTypes = localFile === undefined && options.params !== undefined;
+    const declared = needsPublishedTypes
+      ? await showPublication(context, planFile)
+      : declarationsOf(environment, localFile);
     const nowMs = await clusterTime(context);
     const begins = parseTiming(timing, zone, nowMs);
     const request = {
       name,
       plan: planFile,
-      parameters: parametersOf(parameterArgs),
+      parameters: asStrings(parameters, declared.parameters),
       begins,
       zone,
       ...windowField,
@@ -289,7 +304,8 @@ export const addScheduleCommands = (program: Command, environment: CommandEnviro
     .description('schedule a plan')
     .argument('<name>', 'a name for the schedule')
     .argument('<file>', planHelp)
-    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .argument('[parameter...]', parametersHelp)
+    .addOption(paramsOption())
     .option('--at <time>', "once, such as '2026-12-24 03:00'")
     .option('--every <calendar>', "repeatedly, in crontab syntax: '0 3 * * sun' is each Sunday at 3:00")
     .option('--zone <zone>', "the time zone, such as Europe/Berlin (default: this machine's)")

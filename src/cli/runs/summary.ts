@@ -1,5 +1,5 @@
 /** The summary of a finished run: each step, and which nodes failed or were skipped and why. */
-import { changedInSpiteOfNoop, isOk } from '../../orchestration/plans/index.ts';
+import { changedInSpiteOfNoop, isOk, toleratedText } from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanRun, PlanView, StepResult } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
@@ -38,8 +38,15 @@ const namesOf = (nodes: readonly string[]): string => {
 const nodeCount = ({ done, leftOut }: StepResult): number => done.length + Object.keys(leftOut).length;
 
 /** A step without nodes, such as an approval, is neither changed nor unchanged, so its success is shown as 'ok'. */
-const outcomeCell = (step: StepResult): string =>
-  nodeCount(step) === 0 && isOk(step.outcome) ? 'ok' : statusText(step.outcome);
+const outcomeCell = (step: StepResult): string => {
+  if (!isOk(step.outcome) || step.done.length > 0) return statusText(step.outcome);
+  return (
+    toleratedText(
+      step.outcome,
+      Object.values(step.leftOut).map(({ outcome }) => ({ status: outcome })),
+    ) ?? 'ok'
+  );
+};
 
 const nodesCell = (step: StepResult): string =>
   nodeCount(step) === 0 ? '' : `${step.done.length} of ${nodeCount(step)}`;

@@ -107,12 +107,15 @@ export {
   writeRequestAnswer,
 } from './records/publications.ts';
 export { readPlanHeader, type DeclaredParameter } from './language/publish-settings.ts';
+export { selectorParameters } from './language/selector-parameters.ts';
+export { parseType } from './language/types.ts';
 export { resumableRun, type FinishedRun } from './runs/resumable.ts';
 export { isUnmodifiedSinceFinish, lastStepOf } from './runs/repeat.ts';
 export { orchestratorName } from '../../protocol/events/index.ts';
 export { hasPrivateOutput, publicCause, withoutQuotedOutput } from './runs/private-output.ts';
 export { wildcardMatcher } from './language/selector-terms.ts';
 export { isRunId, runIdAt } from './runs/run-id.ts';
+export { toleratedText } from './runs/view.ts';
 export { runPreview, type RunPreview } from './runs/run-preview.ts';
 export { startRunWrite } from './runs/run-start.ts';
 export {

@@ -37,6 +37,13 @@ export interface Comparison extends ValuePath {
   readonly text: string;
 }
 
+export const resultReferenceText = ({ step, path }: ValuePath): string =>
+  path.length === 0 ? `${step}.output` : `${step}.data.${path.join('.')}`;
+
+/** As a plan writes it: `role.output == leader`. */
+export const comparisonText = (comparison: Comparison): string =>
+  `${resultReferenceText(comparison)} ${comparison.isEqual ? '==' : '!='} ${comparison.text}`;
+
 /** Binds a parameter of the step's task or class to a value from an earlier step. */
 export interface ValueBinding extends ValuePath {
   readonly parameter: string;

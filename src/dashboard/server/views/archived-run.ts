@@ -1,4 +1,5 @@
 /** The parts of a run's page that come from a console's history: who did what, and the whole run once the servers have deleted it. */
+import { toleratedText } from '../../../orchestration/plans/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { RowRange, RunEventRow, StepRow, TargetRow, ViewOf } from '../../models/index.ts';
@@ -52,7 +53,10 @@ const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: Ar
     id: name,
     name,
     tone: toneOfWorkStatus(status),
-    status: answer === undefined ? status : `${answer.kind} by ${nameOf(answer.by)}`,
+    status:
+      answer === undefined
+        ? (toleratedText(status, targets) ?? status)
+        : `${answer.kind} by ${nameOf(answer.by)}`,
     reason: isQuotedBelow && hasStarted ? '' : cause,
     work: targets.length === 0 ? '' : work,
     hasStarted,

@@ -1,4 +1,5 @@
 /** The rows of steps and targets on the page of a plan run. A row's `tone` selects the colour of its status, and `reason` explains it. */
+import { toleratedText } from '../../../orchestration/plans/index.ts';
 import type { Step, StepView, TargetView } from '../../../orchestration/plans/index.ts';
 import { awaitingApproval } from '../../models/index.ts';
 import type { StepRow, TargetRow } from '../../models/index.ts';
@@ -71,7 +72,7 @@ const basicStepRow = (
     id: name,
     name,
     tone: awaitsApproval ? 'approval' : toneOfWorkStatus(status),
-    status: awaitsApproval ? awaitingApproval : status,
+    status: awaitsApproval ? awaitingApproval : (toleratedText(status, targets) ?? status),
     reason: isReasonShownElsewhere ? '' : reason,
     work: definition === undefined || awaitsApproval ? '' : workText(definition.work),
     hasStarted: status !== 'waiting' && status !== 'skipped',

@@ -6,10 +6,12 @@
  */
 import { formatDuration } from '../../../protocol/index.ts';
 import {
+  comparisonText,
   concurrencyOf,
   failureEffects,
   jsonText,
   approvalRuleOf,
+  resultReferenceText,
   settledTargets,
   stepsNamedBy,
   stepText,
@@ -67,14 +69,6 @@ const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string>
   return effects;
 };
 
-const resultReferenceText = ({
-  step,
-  path,
-}: {
-  readonly step: string;
-  readonly path: readonly string[];
-}): string => (path.length === 0 ? `${step}.output` : `${step}.data.${path.join('.')}`);
-
 const termsOfStep = (step: Step): readonly string[] => {
   const { only: comparisons = [], values: inputs = [], turn, maxFailures, tries } = step;
   const terms: string[] = [];
@@ -82,10 +76,7 @@ const termsOfStep = (step: Step): readonly string[] => {
   if (earlierSteps.length > 0) terms.push(`after ${earlierSteps.join(', ')}`);
   for (const condition of step.when)
     terms.push(`if ${stepsNamedBy(condition).join(', ')} is ${condition.is}`);
-  for (const comparison of comparisons) {
-    const operator = comparison.isEqual ? '==' : '!=';
-    terms.push(`where ${resultReferenceText(comparison)} ${operator} ${comparison.text}`);
-  }
+  for (const comparison of comparisons) terms.push(`where ${comparisonText(comparison)}`);
   for (const input of inputs) terms.push(`with ${input.parameter} from ${resultReferenceText(input)}`);
   const concurrency = concurrencyOf(step);
   if (concurrency < step.targets.length) terms.push(`${concurrency} at a time`);

@@ -223,7 +223,7 @@ export const substitute = (
 
   if (value.includes('$$'))
     part.reportWarning('$$ stands for a single dollar sign: write ${$} to make that clear');
-  const lookUp = (name: string): unknown => lookUpOrReport(name, part, values, parameterNames);
+  const lookUp = (name: string): unknown => lookUpOrReport(name, part, values, parameterNames, steps);
   const { bare, braced } = wholeParameterReference.exec(value)?.groups ?? {};
   const parameterName = bare ?? braced;
   if (parameterName === undefined) return interpolate(part, value, lookUp);
@@ -237,12 +237,18 @@ const lookUpOrReport = (
   part: YamlPart,
   values: Values,
   parameterNames: readonly string[],
+  steps: ReadonlySet<unknown>,
 ): unknown => {
   if (name === '$') return '$';
   const value = values.get(name);
   if (value !== undefined) return value;
   // `valuesOf` has already reported each declared parameter without a value.
   if (parameterNames.includes(name)) return undefined;
+  const [step = ''] = name.split('.');
+  if (steps.has(step))
+    return part.reportProblem(
+      `${forMessage(step)} is a step, not a parameter: its result can only be compared in when, or be the entire value of a class or task parameter, written as $${step}.output or $${step}.FIELD; for a literal dollar sign, write \${$}`,
+    );
   const advice = parameterNames.length === 0 ? 'declare it in parameters' : knownNames(parameterNames);
   return part.reportProblem(
     `there is no parameter ${forMessage(name)}: ${advice}; for a literal dollar sign, write \${$}`,

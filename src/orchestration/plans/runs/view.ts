@@ -37,3 +37,15 @@ export interface PlanView {
   readonly steps: readonly StepView[];
   readonly result?: PlanResult;
 }
+
+const isSuccess = (status: string): boolean => status === 'changed' || status === 'unchanged';
+
+/** The label of a step that has succeeded on no node, and is ok only because of `max_failures`. Undefined for any other step. */
+export const toleratedText = (
+  status: string,
+  targets: readonly { readonly status: string }[],
+): string | undefined => {
+  if (!isSuccess(status) || targets.length === 0 || targets.some((target) => isSuccess(target.status)))
+    return undefined;
+  return targets.every((target) => target.status === 'skipped') ? 'skipped, tolerated' : 'failed, tolerated';
+};
