@@ -34,35 +34,54 @@ export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   };
 };
 
+/** How many targets of a group it takes to fail a step while its slots are in use, and to leave more unstarted than a later step tolerates. */
+const targetsToExceedLimits = (steps: readonly Step[]): number => {
+  const limits = steps.map(limitsOf);
+  const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));
+  const tolerated = largest(limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed));
+  const atOnce = largest(
+    limits.filter((one) => one.failuresMaxToContinue < Infinity).map((one) => one.atOnce),
+  );
+  return 2 * (tolerated + 1) + Math.max(atOnce, 1);
+};
+
+/** The cost of a simulated run grows with the square of its targets. */
+const keptPerGroupMax = 256;
+
+/** Reduces the step's limits in proportion to its targets. A limit that could be reached stays that way. */
+const thinnedStep = (step: Step, keptNodes: ReadonlySet<string>): Step => {
+  const targets = step.targets.filter((node) => keptNodes.has(node));
+  const share = targets.length / step.targets.length;
+  return withLimits({ ...step, targets }, (limit, kind) => {
+    if (limit >= step.targets.length) return limit;
+    return Math.max(Math.min(Math.ceil(limit * share), targets.length - 1), kind === 'work' ? 1 : 0);
+  });
+};
+
 /**
- * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit as it is. That is more targets, but exact numbers of
- * failures have the same effect as in the whole plan. `doneTargets` has, by step, the targets that a resumed run does not repeat.
+ * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit as it is, so that a number of failures has the same
+ * effect as in the whole plan. Only limits of more than about a hundred are first reduced, in proportion to the groups. `doneTargets` has,
+ * by step, the targets that a resumed run does not repeat.
  */
 export const trimmedPlan = (
   plan: Plan,
   catalogs: KnownValues,
   doneTargets: ReadonlyMap<string, ReadonlySet<string>>,
 ): Pick<FoldedPlan, 'plan' | 'catalogValues'> => {
-  const limits = plan.steps.map(limitsOf);
-  const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));
-  const tolerated = largest(limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed));
-  const atOnce = largest(
-    limits.filter((one) => one.failuresMaxToContinue < Infinity).map((one) => one.atOnce),
+  const share = Math.min(1, keptPerGroupMax / targetsToExceedLimits(plan.steps));
+  const groups = interchangeableGroups(plan, catalogs, doneTargets).map((nodes) =>
+    nodes.slice(0, Math.max(Math.ceil(nodes.length * share), 3)),
   );
-  // Enough to fail a step while its slots are in use, and to leave more targets unstarted than a later step tolerates.
-  const keptPerGroup = 2 * (tolerated + 1) + Math.max(atOnce, 1);
-  const groups = interchangeableGroups(plan, catalogs, doneTargets);
+  const thinnedNodes = new Set(groups.flat());
+  const thinnedSteps = share === 1 ? plan.steps : plan.steps.map((step) => thinnedStep(step, thinnedNodes));
+  const keptPerGroup = targetsToExceedLimits(thinnedSteps);
   const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, keptPerGroup)));
-  const steps = plan.steps.map((step) => {
+  const steps = thinnedSteps.map((step) => {
     const targets = step.targets.filter((node) => keptNodes.has(node));
-    const { atOnce: concurrency, failuresMaxToContinue } = limitsOf(step);
-    // Any other concurrency limit matters only because it keeps a target waiting.
-    const isScaled = concurrency < Infinity && failuresMaxToContinue === Infinity;
-    return {
-      ...step,
-      targets,
-      ...(isScaled && { concurrency: Math.min(concurrency, Math.max(targets.length - 1, 1)) }),
-    };
+    const { atOnce, failuresMaxToContinue } = limitsOf(step);
+    // Without a failure limit, concurrency matters only because it keeps a target waiting.
+    if (atOnce === Infinity || failuresMaxToContinue < Infinity) return { ...step, targets };
+    return { ...step, targets, concurrency: Math.min(atOnce, Math.max(targets.length - 1, 1)) };
   });
   return { plan: { ...plan, steps }, catalogValues: foldedCatalogs(catalogs, keptNodes) };
 };

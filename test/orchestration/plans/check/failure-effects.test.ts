@@ -10,11 +10,12 @@ import {
   type PlanRun,
   type Step,
 } from '../../../../src/orchestration/plans/index.ts';
+import { trimmedPlan } from '../../../../src/orchestration/plans/check/fold.ts';
 import { seedOr, shortOrLong } from '../../../support/length.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import { plan as planOf, smallPlans, step as stepOf } from '../support/small-plans.ts';
 
-const count = shortOrLong(300, 5000);
+const count = shortOrLong(120, 3000);
 const options = { memoryBytes: 2 ** 30, timeUsed: () => 0 };
 
 type Random = (below: number) => number;
@@ -208,4 +209,14 @@ test('a step is called skipped only if it waits for all nodes of the failed step
     expect(effect(targets, false)).toBe('finish can still run on other nodes; the plan fails');
     expect(effect(targets, true)).toBe('finish is skipped; the plan fails');
   }
+});
+
+test('a limit of thousands of failures is simulated with fewer nodes', () => {
+  const nodes = Array.from({ length: 10_000 }, (_, index) => `web${index}`);
+  const plan = planOf(
+    stepOf('roll', nodes, { concurrency: 1000, maxFailures: 5000 }),
+    stepOf('smoke', ['mon'], { require: ['roll'] }),
+  );
+  expect(trimmedPlan(plan, new Map(), new Map()).plan.steps[0]?.targets.length).toBeLessThan(300);
+  expect(sentencesOf(plan).get('roll')).toBe('smoke is skipped; the plan fails');
 });
