@@ -34,14 +34,72 @@ export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   };
 };
 
+/** How many targets of a group it takes to fail a step while its slots are in use, and to leave more unstarted than a later step tolerates. */
+const targetsToExceedLimits = (steps: readonly Step[]): number => {
+  const limits = steps.map(limitsOf);
+  const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));
+  const tolerated = largest(limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed));
+  const atOnce = largest(
+    limits.filter((one) => one.failuresMaxToContinue < Infinity).map((one) => one.atOnce),
+  );
+  return 2 * (tolerated + 1) + Math.max(atOnce, 1);
+};
+
+/** The cost of a simulated run grows with the square of its targets. */
+const keptPerGroupMax = 256;
+
+/** Reduces the step's limits in proportion to its targets. A limit that could be reached stays that way. */
+const thinnedStep = (step: Step, keptNodes: ReadonlySet<string>): Step => {
+  const targets = step.targets.filter((node) => keptNodes.has(node));
+  const share = targets.length / step.targets.length;
+  return withLimits({ ...step, targets }, (limit, kind) => {
+    if (limit >= step.targets.length) return limit;
+    return Math.max(Math.min(Math.ceil(limit * share), targets.length - 1), kind === 'work' ? 1 : 0);
+  });
+};
+
+/**
+ * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit as it is, so that a number of failures has the same
+ * effect as in the whole plan. Only limits of more than about a hundred are first reduced, in proportion to the groups. `doneTargets` has,
+ * by step, the targets that a resumed run does not repeat.
+ */
+export const trimmedPlan = (
+  plan: Plan,
+  catalogs: KnownValues,
+  doneTargets: ReadonlyMap<string, ReadonlySet<string>>,
+): Pick<FoldedPlan, 'plan' | 'catalogValues'> => {
+  const share = Math.min(1, keptPerGroupMax / targetsToExceedLimits(plan.steps));
+  const groups = interchangeableGroups(plan, catalogs, doneTargets).map((nodes) =>
+    nodes.slice(0, Math.max(Math.ceil(nodes.length * share), 3)),
+  );
+  const thinnedNodes = new Set(groups.flat());
+  const thinnedSteps = share === 1 ? plan.steps : plan.steps.map((step) => thinnedStep(step, thinnedNodes));
+  const keptPerGroup = targetsToExceedLimits(thinnedSteps);
+  const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, keptPerGroup)));
+  const steps = thinnedSteps.map((step) => {
+    const targets = step.targets.filter((node) => keptNodes.has(node));
+    const { atOnce, failuresMaxToContinue } = limitsOf(step);
+    // Without a failure limit, concurrency matters only because it keeps a target waiting.
+    if (atOnce === Infinity || failuresMaxToContinue < Infinity) return { ...step, targets };
+    return { ...step, targets, concurrency: Math.min(atOnce, Math.max(targets.length - 1, 1)) };
+  });
+  return { plan: { ...plan, steps }, catalogValues: foldedCatalogs(catalogs, keptNodes) };
+};
+
 const isLimited = (step: Step): boolean => {
   const { atOnce, failuresMaxToContinue } = limitsOf(step);
   return atOnce < Infinity || failuresMaxToContinue < Infinity;
 };
 
-const interchangeableGroups = (plan: Plan, catalogs: KnownValues): readonly (readonly string[])[] => {
+const interchangeableGroups = (
+  plan: Plan,
+  catalogs: KnownValues,
+  doneTargets?: ReadonlyMap<string, ReadonlySet<string>>,
+): readonly (readonly string[])[] => {
   const stepsByNode = new Map<string, string[]>();
-  for (const { name, targets } of plan.steps) for (const node of targets) append(stepsByNode, node, name);
+  for (const { name, targets } of plan.steps)
+    for (const node of targets)
+      append(stepsByNode, node, doneTargets?.get(name)?.has(node) === true ? `${name} (done)` : name);
   const quorumKeys = quorumKeysOf(catalogs);
   const nodesBySignature = new Map<string, string[]>();
   for (const [node, steps] of stepsByNode)
