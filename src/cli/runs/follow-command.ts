@@ -33,6 +33,8 @@ const howToReattach = ({ address, commandLineReference }: ShownRun): string => {
 
 interface ResultOptions extends ClientOptions {
   readonly showSensitive?: true;
+  /** Fields to add to the JSON. */
+  readonly extraJson?: object;
 }
 
 export const showSensitiveOption = (): Option =>
@@ -48,14 +50,15 @@ export type OutputTiming = 'live' | 'end';
 export const showStartedRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
-  { plan, run, title, delays, served }: StartedRun,
+  { plan, run, title, delays, warnings = [], served }: StartedRun,
   options: ResultOptions & { readonly wait?: boolean },
   outputTiming?: OutputTiming,
 ): Promise<void> => {
   const { stdout } = environment;
   const json = options.json === true;
+  const extraJson = warnings.length > 0 ? { warnings } : {};
   if (options.wait === false) {
-    if (json) await writeJson(environment, { plan, run });
+    if (json) await writeJson(environment, { plan, run, ...extraJson });
     else stdout.write(`${run}\n`);
     return;
   }
@@ -66,7 +69,7 @@ export const showStartedRun = async (
   // Each line says when a target without a relay will next run Puppet, which the run has to wait for.
   if (!json) for (const line of delays) stdout.write(`${line}\n`);
   try {
-    await followRun(environment, context, { plan, run }, options, outputTiming, served);
+    await followRun(environment, context, { plan, run }, { ...options, extraJson }, outputTiming, served);
   } finally {
     await served?.stop();
   }
@@ -136,6 +139,7 @@ export const followRun = async (
     nowMs: clock(),
     json,
     shown: liveOutput?.fullyShownOrders,
+    extraJson: options.extraJson,
     showSensitive: options.showSensitive,
   });
   const exit = exitCodeOf[followedRun.view?.result?.outcome ?? 'failed'];
@@ -146,6 +150,7 @@ interface StatusFormat {
   readonly nowMs: number;
   readonly json: boolean;
   readonly showSensitive: boolean | undefined;
+  readonly extraJson?: object | undefined;
   /** The orders whose output was shown already. */
   readonly shown?: ReadonlySet<string> | undefined;
 }
@@ -154,12 +159,12 @@ const writeStatus = async (
   environment: CommandEnvironment,
   context: OperationContext,
   followedRun: ShownRun,
-  { nowMs, json, shown, showSensitive }: StatusFormat,
+  { nowMs, json, shown, showSensitive, extraJson }: StatusFormat,
 ): Promise<void> => {
   const state = stateOfRun(followedRun);
   if (!json) return writeRun(environment.stdout, followedRun, state, nowMs, shown);
   const results = await taskResults(context, state, { showSensitive });
-  const asJson = runAsJson(followedRun, state, results);
+  const asJson = { ...runAsJson(followedRun, state, results), ...extraJson };
   // Unlike `JSON.stringify`, `jsonText` keeps numbers such as 4.0 as the task printed them.
   environment.stdout.write(`${withoutUnprintable(jsonText(asJson))}\n`);
   const missingResults: string[] = [];

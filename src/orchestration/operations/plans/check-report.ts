@@ -20,6 +20,8 @@ export interface CheckReport {
   readonly afterWindow: readonly string[];
   readonly keys: readonly AwaitedKey[];
   readonly problems: readonly string[];
+  /** What the plan's author probably did not mean, each with its file and line. */
+  readonly warnings: readonly string[];
   /** What the check could not know. */
   readonly unknown: readonly string[];
 }
@@ -50,6 +52,7 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     afterWindow,
     keys: keys.awaited,
     problems: [...keys.problems, ...keptTurnProblems],
+    warnings: findings.warnings,
     unknown: [...keys.unknown, ...waitsOutsideCatalogs, ...keywordsHidingWaits, ...skippedOffline],
   };
 };

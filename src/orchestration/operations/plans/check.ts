@@ -34,6 +34,8 @@ export interface PlanFindings {
   readonly afterWindow: readonly string[];
   /** The checks that were skipped because there is no connection to a cluster. */
   readonly skippedOffline: readonly string[];
+  /** The compiler's warnings, each with its file and line. */
+  readonly warnings: readonly string[];
 }
 
 /** What each catalog awaits and publishes, by step and then by node. */
@@ -94,18 +96,18 @@ export const checkPlan = async (
   ownCatalogs?: (plan: Plan) => Promise<KnownCatalogs>,
 ): Promise<CheckedPlan> => {
   const prepared = await preparePlan(context, request);
-  const { plan } = prepared;
+  const { plan, warnings } = prepared;
   const knownCatalogs: KnownCatalogs = (await ownCatalogs?.(plan)) ?? new Map();
   if (context.client !== undefined && request.compile !== false)
     await addServerCatalogs(context, prepared, knownCatalogs);
-  return { plan, findings: await findingsOf(context, plan, knownCatalogs) };
+  return { plan, findings: { ...(await findingsOf(context, plan, knownCatalogs)), warnings } };
 };
 
 const findingsOf = async (
   { client, timeoutMs, now }: OperationContext | OfflineContext,
   plan: Plan,
   knownCatalogs: KnownCatalogs,
-): Promise<PlanFindings> => {
+): Promise<Omit<PlanFindings, 'warnings'>> => {
   const earlierRuns = client && new EarlierRuns(client, timeoutMs);
   // For a node without a catalog, the keys that its last Puppet run read stand in for its waits.
   const lastReadKeysByNode =

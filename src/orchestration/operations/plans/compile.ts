@@ -45,6 +45,8 @@ export interface PlanToRun {
   readonly plan: Plan;
   /** All nodes of the cluster. Empty without a cluster. */
   readonly known: readonly KnownNode[];
+  /** The compiler's warnings, which have also gone to `notify`. */
+  readonly warnings: readonly string[];
   /** What is to be sent to the nodes of a step. */
   readonly payloadOf: (work: ScriptWork | TaskWork) => Payload;
 }
@@ -171,11 +173,13 @@ export const preparePlan = async (
 
   const { result } = attempt;
   if (!result.ok) throw compileError(result.problems);
-  for (const warning of result.warnings) notify({ kind: 'plan_warning', text: planProblemText(warning) });
+  const warnings = result.warnings.map(planProblemText);
+  for (const text of warnings) notify({ kind: 'plan_warning', text });
   if (cluster !== undefined) refuseUnfitNodes(result.plan, allNodes);
   return {
     plan: result.plan,
     known: allNodes,
+    warnings,
     payloadOf: (work) => ({ ...filesToSend(work, attempt), secrets: result.secrets.get(work) ?? {} }),
   };
 };

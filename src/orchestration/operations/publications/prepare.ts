@@ -45,6 +45,7 @@ export interface PublicationSettings {
 export interface PreparedPublication {
   readonly publication: Publication;
   readonly proof: PlanProof;
+  readonly warnings: readonly string[];
 }
 
 export interface Cluster {
@@ -176,8 +177,8 @@ export const preparePublication = async (
     (sources) => prover.prove(sources),
   );
   if (!result.ok) throw new InvalidPlanError(result.problems.map(planProblemText));
-  for (const warning of result.warnings)
-    context.notify({ kind: 'plan_warning', text: planProblemText(warning) });
+  const warnings = result.warnings.map(planProblemText);
+  for (const text of warnings) context.notify({ kind: 'plan_warning', text });
   // `controls` are the approval steps with a rule about who must approve.
   await checkApprovers(context, name, result.controls);
   const commit = overrides.commit ?? readCommit(context, opened);
@@ -189,5 +190,5 @@ export const preparePublication = async (
   };
   // Encode it only to throw if it is too large. When a directory is published, that must happen before any of its plans is stored.
   writePublication(publication);
-  return { publication, proof: result.proof };
+  return { publication, proof: result.proof, warnings };
 };

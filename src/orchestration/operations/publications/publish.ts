@@ -50,6 +50,8 @@ export interface PublishOutcome {
   readonly differences: readonly Difference[];
   /** What a requester can do. Absent for a plan that is withdrawn. */
   readonly proof?: PlanProof;
+  /** What the plan's author probably did not mean, each with its file and line. Absent if there is nothing. */
+  readonly warnings?: readonly string[];
   readonly signature?: ShownSignature;
 }
 
@@ -165,7 +167,7 @@ const publishOne = async (
   { force, dryRun }: PublishRequest,
 ): Promise<PublishOutcome> => {
   const { client, timeoutMs } = context;
-  const { publication, proof, signed } = ready;
+  const { publication, proof, warnings, signed } = ready;
   const { plan } = publication;
   const before = await client.get(publicationKey(plan), { timeoutMs });
   const changes = differencesFrom(before, publication, await ownPrincipal(context));
@@ -193,6 +195,7 @@ const publishOne = async (
     change,
     differences: changes,
     proof,
+    ...(warnings.length > 0 && { warnings }),
     ...(signature !== undefined && { signature: shownSignature(signature) }),
     ...(version !== undefined && { version }),
   });

@@ -35,6 +35,8 @@ export interface StartedRun extends RunAddress {
   readonly title: string;
   /** One message for each target without a relay, saying when its own schedule next runs Puppet. The run has to wait for that. */
   readonly delays: readonly string[];
+  /** The compiler's warnings, if the run was started from a plan file. */
+  readonly warnings?: readonly string[];
   /** Present if the run has attached steps. This process must then stay connected until the run finishes. */
   readonly served?: ServedRun;
 }
@@ -166,7 +168,11 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   const approvalProblem = bypassProblem({ plan: prepared.plan, skip });
   if (approvalProblem !== undefined) throw new OrchestrationError('approval_required', approvalProblem);
   const plan = await withPayloads(context, prepared);
-  return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs, isLocal: true });
+  const { known, warnings } = prepared;
+  return {
+    ...(await launchRun(context, { plan, noop, skip }, { known, windowMs, isLocal: true })),
+    warnings,
+  };
 };
 
 export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart' | 'end'> {

@@ -93,7 +93,7 @@ export type Admission =
 const now: Admission = { kind: 'now' };
 
 /** How many targets may run at once. Any beyond the turn's limit would only queue for the turn. */
-export const concurrencyOf = ({ concurrency = Infinity, turn }: Step): number =>
+export const concurrencyOf = ({ concurrency = Infinity, turn }: Pick<Step, 'concurrency' | 'turn'>): number =>
   Math.min(concurrency, turn?.atMost ?? Infinity);
 
 /**

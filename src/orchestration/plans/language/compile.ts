@@ -13,6 +13,7 @@ import { defaultPlanTimeoutMs, PlanReader } from './plan-reader.ts';
 import type { PlanSources, ReaderHooks } from './plan-reader.ts';
 import { planProblemText } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
+import { nodesOfSelector, warnOfRollouts } from './warnings/rollouts.ts';
 
 export interface PlanContext {
   /** Strings are parsed according to the parameters' types, so command-line values need no conversion. */
@@ -54,6 +55,8 @@ export const compilePlan = (
   const { wanted } = reader;
   if (rootPlan === undefined || errors.length > 0 || wanted.length > 0)
     return { ok: false, problems: unique(errors), wanted };
+  const isOffline = nodes === nodesWithoutCluster;
+  warnOfRollouts(items, rootPlan.lockstep, isOffline ? nodesOfSelector : hooks?.nodesOf);
   // There are no errors, so all problems are warnings.
   const warnings = unique(reader.problems);
   const { secrets } = reader;

@@ -4,10 +4,10 @@
  * An `Item` is one entry in a list of steps. `Needs` map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
  */
 import type { Needs } from '../engine/needs.ts';
+import { concurrencyOf } from '../engine/rules.ts';
 import type { Step } from '../plan.ts';
 import { isSkipped, prerequisitesOf, sortedByDependencies } from './outline.ts';
 import type { Item } from './outline.ts';
-import type { StepDraft } from './step.ts';
 
 interface Pace {
   /** The plan's own `lockstep`, or else that of the plan that includes it. */
@@ -21,6 +21,7 @@ export const withLockstep = (items: readonly Item[], lockstep: boolean | undefin
   withPace(items, { isLockstep: lockstep === true, startsInLockstep: false });
 
 const withPace = (items: readonly Item[], { isLockstep, startsInLockstep }: Pace): readonly Item[] => {
+  const failures = failuresByItem(items);
   const paced: Item[] = [];
   for (const item of items.toSorted((a, b) => a.index - b.index)) {
     const waitsForAll = isLockstep || (startsInLockstep && isFirst(item, items));
@@ -28,7 +29,7 @@ const withPace = (items: readonly Item[], { isLockstep, startsInLockstep }: Pace
     paced.push({
       ...item,
       ...(content !== undefined && { content }),
-      ...(isLockstep && { lockstep: { failures: failuresTestedBy(item, paced) } }),
+      ...(isLockstep && { lockstep: { failures: [...(failures.get(item.name) ?? [])] } }),
     });
   }
   // In lockstep, a step with a condition has more dependencies than when the items were sorted.
@@ -50,7 +51,8 @@ const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] =
   if (content?.kind !== 'step' || content.draft.targets.length === 0) return content;
   const { draft } = content;
   const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;
-  const stopsAtFirstFailure = pace.isLockstep && isLimited(draft) && draft.maxFailures === undefined;
+  const stopsAtFirstFailure =
+    pace.isLockstep && concurrencyOf(draft) < Infinity && draft.maxFailures === undefined;
   return {
     ...content,
     draft: {
@@ -61,20 +63,22 @@ const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] =
   };
 };
 
-const isLimited = ({ concurrency, turn }: StepDraft): boolean =>
-  concurrency !== undefined || turn !== undefined;
-
-/** The items whose failure the item is for. Empty if it belongs to the plan's normal course. `above` have been through `withPace`. */
-const failuresTestedBy = ({ when }: Item, above: readonly Item[]): readonly string[] =>
-  when.flatMap(({ step, is }) => {
-    const tested = above.find(({ name }) => name === step);
-    // `undo.ok` can only be true after the failure that `undo` is for.
-    const inherited = tested?.lockstep?.failures ?? [];
-    if (is === 'failed') return [step, ...inherited];
-    if (is !== 'skipped') return inherited;
-    // A step with a condition is also skipped if nothing has failed, and the item is then its alternative.
-    return tested?.when.length === 0 ? [step] : [];
-  });
+/** By name: the items whose failure each item is for. The set is empty for an item in the plan's normal course. */
+export const failuresByItem = (items: readonly Item[]): ReadonlyMap<string, ReadonlySet<string>> => {
+  const failures = new Map<string, ReadonlySet<string>>();
+  const unconditional = new Set(items.filter(({ when }) => when.length === 0).map(({ name }) => name));
+  for (const { name, when } of items) {
+    const tested = when.flatMap(({ step, is }) => {
+      // A step with a condition is also skipped if nothing has failed, and the item is then its alternative.
+      if (is === 'skipped') return unconditional.has(step) ? [step] : [];
+      // `undo.ok` can only be true after the failure that `undo` is for.
+      const inherited = [...(failures.get(step) ?? [])];
+      return is === 'failed' ? [step, ...inherited] : inherited;
+    });
+    failures.set(name, new Set(tested));
+  }
+  return failures;
+};
 
 /**
  * The needs of a step for a failure: the steps above must merely have ended. But a refusal also counts as a failure of the steps below the

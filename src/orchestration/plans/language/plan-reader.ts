@@ -45,6 +45,8 @@ export interface PlanSources {
 export interface ReaderHooks {
   /** Replaces the selection of nodes. */
   readonly select?: (selectors: readonly string[]) => SelectedNodes;
+  /** The real nodes behind a target that `select` has returned, for warnings. */
+  readonly nodesOf?: (target: string) => readonly string[];
   /** Whether the value of a parameter stands for one that is not known yet. Its type is not checked. */
   readonly isUnknown?: (value: unknown) => boolean;
   /** Gets each step with its parameters filled in, and returns what is read instead. */

@@ -152,6 +152,7 @@ class Variant {
         checkWork(yaml, parsedStep, this.findings);
       },
       select: (selectors) => this.#assignDummyTarget(selectors),
+      nodesOf: (target) => this.#selectionByDummyTarget.get(target)?.nodes ?? [],
     };
     return compilePlan({ ...sources, task }, this.#planToProve.name, { parameters, nodes: [], hooks });
   }

@@ -1,0 +1,55 @@
+/**
+ * Warns where a plan probably does not do what its author expects of a rollout. The warnings are reported at the steps' places in their
+ * files. A safe plan must get none, because people stop reading false alarms.
+ *
+ * An `Item` is one entry in a list of steps: a step or a sub-plan.
+ */
+import { flatten } from '../flatten.ts';
+import type { Item } from '../outline.ts';
+import { warnOfDroppedDependencies } from './conditions.ts';
+import { warnOfLimitedSequences } from './limited-steps.ts';
+import { warnOfPace, type WrittenStep } from './pace.ts';
+
+/** The nodes that a target stands for, if a plan is compiled without its real nodes. */
+type NodesOfTarget = (target: string) => readonly string[];
+
+/** Without a cluster, a selector such as `web*` is a step's target. It is assumed to match several nodes. */
+export const nodesOfSelector: NodesOfTarget = (target) =>
+  /^[\w.-]+$/.test(target) ? [target] : [1, 2, 3].map((number) => `${target} ${number}`);
+
+const withNodes = (items: readonly Item[], nodesOf: NodesOfTarget): readonly Item[] =>
+  items.map((item) => {
+    const { content } = item;
+    if (content?.kind === 'plan') {
+      const group = { ...content.group, items: withNodes(content.group.items, nodesOf) };
+      return { ...item, content: { ...content, group } };
+    }
+    if (content?.kind !== 'step') return item;
+    const draft = { ...content.draft, targets: content.draft.targets.flatMap(nodesOf) };
+    return { ...item, content: { ...content, draft } };
+  });
+
+/** `rootItems` have been through `withLockstep`, and `rootLockstep` is the keyword of their plan. */
+export const warnOfRollouts = (
+  rootItems: readonly Item[],
+  rootLockstep: boolean | undefined,
+  nodesOf: NodesOfTarget | undefined,
+): void => {
+  const places = new Map<string, Omit<WrittenStep, 'step'>>();
+  const visit = (items: readonly Item[], lockstep: boolean | undefined, prefix: string): void => {
+    if (lockstep === undefined) warnOfDroppedDependencies(items);
+    if (lockstep !== false) warnOfLimitedSequences(items);
+    for (const { name, part, content } of items)
+      if (content?.kind === 'plan')
+        visit(content.group.items, content.group.lockstep ?? lockstep, `${prefix}${name}.`);
+      else places.set(prefix + name, { part, lockstep });
+  };
+  const items = nodesOf === undefined ? rootItems : withNodes(rootItems, nodesOf);
+  visit(items, rootLockstep, '');
+  // Which needs the compiler omits depends on the steps' nodes.
+  const written = flatten(items).flatMap((step) => {
+    const place = places.get(step.name);
+    return place === undefined ? [] : { step, ...place };
+  });
+  warnOfPace(written);
+};
