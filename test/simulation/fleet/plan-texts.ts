@@ -163,7 +163,7 @@ export const drawCompiledPlan = (random: Random, nodes: readonly KnownNode[], is
   const drawing = { random, nodes: nodes.map(({ name }) => name), isEndless };
   return compiled(
     {
-      [planName]: { steps: drawSteps(drawing, random.whole(1, 3), true) },
+      [planName]: { steps: drawSteps(drawing, random.whole(1, 3), true), lockstep: random.chance(0.3) },
       [subPlanName]: { steps: drawSteps(drawing, random.whole(1, 2), false) },
     },
     nodes,

@@ -16,13 +16,14 @@ interface Action extends Common {
   readonly kind: 'action';
   readonly targets: readonly string[];
   readonly maxFailures?: number;
-  readonly waitForAll: boolean;
+  readonly waitForAll: boolean | undefined;
   readonly repeatOnResume: boolean;
 }
 
 interface SubPlan extends Common {
   readonly kind: 'plan';
   readonly items: readonly Item[];
+  readonly lockstep: boolean | undefined;
 }
 
 /** Its command is an optional parameter without a value. */
@@ -75,6 +76,10 @@ interface Evaluated {
   readonly canFail: boolean;
   readonly hasFailed: boolean;
   readonly gate: Gate;
+  /** The actions whose failure stops a step that requires the item. */
+  readonly stoppedBy: readonly Action[];
+  /** Those whose refusal is not caught. */
+  readonly approvals: readonly Evaluated[];
 }
 
 interface Scope {
@@ -82,7 +87,28 @@ interface Scope {
   readonly gate: Gate;
   readonly takesPart: Answer;
   readonly isRepair: boolean;
+  readonly stoppedBy: readonly Action[];
+  readonly isLockstep: boolean;
+  /** The default of `wait_for_all`. In a plan that is not in lockstep itself, it is only for the first steps. */
+  readonly waitsForAll: boolean;
 }
+
+export const isEmpty = (item: Item): boolean =>
+  item.kind === 'empty' || (item.kind === 'plan' && item.items.every(isEmpty));
+
+/** The items whose failure a step is for, in a lockstep plan. */
+const failuresFor = ({ when }: Item, named: (name: string) => Item): readonly Item[] =>
+  when.flatMap(({ step, is }) => {
+    const tested = named(step);
+    if (is === 'skipped') return tested.when.length === 0 ? [tested] : [];
+    return [...(is === 'failed' ? [tested] : []), ...failuresFor(tested, named)];
+  });
+
+/** Whether a step for the failure of `tested` needs the approval. */
+const guardsRepair = (approval: Evaluated, tested: readonly Action[]): boolean => {
+  const work = tested.filter(({ targets }) => targets.length > 0);
+  return !(work.length > 0 ? work : tested).some((action) => approval.stoppedBy.includes(action));
+};
 
 const isBad = (end: StepStatus['end']): boolean => end === 'failed' || end === 'skipped';
 
@@ -112,7 +138,15 @@ export const interpret = (
   const steps = new Map<string, StepStatus>();
   const due: string[] = [];
 
-  const runAction = (action: Action, { prefix, gate, takesPart, isRepair }: Scope): Evaluated => {
+  const runAction = (action: Action, scope: Scope): Evaluated => {
+    const own = { ...progressOf(action, scope), stoppedBy: [...scope.stoppedBy, action], approvals: [] };
+    return action.targets.length === 0 ? { ...own, approvals: [own] } : own;
+  };
+
+  const progressOf = (
+    action: Action,
+    { prefix, gate, takesPart, isRepair, waitsForAll }: Scope,
+  ): Omit<Evaluated, 'stoppedBy' | 'approvals'> => {
     const name = prefix + action.name;
     const nodes = new Map<string, End | undefined>();
     if (takesPart === false || history.skip.includes(name)) {
@@ -127,7 +161,8 @@ export const interpret = (
     const waiting: string[] = [];
     for (const node of action.targets.length > 0 ? action.targets : ['']) {
       const task = history.done.has(`${name}@${node}`) ? 'unchanged' : history.tasks.get(`${name}@${node}`);
-      const may = takesPart && gate(action.waitForAll || node === '' ? undefined : node, false);
+      const may =
+        takesPart && gate((action.waitForAll ?? waitsForAll) || node === '' ? undefined : node, false);
       if (task !== undefined) nodes.set(node, task === 'running' ? undefined : task);
       else nodes.set(node, may === false ? 'skipped' : undefined);
       if (task === undefined && may !== false) (may === true ? ready : waiting).push(node);
@@ -162,13 +197,40 @@ export const interpret = (
       const { gate, steps: own } = run(item);
       return item.catchErrors && own.length > 0 ? (node) => gate(node, true) : gate;
     };
+    const stoppersOf = (item: Item): readonly Action[] =>
+      item.catchErrors && !isEmpty(item) ? [] : run(item).stoppedBy;
+    const requirementsOf = (item: Item): { gates: readonly Gate[]; stoppedBy: readonly Action[] } => {
+      const above = item.when.length > 0 && !scope.isLockstep ? [] : items.slice(0, items.indexOf(item));
+      const required = item.require?.map(named) ?? above;
+      const failures = scope.isLockstep && item.require === undefined ? failuresFor(item, named) : [];
+      if (failures.length === 0)
+        return { gates: required.map(gateAfter), stoppedBy: required.flatMap(stoppersOf) };
+      const tested = failures.flatMap((each) => run(each).steps.map(({ action }) => action));
+      const guards = above
+        .flatMap((each) => (each.catchErrors ? [] : run(each).approvals))
+        .filter((approval) => guardsRepair(approval, tested));
+      const ends = above.map(
+        (each): Gate =>
+          (node) =>
+            run(each).gate(node, true),
+      );
+      return {
+        gates: [...ends, ...guards.map(({ gate }) => gate)],
+        stoppedBy: guards.flatMap(({ stoppedBy }) => stoppedBy),
+      };
+    };
     const run = (item: Item): Evaluated => {
       const known = evaluated.get(item.name);
       if (known !== undefined) return known;
-      const above = item.when.length > 0 ? [] : items.slice(0, items.indexOf(item));
-      const required = (item.require?.map(named) ?? above).map(gateAfter);
+      const { gates: required, stoppedBy } = requirementsOf(item);
+      const isFirst =
+        item.when.length === 0 &&
+        (item.require?.map(named) ?? items.slice(0, items.indexOf(item))).every(isEmpty);
       const inner: Scope = {
         prefix: scope.prefix,
+        stoppedBy: [...new Set([...scope.stoppedBy, ...stoppedBy])],
+        isLockstep: (item.kind === 'plan' ? item.lockstep : undefined) ?? scope.isLockstep,
+        waitsForAll: scope.isLockstep || (scope.waitsForAll && isFirst),
         gate: allOf([scope.gate, ...required]),
         takesPart: all([scope.takesPart, ...item.when.map(({ step, is }) => holds(run(named(step)), is))]),
         isRepair: scope.isRepair || item.when.some(({ is }) => is === 'failed' || is === 'skipped'),
@@ -187,7 +249,11 @@ export const interpret = (
             (node) =>
               run(named(step)).gate(node, true),
         );
-        own = { ...own, gate: allOf([own.gate, ...required, ...(own.steps.length === 0 ? asked : [])]) };
+        own = {
+          ...own,
+          gate: allOf([own.gate, ...required, ...(own.steps.length === 0 ? asked : [])]),
+          stoppedBy: [...own.stoppedBy, ...stoppedBy],
+        };
       }
       evaluated.set(item.name, own);
       return own;
@@ -198,10 +264,20 @@ export const interpret = (
       canFail: uncaught.some(({ canFail }) => canFail),
       hasFailed: uncaught.some(({ hasFailed }) => hasFailed),
       gate: allOf(items.map(gateAfter)),
+      stoppedBy: items.flatMap(stoppersOf),
+      approvals: uncaught.flatMap(({ approvals }) => approvals),
     };
   };
 
-  const top = runPlan(plan, { prefix: '', gate: () => true, takesPart: true, isRepair: false });
+  const top = runPlan(plan, {
+    prefix: '',
+    gate: () => true,
+    takesPart: true,
+    isRepair: false,
+    stoppedBy: [],
+    isLockstep: false,
+    waitsForAll: false,
+  });
   const isOver = top.steps.every(({ end }) => end !== undefined);
   return { steps, due, outcome: isOver ? (top.hasFailed ? 'failed' : 'ok') : undefined };
 };

@@ -1,13 +1,10 @@
 /** Random trees of plans, and the YAML files for them. */
 import * as fc from 'fast-check';
-import type { Item, Status } from './nested-interpreter.ts';
+import { isEmpty, type Item, type Status } from './nested-interpreter.ts';
 
 export const nodeNames = ['a', 'b', 'c'];
 
 const rarely = (oneIn: number): fc.Arbitrary<boolean> => fc.nat(oneIn - 1).map((n) => n === oneIn - 1);
-
-const isEmpty = (item: Item): boolean =>
-  item.kind === 'empty' || (item.kind === 'plan' && item.items.every(isEmpty));
 
 const action = fc
   .record({
@@ -16,20 +13,22 @@ const action = fc
       { weight: 1, arbitrary: fc.constant([]) },
     ),
     maxFailures: fc.constantFrom(undefined, undefined, undefined, 0, 1),
-    waitForAll: rarely(6),
+    waitForAll: fc.constantFrom(undefined, undefined, undefined, undefined, true, false),
     repeatOnResume: rarely(8),
   })
   .map(({ targets, maxFailures, ...flags }) => ({
     kind: 'action' as const,
     targets,
-    ...(targets.length > 0 ? flags : { waitForAll: false, repeatOnResume: false }),
+    ...(targets.length > 0 ? flags : { waitForAll: undefined, repeatOnResume: false }),
     ...(targets.length > 0 && maxFailures !== undefined && { maxFailures }),
   }));
 
 /** References are numbers until all items are known, so that a counterexample shrinks well. */
 const nestedPlans = (depth: number): fc.Arbitrary<readonly Item[]> => {
-  const subPlan = (): fc.Arbitrary<{ kind: 'plan'; items: readonly Item[] }> =>
-    nestedPlans(depth - 1).map((items) => ({ kind: 'plan', items }));
+  const subPlan = (): fc.Arbitrary<{ kind: 'plan'; items: readonly Item[]; lockstep: boolean | undefined }> =>
+    fc
+      .tuple(nestedPlans(depth - 1), fc.constantFrom(undefined, undefined, true, true, false))
+      .map(([items, lockstep]) => ({ kind: 'plan', items, lockstep }));
   const draft = fc.record({
     content: fc.oneof(
       { weight: 6, arbitrary: action },
@@ -78,13 +77,13 @@ const keywordsOf = (item: Item, plan: string): Record<string, unknown> => {
     command: 'work',
     targets: item.targets,
     max_failures: item.maxFailures,
-    wait_for_all: item.waitForAll || undefined,
+    wait_for_all: item.waitForAll,
     repeat_on_resume: item.repeatOnResume || undefined,
   };
 };
 
 /** By plan name. JSON is YAML, too. */
-export const filesOf = (items: readonly Item[], plan: string): Record<string, string> => {
+export const filesOf = (items: readonly Item[], plan: string, lockstep?: boolean): Record<string, string> => {
   const steps = items.map((item) => ({
     name: item.name,
     ...keywordsOf(item, plan),
@@ -93,8 +92,10 @@ export const filesOf = (items: readonly Item[], plan: string): Record<string, st
     catch_errors: item.catchErrors || undefined,
   }));
   const lines = steps.map((step) => `  - ${JSON.stringify(step)}\n`).join('');
-  const files = { [plan]: `parameters: { hook: { type: "Optional[String]" } }\nsteps:\n${lines}` };
+  const header = lockstep === undefined ? '' : `lockstep: ${lockstep}\n`;
+  const files = { [plan]: `${header}parameters: { hook: { type: "Optional[String]" } }\nsteps:\n${lines}` };
   for (const item of items)
-    if (item.kind === 'plan') Object.assign(files, filesOf(item.items, `${plan}_${item.name}`));
+    if (item.kind === 'plan')
+      Object.assign(files, filesOf(item.items, `${plan}_${item.name}`, item.lockstep));
   return files;
 };
