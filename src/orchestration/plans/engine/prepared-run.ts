@@ -123,7 +123,8 @@ const restoredNeeds = (
     if (doneCount > 0) bypassableSteps = new Set(unfinishedSteps);
     // An approval has no targets that could be done, so it counts as unfinished.
     const isFinished = doneCount > 0 && doneCount >= step.targets.length;
-    if (!isFinished) unfinishedSteps.push(step.name);
+    // The condition of a finished step is evaluated again, and later steps wait for that.
+    if (!isFinished || step.when.length > 0) unfinishedSteps.push(step.name);
     earlierSteps.set(step.name, step);
   }
   return needsByStep;

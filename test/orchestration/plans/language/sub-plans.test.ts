@@ -283,6 +283,13 @@ describe('a plan', () => {
     expect(trace(resumed, 'one@a changed')).toEqual(['one@a', 'three@b']);
   });
 
+  test('does not pass such a step either when the next one is done, too', () => {
+    const main = [step('one', 'a'), step('two', 'b', 'when: one.ok'), step('three', 'c', 'require: two')];
+    const run = runOf(filesWith({ main: [...main, step('four', 'b', 'require: [two, three]')] }));
+    const resumed = { ...run, resumes: { run: 'r0', done: { two: ['b'], three: ['c'] } } };
+    expect(trace(resumed, 'one@a changed')).toEqual(['one@a', 'four@b']);
+  });
+
   test('does not forget the failure of a node after a step with wait_for_all', () => {
     const main = [
       step('one', 'a, b', 'max_failures: 1'),
