@@ -1,4 +1,5 @@
 /** The columns of the tables: this build, and the stores that are installed beside it. */
+import { resolve } from 'node:path';
 import { h2loadVersion } from './load/h2load.ts';
 import { bareParts } from './systems/bare-parts.ts';
 import { consul } from './systems/consul.ts';
@@ -29,6 +30,8 @@ export interface Wanted {
   readonly node?: string | undefined;
   /** Another number of gateway threads than the default, in a column of its own. */
   readonly workers?: number | undefined;
+  /** The directory of another build, whose servers get a column of their own. */
+  readonly build?: string | undefined;
   readonly parts: boolean;
   /** `etcd`: only etcd with TLS, which the goals are relative to. */
   readonly others: 'all' | 'etcd' | 'none';
@@ -43,6 +46,8 @@ export interface Columns {
   /** The names of the columns that are not other stores. */
   readonly beside: readonly string[];
 }
+
+const otherBuildName = 'other build';
 
 const column = <Running extends { stop(): Promise<void> }>(
   system: Pick<System, 'name' | 'version'> & { start(): Promise<Running> },
@@ -75,8 +80,8 @@ const column = <Running extends { stop(): Promise<void> }>(
   };
 };
 
-/** Throws if the other Node does not run this build. */
-export const columnsOf = ({ mainNode, node, workers, parts, others }: Wanted): Columns => {
+/** Throws if the other Node does not run this build, or the other build does not run. */
+export const columnsOf = ({ mainNode, node, workers, build, parts, others }: Wanted): Columns => {
   const columns: Column[] = [];
   const absent: string[] = [];
   const add = (name: string, found: Column | undefined): void => {
@@ -92,7 +97,7 @@ export const columnsOf = ({ mainNode, node, workers, parts, others }: Wanted): C
   );
   const other = node === undefined ? undefined : futurestoreOn({ node, workers: 'auto' });
   if (other !== undefined) {
-    if (other.version() === undefined) throw new Error(`${node} does not run this build`);
+    if (other.version() === undefined) throw new Error(`--node: ${node} does not run this build`);
     add(
       other.name,
       column(other, (workload) => workload.futurestore),
@@ -105,6 +110,16 @@ export const columnsOf = ({ mainNode, node, workers, parts, others }: Wanted): C
       threads.name,
       column(threads, (workload) => workload.futurestore),
     );
+  }
+  if (build !== undefined) {
+    const command = resolve(build, 'dist', 'cli', 'futurestore.js');
+    const found = column(
+      futurestoreOn({ node: mainNode, workers: 'auto', command }, otherBuildName),
+      (workload) => workload.futurestore,
+    );
+    if (found === undefined)
+      throw new Error(`--build: ${command} does not run. Run npm install and npm run build in ${build}`);
+    columns.push(found);
   }
   if (parts) {
     add(
@@ -132,6 +147,11 @@ export const columnsOf = ({ mainNode, node, workers, parts, others }: Wanted): C
       column(consul, (workload) => workload.consul),
     );
   }
-  const beside = [other?.name ?? [], threads?.name ?? [], parts ? bareParts.name : []].flat();
+  const beside = [
+    other?.name ?? [],
+    threads?.name ?? [],
+    build === undefined ? [] : otherBuildName,
+    parts ? bareParts.name : [],
+  ].flat();
   return { columns, absent: [...new Set(absent)], onOtherNode: other?.name, beside };
 };

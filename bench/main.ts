@@ -15,6 +15,7 @@ import { columnsOf, type Column, type Columns, type Started } from './columns.ts
 import { describeMachine, machineText, writeAllToDisk } from './machine.ts';
 import { figureRows, goalRows, jsonOf, resultsOf, type FigureResult, type SystemRounds } from './report.ts';
 import { roundsOf, warmUpOf } from './rounds.ts';
+import { p99SamplesMin } from './statistics.ts';
 import { summaryRows, summaryWorkloads } from './summary.ts';
 import { bundledNode } from './systems/bundled-node.ts';
 import { sharedPortName } from './systems/etcd.ts';
@@ -31,6 +32,7 @@ interface Options {
   readonly agents?: string;
   readonly node?: string;
   readonly workers?: string;
+  readonly build?: string;
   readonly parts?: boolean;
   readonly json?: string;
   readonly markdown?: string;
@@ -41,10 +43,14 @@ const program = new Command('npm run bench --')
   .argument('[NAME...]', `of ${workloads.map(({ name }) => name).join(', ')}; none: all`)
   .addHelpText('after', '\nnpm run bench -- --list describes these workloads and all other benchmarks.')
   .option('--goals', "compare with the project's goals; without names, run only what their table needs")
-  .option('--quick', "one short round; without names, only the README's table, in a few minutes")
+  .option(
+    '--quick',
+    "one short round; without names, only the README's table, in a few minutes. Its p99 needs --rounds 3",
+  )
   .option('--alone', 'measure only this build, not the other stores')
   .option('--node <file>', 'also measure this build with its servers on another Node (path of the program)')
   .option('--workers <n>', 'also measure this build with this number of gateway threads, such as 0')
+  .option('--build <directory>', "also measure the servers of another built copy, under this build's load")
   .option('--parts', 'also measure what sockets, TLS, codec and disks need for a write by themselves')
   .option('--rounds <n>', 'rounds of each workload (default 3, or 1 if a round takes minutes)')
   .option('--agents <n>', 'agents in connect-storm, scoped (default 5000) and returning')
@@ -81,9 +87,16 @@ const mainNode = await bundledNode().catch((error: unknown) => {
 const wantedColumns = (): Columns => {
   const others = options.alone ? 'none' : showsGoals || isSummaryOnly ? 'etcd' : 'all';
   try {
-    return columnsOf({ mainNode, node: options.node, workers, parts: options.parts ?? false, others });
+    return columnsOf({
+      mainNode,
+      node: options.node,
+      workers,
+      build: options.build,
+      parts: options.parts ?? false,
+      others,
+    });
   } catch (error) {
-    return program.error(`--node: ${error instanceof Error ? error.message : String(error)}`);
+    return program.error(error instanceof Error ? error.message : String(error));
   }
 };
 const { columns, absent, onOtherNode, beside } = wantedColumns();
@@ -106,14 +119,14 @@ const runOnSystems = async (workload: SystemsWorkload): Promise<SystemRounds[]> 
     for (const [part, load] of warmUpOf(workload.warm, quick).entries()) {
       for (const { column, system } of started) {
         console.log(`  ${column.name}: warm-up ${part + 1}`);
-        await system.round({ quick, round: rounds + part, ...load });
+        await system.round({ quick, rounds, round: rounds + part, ...load });
       }
     }
     for (let round = 0; round < rounds; round += 1) {
       for (const one of started) {
         console.log(`  ${one.column.name}: round ${round + 1} of ${rounds}`);
         writeAllToDisk();
-        one.rounds.push(await one.system.round({ quick, round, agents }));
+        one.rounds.push(await one.system.round({ quick, rounds, round, agents }));
       }
     }
   } finally {
@@ -123,7 +136,7 @@ const runOnSystems = async (workload: SystemsWorkload): Promise<SystemRounds[]> 
 };
 
 const runLocally = (workload: LocalWorkload): SystemRounds[] => {
-  const own = { system: futurestoreName, rounds: [workload.local({ quick, round: 0 })] };
+  const own = { system: futurestoreName, rounds: [workload.local({ quick, rounds: 1, round: 0 })] };
   if (onOtherNode === undefined || options.node === undefined) return [own];
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-bench-'));
   const file = join(directory, 'results.json');
@@ -176,6 +189,10 @@ for (const [index, workload] of wanted.entries()) {
 const machineAtEnd = describeMachine();
 console.log(`\nAt the start: ${machineText(machine)}`);
 console.log(`At the end: ${machineText(machineAtEnd)}`);
+if (all.some(({ figure }) => figure.endsWith('p99')))
+  console.log(
+    `A p99 is omitted unless its rounds have ${p99SamplesMin.toLocaleString('en-US')} samples in all.`,
+  );
 if (showsGoals) {
   const missed = all.filter(({ kept, headline }) => kept === false && headline === undefined);
   console.log(

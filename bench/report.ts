@@ -1,6 +1,6 @@
 /** The results of a run: medians, ratios and verdicts, as a table and as JSON. */
 import type { Machine } from './machine.ts';
-import { median, spread } from './statistics.ts';
+import { median, p99, spread } from './statistics.ts';
 import type { FigureDescription, Measured, Workload } from './workload.ts';
 
 export interface SystemRounds {
@@ -19,6 +19,8 @@ interface FigureValue {
   readonly spread?: number;
   /** Set if the value is of the worst round, and not the median. */
   readonly isWorst?: true;
+  /** Set if the value is a p99: the number of samples in all rounds. */
+  readonly samples?: number;
 }
 
 export interface FigureResult {
@@ -26,11 +28,11 @@ export interface FigureResult {
   readonly figure: string;
   readonly unit: string;
   readonly better: FigureDescription['better'];
-  /** By system: the median of the rounds and their spread, or the worst round. */
+  /** By system: the median of the rounds and their spread, the worst round, or the p99 of all rounds' samples if there are enough. */
   readonly values: Readonly<Record<string, FigureValue>>;
   /** Futurestore's value divided by etcd's. */
   readonly ratio?: number;
-  /** The values of columns that are not other stores (another Node, the bare parts), divided by Futurestore's. */
+  /** The values of columns that are not other stores (another Node or build, the bare parts), divided by Futurestore's. */
   readonly beside: readonly { readonly name: string; readonly ratio: number }[];
   readonly ratioGoal?: number;
   readonly limit?: number;
@@ -49,8 +51,12 @@ export const resultsOf = (
   workload.figures.map((figure) => {
     const values: Record<string, FigureValue> = {};
     for (const { system, rounds } of systems) {
-      const numbers = rounds.map((round) => round[figure.name]).filter((one) => one !== undefined);
-      if (numbers.length > 0) values[system] = valueOf(figure, numbers);
+      const measured = rounds.map((round) => round[figure.name]).filter((one) => one !== undefined);
+      if (measured.length === 0) continue;
+      const value = measured.every((one) => typeof one === 'number')
+        ? valueOf(figure, measured)
+        : pooledP99(measured.flat());
+      if (value !== undefined) values[system] = value;
     }
     const own = values[ours]?.value;
     const other = values[theirs]?.value;
@@ -75,6 +81,12 @@ const valueOf = ({ better, everyRound }: FigureDescription, rounds: readonly num
   everyRound === true
     ? { value: better === 'more' ? Math.min(...rounds) : Math.max(...rounds), isWorst: true }
     : { value: median(rounds), ...(rounds.length > 1 && { spread: spread(rounds) }) };
+
+/** The median of each round's p99 would rest on a few samples, and would hide a slow round. */
+const pooledP99 = (samples: readonly number[]): FigureValue | undefined => {
+  const value = p99(samples);
+  return value === undefined ? undefined : { value, samples: samples.length };
+};
 
 const ratiosBeside = (values: FigureResult['values'], names: readonly string[]): FigureResult['beside'] => {
   const own = values[ours]?.value ?? 0;
@@ -103,8 +115,9 @@ const shown = (value: number): string => {
   return value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 };
 
-const valueText = ({ value, spread: between, isWorst }: FigureValue): string => {
+const valueText = ({ value, spread: between, isWorst, samples }: FigureValue): string => {
   if (isWorst === true) return `${shown(value)} (worst)`;
+  if (samples !== undefined) return `${shown(value)} (of ${samples.toLocaleString('en-US')})`;
   return between === undefined ? shown(value) : `${shown(value)} ±${(between * 50).toFixed(0)}%`;
 };
 

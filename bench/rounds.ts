@@ -1,5 +1,6 @@
 /** How often a workload runs, and what warms up the servers before its first round. */
 import type { LoadShape } from './load/load.ts';
+import { p99SamplesMin } from './statistics.ts';
 import type { Conditions, SystemsWorkload, Workload } from './workload.ts';
 
 /** Many requests in flight soon get the code for requests compiled, but not the code that runs once in a server's turn. */
@@ -17,6 +18,12 @@ export const warmUpOf = (
   if (warm === 'round') return [quick ? { warming: manyAtOnce } : {}];
   return [{ warming: manyAtOnce }, { warming: quick ? { ...oneByOne, seconds: 10 } : oneByOne }];
 };
+
+/** How long each round has to last at this rate, so that all rounds together support a p99. A single quick round does not try. */
+export const secondsForP99 = (
+  perSecond: number,
+  { quick, rounds }: Pick<Conditions, 'quick' | 'rounds'>,
+): number => (quick && rounds === 1 ? 0 : Math.ceil(p99SamplesMin / perSecond / rounds));
 
 /** `asked` is the number that the command gives, if it gives one. */
 export const roundsOf = (

@@ -23,10 +23,11 @@ const rounded = (value: number): string =>
   value < 10 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
 
 const cellOf = (results: readonly (FigureResult | undefined)[], system: string): string => {
-  const values = results.map((result) => result?.values[system]?.value);
-  if (!values.every((value) => value !== undefined)) return 'not measured';
+  const values = results.flatMap((result) => result?.values[system]?.value ?? []);
+  if (values.length === 0) return 'not measured';
   const unit = results[0]?.unit ?? '';
-  return `${values.map(rounded).join(', ')}${unit.startsWith('/') ? '' : ' '}${unit}`;
+  const omitted = values.length < results.length ? ', no p99' : '';
+  return `${values.map(rounded).join(', ')}${unit.startsWith('/') ? '' : ' '}${unit}${omitted}`;
 };
 
 export const summaryRows = (results: readonly FigureResult[], systems: readonly string[]): string[][] =>

@@ -10,14 +10,16 @@ export interface Conditions {
   readonly quick: boolean;
   /** The number of agents, if the command gives it. */
   readonly agents?: number | undefined;
+  /** How many rounds are measured. */
+  readonly rounds: number;
   /** Counted from 0. Each round uses its own keys. */
   readonly round: number;
   /** Set before the measured rounds: the load of this part of the warm-up, instead of the workload's own. */
   readonly warming?: LoadShape;
 }
 
-/** The results of one round on one system: a number for each figure of the workload. */
-export type Measured = Readonly<Record<string, number>>;
+/** The results of one round on one system: a number for each figure of the workload, or all samples if the figure is a p99. */
+export type Measured = Readonly<Record<string, number | readonly number[]>>;
 
 export interface FigureDescription {
   readonly name: string;

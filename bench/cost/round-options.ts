@@ -30,5 +30,4 @@ export interface Round {
   readonly kernelUs: number;
   readonly perSecond: number;
   readonly p50Ms: number;
-  readonly p99Ms: number;
 }

@@ -175,7 +175,6 @@ const round: Round = {
   kernelUs: system / operations,
   perSecond,
   p50Ms: percentile(latenciesMs, 0.5),
-  p99Ms: percentile(latenciesMs, 0.99),
 };
 console.log(JSON.stringify(round));
 process.exit(0);

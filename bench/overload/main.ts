@@ -10,6 +10,7 @@ import { errorMessage } from '../../src/lib/values/index.ts';
 import { ProcessCluster, sleep } from '../../test/support/process-cluster.ts';
 import { failAfter, LibraryCrowd } from '../load/library-crowd.ts';
 import type { Work } from '../load/library-fleet.ts';
+import { p99Text, percentile } from '../statistics.ts';
 import { highestTerm } from '../systems/futurestore.ts';
 import { giveScopes } from '../systems/scopes.ts';
 import { enforceMemoryLimit, memoryLimitPrefix } from './memory-limit.ts';
@@ -77,13 +78,13 @@ const failuresOf = (works: readonly Work[]): readonly string[] =>
   works.flatMap(({ failures }) => Object.entries(failures).map(([code, times]) => `${code} ${times} times`));
 
 const checkOrdinaryWork = (works: readonly Work[]): void => {
-  const sortedMs = works.flatMap(({ latenciesMs }) => latenciesMs).sort((a, b) => a - b);
-  const at = (share: number): number => Math.round(sortedMs[Math.ceil(share * sortedMs.length) - 1] ?? NaN);
+  const tookMs = works.flatMap(({ latenciesMs }) => latenciesMs);
+  const at = (share: number): number => Math.round(percentile(tookMs, share));
   const failures = failuresOf(works);
   check(failures.length === 0, `failures of ordinary agents: ${failures.join(', ') || 'none'}`);
   check(
     at(1) <= options.slowest,
-    `${sortedMs.length} writes with a read: median ${at(0.5)} ms, 99% ${at(0.99)} ms, slowest ${at(1)} ms`,
+    `${tookMs.length} writes with a read: median ${at(0.5)} ms, p99 ${p99Text(tookMs)}, slowest ${at(1)} ms`,
   );
 };
 

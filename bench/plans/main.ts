@@ -20,7 +20,7 @@ import {
   writePlanRun,
 } from '../../src/orchestration/plans/index.ts';
 import { processorSeconds } from '../machine.ts';
-import { percentile } from '../statistics.ts';
+import { p99Text, percentile } from '../statistics.ts';
 import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
 import { FinishedRuns } from './finished-runs.ts';
 import { measureOtherWrites } from './other-writes.ts';
@@ -99,7 +99,7 @@ const printOtherWrites = async (client: Client): Promise<void> => {
     ['meanwhile', meanwhileMs],
   ] as const) {
     print(`another write ${when}, median`, `${percentile(took, 0.5).toFixed(1)} ms`);
-    print('99th percentile', `${percentile(took, 0.99).toFixed(1)} ms`);
+    print('99th percentile', p99Text(took));
     print('at most', `${Math.max(...took).toFixed(0)} ms`, when === 'meanwhile' ? '50 ms' : '');
   }
 };

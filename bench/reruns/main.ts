@@ -21,7 +21,7 @@ const parts: Readonly<Record<string, () => Promise<void> | void>> = {
     console.log('A query and a collector for each node, with a played PuppetDB');
     for (const count of [1000, 5000, 10_000]) {
       const [delayMs, queries] = await noticingWithOwnQuestions(count);
-      print(`  ${count} nodes: catalog to answer, 99th percentile`, secondsText(delayMs));
+      print(`  ${count} nodes: catalog to answer, slowest`, secondsText(delayMs));
       print(`  ${count} nodes: PuppetDB queries per minute`, queries.toFixed(0));
     }
   },

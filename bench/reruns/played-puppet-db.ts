@@ -12,7 +12,6 @@ import {
   secret,
   type DraftQuestion,
 } from '../../test/orchestration/reruns/support/memory-puppet-db.ts';
-import { percentile } from '../statistics.ts';
 
 /** About what a real PuppetDB needs. */
 const queryMs = 40;
@@ -45,7 +44,7 @@ const queryOf = (node: number): DraftQuestion =>
 const collectorOf = (node: number): DraftQuestion =>
   draftQuestion('a collection', { type: 'Rule', filter: ['title', '==', `n${node}`] });
 
-/** Returns the 99th percentile, and the queries per minute. */
+/** Returns the longest delay, and the queries per minute. */
 export const noticingWithOwnQuestions = async (
   nodes: number,
 ): Promise<readonly [delayMs: number, queries: number]> => {
@@ -104,5 +103,5 @@ export const noticingWithOwnQuestions = async (
     ({ key, atMs }) =>
       (store.writes.find((write) => write.key === key && write.atMs >= atMs)?.atMs ?? Infinity) - atMs,
   );
-  return [percentile(delays, 0.99), queries];
+  return [Math.max(...delays), queries];
 };

@@ -16,7 +16,7 @@ import { parse, stringify } from 'yaml';
 import { issue, makeCa } from '../../test/support/certificates.ts';
 import { OrderNodes } from '../../test/support/order-nodes.ts';
 import { describeMachine, machineText, processorSeconds, residentBytes, writeAllToDisk } from '../machine.ts';
-import { median, percentile } from '../statistics.ts';
+import { median, p99, p99SamplesMin } from '../statistics.ts';
 import { clientOf, futurestore } from '../systems/futurestore.ts';
 import type { Upload } from './operator-worker.ts';
 import type { CopyEnd } from './tls-copy-worker.ts';
@@ -133,8 +133,8 @@ const plainCopy = async (source: string): Promise<{ readonly seconds: number; re
   return { seconds: await repeated(copy), used: processorSeconds(pids) - before };
 };
 
-/** 200 writes a second during the work, whether or not the earlier ones are answered. Returns their p99 in ms. */
-const otherWrites = async (work: () => Promise<unknown>): Promise<number> => {
+/** 200 writes a second during the work, whether or not the earlier ones are answered. Returns their latencies in ms. */
+const otherWrites = async (work: () => Promise<unknown>): Promise<number[]> => {
   const writes: Promise<number>[] = [];
   const writing = setInterval(() => {
     const startMs = performance.now();
@@ -142,7 +142,14 @@ const otherWrites = async (work: () => Promise<unknown>): Promise<number> => {
     writes.push(written.then(() => performance.now() - startMs));
   }, 5);
   await work().finally(() => clearInterval(writing));
-  return percentile(await Promise.all(writes), 0.99);
+  return await Promise.all(writes);
+};
+
+/** Repeats the work until there are enough other writes for a p99. */
+const otherWritesP99 = async (work: () => Promise<unknown>): Promise<number> => {
+  const tookMs: number[] = [];
+  while (tookMs.length < p99SamplesMin) tookMs.push(...(await otherWrites(work)));
+  return p99(tookMs) ?? NaN;
 };
 
 const toOneNode = async (): Promise<void> => {
@@ -180,8 +187,8 @@ const toOneNode = async (): Promise<void> => {
   print('  CPU time per MB: plain TLS, both ends', perMegabyte(plain.used));
   for (const [at, name] of ['the operator', 'all servers', 'the relay', "the order's process"].entries())
     print(`  CPU time per MB: ${name}`, perMegabyte((after[at] ?? 0) - (before[at] ?? 0)));
-  const quietMs = await otherWrites(() => sleep(5000));
-  const busyMs = await otherWrites(() => repeated(() => upload(source, ['one'])));
+  const quietMs = await otherWritesP99(() => sleep(5000));
+  const busyMs = await otherWritesP99(() => repeated(() => upload(source, ['one'])));
   print('  p99 of other writes without an upload', `${quietMs.toFixed(1)} ms`);
   print(
     '  p99 of other writes meanwhile',

@@ -5,7 +5,7 @@
 import process from 'node:process';
 import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
-import { command, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
+import { command as ownCommand, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { KeyValueEndpoint } from '../load/key-value-client.ts';
 import { versionOf } from './programs.ts';
 import type { RunningSystem, System } from './system.ts';
@@ -15,6 +15,8 @@ export interface ServerSetup {
   readonly node: string;
   /** The setting `gateway.workers`. A server on its own machine has `auto`; `init` writes 0 for servers that share one. */
   readonly workers: number | 'auto';
+  /** Another build's command, which sets up and runs the servers. The load always comes from this build. */
+  readonly command?: string;
 }
 
 export interface RunningFuturestore extends RunningSystem {
@@ -65,9 +67,15 @@ const idAt = (cluster: ProcessCluster, index: number): number => {
 };
 
 const started = async (setup: ServerSetup, servers = 3): Promise<RunningFuturestore> => {
-  const { node, workers } = setup;
-  const settings = { gateway: { workers } };
-  const cluster = await ProcessCluster.start({ servers, node, settings, env: serverMallocVariables });
+  const { node, workers, command = ownCommand } = setup;
+  const cluster = await ProcessCluster.start({
+    servers,
+    node,
+    command,
+    serverCommand: command,
+    settings: { gateway: { workers } },
+    env: serverMallocVariables,
+  });
   await cluster.someLeader();
   return runningFuturestore(cluster, setup);
 };
@@ -75,16 +83,19 @@ const started = async (setup: ServerSetup, servers = 3): Promise<RunningFuturest
 /** The name of the main column, which the goals apply to. */
 export const futurestoreName = 'futurestore';
 
-/** This build, with its servers on the given Node. The column is named after that Node by default. */
-export const futurestoreOn = ({ node, workers }: ServerSetup, name?: string): System<RunningFuturestore> => ({
+/** A build, with its servers on the given Node. The column is named after that Node by default. */
+export const futurestoreOn = (
+  { node, workers, command = ownCommand }: ServerSetup,
+  name?: string,
+): System<RunningFuturestore> => ({
   name: name ?? `on Node ${versionOf(node, ['--version'], /v(\d+)/) ?? '?'}`,
   version: () => {
-    const build = versionOf(node, [command, '--version'], /(\d\S*)/);
+    const build = versionOf(node, [command, '--version'], /^(\d\S*)/m);
     return build === undefined
       ? undefined
       : `${build}, Node ${versionOf(node, ['--version'], /v(\S+)/)}, gateway.workers: ${workers}`;
   },
-  start: () => started({ node, workers }),
+  start: () => started({ node, workers, command }),
 });
 
 /** As `init` sets it up on one machine, on the Node of this process. */

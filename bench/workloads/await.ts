@@ -14,7 +14,7 @@ const connections = 10;
 
 const measured = (tookMs: readonly number[], missing: number): Measured => ({
   'scheduled → told p50': percentile(tookMs, 0.5),
-  'scheduled → told p99': percentile(tookMs, 0.99),
+  'scheduled → told p99': tookMs,
   'never told': missing,
 });
 

@@ -46,7 +46,7 @@ export const diskWorkload: SystemsWorkload = {
       return {
         'largest data directory': bytesMax / 1e6,
         'latency p50': percentile(latenciesMs, 0.5),
-        'latency p99': percentile(latenciesMs, 0.99),
+        'latency p99': latenciesMs,
       };
     } finally {
       await own.stop();

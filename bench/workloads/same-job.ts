@@ -8,11 +8,11 @@ import { FuturestoreClient } from '../load/futurestore-client.ts';
 import type { LoadResult } from '../load/load.ts';
 import { SameJob, type AgentConnection, type JobAgent } from '../load/same-job.ts';
 import { writeAllToDisk } from '../machine.ts';
-import { warmUpOf } from '../rounds.ts';
+import { secondsForP99, warmUpOf } from '../rounds.ts';
 import { startEtcdWithAgents } from '../systems/etcd.ts';
 import { giveScopes } from '../systems/scopes.ts';
 import type { RunningSystem } from '../systems/system.ts';
-import type { FigureDescription, Measured, SystemsWorkload } from '../workload.ts';
+import type { Conditions, FigureDescription, Measured, SystemsWorkload } from '../workload.ts';
 import { loadFigures, withProcessors, type LoadGoals } from './settle.ts';
 
 interface Row {
@@ -20,6 +20,8 @@ interface Row {
   readonly figures: readonly FigureDescription[];
   /** The servers stand idle for this long before the row, instead of warming up with its load. */
   readonly idleMs?: number;
+  /** The least duration of a round, if the usual one has too few writes for a p99 that is published. */
+  readonly secondsMin?: (conditions: Conditions) => number;
   load(job: SameJob, seconds: number): Promise<LoadResult>;
 }
 
@@ -58,6 +60,7 @@ const busyRows: readonly Row[] = [
       p50: { headline: 'Same job, from a write to its waiter: median' },
       p99: { headline: '– p99' },
     }),
+    secondsMin: (conditions) => secondsForP99(perSecond, conditions),
     load: (job, seconds) => job.awaited(perSecond, seconds),
   },
   closedLoop(agentCount, 1, {
@@ -87,9 +90,10 @@ const measure = async (
   rows: readonly Row[],
   { pids }: RunningSystem,
   authority: Credentials,
-  quick: boolean,
+  conditions: Conditions,
   connect: Connect,
 ): Promise<Measured> => {
+  const { quick } = conditions;
   const issuer = await AgentIssuer.of(authority);
   const agents: JobAgent[] = [];
   try {
@@ -102,15 +106,16 @@ const measure = async (
     console.log('    warming up');
     await job.awaited(1000, quick ? 1 : 3);
     for (const { warming } of warmUpOf('loads', quick)) if (warming) await job.closedLoop(warming);
-    const measured: Record<string, number> = {};
+    const measured: Record<string, Measured[string]> = {};
     for (const row of rows) {
       console.log(`    measuring ${row.name}`);
       // V8 compiles other code for each kind of load, which a server in service has long since done.
       if (row.idleMs !== undefined) await sleep(row.idleMs);
       else await row.load(job, quick ? 2 : 4);
       writeAllToDisk();
-      const result = await withProcessors(pids, () => row.load(job, quick ? 3 : 5));
-      for (const [figure, number] of Object.entries(result)) measured[figureName(row, figure)] = number;
+      const seconds = Math.max(quick ? 3 : 5, row.secondsMin?.(conditions) ?? 0);
+      const result = await withProcessors(pids, () => row.load(job, seconds));
+      for (const [figure, value] of Object.entries(result)) measured[figureName(row, figure)] = value;
     }
     return measured;
   } finally {
@@ -123,24 +128,24 @@ const workloadOf = (name: string, about: string, rows: readonly Row[]): SystemsW
   about,
   freshServers: true,
   figures: rows.flatMap((row) => row.figures.map((one) => ({ ...one, name: figureName(row, one.name) }))),
-  futurestore: async (system, { quick }) => {
+  futurestore: async (system, conditions) => {
     const authority = await createAuthority('agents', Date.now());
     await giveScopes(system.cluster, authority);
     const { loadEndpoints } = system;
-    return await measure(rows, system, authority, quick, (server, identity) => {
+    return await measure(rows, system, authority, conditions, (server, identity) => {
       const endpoint = loadEndpoints[server];
       if (endpoint === undefined) throw new Error(`there is no server at ${server}`);
       return FuturestoreClient.connect({ ...endpoint, identity });
     });
   },
-  etcd: async (anonymous, { quick }) => {
+  etcd: async (anonymous, conditions) => {
     // Agents are known by their certificates.
     if (anonymous.ca === undefined) return {};
     await anonymous.stop();
     const authority = await createAuthority('agents', Date.now());
     const system = await startEtcdWithAgents(authority, agentCount);
     try {
-      return await measure(rows, system, authority, quick, async (server, identity) => {
+      return await measure(rows, system, authority, conditions, async (server, identity) => {
         const client = new EtcdClient(system.endpoints[server] ?? '', { ca: system.ca ?? '', ...identity });
         return {
           create: (key, value) => client.create(key, value),

@@ -27,6 +27,12 @@ interface Site {
   changes: number;
 }
 
+interface Trial {
+  readonly measured: Measured;
+  /** The share of the changes that took longer than `p99MsMax`. */
+  readonly lateShare: number;
+}
+
 const p99MsMax = 250;
 const firstRate = 500;
 const writerCount = 12;
@@ -45,7 +51,7 @@ const figures = {
 } as const;
 
 /** Writes each change on another server than its agent's. Returns when all have arrived, so that no backlog reaches the next trial. */
-const trial = async (site: Site, perSecond: number, seconds: number): Promise<Measured> => {
+const trial = async (site: Site, perSecond: number, seconds: number): Promise<Trial> => {
   const { agents, crowd, pids, writers } = site;
   const count = perSecond * seconds;
   await crowd.call('expect', count);
@@ -69,12 +75,13 @@ const trial = async (site: Site, perSecond: number, seconds: number): Promise<Me
     await sleep(100);
   }
   const [afterMs = []] = await crowd.call('toldAfterMs');
-  return {
+  const measured = {
     [figures.half]: percentile(afterMs, 0.5),
-    [figures.most]: percentile(afterMs, 0.99),
+    [figures.most]: [...afterMs],
     [figures.servers]: ((processorSeconds(pids) - serversBefore) * 1e6) / count,
     [figures.load]: ((processorSeconds(loadPids) - loadBefore) * 1e6) / count,
   };
+  return { measured, lateShare: afterMs.filter((ms) => ms > p99MsMax).length / count };
 };
 
 const measure = async (site: Site, trialSeconds: number): Promise<Measured> => {
@@ -89,11 +96,10 @@ const measure = async (site: Site, trialSeconds: number): Promise<Measured> => {
   await trial(site, 2 * firstRate, 2 * trialSeconds);
   const trials = new Map<number, Measured>();
   const rate = await highestRate(firstRate, async (perSecond) => {
-    const measured = await trial(site, perSecond, trialSeconds);
+    const { measured, lateShare } = await trial(site, perSecond, trialSeconds);
     trials.set(perSecond, measured);
-    const p99Ms = measured[figures.most] ?? Number.NaN;
-    console.log(`  ${perSecond}/s: p99 ${p99Ms.toFixed(0)} ms`);
-    return p99Ms <= p99MsMax;
+    console.log(`  ${perSecond}/s: ${(100 * lateShare).toFixed(1)}% took over ${p99MsMax} ms`);
+    return lateShare < 0.01;
   });
   return { [figures.rate]: rate, ...trials.get(rate), [figures.memory]: bytes / 1024 / agents };
 };

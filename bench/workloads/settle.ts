@@ -19,7 +19,7 @@ const measuredOf = (
 ): Measured => ({
   [throughput]: operations / seconds,
   'latency p50': percentile(latenciesMs, 0.5),
-  'latency p99': percentile(latenciesMs, 0.99),
+  'latency p99': latenciesMs,
   'processor of the servers': (serverSeconds / operations) * 1e6,
   'processor of the load': (generatorSeconds / operations) * 1e6,
 });

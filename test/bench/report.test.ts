@@ -1,13 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { figureRows, goalRows, resultsOf, type FigureResult } from '../../bench/report.ts';
-import { roundsOf, warmUpOf } from '../../bench/rounds.ts';
+import { roundsOf, secondsForP99, warmUpOf } from '../../bench/rounds.ts';
+import { p99Text } from '../../bench/statistics.ts';
 import { markdownTable, textTable } from '../../bench/tables.ts';
-import type { FigureDescription } from '../../bench/workload.ts';
+import type { FigureDescription, Measured } from '../../bench/workload.ts';
 import { workloads } from '../../bench/workloads/index.ts';
 
 const resultOf = (
   figure: Partial<FigureDescription>,
-  systems: Readonly<Record<string, readonly number[]>>,
+  systems: Readonly<Record<string, readonly Measured[string][]>>,
 ): FigureResult => {
   const described: FigureDescription = { name: 'it', unit: 'ms', better: 'less', headline: 'It', ...figure };
   const workload = { name: 'one', about: '', figures: [described], local: () => ({}) };
@@ -31,6 +32,36 @@ describe('a goal for the ratio to etcd', () => {
     const result = resultOf({ ratioGoal: 0.5, everyRound: true }, { futurestore: [4, 40, 6] });
     expect(result.kept).toBeUndefined();
     expect(result.values).toEqual({ futurestore: { value: 40, isWorst: true } });
+  });
+});
+
+describe('a p99', () => {
+  const samples = (count: number, slow = 0): number[] =>
+    Array.from({ length: count }, (_, index) => (index < slow ? 90 : 3));
+
+  test('is that of the samples of all rounds together', () => {
+    const rounds = {
+      futurestore: [samples(3400, 40), samples(3400, 40), samples(3400)],
+      etcd: [samples(3400, 120), samples(3400), samples(3400)],
+    };
+    expect(figureRows([resultOf({}, rounds)], ['futurestore', 'etcd'], false)).toEqual([
+      ['it', 'ms', '3.00 (of 10,200)', '90.0 (of 10,200)', '× 0.03'],
+    ]);
+  });
+
+  test('is omitted with fewer than 10,000 samples, and gets no ratio or verdict', () => {
+    const rounds = { futurestore: [samples(5000), samples(4999)], etcd: [samples(5000), samples(5000)] };
+    const result = resultOf({ ratioGoal: 1, limit: 5 }, rounds);
+    expect(result.values).toEqual({ etcd: { value: 3, samples: 10_000 } });
+    expect([result.ratio, result.kept]).toEqual([undefined, undefined]);
+    expect(p99Text(samples(9999))).toBe('omitted (only 9999 samples)');
+    expect(p99Text(samples(10_000, 100))).toBe('90.0 ms');
+  });
+
+  test('gets enough writes at a fixed rate, unless the run is a single quick round', () => {
+    const seconds = (quick: boolean) => [1, 3, 5].map((rounds) => secondsForP99(200, { quick, rounds }));
+    expect(seconds(false)).toEqual([50, 17, 10]);
+    expect(seconds(true)).toEqual([0, 17, 10]);
   });
 });
 

@@ -85,6 +85,8 @@ export interface ClusterOptions {
   readonly names?: readonly string[];
   /** Another build's command, which makes the cluster's files. Default: this one's. */
   readonly command?: string;
+  /** Another build's command, which runs the servers unless a launch names one. Default: this one's. */
+  readonly serverCommand?: string;
   /** Another Node, which the servers run on. Default: this process's. */
   readonly node?: string;
   /** Added to the environment of the servers. */
@@ -133,6 +135,7 @@ export class ProcessCluster {
   readonly #clients: Client[] = [];
   readonly #hosts: readonly string[];
   readonly #env: ClusterOptions['env'];
+  readonly #serverCommand: string;
   readonly #directories = new Map<number, string>();
 
   private constructor(directory: string, port: number, options: ClusterOptions) {
@@ -142,6 +145,7 @@ export class ProcessCluster {
     this.node = node;
     this.#hosts = hosts;
     this.#env = options.env;
+    this.#serverCommand = options.serverCommand ?? command;
     this.ids = Array.from({ length: servers }, (_, index) => index + 1);
   }
 
@@ -222,7 +226,7 @@ export class ProcessCluster {
   startServer(id: number, launch: Launch = {}): ChildProcess {
     const log = openSync(this.serverPath(id, 'test.log'), 'a');
     const server = [
-      launch.command ?? command,
+      launch.command ?? this.#serverCommand,
       'server',
       '--config',
       this.configuration(id),
