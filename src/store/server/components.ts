@@ -7,10 +7,10 @@
  * Components get `store` as a function, because installing a snapshot replaces the store.
  */
 import { Feed } from '../feed/index.ts';
-import { orchestratorSince, type PolicyTrial } from '../peers/index.ts';
-import { asMemberId, type Message, type Raft, type SoftState } from '../raft/index.ts';
+import { orchestratorSince } from '../peers/index.ts';
+import { asMemberId } from '../raft/index.ts';
 import { AccessRequests } from './requests/access-requests.ts';
-import { AgentsRequests } from './agents/agents-requests.ts';
+import type { AgentsRequests } from './agents/agents-requests.ts';
 import { AppliedState } from './state/applied-state.ts';
 import { ClockOffset } from './state/clock-offset.ts';
 import { ClusterClock } from './state/cluster-clock.ts';
@@ -18,7 +18,7 @@ import { ClusterVersion } from './members/cluster-version.ts';
 import { Commands } from './requests/commands.ts';
 import { CompactionPolicy } from './state/compaction.ts';
 import { Drain } from './agents/drain.ts';
-import { DiskWriter, type Written } from './state/disk-writer.ts';
+import { DiskWriter } from './state/disk-writer.ts';
 import { Eviction } from './state/eviction.ts';
 import { Founding } from './members/founding.ts';
 import { Growth } from './members/growth.ts';
@@ -31,46 +31,26 @@ import { healthLimitsOf, type HealthLimits } from './health/limits.ts';
 import { Housekeeping } from './state/housekeeping.ts';
 import { knownOlderMemberProblem } from './members/known-versions.ts';
 import { Leadership } from './members/leadership.ts';
+import type { Loop } from './loop.ts';
 import { MemberRequests } from './requests/member-requests.ts';
 import { Membership } from './members/membership.ts';
 import type { ServerOptions, ServerParts } from './options.ts';
 import { OutdatedDisk } from './members/outdated-disk.ts';
 import { Outgoing } from './outgoing.ts';
-import { OwnAwaits } from './requests/own-awaits.ts';
+import type { OwnAwaits } from './requests/own-awaits.ts';
 import { decodePeerRecords } from './members/peer-records.ts';
 import { PolicyAgreement } from './members/policy-agreement.ts';
-import { PolicyChecks } from './requests/policy-checks.ts';
+import type { PolicyChecks } from './requests/policy-checks.ts';
 import { Reads } from './requests/reads.ts';
+import { createRequestHandlers } from './request-handlers.ts';
 import { RivalSessions } from './agents/rival-sessions.ts';
 import { SelfDescription } from './members/self-description.ts';
 import { SizeLimit } from './state/size-limit.ts';
-import { SnapshotViews } from './state/snapshot-views.ts';
+import type { SnapshotViews } from './state/snapshot-views.ts';
 import { Snapshots } from './state/snapshots.ts';
 import { PeerStatuses } from './members/peer-statuses.ts';
 import { StreamRouter } from './stream-router.ts';
-import { WaitsRequests } from './requests/waits-requests.ts';
-
-/** For how many election timeouts a backup waits for a leader: enough for an election that needs two attempts. */
-const leaderlessTimeouts = 3;
-
-/** What the components need from the server's loop. */
-export interface Loop {
-  /** Raft's current role, term and leader. */
-  readonly raftState: () => SoftState;
-  readonly isRunning: () => boolean;
-  readonly stepRaft: (input: Parameters<Raft['step']>[0]) => void;
-  /** A received snapshot is on disk beside the current state, and raft has to decide whether to install it. */
-  readonly snapshotStaged: (message: Extract<Message, { kind: 'install_snapshot' }>) => void;
-  /** A disk write has finished. */
-  readonly onWritten: (written: Written) => void;
-  /** Asks for another iteration. */
-  readonly schedule: () => void;
-  /** Runs work that does not come from an iteration. An exception in it ends the server. */
-  readonly guard: (work: () => void) => void;
-  /** Stops the server without ending the process. */
-  readonly halt: () => void;
-  readonly fatal: (error: unknown) => void;
-}
+import type { WaitsRequests } from './requests/waits-requests.ts';
 
 /** All components of a server. One that depends on a later component gets a function that returns it. */
 export class Components {
@@ -201,11 +181,12 @@ export class Components {
     this.#countRecoveredEntries();
     this.leadership = this.#createLeadership(limits);
     this.drain = this.#createDrain();
-    this.agentsRequests = this.#createAgentsRequests();
-    this.ownAwaits = this.#createOwnAwaits();
-    this.waitsRequests = this.#createWaitsRequests();
-    this.policyChecks = this.#createPolicyChecks();
-    this.snapshotViews = this.#createSnapshotViews();
+    const handlers = createRequestHandlers({ options, parts, loop, components: this });
+    this.agentsRequests = handlers.agentsRequests;
+    this.ownAwaits = handlers.ownAwaits;
+    this.waitsRequests = handlers.waitsRequests;
+    this.policyChecks = handlers.policyChecks;
+    this.snapshotViews = handlers.snapshotViews;
     this.outdatedDisk = this.#createOutdatedDisk();
     this.streams = this.#createStreamRouter();
     this.description = this.#createSelfDescription();
@@ -380,91 +361,6 @@ export class Components {
       announce: () =>
         this.outgoing.sendStatus(this.membership.otherMemberIds, this.description.statusForPeers()),
       guard: (work) => this.#loop.guard(work),
-    });
-  }
-
-  #createAgentsRequests(): AgentsRequests {
-    return new AgentsRequests({
-      ...this.#options,
-      self: this.#options.self.id,
-      drain: this.drain,
-      membership: this.membership,
-      statuses: this.peerStatuses,
-      outgoing: this.outgoing,
-      agentCount: () => this.gateways.connections,
-      answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
-    });
-  }
-
-  #createOwnAwaits(): OwnAwaits {
-    const { self, environment } = this.#options;
-    return new OwnAwaits({
-      self,
-      feed: this.feed,
-      nowMs: () => environment.monotonicMs(),
-      tell: (gateway, event) => this.gateways.queueEvent(gateway, event),
-    });
-  }
-
-  #createWaitsRequests(): WaitsRequests {
-    const { self, environment } = this.#options;
-    return new WaitsRequests({
-      self: self.id,
-      own: this.ownAwaits,
-      membership: this.membership,
-      outgoing: this.outgoing,
-      nowMs: () => environment.monotonicMs(),
-      answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
-    });
-  }
-
-  #createPolicyChecks(): PolicyChecks {
-    const { self, environment } = this.#options;
-    return new PolicyChecks({
-      self: self.id,
-      membership: this.membership,
-      outgoing: this.outgoing,
-      nowMs: () => environment.monotonicMs(),
-      // Starting from the time makes the ids differ from those used before a restart.
-      firstId: Math.floor(environment.wallMs()),
-      tryHere: (trial, done) => this.#tryPoliciesHere(trial, done),
-    });
-  }
-
-  /** Calls `done` with the reason why this server cannot use the new policies, or with undefined if it can. */
-  #tryPoliciesHere(trial: PolicyTrial, done: (problem: string | undefined) => void): void {
-    const { tryPolicies } = this.#options;
-    if (tryPolicies === undefined) {
-      done(undefined);
-      return;
-    }
-    const { guard, isRunning, schedule } = this.#loop;
-    const currentPolicies = this.state.store.access?.policies?.document;
-    // The result can arrive outside an iteration, and even after the server has stopped.
-    tryPolicies(trial, currentPolicies, (problem) =>
-      guard(() => {
-        if (!isRunning()) return;
-        done(problem);
-        schedule();
-      }),
-    );
-  }
-
-  #createSnapshotViews(): SnapshotViews {
-    const { environment, logger, clusterId, electionTimeoutMs } = this.#options;
-    const { storage, raft } = this.#parts;
-    return new SnapshotViews({
-      storage,
-      environment,
-      logger,
-      clusterId,
-      epoch: () => this.state.store.epoch,
-      timeAheadMs: () => this.clockOffset.errorMs,
-      configurationAt: raft.configurationAt,
-      whenOnDisk: () => this.writer.whenOnDisk(),
-      revisionAt: (index) => this.writer.revisionAt(index),
-      leaderlessMsMax: leaderlessTimeouts * electionTimeoutMs,
-      answer: (inFlight, body) => this.#loop.guard(() => this.gateways.answerLater(inFlight, body)),
     });
   }
 

@@ -1,6 +1,7 @@
 /** Tells a server's components what happens on its links to the peers. Batches go to the loop instead. */
 import type { PeerEvents } from '../peers/index.ts';
-import type { Components, Loop } from './components.ts';
+import type { Components } from './components.ts';
+import type { Loop } from './loop.ts';
 import type { Environment } from './environment.ts';
 
 export const linkEventsOf = (

@@ -10,7 +10,8 @@ import type { PeerBatch, PeerLogStatus, PeerPresence, PeerRefusal, PeerTransport
 import type { MemberId, Raft, Ready, SoftState } from '../raft/index.ts';
 import type { Storage } from '../disk/index.ts';
 import type { Store } from '../state/index.ts';
-import { Components, type Loop } from './components.ts';
+import { Components } from './components.ts';
+import type { Loop } from './loop.ts';
 import { linkEventsOf } from './link-events.ts';
 import type { Written } from './state/disk-writer.ts';
 import type { ServerOptions, ServerParts, ServerStatus } from './options.ts';

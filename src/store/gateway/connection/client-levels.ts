@@ -9,6 +9,7 @@ import {
   restoreFloorLevel,
   type AnswerBody,
   type Future,
+  type Goaway,
   type SharedPush,
 } from '../../../protocol/index.ts';
 
@@ -16,7 +17,7 @@ import {
 export const firstLevelWithDraining = 2;
 
 /** The first level whose clients know `here` in goaway: they may come back to the same server. */
-export const firstLevelWithReconnectHere = 3;
+const firstLevelWithReconnectHere = 3;
 
 /** The first level whose clients accept one push for several subscriptions. */
 export const firstLevelWithSharedPushes = 4;
@@ -120,3 +121,15 @@ const withoutDraining = (body: AnswerBody): AnswerBody => {
 
 const memberWithoutDraining = <T extends { readonly draining?: true }>({ draining: _draining, ...rest }: T) =>
   rest;
+
+/** Adds the hints about where to reconnect that a client of this level understands. */
+export const goawayForLevel = (
+  plain: Goaway,
+  { endpoints = [], here }: Pick<Goaway, 'endpoints' | 'here'>,
+  level: number,
+): Goaway => {
+  let goaway = plain;
+  if (endpoints.length > 0 && level >= firstLevelWithDraining) goaway = { ...goaway, endpoints };
+  if (here && level >= firstLevelWithReconnectHere) goaway = { ...goaway, here };
+  return goaway;
+};

@@ -2,15 +2,17 @@
  * The connection of one agent (any client). It owns the WebSocket and these helpers, which call back through their `Owner` interfaces:
  *
  * - `Authentication` verifies the certificate or token. The agent is then identified, and admitted if it fits its connection limit.
+ * - `Inbox` checks and decodes each message.
  * - `Greeting` handles the first message, the hello. The agent is then greeted.
  * - `Requests` and `ConnectionStreams` check what the agent sends against its scope (its permissions), and pass it to the server.
  * - `Outbox` queues answers and pushes (changes for subscriptions) until the socket has room.
+ * - `FlowControl` pauses reading under backpressure, and detects a stalled or silent agent.
  *
  * A connection ends in one of two ways. `close` sends a close frame, after the data that is already in the socket's buffer. `#destroy`
  * discards that data, which is necessary if the agent has lost the permission to read it.
  */
 import type { RawData } from 'ws';
-import { FuturestoreError, closeCodes, reasonWithRetryAfter } from '../../../protocol/index.ts';
+import { closeCodes, reasonWithRetryAfter } from '../../../protocol/index.ts';
 import type { Failure, FrameCodec, Goaway, ReceivedClientFrame } from '../../../protocol/index.ts';
 import { readsLess } from '../../../protocol/scopes/index.ts';
 import type { Scope } from '../../../protocol/scopes/index.ts';
@@ -23,23 +25,20 @@ import { Authentication } from '../identity/authentication.ts';
 import type { AuthenticationOwner } from '../identity/authentication.ts';
 import type { AgentStream, AgentWebSocket, Identify, IdentityJudge } from '../sockets/listener.ts';
 import type { Identity } from '../identity/identity.ts';
+import { FlowControl } from './flow-control.ts';
+import type { FlowOwner } from './flow-control.ts';
 import { Greeting } from './greeting.ts';
 import type { GreetingOwner } from './greeting.ts';
+import { Inbox } from './inbox.ts';
 import { Outbox } from './outbox.ts';
 import type { OutboxOwner } from './outbox.ts';
 import { Requests } from './requests.ts';
 import type { RequestsOwner } from './requests.ts';
-import { StallWatch } from './stall-watch.ts';
 import { ConnectionStreams } from './streams.ts';
 import { HeldMemory } from '../quotas/held-memory.ts';
 import type { PrincipalMemory } from '../quotas/principal-memory.ts';
 import { IdentityRefusal } from '../sockets/identity-refusal.ts';
-import {
-  firstLevelWithDraining,
-  answerForLevel,
-  firstLevelWithEndpointUpdates,
-  firstLevelWithReconnectHere,
-} from './client-levels.ts';
+import { answerForLevel, firstLevelWithEndpointUpdates, goawayForLevel } from './client-levels.ts';
 import type { ConnectionLimits } from './welcome.ts';
 import type { GatewaySetup } from '../setup.ts';
 
@@ -80,14 +79,13 @@ export interface ConnectionParts {
   readonly owner: ConnectionOwner;
 }
 
-export class AgentConnection implements OutboxOwner, AuthenticationOwner, GreetingOwner {
+export class AgentConnection implements OutboxOwner, AuthenticationOwner, GreetingOwner, FlowOwner {
   readonly id: ConnectionId;
   readonly acceptedAtMs: number;
   /** The level of the protocol that the client understands. */
   readonly level: number;
   readonly #ws: AgentWebSocket;
   readonly #socket: AgentStream;
-  readonly #codec: FrameCodec;
   readonly #authentication: Authentication;
   /** The policies and revocations by which the agent's rights were decided. Undefined until it is identified. */
   #appliedAccess: AccessInForce | undefined;
@@ -101,29 +99,22 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   readonly #outbox: Outbox;
   readonly #requests: Requests;
   readonly #greeting: Greeting;
+  readonly #flow: FlowControl;
+  readonly #inbox: Inbox;
   /** Created when the first stream packet arrives. */
   #streams: ConnectionStreams | undefined;
   #ended = false;
-  #lastHeardAtMs: number;
-  #isReadingPaused = false;
-  #bytesReadWhileFull = 0;
-  #isCongested = false;
-  /** Created at the first congestion. */
-  #stallWatch: StallWatch | undefined;
   #wasAskedToLeave = false;
   /** The deadline that `goaway` gave the agent for reconnecting. */
   #leavesByMs = -Infinity;
 
   constructor(parts: ConnectionParts) {
     const { id, ws, socket, codec, remote, level, judge, identify, setup, owner } = parts;
-    const nowMs = setup.clock.nowMs();
     this.id = id;
     this.level = level;
-    this.acceptedAtMs = nowMs;
-    this.#lastHeardAtMs = nowMs;
+    this.acceptedAtMs = setup.clock.nowMs();
     this.#ws = ws;
     this.#socket = socket;
-    this.#codec = codec;
     this.#authentication = new Authentication(setup, judge, identify, this);
     this.#setup = setup;
     this.#owner = owner;
@@ -149,6 +140,8 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       outbox: this.#outbox,
       owner: this,
     });
+    this.#flow = new FlowControl({ ws, setup, outbox: this.#outbox, requests: this.#requests, owner: this });
+    this.#inbox = new Inbox({ codec, greeting: this.#greeting, flow: this.#flow, owner: this });
     this.#addSocketListeners();
   }
 
@@ -198,9 +191,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
         this.#closeAfterBug(error);
       }
     });
-    const heard = (): void => {
-      this.#lastHeardAtMs = this.#setup.clock.nowMs();
-    };
+    const heard = (): void => this.#flow.heard();
     this.#ws.on('pong', heard);
     // During a slow upload, the agent's pongs wait behind its data, but its pings are spread through it.
     this.#ws.on('ping', heard);
@@ -221,29 +212,10 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
 
   #handleMessage(data: RawData, isBinary: boolean): void {
     if (!this.recheckAccess()) return;
-    this.#lastHeardAtMs = this.#setup.clock.nowMs();
-    const bytes = asBuffer(data);
-    if (this.#outbox.full) this.#bytesReadWhileFull += bytes.length;
-    if (isBinary !== this.#codec.binary) {
-      const expectedType = this.#codec.binary ? 'binary' : 'text';
-      this.violated(`${this.#codec.subprotocol} allows only ${expectedType} messages`);
-      return;
-    }
-    if (!this.#greeting.checkSize(bytes.length)) return;
-    const frame = this.#decode(bytes);
-    if (frame === undefined || !this.#greeting.acceptFrame(frame)) return;
+    const frame = this.#inbox.read(data, isBinary);
+    if (frame === undefined) return;
     this.handle(frame);
     this.flush();
-  }
-
-  #decode(bytes: Buffer): ReceivedClientFrame | undefined {
-    try {
-      return this.#codec.decodeClientFrame(bytes);
-    } catch (error) {
-      if (!(error instanceof FuturestoreError)) throw error;
-      this.violated(error.message);
-      return undefined;
-    }
   }
 
   handle(frame: ReceivedClientFrame): void {
@@ -299,40 +271,9 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       // Pages of `list` answers count against the principal's budget until the socket's buffer has drained.
       if (!this.#outbox.congested) this.#requests.releaseSentPages();
       this.#streams?.flush();
-      this.#applyBackpressure();
-      this.#trackCongestion();
+      this.#flow.update();
     } catch (error) {
       this.#closeAfterBug(error);
-    }
-  }
-
-  #trackCongestion(): void {
-    const congested = this.#outbox.congested || this.#isReadingPaused;
-    if (congested === this.#isCongested) return;
-    this.#isCongested = congested;
-    this.#stallWatch ??= new StallWatch();
-    if (congested) {
-      this.#stallWatch.start(this.#outbox.progress, this.#setup.clock.nowMs());
-      this.#owner.congested(this);
-    } else {
-      this.#stallWatch.stop(this.#setup.clock.nowMs());
-      this.#owner.congestionEnded(this);
-    }
-  }
-
-  #applyBackpressure(): void {
-    const { readBytesWhileFullMax, writeBytesInFlightMax } = this.#setup.limits;
-    if (!this.#outbox.full) this.#bytesReadWhileFull = 0;
-    const pause =
-      this.#bytesReadWhileFull > readBytesWhileFullMax || this.#requests.writeBytes > writeBytesInFlightMax;
-    if (pause === this.#isReadingPaused) return;
-    this.#isReadingPaused = pause;
-    if (pause) {
-      this.#ws.pause();
-    } else {
-      // No pong could be read during the pause, so restart the silence timeout.
-      this.#lastHeardAtMs = this.#setup.clock.nowMs();
-      this.#ws.resume();
     }
   }
 
@@ -427,20 +368,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   /** Called once a second while the connection is congested. */
   checkStalled(nowMs: number): void {
     this.flush();
-    // The agent's pings are not read, and it would take this server for frozen.
-    if (!this.ended && this.#isReadingPaused && !this.unsent) this.#ping();
-    if (this.ended) return;
-    const stalledMs = this.#stallWatch?.check(this.#outbox.progress, this.#outbox.congested, nowMs) ?? 0;
-    if (stalledMs >= this.#setup.limits.stallMs) this.#closeAsStalled(stalledMs);
-  }
-
-  #closeAsStalled(stalledMs: number): void {
-    const seconds = Math.round(stalledMs / 1000);
-    const advice =
-      this.#requests.subscriptions.size === 0
-        ? 'reconnect and read faster'
-        : `resume from revision ${this.#requests.subscriptions.sentRevision}`;
-    this.close(closeCodes.slowConsumer, `slow consumer: nothing was read for ${seconds} s; ${advice}`);
+    this.#flow.checkStalled(nowMs);
   }
 
   /** Checks for expiry and silence, and pings the agent. Returns whether to ask the server for the progress of its subscriptions. */
@@ -449,20 +377,13 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#authentication.checkExpiry(wallMs);
     // The checks above may have ended requests or subscriptions. Report that now, since nothing else may flush for a long time.
     this.flush();
-    if (this.ended) return false;
-    // An agent that reads its data is alive too. While reading is paused, no pong can be seen, so silence is ignored.
-    const aliveAtMs = Math.max(this.#lastHeardAtMs, this.#stallWatch?.readAtMs ?? -Infinity);
-    if (!this.#isReadingPaused && nowMs - aliveAtMs >= this.#setup.limits.silenceMs) {
-      if (this.#outbox.congested) this.#closeAsStalled(nowMs - aliveAtMs);
-      else this.close(closeCodes.noPong, `no pong for ${Math.round((nowMs - aliveAtMs) / 1000)} s`);
-      return false;
-    }
+    if (this.ended || !this.#flow.checkSilence(nowMs)) return false;
     if (this.#outbox.congested) return false;
-    this.#ping();
+    this.ping();
     return this.#requests.subscriptions.size > 0;
   }
 
-  #ping(): void {
+  ping(): void {
     try {
       this.#ws.ping();
     } catch (error) {
@@ -483,10 +404,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     if (this.ended || !this.greeted) return;
     this.#wasAskedToLeave = true;
     this.#leavesByMs = this.#setup.clock.nowMs() + graceMs;
-    const { endpoints = [], here } = where;
-    let goaway: Goaway = { graceMs, reason };
-    if (endpoints.length > 0 && this.level >= firstLevelWithDraining) goaway = { ...goaway, endpoints };
-    if (here && this.level >= firstLevelWithReconnectHere) goaway = { ...goaway, here };
+    const goaway = goawayForLevel({ graceMs, reason }, where, this.level);
     this.#outbox.sendNow({ answers: [], pushes: [], goaway });
   }
 
@@ -642,6 +560,13 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#owner.notify({ kind: 'delivered', connection: this.id, bytes });
   }
 
+  // Callbacks of the flow control.
+
+  congestionChanged(isCongested: boolean): void {
+    if (isCongested) this.#owner.congested(this);
+    else this.#owner.congestionEnded(this);
+  }
+
   // Callbacks of the authentication.
 
   identified(identity: Identity): void {
@@ -664,8 +589,3 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#requests.refuse(request, failure, 'authenticate');
   }
 }
-
-const asBuffer = (data: RawData): Buffer => {
-  if (Buffer.isBuffer(data)) return data;
-  return Array.isArray(data) ? Buffer.concat(data) : Buffer.from(data);
-};
