@@ -11,7 +11,7 @@
  * - The page shows only the data and actions that the viewer's policies allow.
  */
 export { openBrowser } from './server/browser.ts';
-export type { Topic } from './models/index.ts';
+export { historyStatuses, type Topic } from './models/index.ts';
 export { scopeIn } from './server/actions/rights.ts';
 export { isDown, problemOfServer } from './server/incidents/server-health.ts';
 export { readAssets } from './server/assets.ts';

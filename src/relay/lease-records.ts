@@ -5,6 +5,7 @@
  * A lease is a local program's connection to the relay. If the program dies, the pending futures that it declared under the lease are
  * rejected.
  */
+import { succeeds } from '../lib/values/index.ts';
 import type { ProcessId } from '../orchestration/processes/index.ts';
 import type { Host } from './host.ts';
 import type { StateDirectory } from './state-directory.ts';
@@ -28,12 +29,6 @@ interface InheritedLease {
   /** How many of its keys are being declared by other programs. A key returns to this lease if that write is refused. */
   transfersPending: number;
 }
-
-const succeeds = (work: Promise<void>): Promise<boolean> =>
-  work.then(
-    () => true,
-    () => false,
-  );
 
 /** How often the programs of inherited leases are checked. */
 const pollMs = 1_000;

@@ -1,4 +1,5 @@
 /** Counts what happens to each key of an export, import or deletion, and says it in a few lines. */
+import { namesText } from '../../lib/values/index.ts';
 import type { Omission } from './entries.ts';
 
 export type Action = 'create' | 'overwrite' | 'delete';
@@ -63,7 +64,7 @@ export class Tally {
   /** The first keys, and how many more there are. */
   examplesOf(outcome: Outcome): string {
     const { count, examples } = this.#byOutcome.get(outcome) ?? { count: 0, examples: [] };
-    return `${examples.join(', ')}${count > examples.length ? ` and ${count - examples.length} more` : ''}`;
+    return namesText(examples, count);
   }
 
   lines(when: 'planned' | 'done'): string[] {

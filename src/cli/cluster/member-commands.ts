@@ -146,6 +146,21 @@ const promoteWhenReady = async (
   }
 };
 
+const waitForMember = (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  deadline: Deadline,
+  member: number,
+  isDone: (current: MemberList, member: number) => boolean,
+): Promise<void> =>
+  waitForMembers(
+    environment,
+    client,
+    deadline,
+    (current) => isDone(current, member),
+    (current) => describeMember(current, member),
+  );
+
 const promote = async (
   environment: CommandEnvironment,
   idOrName: string,
@@ -163,13 +178,7 @@ const promote = async (
       promoteWhenReady(client, target.id, deadline, options, progress),
     );
     if (options.wait) {
-      await waitForMembers(
-        environment,
-        client,
-        deadline,
-        (current) => isVoter(current, target.id),
-        (current) => describeMember(current, target.id),
-      );
+      await waitForMember(environment, client, deadline, target.id, isVoter);
     }
     const text = options.wait
       ? `${serverLabel(target)} is now a voter`
@@ -210,13 +219,7 @@ const remove = async (
     await removeIdempotently(client, target.id, deadline);
     const lines: string[] = [];
     if (options.wait) {
-      await waitForMembers(
-        environment,
-        client,
-        deadline,
-        (current) => isGone(current, target.id),
-        (current) => describeMember(current, target.id),
-      );
+      await waitForMember(environment, client, deadline, target.id, isGone);
       lines.push(
         `${serverLabel(target)} is no longer a member, and its process exits automatically`,
         `never start it again${obsoleteDirectoryHint(dirname(profile), target.id)}`,

@@ -2,6 +2,7 @@
  * Watches the expiry of the certificates and revocation lists that a process uses. It warns weeks ahead, because an expired
  * certificate closes all connections at once.
  */
+import { dayMs } from '../../lib/values/index.ts';
 import type { FileReader } from '../../store/index.ts';
 import { validityProblem } from '../access/certificate-advice.ts';
 import type { CredentialFacts } from '../../lib/certificates/index.ts';
@@ -42,7 +43,6 @@ interface CertificateWatchDependencies {
   readonly now: () => number;
 }
 
-const dayMs = 24 * 3600 * 1000;
 export const certificateWatchMs = 60_000;
 
 const cacheKeyOf = ({ file, text = '' }: CredentialSource): string => file ?? text;

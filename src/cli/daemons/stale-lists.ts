@@ -5,8 +5,8 @@
 import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { CredentialFacts } from '../../lib/certificates/index.ts';
+import { dayMs } from '../../lib/values/index.ts';
 
-const dayMs = 24 * 3600 * 1000;
 /** Lists with a shorter validity are exempt, because their expiry already forces a refresh. */
 const validMsMin = 365 * dayMs;
 const ageDaysMax = 90;

@@ -5,10 +5,10 @@
  */
 import { open, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { dayMs } from '../../lib/values/index.ts';
 import { failed, problemsOrOk, skipped, unknown, warning, type Finding } from './findings.ts';
 import { mayExist, optionalText } from './machine.ts';
 
-const dayMs = 24 * 3600 * 1000;
 const shownMax = 5;
 const advice =
   'explain it with ausearch -m avc,user_avc,selinux_err -ts yesterday | audit2why, and fix wrong file labels with restorecon -R';

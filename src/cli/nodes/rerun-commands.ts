@@ -1,5 +1,6 @@
 /** The `reruns` command: who uses what from whom and who is out of date, and pausing automatic reruns. */
 import type { Command } from 'commander';
+import { namesText } from '../../lib/values/index.ts';
 import {
   nodeNamesText,
   OrchestrationError,
@@ -31,9 +32,6 @@ const headings = {
   report: 'Reruns are only reported',
   off: 'Reruns are off: set futurestore::reruns in Hiera to turn them on',
 };
-
-const namesText = (names: readonly string[], count: number): string =>
-  names.slice(0, namesShown).join(', ') + (count > namesShown ? ` and ${count - namesShown} more` : '');
 
 /** For example: 'Reruns are on. Nodes that are up to date: 38 of 40. Paused: web1.' */
 const summaryLine = ({ mode, pausedBy, nodes }: RerunReport): string => {
@@ -101,7 +99,7 @@ const writeReport = ({ stdout }: CommandEnvironment, report: RerunReport, isSele
         node,
         name,
         state,
-        namesText(producers, producerCount),
+        namesText(producers.slice(0, namesShown), producerCount),
       ]),
     ),
   );

@@ -20,7 +20,7 @@ import {
   utimes,
 } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { codeOf } from '../../lib/values/index.ts';
+import { codeOf, succeeds } from '../../lib/values/index.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { isSameFile, setDirectoryAccess, statIfThere, syncDirectory, writeNewFile } from './files.ts';
 import type { NamedValues } from './named-values.ts';
@@ -34,12 +34,6 @@ const ownValueName = '+value';
 const filesAtOnce = 16;
 
 const manifestName = /^(version-[0-9a-f]{16})\.json$/;
-
-const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
-  attempt.then(
-    () => true,
-    () => false,
-  );
 
 const forEach = async <Item>(items: Iterable<Item>, use: (item: Item) => Promise<unknown>): Promise<void> => {
   const all = [...items];

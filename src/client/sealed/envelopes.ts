@@ -6,6 +6,7 @@
  */
 import { createHash, webcrypto } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
+import { namesInSentence } from '../../lib/values/index.ts';
 
 export interface Reader {
   readonly name: string;
@@ -76,12 +77,8 @@ export const keyIdOf = (publicKey: KeyObject): string => {
 const namedMax = 10;
 
 /** 'a, b and c', for messages. */
-export const readersText = (names: readonly string[]): string => {
-  const named = names.slice(0, namedMax);
-  const more = names.length - named.length;
-  if (more > 0) return `${named.join(', ')} and ${more} more`;
-  return named.length < 2 ? named.join('') : `${named.slice(0, -1).join(', ')} and ${named.at(-1) ?? ''}`;
-};
+export const readersText = (names: readonly string[]): string =>
+  namesInSentence(names.slice(0, namedMax), names.length);
 
 const newEphemeralKey = async (namedCurve: string): Promise<webcrypto.CryptoKey> =>
   (await webcrypto.subtle.generateKey({ name: 'ECDH', namedCurve }, true, ['deriveBits'])).privateKey;

@@ -6,8 +6,9 @@
  */
 import { pipeline } from 'node:stream/promises';
 import * as v from 'valibot';
+import { historyStatuses } from '../../dashboard/index.ts';
 import { ifAllowed, openQuestions, OrchestrationError } from '../../orchestration/operations/index.ts';
-import { historyStatuses, type HistoryDetails, type HistoryEntry } from '../history/entries.ts';
+import type { HistoryDetails, HistoryEntry } from '../history/entries.ts';
 import type { History } from '../history/history.ts';
 import { HistoryQueryError } from '../history/search.ts';
 import { HttpError } from '../http/problems.ts';

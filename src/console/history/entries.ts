@@ -1,18 +1,6 @@
 /** What the history returns. All times are cluster time, and all strings can contain arbitrary user input. */
+import type { historyStatuses } from '../../dashboard/index.ts';
 
-export const historyStatuses = [
-  'running',
-  'ok',
-  'failed',
-  'timed_out',
-  'cancelled',
-  /** The run was deleted, and this console never saw its end. */
-  'unknown',
-  // These three are about a published plan, and have no run.
-  'denied',
-  'published',
-  'withdrawn',
-] as const;
 export type HistoryStatus = (typeof historyStatuses)[number];
 
 /** An event of a run between its start and its end. */

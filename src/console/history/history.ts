@@ -8,7 +8,7 @@
  * - Output needs the same permission as on its node. Private streams are never read.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessage } from '../../lib/values/index.ts';
+import { dayMs, errorMessage } from '../../lib/values/index.ts';
 import type { Logger } from '../part.ts';
 import type { OutputSettings } from '../settings.ts';
 import { Archiver, type ArchiveClient } from './archiver.ts';
@@ -26,7 +26,7 @@ import {
   type ShownNodeOutput,
 } from './output/reading.ts';
 import { OutputStore } from './output/store.ts';
-import { dayMs, isEntryId, shownDetails, shownEntry, type EntrySummary } from './records.ts';
+import { isEntryId, shownDetails, shownEntry, type EntrySummary } from './records.ts';
 import { searchPage, type HistoryPage, type PageQuery } from './search.ts';
 import { mayRead, withVisibleActions, type HistoryReader } from './visibility.ts';
 import { upgradeHistory } from './upgrade.ts';

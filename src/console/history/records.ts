@@ -5,6 +5,7 @@
  * entry is filled in from three sources: its events (`withEvent`), the future with its plan (`withRun`), and its result (`withResult`).
  */
 import { createHash } from 'node:crypto';
+import { historyStatuses } from '../../dashboard/index.ts';
 import {
   autoRerunPlanName,
   boltProcessOf,
@@ -21,7 +22,6 @@ import {
 import type { Plan, PlanResult, PlanRun, Step, StepResult } from '../../orchestration/plans/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
-import { historyStatuses } from './entries.ts';
 import type { HistoryAction, HistoryDetails, HistoryEntry, HistoryStatus } from './entries.ts';
 
 /** It has the `parameters` only if they are short, and a newer console has written it. The details always have them. */
@@ -65,8 +65,6 @@ export interface StoredEntry {
   readonly summary: EntrySummary;
   readonly details?: EntryDetails | undefined;
 }
-
-export const dayMs = 24 * 3600 * 1000;
 
 /** The status of a target that was already completed by the run that this one resumes. */
 const doneEarlier = 'done_earlier';

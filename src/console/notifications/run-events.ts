@@ -1,4 +1,5 @@
 /** Notifications for the servers' events: a run has failed, or asks for approval. */
+import { namesText } from '../../lib/values/index.ts';
 import { ifAllowed, type StoreReader } from '../../orchestration/operations/index.ts';
 import { autoRerunPlanName, readPlanResult, type PlanResult } from '../../orchestration/plans/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
@@ -9,10 +10,6 @@ import { notificationId, pagePathOf, type Notification } from './notification.ts
 const timeoutMs = 10_000;
 const namesInTextMax = 5;
 const namesInDataMax = 100;
-
-const namesText = (names: readonly string[]): string =>
-  names.slice(0, namesInTextMax).join(', ') +
-  (names.length > namesInTextMax ? ` and ${names.length - namesInTextMax} more` : '');
 
 const isFailure = (outcome: string): boolean =>
   !['changed', 'unchanged', 'skipped', 'cancelled'].includes(outcome);
@@ -44,8 +41,9 @@ const readFailures = (resultFuture: Future | undefined, endedAtMs: number): Fail
 /** For example ' in step deploy on web1, web2'. */
 const failuresText = ({ steps, nodes }: Failures): string => {
   let text = '';
-  if (steps.length > 0) text += ` in ${steps.length === 1 ? 'step' : 'steps'} ${namesText(steps)}`;
-  if (nodes.length > 0) text += ` on ${namesText(nodes)}`;
+  if (steps.length > 0)
+    text += ` in ${steps.length === 1 ? 'step' : 'steps'} ${namesText(steps.slice(0, namesInTextMax), steps.length)}`;
+  if (nodes.length > 0) text += ` on ${namesText(nodes.slice(0, namesInTextMax), nodes.length)}`;
   return text;
 };
 

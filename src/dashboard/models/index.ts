@@ -1,5 +1,6 @@
 /** The types and helpers that the page and the local server share. These files run in both, so they import nothing else. */
 export * from './changes.ts';
+export * from './history-statuses.ts';
 export * from './messages.ts';
 export * from './net-game.ts';
 export * from './net-shapes.ts';

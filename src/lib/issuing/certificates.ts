@@ -6,11 +6,11 @@ import 'reflect-metadata';
 import { createHash, randomBytes, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
+import { dayMs } from '../values/index.ts';
 import { signerOf, validSignerOf } from './signer.ts';
 import type { Credentials, Signer } from './signer.ts';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
-const dayMs = 24 * 3600 * 1000;
 
 /** Authorities are valid for ten years. */
 export const authorityDays = 3653;

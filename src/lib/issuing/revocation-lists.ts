@@ -2,13 +2,13 @@
 import 'reflect-metadata';
 import { createPrivateKey } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
+import { dayMs } from '../values/index.ts';
 import { RevocationList } from '../certificates/index.ts';
 import { validSignerOf } from './signer.ts';
 import type { Credentials } from './signer.ts';
 
 const crlNumberOid = '2.5.29.20';
 const defaultDays = 30;
-const dayMs = 24 * 3600 * 1000;
 
 /** Increments a CRL number, which is a DER INTEGER: the tag 0x02, a length byte, and the big-endian digits. */
 const nextNumber = (value: Buffer): Buffer => {

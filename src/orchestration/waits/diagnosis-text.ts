@@ -5,6 +5,7 @@
  * `by` is the source location that publishes, and `at` the one that waits. For example: "web1 publishes A after a wait for B, which has
  * not been declared".
  */
+import { namesInSentence } from '../../lib/values/index.ts';
 import { hiddenKey, principalDisplayName, placeText, sentenceWithinLimit } from './phrases.ts';
 import type { CanSeeKey } from './phrases.ts';
 import type { Worker } from './activity.ts';
@@ -113,7 +114,7 @@ function rootCauseText({ key, delays, rootCause }: Diagnosis, { canSeeKey, nowMs
     // The key is settled, but the wait is for a later generation.
     case 'earlier':
       if (rootCause.sealedFor !== undefined)
-        return `${subject} is sealed for ${namesText(rootCause.sealedFor)}; ${rootCause.node} must run again to add readers${ongoingWorkText(rootCause)}`;
+        return `${subject} is sealed for ${readersText(rootCause.sealedFor)}; ${rootCause.node} must run again to add readers${ongoingWorkText(rootCause)}`;
       return `${subject} is at generation ${rootCause.generation}, but generation ${rootCause.leastGeneration} is required${ongoingWorkText(rootCause)}`;
     // `afterText` has already described the wait for a pattern.
     case 'pattern':
@@ -129,12 +130,8 @@ function rootCauseText({ key, delays, rootCause }: Diagnosis, { canSeeKey, nowMs
 /** More names than this are only counted. */
 const namedMax = 5;
 
-const namesText = (names: readonly string[]): string => {
-  const named = names.slice(0, namedMax).map(shownText);
-  const more = names.length - named.length;
-  if (more > 0) return `${named.join(', ')} and ${more} more`;
-  return named.length < 2 ? named.join('') : `${named.slice(0, -1).join(', ')} and ${named.at(-1) ?? ''}`;
-};
+const readersText = (names: readonly string[]): string =>
+  namesInSentence(names.slice(0, namedMax).map(shownText), names.length);
 
 /** Names the run or plan that may still produce the next value. */
 const ongoingWorkText = ({

@@ -1,4 +1,5 @@
 /** Formats values as Puppet literals. */
+import { isList } from '../../lib/values/index.ts';
 import { WholeFloat } from '../plans/index.ts';
 import type { ClassSection, ParameterValue } from '../plans/index.ts';
 
@@ -17,8 +18,6 @@ const puppetLiteral = (value: ParameterValue): string => {
   );
   return `{${members.join(', ')}}`;
 };
-
-const isList = (value: ParameterValue): value is readonly ParameterValue[] => Array.isArray(value);
 
 /** A manifest that declares the class. Names were checked when the order was read. */
 export const manifestOf = ({ name, parameters }: ClassSection): string => {

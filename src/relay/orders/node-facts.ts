@@ -7,6 +7,7 @@ import type { ExecFileException } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
 import { promisify } from 'node:util';
+import { dayMs } from '../../lib/values/index.ts';
 import { sectionOfProfile } from '../../client/index.ts';
 import {
   factLengthMax,
@@ -114,7 +115,6 @@ const recordName = 'facts';
 const facterTimeoutMs = 60_000;
 /** The pause between runs of Facter. Many refreshes in a row must not keep it running all the time. */
 const pauseMs = 5_000;
-const dayMs = 24 * 3600 * 1000;
 
 export class NodeFacts {
   /** Notifies when `published` changes. */

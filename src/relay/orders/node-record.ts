@@ -2,6 +2,7 @@
  * Keeps three futures about this node up to date: its node record, which selectors match against, its certificate, and its connection
  * status. `uplink` is the relay's connection to the servers.
  */
+import { dayMs } from '../../lib/values/index.ts';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { recordContentType, writeNodeRecord } from '../../orchestration/plans/index.ts';
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
@@ -18,8 +19,6 @@ export const nodeOf = (principal: string): string => principal.slice(principal.i
 /** The first delay after a refused write. It is long, because a policy can refuse thousands of nodes until it is corrected. */
 const retryMs = 60_000;
 const pauseMaxMs = 3600 * 1000;
-
-const dayMs = 24 * 3600 * 1000;
 
 type Identity = Pick<Connected, 'principal' | 'variables'>;
 

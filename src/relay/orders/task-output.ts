@@ -5,6 +5,7 @@
  * As in Bolt, some members are special: `_error` reports a failure, `_sensitive` holds secrets, and `_output` holds plain text. `_changed:
  * false` means that the task changed nothing.
  */
+import { isList } from '../../lib/values/index.ts';
 import { jsonText, LongNumber, readTaskJson } from '../../orchestration/plans/index.ts';
 import type { OrderResult, ParameterValue } from '../../orchestration/plans/index.ts';
 import { SensitiveTextFilter } from './sensitive-text-filter.ts';
@@ -159,8 +160,6 @@ export class TaskOutput {
     return 'too_large';
   }
 }
-
-const isList = (value: ParameterValue): value is readonly ParameterValue[] => Array.isArray(value);
 
 const depthOf = (value: ParameterValue): number =>
   isObject(value) || isList(value) ? 1 + Math.max(0, ...Object.values(value).map(depthOf)) : 0;

@@ -5,13 +5,14 @@
  * separate loops, because the servers soon delete a run's orders, while a node can be slow or offline for days. Both queues are in the
  * database, so they survive a restart.
  */
+import { dayMs } from '../../../lib/values/index.ts';
 import type { StoreReader } from '../../../orchestration/operations/index.ts';
 import { autoRerunPlanName } from '../../../orchestration/plans/index.ts';
 import type { Logger } from '../../part.ts';
 import type { OutputSettings } from '../../settings.ts';
 import type { ArchiveClient } from '../archiver.ts';
 import type { HistoryDatabase } from '../database.ts';
-import { dayMs, timePrefix } from '../records.ts';
+import { timePrefix } from '../records.ts';
 import { fetchOutputFromNode, type FetchClient } from './from-nodes.ts';
 import { readOutputFromServers } from './from-servers.ts';
 import { deniedAdvice } from './reading.ts';

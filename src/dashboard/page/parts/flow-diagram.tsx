@@ -1,5 +1,6 @@
 /** Draws producers, values and consumers as three connected columns. The table below it has the same data for screen readers. */
 import type { JSX } from 'preact';
+import { shortened } from '../../../lib/values/index.ts';
 import type { Flow, NodeGroup, StatusTone } from '../../models/index.ts';
 import { plural } from './texts.tsx';
 
@@ -67,9 +68,6 @@ const curve = (key: string, start: Point, end: Point, nodeCount: number, tone: S
     />
   );
 };
-
-const shortened = (text: string, length: number): string =>
-  text.length > length ? `${text.slice(0, length - 1)}…` : text;
 
 export function FlowDiagram(props: { readonly flows: readonly Flow[] }): JSX.Element {
   const flows = orderedByProducer(props.flows);

@@ -4,6 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { shortened } from '../../../lib/values/index.ts';
 import type { ArcShape, NetShapes, PlaceShape, Point, TransitionShape } from '../../models/index.ts';
 import { flightsOf, pathThrough, keyframesOf, type Firing, type Flight } from '../state/net-shapes.ts';
 
@@ -175,12 +176,6 @@ const Arrowhead = ({ from, to }: ArrowheadProps): JSX.Element | null => {
 };
 
 const nameLengthMax = 26;
-const splitSurrogateAtEnd = /\p{Surrogate}$/u;
-
-const shortened = (name: string): string =>
-  name.length <= nameLengthMax
-    ? name
-    : `${name.slice(0, nameLengthMax - 1).replace(splitSurrogateAtEnd, '')}…`;
 
 const Place = ({ place, tokens }: { readonly place: PlaceShape; readonly tokens: number }): JSX.Element => {
   const { at, radius, name, nameIs, tone = 'plain' } = place;
@@ -190,7 +185,7 @@ const Place = ({ place, tokens }: { readonly place: PlaceShape; readonly tokens:
       <circle r={radius} />
       <Tokens count={tokens} radius={radius} />
       <text class="name" y={nameIs === 'above' ? -radius - 6 : radius + 13}>
-        {shortened(name)}
+        {shortened(name, nameLengthMax)}
       </text>
     </g>
   );
@@ -268,7 +263,7 @@ const Transition = ({ transition, times, play }: TransitionProps): JSX.Element =
       <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={2} />
       {note !== undefined && (
         <text class="name" y={height / 2 + 13}>
-          {shortened(note)}
+          {shortened(note, nameLengthMax)}
         </text>
       )}
       {times > 1 && (

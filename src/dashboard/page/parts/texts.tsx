@@ -1,5 +1,6 @@
 /** Inline elements: names, keys, times and links. User-supplied names never change the direction of the surrounding text. */
 import type { ComponentChildren, JSX } from 'preact';
+import { dayMs } from '../../../lib/values/index.ts';
 import type { NameSample, Topic } from '../../models/index.ts';
 import { addressOf, type Route } from '../state/address.ts';
 import { spanText } from '../state/spans.ts';
@@ -47,7 +48,6 @@ const fullTime = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeS
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });
 const weekday = new Intl.DateTimeFormat('en-GB', { weekday: 'short' });
 const date = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
-const dayMs = 24 * 3600 * 1000;
 
 /** The shortest form that is unambiguous next to `besideMs`: '02:41', 'Mon 02:41' or '14 Dec 02:41'. */
 const timestampText = (atMs: number, besideMs: number): string => {

@@ -1,6 +1,6 @@
 /** The History page: search and export the runs that a console has archived. */
 import type { JSX } from 'preact';
-import { awaitingApproval, type StatusTone } from '../../models/index.ts';
+import { awaitingApproval, historyStatuses, type StatusTone } from '../../models/index.ts';
 import { WhenFetched, PagedTable, useApiResult, type ResultPage } from '../parts/answers.tsx';
 import { Empty, Heading, MissingDataNotice } from '../parts/notices.tsx';
 import { PlanTabs } from '../parts/plan-tabs.tsx';
@@ -129,17 +129,6 @@ const dayFields = [
   ['from', 'First day'],
   ['until', 'Last day'],
 ] as const;
-const statuses = [
-  'running',
-  'ok',
-  'failed',
-  'timed_out',
-  'cancelled',
-  'unknown',
-  'denied',
-  'published',
-  'withdrawn',
-];
 const formats = { json: 'JSON', csv: 'CSV', 'csv-nodes': 'CSV with a row per node' };
 
 /** Days are those of the browser's time zone, like the times on the page. */
@@ -180,7 +169,7 @@ const SearchForm = ({ search }: { readonly search: HistorySearch }): JSX.Element
       Status
       <select name="status">
         <option value="">any</option>
-        {statuses.map((status) => (
+        {historyStatuses.map((status) => (
           <option key={status} value={status} selected={status === search.status}>
             {status === 'running' ? 'running or waiting' : statusText(status)}
           </option>

@@ -6,7 +6,7 @@
  * has the package's digest and the secret that decrypts it.
  */
 import { deleteOperation } from '../../../client/index.ts';
-import { noBytes } from '../../../lib/values/index.ts';
+import { dayMs, noBytes } from '../../../lib/values/index.ts';
 import { hasErrorCode, limits } from '../../../protocol/index.ts';
 import { parsePlanKey, planRunKey } from '../../../protocol/keys/index.ts';
 import { planOfRunId } from '../../../protocol/scopes/index.ts';
@@ -28,7 +28,6 @@ export interface PlanSigner {
   readonly validForMs?: number | undefined;
 }
 
-const dayMs = 24 * 3600 * 1000;
 const defaultValidForMs = 30 * dayMs;
 /** Limited, because a compromised server could keep using a withdrawn signature until it expires. */
 const validForMsMax = 366 * dayMs;

@@ -7,6 +7,7 @@
  * `by` is the principal ('realm:name') in an answer's key, and `author` is the identity that the servers recorded for the write. The two
  * must match.
  */
+import { shortened } from '../../../lib/values/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import {
   canonicalPrincipal,
@@ -16,7 +17,6 @@ import {
 } from '../../../protocol/scopes/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import type { Approval } from '../engine/facts.ts';
-import { shortened } from '../engine/words.ts';
 import type { ApprovalRule } from '../plan.ts';
 import { readAnswer, type Question, type StoredQuestion } from './questions.ts';
 import { eligibleText, ruleText } from './rule.ts';

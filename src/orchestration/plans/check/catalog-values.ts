@@ -1,5 +1,5 @@
 /** Finds what a catalog waits for and what it publishes, in the output of `puppet catalog compile --render-as rich_data_json`. */
-import { errorMessage } from '../../../lib/values/index.ts';
+import { errorMessage, isList } from '../../../lib/values/index.ts';
 import type { OwedKey, WaitLocation, Wait } from '../../../protocol/waiting/index.ts';
 import { parseJson } from '../../../protocol/index.ts';
 import { keyProblem, parsePattern } from '../../../protocol/scopes/index.ts';
@@ -23,7 +23,6 @@ export type ReadCatalog =
 const limits = { depthMax: 200, valuesMax: 5_000_000 };
 
 const isObject = (value: JsonValue | undefined): value is JsonObject => value instanceof Map;
-const isList = (value: JsonValue | undefined): value is readonly JsonValue[] => Array.isArray(value);
 const isText = (value: JsonValue | undefined): value is string => typeof value === 'string';
 
 export const readCatalog = (text: string): ReadCatalog => {

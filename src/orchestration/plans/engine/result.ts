@@ -1,11 +1,12 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
+import { shortened } from '../../../lib/values/index.ts';
 import { limits } from '../../../protocol/index.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, StepResult } from '../plan.ts';
 import type { RunFacts } from './facts.ts';
 import { dueTargets } from './resume.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
-import { causeSentence, shortened, tooManyFailuresToList } from './words.ts';
+import { causeSentence, tooManyFailuresToList } from './words.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 

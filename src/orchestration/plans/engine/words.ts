@@ -3,6 +3,7 @@
  *
  * A stored result calls such a message its cause, and a live status its reason.
  */
+import { shortened } from '../../../lib/values/index.ts';
 import { formatDuration } from '../../../protocol/index.ts';
 import type { PlanTurn } from '../../../protocol/waiting/index.ts';
 import type { Order, Outcome } from '../orders/order.ts';
@@ -26,12 +27,6 @@ const duration = (milliseconds: number): string => {
   const unitMs = milliseconds < 1000 ? 1 : 1000;
   return formatDuration(Math.max(0, Math.round(milliseconds / unitMs) * unitMs));
 };
-
-const loneSurrogates = /\p{Surrogate}/gu;
-
-/** Cuts the text to `length`. If the cut splits a surrogate pair, the remaining half is removed. */
-export const shortened = (text: string, length: number): string =>
-  text.length <= length ? text : `${text.slice(0, length - 1)}…`.replaceAll(loneSurrogates, '');
 
 /** Formats a cause as one line of limited length. An empty cause is replaced with a description of the outcome. */
 export const causeSentence = (cause: string | undefined, outcome: Outcome): string => {

@@ -3,6 +3,7 @@
  * tests a value (`fits`) and converts between 4 and 4.0. For example, `Integer[1, 10]` gives "an integer of at least 1 and at most 10".
  * A rule `isOpen` if it does not determine whether a value, or a nested one, is a string.
  */
+import { isList, isObject } from '../../../lib/values/index.ts';
 import { LongNumber, WholeFloat, WrittenNumber } from '../parameters/parameter-values.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import { forMessage } from './problems.ts';
@@ -13,10 +14,9 @@ import type { Syntax } from './type-syntax.ts';
 type ValueMap = Readonly<Record<string, ParameterValue>>;
 
 // A `WrittenNumber` is an object for a number that JavaScript cannot preserve: a `WholeFloat` such as 4.0, or a `LongNumber`.
-const isList = (value: ParameterValue): value is readonly ParameterValue[] => Array.isArray(value);
 const isText = (value: ParameterValue): value is string => typeof value === 'string';
 const isMap = (value: ParameterValue): value is ValueMap =>
-  typeof value === 'object' && value !== null && !isList(value) && !(value instanceof WrittenNumber);
+  isObject(value) && !(value instanceof WrittenNumber);
 const isScalar = (value: ParameterValue): boolean => value !== null && !isList(value) && !isMap(value);
 const isInteger = (value: ParameterValue): boolean =>
   value instanceof LongNumber ? value.isInteger : Number.isInteger(value);

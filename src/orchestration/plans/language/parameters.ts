@@ -5,9 +5,10 @@
  * `Interpolated` is a string that remembers which pieces came from parameters, so that they can be quoted for a shell. `alreadyReported`
  * replaces a value whose error has been reported.
  */
+import { isList } from '../../../lib/values/index.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import { interpolate, referencesIn } from './interpolation.ts';
-import { Interpolated, isList, isMap, alreadyReported, YamlPart, ResultReference } from './parts.ts';
+import { Interpolated, isMap, alreadyReported, YamlPart, ResultReference } from './parts.ts';
 import { nameSuggestion, knownNames, forMessage } from './problems.ts';
 import { anyType, parseType } from './types.ts';
 import type { ParameterType } from './types.ts';

@@ -1,5 +1,5 @@
 /** The values in a plan file, each with its location, so that problems can name their line. */
-import { isObject } from '../../../lib/values/index.ts';
+import { isList, isObject } from '../../../lib/values/index.ts';
 import { formatDuration, limits, parseDuration } from '../../../protocol/index.ts';
 import { WholeFloat } from '../parameters/parameter-values.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
@@ -56,7 +56,6 @@ export interface Source {
 
 export const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
   isObject(value) && !(value instanceof ResultReference);
-export const isList = (value: unknown): value is readonly unknown[] => Array.isArray(value);
 
 const kindOf = (value: unknown): string => {
   if (value === null || value === undefined) return 'nothing';

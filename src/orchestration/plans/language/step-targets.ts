@@ -1,10 +1,11 @@
 /** Reads the `targets` of a step in a plan file, and checks that those nodes would accept the step's work. */
+import { namesText } from '../../../lib/values/index.ts';
 import { knowsKind } from '../nodes/node-record.ts';
 import { featuresUsedBy, type Work } from '../orders/work.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { Interpolated } from './parts.ts';
 import type { YamlPart } from './parts.ts';
-import { listForMessage } from './problems.ts';
+import { forMessage } from './problems.ts';
 
 /** The names of the nodes that the step selects. Undefined if there is a problem, which is reported at its place in the file. */
 export const targetsOf = (
@@ -64,10 +65,8 @@ const needsParentheses = (before: string, value: string, after: string): boolean
 
 const namesShownMax = 5;
 
-const namesText = (names: readonly string[]): string => {
-  const firstNames = listForMessage(names.slice(0, namesShownMax));
-  return names.length > namesShownMax ? `${firstNames} and ${names.length - namesShownMax} more` : firstNames;
-};
+const nodesText = (names: readonly string[]): string =>
+  namesText(names.slice(0, namesShownMax).map(forMessage), names.length);
 
 /**
  * Reports the targets that would refuse the work. In a node record, `knows` lists what the relay's version supports, and `takes` lists
@@ -83,7 +82,7 @@ export const reportUnfitTargets = (
   for (const setting of new Set(works.flatMap(featuresUsedBy))) {
     const outdatedNodes = targets.filter((name) => nodeRecords.get(name)?.knows?.includes(setting) === false);
     if (outdatedNodes.length > 0)
-      step.reportUnfitNode(`the relay on ${namesText(outdatedNodes)} is too old for ${setting}: update it`);
+      step.reportUnfitNode(`the relay on ${nodesText(outdatedNodes)} is too old for ${setting}: update it`);
   }
   for (const kind of new Set(works.map((work) => work.kind))) {
     const refusingNodes = targets.filter((name) => nodeRecords.get(name)?.takes.includes(kind) === false);
@@ -91,7 +90,7 @@ export const reportUnfitTargets = (
     const needsUpdate = refusingNodes.some((name) => !knowsKind(nodeRecords.get(name), kind));
     const updateAdvice = needsUpdate ? 'update the relay, which is too old for it, and ' : '';
     step.reportUnfitNode(
-      `${namesText(refusingNodes)} would refuse this step: ${updateAdvice}add ${kind} to orders.take in the relay's profile`,
+      `${nodesText(refusingNodes)} would refuse this step: ${updateAdvice}add ${kind} to orders.take in the relay's profile`,
     );
   }
 };

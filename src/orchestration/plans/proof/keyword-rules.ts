@@ -9,8 +9,9 @@
  *
  * The table at the end is exhaustive, so a new keyword does not compile until it has a rule.
  */
+import { isList } from '../../../lib/values/index.ts';
 import type { Keyword } from '../language/keywords.ts';
-import { alreadyReported, isList, isMap } from '../language/parts.ts';
+import { alreadyReported, isMap } from '../language/parts.ts';
 import type { YamlPart } from '../language/parts.ts';
 import { hasPlaceholder, parametersIn, placeholderStart, wholeParameter } from './placeholders.ts';
 import { enumAdvice } from './review.ts';

@@ -5,8 +5,9 @@
  * work: those whose values the plan's author has not all listed, such as a `String`, unlike an `Enum`. An unsafe use, such as in
  * `LD_PRELOAD`, is a fault, for which the plan is refused.
  */
+import { isList } from '../../../lib/values/index.ts';
 import { isNodeWork } from '../plan.ts';
-import { isList, isMap } from '../language/parts.ts';
+import { isMap } from '../language/parts.ts';
 import type { YamlPart } from '../language/parts.ts';
 import { forMessage } from '../language/problems.ts';
 import type { StepDraft } from '../language/step.ts';

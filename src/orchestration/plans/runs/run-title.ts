@@ -4,7 +4,7 @@
  * A title can contain a command line, which only the run's readers may see. So never log a title, or store it in a result, an order or an
  * incident record, which other users can read. Titles omit parameters, arguments and environment variables, which can be secret.
  */
-import { shortened } from '../engine/words.ts';
+import { shortened } from '../../../lib/values/index.ts';
 import { lastPathSegment } from '../orders/file-work.ts';
 import { rerunWaitTitle } from '../orders/work-text.ts';
 import type { Plan, Step } from '../plan.ts';

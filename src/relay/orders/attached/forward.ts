@@ -7,6 +7,7 @@ import { closeSync, openSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { succeeds } from '../../../lib/values/index.ts';
 import type { IncomingStream } from '../../../client/index.ts';
 import { writeAndFlush, readOffset, socketPath, writeOffset } from './sockets.ts';
 import type { Direction } from './sockets.ts';
@@ -30,10 +31,7 @@ const connectToProcess = async (
       return undefined;
     }
     const socket = connect(socketPath(descriptor, direction)).on('error', () => undefined);
-    const isConnected = await once(socket, 'connect').then(
-      () => true,
-      () => false,
-    );
+    const isConnected = await succeeds(once(socket, 'connect'));
     closeSync(descriptor);
     if (isConnected) return socket;
     const pauseMs = retryPauseMs(waitedMs);
