@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { moduleArchives } from '../scripts/packaging/archives.ts';
+import { moduleArchives, npmFiles } from '../scripts/packaging/archives.ts';
 import { compilePlan } from '../src/orchestration/plans/index.ts';
 import { stepKeywords } from '../src/orchestration/plans/language/keywords.ts';
 import { anchorsOf, pagesBelow, proseOf } from './support/markdown.ts';
@@ -20,9 +20,6 @@ const linksOf = (text: string): string[] =>
   ]
     .map(([, target = '']) => target)
     .filter((target) => !/^[a-z]+:/.test(target));
-
-const hasFiles = (manifest: unknown): manifest is { readonly files: readonly string[] } =>
-  typeof manifest === 'object' && manifest !== null && 'files' in manifest && Array.isArray(manifest.files);
 
 /** Names of source files such as `store/raft/quorum.ts`. */
 const sourcesIn = (text: string): string[] =>
@@ -58,10 +55,9 @@ describe('the pages in Markdown', () => {
   });
 
   test('link only to what the package has, if they are in it', () => {
-    const manifest: unknown = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-    if (!hasFiles(manifest)) throw new Error('package.json has no list of files');
+    const packed = npmFiles({ root, version: '1.2.3', modifiedSeconds: 0 });
     const isPacked = (path: string): boolean =>
-      manifest.files.some((file) => `${relative(root, path)}/`.startsWith(`${file}/`));
+      packed.some((file) => `${file.path}/`.startsWith(`${relative(root, path)}/`));
     const missing = pages.filter(isPacked).flatMap((path) =>
       linksOf(readFileSync(path, 'utf8'))
         .map((link) => join(dirname(path), link.replace(/#.*$/, '')))

@@ -22,9 +22,18 @@ export interface Build {
 
 const manifests = new Set(['package.json', 'puppet/metadata.json']);
 
+/** As in the `files` of package.json: one star is part of a name, and two stars are any number of directories. */
+const matches = (path: string, pattern: string): boolean => {
+  const source = pattern.replaceAll(/\*\*\/|\W/g, (part) => {
+    if (part === '**/') return '(?:.*/)?';
+    return part === '*' ? '[^/]*' : `\\${part}`;
+  });
+  return new RegExp(`^${source}$`).test(path);
+};
+
 /** The file, or the directory and everything in it. */
 const filesAt = (build: Build, path: string, skipped: readonly string[]): readonly PackagedFile[] => {
-  if (skipped.includes(path)) return [];
+  if (skipped.some((pattern) => matches(path, pattern))) return [];
   const source = join(build.root, path);
   const stats = statSync(source);
   if (stats.isDirectory()) {
@@ -54,17 +63,22 @@ export const moduleArchives = (build: Build, publicKey?: Uint8Array): readonly R
   ];
 };
 
-/** `npm pack` cannot make this archive: it reads the version from package.json before it runs any script. */
-export const npmArchive = (build: Build): ReleaseFile => {
+/** The files that package.json selects for the npm package. */
+export const npmFiles = (build: Build): readonly PackagedFile[] => {
   const { files: listed } = JSON.parse(readFileSync(join(build.root, 'package.json'), 'utf8')) as {
     readonly files: readonly string[];
   };
   const skipped = listed.filter((path) => path.startsWith('!')).map((path) => path.slice(1));
-  const files = ['package.json', ...listed.filter((path) => !path.startsWith('!'))]
+  return ['package.json', ...listed.filter((path) => !path.startsWith('!'))]
     .flatMap((path) => filesAt(build, path, [...skipped, 'puppet/files']))
     .filter(({ content }) => content !== undefined);
-  return [`futurestore-${build.version}.tgz`, gzipSync(tar(files, build.modifiedSeconds, 'package/'))];
 };
+
+/** `npm pack` cannot make this archive: it reads the version from package.json before it runs any script. */
+export const npmArchive = (build: Build): ReleaseFile => [
+  `futurestore-${build.version}.tgz`,
+  gzipSync(tar(npmFiles(build), build.modifiedSeconds, 'package/')),
+];
 
 /** The client library alone, as `npm run pack:client` makes it. */
 export const clientArchive = ({ root, version }: Build): ReleaseFile => {
