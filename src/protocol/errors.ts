@@ -24,7 +24,7 @@ export const errorDefinitions = {
   NO_VALUE: define('The future is pending, or its value has expired.'),
   SEALED: define('The value was sealed for other readers, or has been tampered with.'),
   ALREADY_SETTLED: define('This generation of the future already has a different value or rejection.'),
-  PRECONDITION_FAILED: define('A condition (if_revision, if_generation or if_absent) did not hold.'),
+  PRECONDITION_FAILED: define('A condition on the revision, generation or absence did not hold.'),
   FUTURE_REJECTED: define(
     'The awaited future was rejected by its producer, its deadline, or the loss of its producer.',
   ),
