@@ -170,11 +170,12 @@ test.each([
     'root@fs1.example.com\n',
   ],
 ])('the upgrade of the docs touches no further server when %s', (_when, standIns, touched) => {
-  const [, withNpm = '', , withPackages = ''] = readFileSync('docs/guides/maintenance.md', 'utf8').split(
-    '```',
-  );
+  const [, withNpm = '', , withPackages = '', , loop = ''] = readFileSync(
+    'docs/guides/maintenance.md',
+    'utf8',
+  ).split('```');
   for (const block of [withNpm, withPackages]) {
-    const script = `${standIns}\n${block.replace(/< \S+\.(tgz|deb)/, '')}`;
+    const script = `${standIns}\n${block}file=/dev/null${loop}`;
     expect(spawnSync('sh', ['-c', script], { encoding: 'utf8' }).stdout).toBe(touched);
   }
 });

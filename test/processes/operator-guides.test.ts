@@ -43,6 +43,9 @@ const printed = (page: string, text: string): string => {
   return found[0] ?? '';
 };
 
+const upgradeWith = (installer: string): string =>
+  printed('maintenance', installer) + printed('maintenance', 'for n in');
+
 const loopingOver = (script: string, values: string): string =>
   script.replace(/^( *for \w+ in )[^;]+/m, `$1${values}`);
 
@@ -198,8 +201,8 @@ test.skipIf(missing !== undefined)(
     expect(await follow('futurestore get nodes/web1/out/url')).toBe('https://web1');
 
     // An upgrade is abandoned before its last server, and rolled back.
-    const withNpm = printed('maintenance', 'npm install');
-    const withPackages = printed('maintenance', 'dpkg');
+    const withNpm = upgradeWith('npm install');
+    const withPackages = upgradeWith('dpkg');
     const relayWithNpm = printed('upgrade', 'futurestore-relay');
     await follow(loopingOver(withPackages, '2 3'), current);
     await follow(relayWithNpm, current);
@@ -273,8 +276,8 @@ test.skipIf(missing !== undefined)(
     const agentsContinue = await startAgents(current);
     await agentsContinue();
 
-    const withNpm = loopingOver(printed('maintenance', 'npm install'), '1');
-    const withPackages = loopingOver(printed('maintenance', 'dpkg'), '2 3');
+    const withNpm = loopingOver(upgradeWith('npm install'), '1');
+    const withPackages = loopingOver(upgradeWith('dpkg'), '2 3');
     /** Among servers of this release, the refusal becomes a log entry that the earlier one cannot read. */
     const denyWrite = async (): Promise<void> => {
       await follow('for n in 1 3; do futurestore drain server-$n --wait; done');

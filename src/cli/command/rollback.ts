@@ -29,7 +29,7 @@ export const rollbackOf = (members: readonly Server[]): Rollback => {
       method: 'unknown',
       advice: `by restarting if ${names} still runs it, and otherwise only through a snapshot`,
     };
-  // The scripts in docs/guides/maintenance.md search for "NAME is the last".
+  // The script in docs/guides/maintenance.md searches for "NAME is the last".
   const advice =
     older.length === 1
       ? `by restarting, but ${names} is the last older server: after its upgrade, only through a snapshot`
