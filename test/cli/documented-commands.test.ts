@@ -89,8 +89,9 @@ test.each(pages)('$page shows only commands and options that exist', async ({ co
 
 test("cert gets the cluster's directory, except where that is the one of npm start", () => {
   const withDemoCluster = new Set([
-    'docs/getting-started/tour.md',
     'docs/guides/publish.md',
+    'docs/reference/client.md',
+    'docs/reference/relay.md',
     'proto/README.md',
   ]);
   const lacking = pages

@@ -9,10 +9,10 @@ import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { blocksOf, examplesOf, matches, type Example } from '../support/documented-output.ts';
-import { command, eventually, freeBasePort } from '../support/process-cluster.ts';
+import { eventually, freeBasePort } from '../support/process-cluster.ts';
 import { puppetVersion } from '../support/puppet-agents.ts';
 
 const readme = readFileSync('README.md', 'utf8');
@@ -27,9 +27,11 @@ interface Started {
   printed: string;
 }
 
-const start = (line: string): Started => {
-  const script = line.replace('npx futurestore', 'exec "$0" "$1"');
-  const child = spawn('sh', ['-c', `exec 2>&1; ${script}`, process.execPath, command], {
+/** Each line gets a terminal of its own, in which the reader has entered the `exports` that the page has shown so far. */
+const start = (line: string, exports: readonly string[]): Started => {
+  // With `exec`, a signal reaches the command.
+  const script = ['exec 2>&1', ...exports, line.replace(/^(?=futurestore )/, 'exec ')].join('\n');
+  const child = spawn('sh', ['-c', script], {
     cwd: directory,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -52,21 +54,13 @@ const whenPrinted = async (started: Started, example: Example): Promise<void> =>
 
 let cluster: Started;
 
-/** The tour kills and restarts server-2, its leader. Here that is whichever server was elected. */
-const forThisCluster = (line: string): string => {
-  const leaderIn = (table: string): string[] =>
-    /^(server-\d) +leader +\S+ +\S+ +(\d+)/m.exec(table)?.slice(1) ?? [];
-  const [name = '', pid = ''] = leaderIn(cluster.printed);
-  const [shownName, shownPid] = leaderIn(tour);
-  return line.replace(`kill -9 ${shownPid}`, `kill -9 ${pid}`).replace(`/${shownName}/`, `/${name}/`);
-};
-
-const runBlock = async (block: string): Promise<void> => {
+const runBlock = async (block: string, exports: string[]): Promise<void> => {
   const examples = examplesOf(block);
   const background: (readonly [Started, Example])[] = [];
   for (const [index, example] of examples.entries()) {
     if (example.line === 'echo $?') continue;
-    const started = start(forThisCluster(example.line));
+    if (example.line.startsWith('export ')) exports.push(example.line);
+    const started = start(example.line, exports);
     if (/# (?:waits|runs until Ctrl-C)$/.test(example.line)) {
       background.push([started, example]);
       await whenPrinted(started, example);
@@ -87,8 +81,6 @@ const runBlock = async (block: string): Promise<void> => {
 
 const [startBlock = ''] = blocksOf(tour, 'console');
 const [startExample = { line: '', output: '' }] = examplesOf(startBlock);
-/** A block that several pages share runs once. */
-const done = new Set([startBlock]);
 
 const follow = async (page: string): Promise<void> => {
   // A file is shown with its path in the first line.
@@ -99,18 +91,17 @@ const follow = async (page: string): Promise<void> => {
   const blocks = blocksOf(page, 'console');
   expect(blocks.length).toBeGreaterThan(0);
   expect(blocks.flatMap(examplesOf)).toHaveLength(page.match(/^ *\$ /gm)?.length ?? 0);
-  for (const block of blocks.filter((each) => !done.has(each))) {
-    done.add(block);
-    await runBlock(block);
-  }
+  const exports: string[] = [];
+  for (const block of blocks.filter((each) => each !== startBlock)) await runBlock(block, exports);
 };
 
 beforeAll(async () => {
   for (const page of [readme, puppet]) expect(page).toContain(startExample.line);
   // The tests have built the project already.
   expect(readFileSync('package.json', 'utf8')).toMatch(/"start": ".* dist\/cli\/futurestore\.js dev"/);
-  const dev = startExample.line.replace('npm start --', 'npx futurestore dev');
-  cluster = start(`${dev} --port ${await freeBasePort()}`);
+  const dev = startExample.line.replace('npm start --', 'exec bin/futurestore dev');
+  symlinkSync(resolve('bin'), join(directory, 'bin'));
+  cluster = start(`${dev} --port ${await freeBasePort()}`, []);
   await eventually(
     'npm start is ready',
     async () => cluster.child.exitCode !== null || cluster.printed.includes('Ctrl-C'),

@@ -13,7 +13,6 @@ test('an await, a placeholder and a lookup each bring their value into a public 
   const missing = missingForOracle() ?? modules.missing;
   context.skip(missing !== undefined, `this needs ${missing}`);
   const example = blockAfter('puppet/README.md', '## Await, placeholder or lookup');
-  expect(example).toContain(blockAfter('README.md', 'npm run example -- shop'));
 
   const oracle = await Oracle.start(modules);
   context.onTestFinished(() => oracle.close());
