@@ -1,5 +1,5 @@
 /** Reads the value of a future as bytes, text or JSON. */
-import { FuturestoreError } from '../protocol/index.ts';
+import { FuturestoreError, rejectionCodes } from '../protocol/index.ts';
 import type { Future } from '../protocol/index.ts';
 import { checkArguments, is } from './argument-checks.ts';
 
@@ -9,6 +9,15 @@ const signature = {
     'a future, as get and await return',
   ),
 };
+
+function whyNoValue({ key, state, sensitive, rejection }: Future): string {
+  if (state === 'rejected')
+    return `${key} was rejected with ${rejection?.code ?? rejectionCodes.unspecified} and has no value: check its state, and read its rejection`;
+  if (state !== 'resolved') return `${key} is ${state} and has no value: await it`;
+  return sensitive
+    ? `${key} is sensitive, so its value was omitted: read it with get`
+    : `${key} was listed without its value: list it with { values: true }, or read it with get`;
+}
 
 /** The value's bytes. NO_VALUE if the future is not resolved, or was listed without values. SEALED if this client cannot open it. */
 export function bytesOf(future: Future): Uint8Array {
@@ -22,7 +31,7 @@ export function bytesOf(future: Future): Uint8Array {
   const problem = future.sealed?.problem;
   if (problem !== undefined) throw new FuturestoreError('SEALED', problem);
   if (future.value !== undefined) return future.value;
-  throw new FuturestoreError('NO_VALUE', `${future.key} is ${future.state} and has no value: await it`);
+  throw new FuturestoreError('NO_VALUE', whyNoValue(future));
 }
 
 /** The value as text. NO_VALUE as for `bytesOf`, INVALID_ARGUMENT if the value is not UTF-8. */

@@ -4,7 +4,7 @@ import { fullJitter, reconnectBackoff } from '../../src/client/connection/backof
 import { ChangeBuffer } from '../../src/client/change-buffer.ts';
 import { Timers } from '../../src/client/base/timers.ts';
 import { bytesOf, jsonOf, textOf } from '../../src/client/values.ts';
-import type { Change } from '../../src/protocol/index.ts';
+import type { Change, Future } from '../../src/protocol/index.ts';
 import { World, change, futureOf } from './support/world.ts';
 
 describe('timers', () => {
@@ -150,4 +150,18 @@ test('values can be read as bytes, text and JSON, and errors never quote them', 
   expect(() => textOf({ ...empty, value: Buffer.from([0xff]) })).toThrow(
     expect.objectContaining({ code: 'INVALID_ARGUMENT' }),
   );
+});
+
+test.each<[Partial<Future>, string]>([
+  [{ state: 'pending' }, 'a is pending and has no value: await it'],
+  [{ state: 'expired' }, 'a is expired and has no value: await it'],
+  [
+    { state: 'rejected', rejection: { code: 'NO_CA', message: '' } },
+    'rejected with NO_CA and has no value: check its state',
+  ],
+  [{ state: 'resolved' }, 'list it with { values: true }'],
+  [{ state: 'resolved', sensitive: true }, 'a is sensitive, so its value was omitted: read it with get'],
+])('reading a future without a value names the remedy for %o', (fields, advice) => {
+  const { value: _, ...future } = futureOf('a', 1);
+  expect(() => textOf({ ...future, ...fields })).toThrow(advice);
 });
