@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import process from 'node:process';
 import { bundleClient, clientDependencies } from './bundle.mjs';
+import { clientReadme } from './client-readme.mjs';
 import { read, remove, write } from './files.mjs';
 
 const { version, license, type, engines, exports, dependencies } = JSON.parse(read('package.json'));
@@ -28,6 +29,7 @@ const directory = mkdtempSync(join(tmpdir(), 'futurestore-client-'));
 try {
   for (const [path, content] of await bundleClient()) write(join(directory, path), content);
   for (const path of ['LICENSE', 'dist/version.json']) write(join(directory, path), read(path));
+  write(join(directory, 'README.md'), clientReadme(read('docs/reference/client.md')));
   write(join(directory, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
   execFileSync('npm', ['pack', '--loglevel=warn', '--pack-destination', resolve(process.argv[2] ?? '.')], {
     cwd: directory,

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
+import { clientReadme } from '../scripts/client-readme.mjs';
 import { moduleArchives } from '../scripts/packaging/archives.ts';
 import { compilePlan } from '../src/orchestration/plans/index.ts';
 import { stepKeywords } from '../src/orchestration/plans/language/keywords.ts';
@@ -80,6 +81,14 @@ describe('the pages in Markdown', () => {
     for (const readme of ['README.md', 'futurestore-futurestore-1.2.3/README.md'])
       expect(packed).toContain(join(directory, readme));
     expect(packed.flatMap((path) => problemsOf(path, readFileSync(path, 'utf8')))).toEqual([]);
+  });
+
+  test("link to no other file, and import the right package, in the README of the client's package", () => {
+    const readme = clientReadme(readFileSync(join(root, 'docs/reference/client.md'), 'utf8'));
+    expect(linksOf(readme).filter((link) => !anchorsOf(readme).has(link.slice(1)))).toEqual([]);
+    expect(readme).toContain('wire protocol (`proto/README.md`)');
+    const imported = [...readme.matchAll(/ from '(futurestore.*)'/g)].map(([, name]) => name);
+    expect(new Set(imported)).toEqual(new Set(['futurestore-client', 'futurestore/testing']));
   });
 
   test('name only source files that exist', () => {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { blocksOf, examplesOf, matches } from '../support/documented-output.ts';
+import { blockAfter } from '../support/markdown.ts';
 import { eventually, freeBasePort } from '../support/process-cluster.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-tutorial-'));
@@ -77,7 +78,11 @@ const compile = async (place: string, name: string, source: string): Promise<voi
 };
 
 test('a strict TypeScript project uses the small client, and tests itself with futurestore/testing', async () => {
-  const [source = ''] = blocksOf(readFileSync('docs/reference/client.md', 'utf8'), 'ts');
+  const source = blockAfter(
+    join(project, 'node_modules/futurestore-client/README.md'),
+    '## Test your program',
+  );
+  expect(source).toContain("from 'futurestore-client'");
   await compile(project, 'agent.test.ts', source);
   const output = await outputOf(
     `cd ${project} && mkdir tmp && TMPDIR=tmp node --test --test-reporter=tap agent.test.js`,
