@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { clientReadme } from '../scripts/client-readme.mjs';
 import { moduleArchives } from '../scripts/packaging/archives.ts';
 import { compilePlan } from '../src/orchestration/plans/index.ts';
 import { stepKeywords } from '../src/orchestration/plans/language/keywords.ts';
+import { clientReadme } from '../scripts/client-readme.mjs';
 import { anchorsOf, pagesBelow, proseOf } from './support/markdown.ts';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
