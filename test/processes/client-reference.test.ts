@@ -16,7 +16,7 @@ symlinkSync(process.cwd(), join(project, 'node_modules', 'futurestore'));
 afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 const shell = (script: string): { readonly status: number | null; readonly stdout: string } => {
-  const PATH = [resolve('bin'), resolve('node_modules/.bin'), process.env['PATH']].join(delimiter);
+  const PATH = [resolve('scripts/bin'), resolve('node_modules/.bin'), process.env['PATH']].join(delimiter);
   const { status, stdout } = spawnSync('sh', ['-c', `exec 2>&1\n${script}`], {
     cwd: project,
     env: { ...process.env, PATH, XDG_CACHE_HOME: project },

@@ -99,7 +99,7 @@ beforeAll(async () => {
   for (const page of [readme, puppet]) expect(page).toContain(startExample.line);
   // The tests have built the project already.
   expect(readFileSync('package.json', 'utf8')).toMatch(/"start": ".* dist\/cli\/futurestore\.js dev"/);
-  const dev = startExample.line.replace('npm start --', 'exec bin/futurestore dev');
+  const dev = startExample.line.replace('npm start --', 'exec scripts/bin/futurestore dev');
   symlinkSync(resolve('bin'), join(directory, 'bin'));
   cluster = start(`${dev} --port ${await freeBasePort()}`, []);
   await eventually(

@@ -1,6 +1,6 @@
 /** What `always` promises. */
 import { describe, expect, test } from 'vitest';
-import { loop, planText, problemsOf, Rollout, runOf, started, step, subPlan } from './support.ts';
+import { loop, planText, problemsOf, Rollout, runOf, started, step, subPlan, warningsOf } from './support.ts';
 
 const mute = step('mute', 'lb', 'repeat_on_resume: true');
 const unmute = step('unmute', 'lb', 'always: true');
@@ -146,4 +146,23 @@ test('an approval cannot be a cleanup', () => {
   expect(problemsOf(planText('', 'name: ask, approve: Go?, always: true')).join()).toMatch(
     /only a step with targets, or a sub-plan/,
   );
+});
+
+describe('the warning that a resumed run would work without what a cleanup has undone', () => {
+  const forgetful = step('mute', 'lb');
+
+  test('names the remedy', () => {
+    expect(warningsOf(planText('', forgetful, loop(), unmute))).toEqual([
+      expect.stringMatching(/^main.yaml:5: .*set repeat_on_resume: true on that step/),
+    ]);
+  });
+
+  test.each([
+    ['the step is repeated', muted('', loop())],
+    ['the author has declined', planText('', `${forgetful}, repeat_on_resume: false`, loop(), unmute)],
+    ['no step comes before the work', planText('', 'name: ask, approve: Go?', step('update', 'a'), unmute)],
+    ['the cleanup is inside a loop', planText('', loop())],
+  ])('is not given if %s', (_, main) => {
+    expect(warningsOf(main, subPlan(forgetful, step('update', '$node'), unmute))).toEqual([]);
+  });
 });

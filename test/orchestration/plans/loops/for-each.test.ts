@@ -20,6 +20,7 @@ import {
   started,
   step,
   subPlan,
+  warningsOf,
 } from './support.ts';
 
 const only = (...more: readonly string[]): string => planText('', loop(...more));
@@ -284,5 +285,23 @@ describe('the stored run', () => {
       plan: { ...run.plan, steps: run.plan.steps.filter(({ name }) => isKept(name)) },
     });
     expect(decide(model, model.nowMs)).toMatchObject({ orders: [], result: { outcome: 'failed' } });
+  });
+});
+
+describe('warnings about rollouts', () => {
+  test('are not given for a loop, or for a step on some of its nodes', () => {
+    expect(warningsOf(planText('', step('fetch', 'a, b, c'), loop(), step('after', 'a')))).toEqual([]);
+  });
+
+  test('are given once for the sub-plan, unless the plan is in lockstep', () => {
+    const one = subPlan(
+      step('probe', '$node'),
+      'name: ask, approve: Go?',
+      step('update', '$node', 'when: probe.changed'),
+    );
+    expect(warningsOf(only(), one)).toEqual([
+      expect.stringMatching(/^one.yaml:5: .*ask has not been approved/),
+    ]);
+    expect(warningsOf(planText('lockstep: true', loop()), one)).toEqual([]);
   });
 });

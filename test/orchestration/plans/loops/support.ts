@@ -132,3 +132,8 @@ export class Rollout {
 }
 
 export const started = (...files: Parameters<typeof compiled>): Rollout => new Rollout(runOf(...files));
+
+export const warningsOf = (...files: Parameters<typeof compiled>): readonly string[] => {
+  const result = compiled(...files);
+  return (result.ok ? result.warnings : result.problems).map(planProblemText);
+};

@@ -1,6 +1,6 @@
 /** Warns where a `when` drops a dependency that it would keep in lockstep. An `Item` is one entry in a list of steps. */
 import { failuresByItem } from '../lockstep.ts';
-import { isSkipped, prerequisitesOf } from '../outline.ts';
+import { cleanedUpBy, draftIn, isSkipped, prerequisitesOf } from '../outline.ts';
 import type { Item } from '../outline.ts';
 
 /** By item name. */
@@ -11,7 +11,11 @@ export const awaitedByItem = (items: readonly Item[]): NameSets => {
   const awaitedByName = new Map<string, ReadonlySet<string>>();
   for (const item of items) {
     const awaited = new Set<string>();
-    const direct = [...prerequisitesOf(item, items), ...item.when.map(({ step }) => step)];
+    const direct = [
+      ...prerequisitesOf(item, items),
+      ...cleanedUpBy(item, items),
+      ...item.when.map(({ step }) => step),
+    ];
     // The last one usually waits for all others.
     for (const name of direct.toReversed())
       if (!awaited.has(name))
@@ -48,10 +52,8 @@ const startsWithApproval = (item: Item): boolean => {
   return first === undefined ? isApproval(item) : startsWithApproval(first);
 };
 
-const nodesOf = ({ content }: Item): readonly string[] => {
-  if (content?.kind === 'plan') return content.group.items.flatMap(nodesOf);
-  return content?.kind === 'step' ? content.draft.targets : [];
-};
+const nodesOf = (item: Item): readonly string[] =>
+  item.content?.kind === 'plan' ? item.content.group.items.flatMap(nodesOf) : (draftIn(item)?.targets ?? []);
 
 const shareNodes = (one: Item, other: Item): boolean => {
   const nodes = new Set(nodesOf(one));
@@ -98,7 +100,9 @@ const droppedAfterFailure = (item: Item, above: readonly Item[], relations: Rela
 };
 
 export const warnOfDroppedDependencies = (items: readonly Item[]): void => {
-  const conditional = items.filter((item) => item.when.length > 0 && item.require === undefined);
+  const conditional = items.filter(
+    (item) => item.when.length > 0 && item.require === undefined && item.always !== true,
+  );
   if (conditional.length === 0) return;
   const relations = { awaited: awaitedByItem(items), failures: failuresByItem(items) };
   const listed = items.filter((item) => !isSkipped(item)).toSorted((a, b) => a.index - b.index);

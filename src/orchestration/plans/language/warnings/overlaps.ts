@@ -1,5 +1,6 @@
 /** Finds out which steps can be in progress at the same time, because their nodes advance at their own pace. */
 import { advancesPerTarget, needsOf } from '../../engine/rules.ts';
+import { isLoop } from '../../loops.ts';
 import type { Step } from '../../plan.ts';
 
 interface Predecessors {
@@ -29,7 +30,8 @@ export const overlappedSteps = (steps: readonly Step[]): ReadonlyMap<Step, reado
     const dependOn = (name: string, isPerNode: boolean): void => {
       const [other, its] = earlier.get(name) ?? [];
       if (other === undefined || its === undefined || own.beforeStart.has(other)) return;
-      const shared = isPerNode && other.targets.length > 1 ? sharedNodeCount(step, other) : 0;
+      const shared =
+        isPerNode && other.targets.length > 1 && !isLoop(other) ? sharedNodeCount(step, other) : 0;
       const finished = [other, ...its.beforeEnd];
       // A node that is not in the other step waits for all of it.
       const waitsForEveryNode =
@@ -39,7 +41,8 @@ export const overlappedSteps = (steps: readonly Step[]): ReadonlyMap<Step, reado
       addAll(own.beforeEnd, waitsForEveryNode ? finished : its.beforeStart);
     };
     for (const name of step.when.flatMap((condition) => condition.steps)) dependOn(name, false);
-    for (const need of needsOf(step).toReversed()) dependOn(need.step, advancesPerTarget(step));
+    for (const need of needsOf(step).toReversed())
+      dependOn(need.step, advancesPerTarget(step) && step.always !== true);
     earlier.set(step.name, [step, own]);
     overlapped.set(
       step,

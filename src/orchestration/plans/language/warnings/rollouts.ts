@@ -5,7 +5,9 @@
  * An `Item` is one entry in a list of steps: a step or a sub-plan.
  */
 import { flatten } from '../flatten.ts';
+import type { Loop } from '../loop.ts';
 import type { Item } from '../outline.ts';
+import { warnOfCleanups } from './cleanups.ts';
 import { warnOfDroppedDependencies } from './conditions.ts';
 import { warnOfLimitedSequences } from './limited-steps.ts';
 import { warnOfPace, type WrittenStep } from './pace.ts';
@@ -24,6 +26,11 @@ const withNodes = (items: readonly Item[], nodesOf: NodesOfTarget): readonly Ite
       const group = { ...content.group, items: withNodes(content.group.items, nodesOf) };
       return { ...item, content: { ...content, group } };
     }
+    if (content?.kind === 'loop') {
+      // One node's sub-plan stands for all. `warnOfRollouts` visits it by itself.
+      const groups = content.loop.groups.slice(0, 1);
+      return { ...item, content: { ...content, loop: { ...content.loop, groups } } };
+    }
     if (content?.kind !== 'step') return item;
     const draft = { ...content.draft, targets: content.draft.targets.flatMap(nodesOf) };
     return { ...item, content: { ...content, draft } };
@@ -33,18 +40,35 @@ const withNodes = (items: readonly Item[], nodesOf: NodesOfTarget): readonly Ite
 export const warnOfRollouts = (
   rootItems: readonly Item[],
   rootLockstep: boolean | undefined,
-  nodesOf: NodesOfTarget | undefined,
+  nodesOf: NodesOfTarget = (target) => [target],
+): void => {
+  warnOfCleanups(rootItems);
+  warnOfPlan(rootItems, rootLockstep, nodesOf);
+};
+
+const warnOfPlan = (
+  rootItems: readonly Item[],
+  rootLockstep: boolean | undefined,
+  nodesOf: NodesOfTarget,
 ): void => {
   const places = new Map<string, Omit<WrittenStep, 'step'>>();
+  const visitLoop = ({ draft, groups: [group] }: Loop, lockstep: boolean | undefined): void => {
+    // The loop's node is one node, even if a selector stands for it.
+    const nodesInside: NodesOfTarget = (target) => (target === draft.targets[0] ? [target] : nodesOf(target));
+    if (group !== undefined) warnOfPlan(group.items, group.lockstep ?? lockstep, nodesInside);
+  };
   const visit = (items: readonly Item[], lockstep: boolean | undefined, prefix: string): void => {
     if (lockstep === undefined) warnOfDroppedDependencies(items);
     if (lockstep !== false) warnOfLimitedSequences(items);
     for (const { name, part, content } of items)
       if (content?.kind === 'plan')
         visit(content.group.items, content.group.lockstep ?? lockstep, `${prefix}${name}.`);
-      else places.set(prefix + name, { part, lockstep });
+      else if (content?.kind === 'loop') {
+        visitLoop(content.loop, lockstep);
+        places.set(prefix + name, { part, lockstep: false });
+      } else places.set(prefix + name, { part, lockstep });
   };
-  const items = nodesOf === undefined ? rootItems : withNodes(rootItems, nodesOf);
+  const items = withNodes(rootItems, nodesOf);
   visit(items, rootLockstep, '');
   // Which needs the compiler omits depends on the steps' nodes.
   const written = flatten(items).flatMap((step) => {
