@@ -23,6 +23,7 @@ parameters:
   stage: { type: String }
   side: { type: 'Enum[web, db]', default: web }
 publish: { fixed: { stage: secret-stage } }
+lockstep: true
 steps:
   - name: install
     command: ${program()} ${greeting} $side $version $stage
@@ -115,6 +116,18 @@ test('publishing a signed plan without the key warns that it loses its signature
   expect(await warnings('diff')).toContain(lost);
   expect(await warnings('publish')).toContain(lost);
   expect(await warnings('publish', '--force')).not.toContain(lost);
+});
+
+test('the JSON of plan publish and plan check has the warnings about a rollout', async () => {
+  const restart = '  - { name: again, command: id, when: install.changed, targets: web1 }';
+  write(operator.local('deploy.yaml'), planText().replace('lockstep: true', '') + restart);
+  const jsonOf = async (...words: readonly string[]): Promise<unknown> =>
+    JSON.parse((await operator.run(['plan', ...words, '--json'], { nowMs: Date.now() })).stdout);
+  const warnings = [expect.stringContaining('step again, when: replaces the dependency')];
+  expect(await jsonOf('publish', 'deploy.yaml')).toMatchObject({ plans: [{ warnings }] });
+  expect(await jsonOf('check', 'deploy.yaml', 'version=7', 'stage=a', '--offline')).toMatchObject({
+    check: { warnings },
+  });
 });
 
 test('a published pattern is printed as it was written, and control characters are escaped', async () => {

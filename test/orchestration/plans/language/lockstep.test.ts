@@ -206,10 +206,24 @@ describe('a step for a failure', () => {
     expect(trace(modelOf(plan), 'update@a failed', 'ask failed')).toEqual(['update@a', 'ask', '']);
   });
 
-  test('runs after a refusal that it tests', () => {
-    const plan = lockstep(step('canary', 'a'), approval('gate'), step('undo', 'a', 'when: gate.failed'));
-    expect(trace(modelOf(plan), 'canary@a', 'gate failed').at(-1)).toBe('undo@a');
-    expect(trace(modelOf(plan), 'canary@a failed').at(-1)).toBe('undo@a');
+  test.each([
+    ['when: canary.failed', [true, false, false]],
+    ['when: gate.failed', [true, true, false]],
+    ['when: rest.failed', [false, false, true]],
+    ['when: rest.failed, require: []', [true, true, true]],
+  ])('with %s, after a canary and an approval', (keywords, runs) => {
+    const plan = lockstep(
+      step('canary', 'a'),
+      approval('gate'),
+      step('rest', 'b'),
+      step('undo', 'a', keywords),
+    );
+    const histories = [
+      ['canary@a failed'],
+      ['canary@a', 'gate failed'],
+      ['canary@a', 'gate', 'rest@b failed'],
+    ];
+    expect(histories.map((events) => trace(modelOf(plan), ...events).includes('undo@a'))).toEqual(runs);
   });
 });
 

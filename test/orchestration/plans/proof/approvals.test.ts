@@ -71,6 +71,16 @@ test.each([
   expect(provedSteps(steps).proof?.steps.find(({ name }) => name === 'last')?.approvals).toEqual(['gate']);
 });
 
+test('in lockstep, an approval guards the steps with conditions below it', () => {
+  const { proof } = proved(`lockstep: true
+steps:
+  - { name: ${gate} }
+  - { name: web, ${work} }
+  - { name: restart, ${work}, when: web.changed }
+  - { name: undo, ${work}, when: web.failed }`);
+  expect(proof?.steps.map(({ approvals }) => approvals.join())).toEqual(['', 'gate', 'gate', 'gate']);
+});
+
 test('an approval in a sub-plan with a condition guards the steps that share the condition', () => {
   const { proof } = provedSteps([`web, ${work}`, 'undo, plan: guarded, when: web.failed']);
   expect(proof && proofLines(proof)).toEqual(
