@@ -99,7 +99,7 @@ describe.each(dangerous)('if %s', (_, steps, warning, remedy) => {
   });
 
   test('each remedy, and lockstep: false, removes the warning', () => {
-    expect(warningsOf(undefined, steps.with(-1, `${steps.at(-1)}, ${remedy}`))).toEqual([]);
+    expect(warningsOf(undefined, steps.with(steps.length - 1, `${steps.at(-1)}, ${remedy}`))).toEqual([]);
     expect(warningsOf(true, steps)).toEqual([]);
     expect(warningsOf(false, steps)).toEqual([]);
   });

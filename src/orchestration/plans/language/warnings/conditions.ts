@@ -21,20 +21,22 @@ export const awaitedByItem = (items: readonly Item[]): NameSets => {
   return awaitedByName;
 };
 
-const oppositeOutcomes = [
-  ['changed', 'unchanged'],
-  ['failed', 'ok'],
-  ['failed', 'changed'],
-  ['failed', 'unchanged'],
-  ['skipped', 'ok'],
-  ['skipped', 'changed'],
-  ['skipped', 'unchanged'],
-].flatMap(([one, other]) => [`${one} ${other}`, `${other} ${one}`]);
+const oppositeOutcomes = new Set(
+  [
+    ['changed', 'unchanged'],
+    ['failed', 'ok'],
+    ['failed', 'changed'],
+    ['failed', 'unchanged'],
+    ['skipped', 'ok'],
+    ['skipped', 'changed'],
+    ['skipped', 'unchanged'],
+  ].flatMap(([one, other]) => [`${one} ${other}`, `${other} ${one}`]),
+);
 
 /** Whether at most one of the two items is meant to run. */
 export const areAlternatives = (one: Item, other: Item): boolean =>
   one.when.some(({ step, is }) =>
-    other.when.some((test) => test.step === step && oppositeOutcomes.includes(`${is} ${test.is}`)),
+    other.when.some((test) => test.step === step && oppositeOutcomes.has(`${is} ${test.is}`)),
   );
 
 const isApproval = ({ content }: Item): boolean =>
