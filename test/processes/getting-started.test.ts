@@ -100,7 +100,7 @@ beforeAll(async () => {
   // The tests have built the project already.
   expect(readFileSync('package.json', 'utf8')).toMatch(/"start": ".* dist\/cli\/futurestore\.js dev"/);
   const dev = startExample.line.replace('npm start --', 'exec scripts/bin/futurestore dev');
-  symlinkSync(resolve('bin'), join(directory, 'bin'));
+  symlinkSync(resolve('scripts'), join(directory, 'scripts'));
   cluster = start(`${dev} --port ${await freeBasePort()}`, []);
   await eventually(
     'npm start is ready',
