@@ -34,7 +34,7 @@ export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   };
 };
 
-/** How many targets of a group it takes to fail a step while its slots are in use, and to leave more unstarted than a later step tolerates. */
+/** Enough targets to fail a step while its slots are in use, and to leave more unstarted than a later step tolerates. */
 const targetsToExceedLimits = (steps: readonly Step[]): number => {
   const limits = steps.map(limitsOf);
   const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));

@@ -1,6 +1,7 @@
 /**
  * Converts what a resumed run inherits from the earlier run to its stored form, and back. `done` lists, by step, the targets that have
- * succeeded, `due` those that still need the work, and `recompare` those to compare again. `changed` lists the steps that have made a change.
+ * succeeded, `due` those that still need the work, and `recompare` those to compare again. `changed` lists the steps that have made
+ * a change.
  *
  * Older versions know only `run` and `done`. They refuse an unknown field, but ignore entries of `done` that name no step. So the
  * other fields are stored inside `done`, under names that start with a slash, which no step's name does:
