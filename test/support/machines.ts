@@ -111,6 +111,8 @@ export class Machine {
   async close(): Promise<void> {
     if (!this.#isDown()) {
       const ended = once(this.#process, 'exit');
+      // unshare tries to pass the signal on to itself, and for SIGKILL prints "sigprocmask unblock failed".
+      this.#process.stderr?.destroy();
       process.kill(this.pid, 'SIGKILL');
       await ended;
     }
@@ -192,8 +194,9 @@ export class Machines {
     const namespaces = ['--mount', '--pid', '--fork', '--kill-child', '--ipc', '--uts', '--net'];
     const script = resolvePath('test', 'support', 'machine.sh');
     const child = spawn('unshare', [...namespaces, script, directory, short, controlGroups], {
-      stdio: ['ignore', 'inherit', 'inherit'],
+      stdio: ['ignore', 'inherit', 'pipe'],
     });
+    child.stderr.on('data', (data: Buffer) => process.stderr.write(data));
     const children = `/proc/${child.pid}/task/${child.pid}/children`;
     await eventually(`${name} begins`, async () => readFileSync(children, 'utf8').trim() !== '');
     const machine = new Machine(directory, child, Number(readFileSync(children, 'utf8')));
