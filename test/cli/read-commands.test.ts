@@ -507,7 +507,7 @@ describe('status', () => {
   });
 
   test.each([
-    [['leader', 'follower', 'unreachable'], /^rollback/],
+    [['leader', 'follower', 'unreachable'], /^$/],
     [['follower', 'candidate', 'unreachable'], /^No leader: server-2 cannot serve/],
     [['unreachable', 'candidate', 'unreachable'], /^No majority: server-2 reaches 1 of 3 servers/],
     [['learner', 'candidate', 'unreachable'], /^No majority: server-2 reaches 1 of 2 servers/],
@@ -540,7 +540,7 @@ describe('status', () => {
     const warned = { ...member(2, 'leader'), warnings: ['the clock is wrong', 'a certificate\nends'] };
     const given = { client: { status: () => Promise.resolve({ ...status, members: [warned] }) } };
     const { stdout } = await runCommand(['status'], given);
-    expect(stdout.split('\n').slice(3, -2)).toEqual([
+    expect(stdout.split('\n').slice(3, -1)).toEqual([
       'server-2: the clock is wrong',
       'server-2: a certificate\\nends',
     ]);
@@ -556,7 +556,7 @@ describe('status', () => {
       return (await runCommand(['status', ...options], given)).stdout;
     };
     const mixed = ['9.1.10+ga', '9.1.9+gb', ''];
-    expect((await printed(mixed)).split('\n').slice(5, -2)).toEqual([
+    expect((await printed(mixed)).split('\n').slice(5, -1)).toEqual([
       'server-2: version 9.1.9+gb is behind 9.1.10+ga',
     ]);
     const { members } = JSON.parse(await printed(mixed, '--json')) as { members: { behind?: true }[] };
@@ -568,15 +568,27 @@ describe('status', () => {
     [['0.3.9', '0.1.0', '0.4.1'], 'restart', 'as long as server-1 or server-2 is not upgraded'],
     [['0.4.0+1', '0.3.2400+ga', '0.4.1'], 'restart', 'server-2 is the last'],
     [['0.4.1', '0.3.9', ''], 'restart', 'server-2 is the last'],
-    [['0.4.0+1', '0.4.0-rc.1', '0.10.0'], 'snapshot', ': only through a snapshot'],
     [['0.4.1', '0.4.1', '0.3.9'], 'unknown', 'if server-3 still runs it'],
-    [['0.4.1', '0.4.1', ''], 'unknown', 'if server-3 still runs it'],
   ])(
     'says how to roll back from %j, of which the third is unreachable',
     async (versions, rollback, words) => {
       const members = status.members.map((one, at) => ({ ...one, version: versions[at] ?? '' }));
       const given = { client: { status: () => Promise.resolve({ ...status, members }) } };
       expect((await runCommand(['status'], given)).stdout).toContain(words);
+      expect(JSON.parse((await runCommand(['status', '--json'], given)).stdout)).toMatchObject({ rollback });
+    },
+  );
+
+  test.each([
+    [['0.4.0+1', '0.4.0-rc.1', '0.10.0'], 'snapshot'],
+    // A new cluster whose third server has not started yet.
+    [['0.4.1', '0.4.1', ''], 'unknown'],
+  ])(
+    'leaves a rollback to --json if no server has reported an older release: %j',
+    async (versions, rollback) => {
+      const members = status.members.map((one, at) => ({ ...one, version: versions[at] ?? '' }));
+      const given = { client: { status: () => Promise.resolve({ ...status, members }) } };
+      expect((await runCommand(['status'], given)).stdout).not.toContain('rollback');
       expect(JSON.parse((await runCommand(['status', '--json'], given)).stdout)).toMatchObject({ rollback });
     },
   );

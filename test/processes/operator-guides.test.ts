@@ -310,7 +310,8 @@ test.skipIf(missing !== undefined)(
     await eventually(versions).toEqual([current, current, current]);
     await denyWrite();
     await agentsContinue();
-    expect(await follow('futurestore status')).toContain('rollback to 0.3: only through a snapshot');
+    expect(await follow('futurestore status')).not.toContain('rollback');
+    expect(await follow('futurestore status --json')).toMatch(/"rollback": ?"snapshot"/);
 
     await follow(printed('upgrade', '--keep-numbers'));
     await install('npm', current, 'fs1');

@@ -228,7 +228,8 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: 
     for (const warning of warnings)
       output.write(`${escapeForTerminal(name)}: ${escapeForTerminal(warning)}\n`);
   writeOutdatedVersions(output, status);
-  output.write(`rollback to 0.3: ${escapeForTerminal(rollbackOf(status.members).advice)}\n`);
+  const { advice } = rollbackOf(status.members);
+  if (advice !== undefined) output.write(`rollback to 0.3: ${escapeForTerminal(advice)}\n`);
 };
 
 const writeStatusTable = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {

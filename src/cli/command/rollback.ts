@@ -10,19 +10,19 @@ const firstWithNewerLog = '0.4.0-0';
 
 export interface Rollback {
   readonly method: 'restart' | 'snapshot' | 'unknown';
-  readonly advice: string;
+  /** Absent if no member has reported an older version, because the cluster may never have run one. */
+  readonly advice?: string;
 }
 
 type Server = Pick<MemberStatus, 'name' | 'role' | 'version'>;
 
 export const rollbackOf = (members: readonly Server[]): Rollback => {
   const possiblyOlder = members.filter(({ version }) => !isBehind(firstWithNewerLog, version));
-  if (possiblyOlder.length === 0)
-    return { method: 'snapshot', advice: 'only through a snapshot (docs/guides/upgrade.md)' };
+  if (possiblyOlder.length === 0) return { method: 'snapshot' };
+  const reportedOlder = possiblyOlder.filter(({ version }) => isBehind(version, firstWithNewerLog));
+  if (reportedOlder.length === 0) return { method: 'unknown' };
   // An unreachable server may have been upgraded since its last report.
-  const older = possiblyOlder.filter(
-    ({ role, version }) => role !== 'unreachable' && isBehind(version, firstWithNewerLog),
-  );
+  const older = reportedOlder.filter(({ role }) => role !== 'unreachable');
   const names = (older.length > 0 ? older : possiblyOlder).map(({ name }) => name).join(' or ');
   if (older.length === 0)
     return {
