@@ -169,10 +169,7 @@ describe.skipIf(missing !== undefined)("a wait for reruns, with Debian's PuppetD
     await resume();
     const result = await finished;
     expect(result).toMatchObject({ code: 0, members: 'web2' });
-    expect(result.stdout).toContain('reruns-wait: ok');
-    expect(result.stdout).toMatch(
-      /\nthe wait for all consumers to catch up with web1 .* succeeded after .*\n$/,
-    );
+    expect(result.stdout).toMatch(/^(waiting for .*\n)+the present state of web1 has reached lb after .*\n$/);
   });
 
   test('the command fails for a producer that PuppetDB does not know', async () => {

@@ -11,7 +11,7 @@ import {
   type ClientOptions,
 } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { showStartedRun } from '../runs/follow-command.ts';
+import { followRun } from '../runs/follow-command.ts';
 import { withOperations } from '../runs/with-operations.ts';
 
 interface WaitOptions extends ClientOptions {
@@ -33,7 +33,10 @@ const wait = async (
     environment,
     options,
     await durationOption('--timeout', defaultTimeout),
-    async (context) => showStartedRun(environment, context, await startRerunWait(context, request), options),
+    async (context) => {
+      const { plan, run } = await startRerunWait(context, request);
+      await followRun(environment, context, { plan, run }, options);
+    },
   );
 };
 

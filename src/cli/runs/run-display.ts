@@ -4,6 +4,7 @@ import type { CommandEnvironment, OutputStream, FuturesClient } from '../command
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { plainLines } from './plain-lines.ts';
+import { isRerunWait, rerunWaitProgressLines } from './rerun-wait-lines.ts';
 import { runHeading, type ShownRun } from './shown-run.ts';
 
 /** Limits redrawing, because changes arrive in bursts. */
@@ -102,7 +103,14 @@ export class RunDisplay {
     this.#changeCountShown = this.#run.changeCount;
     this.#shownAtMs = nowMs;
     if (this.#block === undefined) this.#writeLines();
+    else if (this.#isRerunWait) this.print(this.#newLines());
     else this.#writeTable(this.#block, nowMs);
+  }
+
+  /** A wait for reruns prints lines on a terminal too, above a single line in place of the table. */
+  get #isRerunWait(): boolean {
+    const { facts } = this.#run;
+    return facts !== undefined && isRerunWait(facts.run.plan);
   }
 
   #isRedrawDue(nowMs: number): boolean {
@@ -111,18 +119,25 @@ export class RunDisplay {
     return nowMs - this.#shownAtMs >= intervalMs;
   }
 
-  /** Prints what has changed since the last call. */
-  #writeLines(): void {
-    const { view } = this.#run;
-    if (view === undefined) return;
-    for (const line of plainLines(this.#previousView, view, this.#run.commandLineReference))
-      this.#output.write(`${line}\n`);
+  /** What has changed since the last call. */
+  #newLines(): readonly string[] {
+    const { view, commandLineReference } = this.#run;
+    if (view === undefined) return [];
+    const before = this.#previousView;
     this.#previousView = view;
+    return this.#isRerunWait
+      ? rerunWaitProgressLines(before, view)
+      : plainLines(before, view, commandLineReference);
+  }
+
+  #writeLines(): void {
+    for (const line of this.#newLines()) this.#output.write(`${line}\n`);
   }
 
   #writeTable(block: RedrawnBlock, nowMs: number): void {
     const { view, facts, waits } = this.#run;
     if (view === undefined || facts === undefined) return;
+    if (this.#isRerunWait) return block.write([this.#title(facts, nowMs)]);
     const columns = this.#output.columns || defaultColumns;
     const rows = this.#output.rows || defaultRows;
     // The table leaves space for the progress bars, and one row for the cursor.
@@ -147,6 +162,7 @@ export class RunDisplay {
     const connection = isDisconnected
       ? `; no connection to the servers: ${escapeForTerminal(lastError.message)}`
       : '';
+    if (this.#isRerunWait) return `waited ${roughDuration(nowMs - startedAtMs)} so far${connection}`;
     const heading = runHeading(this.#run.address, runTitle(run.plan));
     return `${heading} running for ${roughDuration(nowMs - startedAtMs)}${windowText(run, nowMs)}${connection}`;
   }

@@ -1,13 +1,6 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
-import {
-  isAdHoc as isAdHocPlan,
-  isProgram,
-  isSigned,
-  rerunWaitPlanName,
-  runTitle,
-  streamsOf,
-} from '../../orchestration/plans/index.ts';
+import { isProgram, isSigned, runTitle, streamsOf } from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanRun, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
@@ -15,6 +8,7 @@ import type { ExitCode } from '../command/exit-codes.ts';
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { nodesDone, outputLines } from './program-outputs.ts';
+import { isRerunWait, rerunWaitResultLine } from './rerun-wait-lines.ts';
 import { runHeading, type ShownRun } from './shown-run.ts';
 import { writeNoopReport, writeSummary } from './summary.ts';
 
@@ -83,10 +77,14 @@ const isAdHocProgram = ({ plan }: PlanRun): boolean =>
 const headlineOf = (
   { address, endedAtMs = 0 }: ShownRun,
   { startedAtMs, run }: RunFacts,
-  { outcome, cause }: PlanResult,
+  result: PlanResult,
 ): string => {
+  const { outcome, cause } = result;
   const duration = roughDuration(endedAtMs - startedAtMs);
-  const headline = `${runHeading(address, runTitle(run.plan))} ${outcomeText[outcome]} after ${duration}`;
+  const heading = runHeading(address, runTitle(run.plan));
+  const waitLine = isRerunWait(run.plan) ? rerunWaitResultLine(result, heading, duration) : undefined;
+  if (waitLine !== undefined) return waitLine;
+  const headline = `${heading} ${outcomeText[outcome]} after ${duration}`;
   const isCauseShownWithSteps = outcome === 'failed' && run.plan.steps.length > 0;
   if (cause === undefined || outcome === 'ok' || isCauseShownWithSteps) return headline;
   return `${headline}: ${escapeForTerminal(cause)}`;
@@ -123,8 +121,7 @@ const writeFinishedRun = (
     return;
   }
   output.write(`${headline}\n`);
-  // The table of a successful `reruns wait` would only repeat the headline.
-  if (result.outcome === 'ok' && run.plan.name === rerunWaitPlanName && isAdHocPlan(run.plan)) return;
+  if (isRerunWait(run.plan)) return;
   output.write('\n');
   writeSummary(output, result);
   if (nodeOutput.length > 0) {

@@ -41,7 +41,7 @@ export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules
 export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';
-export { causeSentence as outcomeText } from './engine/words.ts';
+export { causeSentence as outcomeText, waitsForRerunsJob } from './engine/words.ts';
 export { factLengthMax, isFactPublishable, publishedFacts, structuredFactLengthMax } from './nodes/facts.ts';
 export {
   allTasks,

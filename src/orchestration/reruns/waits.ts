@@ -165,6 +165,14 @@ const obstacleOf = (node: SiteNode, status: RerunStatus | undefined): string | u
     : undefined;
 };
 
+/** What a consumer that is behind is doing. The status's own detail does not name the node. */
+const activityOf = ({ name }: SiteNode, status: RerunStatus | undefined): string => {
+  if (status?.status !== 'waiting' || status.code === 'due' || status.code === 'busy')
+    return `Puppet is running on ${name}`;
+  const { detail } = status;
+  return detail.startsWith('waiting ') ? `${name} is ${detail}` : `${name} is delayed (${detail})`;
+};
+
 /** Stage 4. */
 const consumersProgress = (
   site: RerunSite,
@@ -195,10 +203,7 @@ const consumersProgress = (
       outcome: 'ok',
       detail: `the present state of ${producersText} has reached ${namesOf(consumers)}`,
     };
-  const status = statusOf(first);
-  const why =
-    status?.status === 'waiting' && status.code !== 'due' ? status.detail : 'Puppet is running on it';
-  return { detail: `waiting for ${namesOf(behind)}: ${behind.length > 1 ? `${first.name}: ` : ''}${why}` };
+  return { detail: `waiting for ${namesOf(behind)}: ${activityOf(first, statusOf(first))}` };
 };
 
 const progressOf = (site: RerunSite, open: OpenWait, statusOf: StatusOf, nowMs: number): Progress => {

@@ -94,6 +94,17 @@ test('a member without a relay has left the balancers before the next step start
   expect(members()).toEqual(['web1,web2', 'web1,web2']);
 });
 
+test('its progress names the consumers that are behind, and what the first one is doing', async () => {
+  await begin({ merge_delay_ms: 10_000 });
+  site.manifests.set('web3', { exports: 4 });
+  await site.start(`${deploy}, ${wait('from: web3')}`);
+  await site.pass(4000);
+  expect(detail()).toBe('waiting for lb1, lb2: lb1 is waiting for more changes');
+  await site.plans.write([declareOperation('nodes/lb1/runs/slow')]);
+  await site.pass(2000);
+  expect(detail()).toBe('waiting for lb1, lb2: Puppet is running on lb1');
+});
+
 test('an empty queue is not enough while PuppetDB lacks the last catalog', async () => {
   await begin();
   site.manifests.set('web3', { exports: 4 });
