@@ -2,6 +2,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parseServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
+import { whenNodesReady } from '../../src/cli/cluster/dev-demo.ts';
 import type { Machine } from '../../src/cli/cluster/dev-machine.ts';
 import { runDevelopmentCluster, type DevOptions } from '../../src/cli/cluster/dev.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
@@ -306,5 +307,37 @@ describe('dev', () => {
       Array.from({ length: 3 }, () => ['SIGTERM', 'SIGKILL']),
     );
     expect(errors).toContain('did not stop within 30 s');
+  });
+});
+
+describe('the demo nodes of a cluster with applied policies', () => {
+  const bound = (principal: string): object => ({ realm: 'agents', principal, policies: ['demo'] });
+
+  test.each([
+    [[bound('demo-web1'), bound('demo-web2')], undefined],
+    [[{ realm: 'agents', policies: ['agent', 'demo'] }], undefined],
+    [[bound('demo-web1'), { realm: 'agents', policies: ['agent'] }], 'demo-web2'],
+    [[], 'demo-web1, demo-web2'],
+  ])('cause a warning only if they lack the policy "demo": %j', async (bindings, lacking) => {
+    const document = Buffer.from(JSON.stringify({ bindings }));
+    const { client } = fakeClient({
+      await: () => Promise.resolve({ futures: [] }),
+      access: () => Promise.resolve({ revision: 7, document, revocations: [] }),
+    });
+    const nodes = ['demo-db', 'demo-web1', 'demo-web2'].map((name) => ({
+      name,
+      logFile: '',
+      args: [],
+      variables: {},
+      agent: name === 'demo-db' ? undefined : 'agent',
+      process: machine.launch([]),
+    }));
+    const connected = { ...environment(), connect: () => Promise.resolve(client) };
+    await whenNodesReady(connected, machine, nodes, '/c/admin.yaml', interruption.signal);
+    expect(errors).toBe(
+      lacking === undefined
+        ? ''
+        : `futurestore: the applied policies do not give the policy "demo" to ${lacking}: run futurestore acl apply /c/policy.yaml --profile /c/admin.yaml\n`,
+    );
   });
 });

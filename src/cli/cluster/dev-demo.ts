@@ -1,6 +1,8 @@
 /** Runs the relays of the demo nodes, and prints what to try on them. */
-import { relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { nodeRecordKey } from '../../orchestration/plans/index.ts';
+import type { AccessState } from '../../protocol/index.ts';
+import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { oneLine } from '../command/exit-codes.ts';
 import { shellWord } from '../command/output.ts';
@@ -25,6 +27,18 @@ export const launchRelays = (
     process: machine.launch(node.args, { ...variables, ...node.variables }, node.logFile),
   }));
 
+/** The web nodes that lack the demo's rules. The demo adds those to policy.yaml, which applied policies override. */
+const withoutDemoPolicy = (
+  nodes: readonly DemoNode[],
+  { revision, document }: AccessState,
+): readonly string[] => {
+  if (revision === 0) return [];
+  const { bindings } = JSON.parse(Buffer.from(document).toString()) as PolicyDocument;
+  const hasPolicy = (name: string): boolean =>
+    bindings.some(({ principal = name, policies }) => principal === name && policies.includes('demo'));
+  return nodes.filter(({ name, agent }) => agent !== undefined && !hasPolicy(name)).map(({ name }) => name);
+};
+
 /** Resolves when all nodes have registered, or on interruption. Rejects if a relay exits before that. */
 export const whenNodesReady = async (
   environment: CommandEnvironment,
@@ -48,11 +62,13 @@ export const whenNodesReady = async (
       client.await({ anyOf: [keys] }, { timeoutMs: registeredTimeoutMs, signal }),
       firstExit,
     ]);
-    // A revision above 0 means that applied policies override policy.yaml, to which the demo has added its rules.
-    if ((await client.access({ timeoutMs: registeredTimeoutMs })).revision > 0)
+    const lacking = withoutDemoPolicy(nodes, await client.access({ timeoutMs: registeredTimeoutMs }));
+    if (lacking.length > 0) {
+      const policyFile = shellWord(join(dirname(profile), 'policy.yaml'));
       environment.stderr.write(
-        'futurestore: this cluster uses applied policies. If they lack the policy "demo", apply its policy.yaml again with futurestore acl apply\n',
+        `futurestore: the applied policies do not give the policy "demo" to ${lacking.join(', ')}: run futurestore acl apply ${policyFile} --profile ${shellWord(profile)}\n`,
       );
+    }
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
