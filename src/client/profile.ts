@@ -185,7 +185,8 @@ const isSetting = (name: string): name is Setting => settingNames.some((setting)
 let lastParsed: { readonly text: string; readonly document: Document } | undefined;
 
 function parseDocument(file: string): Document {
-  const content = readBytes(file);
+  // The error starts with the profile's name, so the problem does not repeat it.
+  const content = readBytes(file, 'the file', 'specify a profile that futurestore init or cert created');
   if (!content.ok) throw invalid(file, [content.problem]);
   const { bytes } = content;
   const text = decodeTextFile(bytes);
@@ -213,14 +214,14 @@ function parseDocument(file: string): Document {
 type FileContent =
   { readonly ok: true; readonly bytes: Uint8Array } | { readonly ok: false; readonly problem: string };
 
-function readBytes(file: string): FileContent {
+function readBytes(file: string, subject = file, ifMissing = file): FileContent {
   try {
     return { ok: true, bytes: readFileSync(file) };
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-    if (code === 'ENOENT') return { ok: false, problem: `no such file: ${file}` };
+    if (code === 'ENOENT') return { ok: false, problem: `no such file: ${ifMissing}` };
     const advice = code === 'EACCES' ? ': run this as root, or as its owner' : '';
-    return { ok: false, problem: `${file} cannot be read (${code})${advice}` };
+    return { ok: false, problem: `${subject} cannot be read (${code})${advice}` };
   }
 }
 

@@ -124,6 +124,18 @@ describe('a profile', () => {
       expect(message).toContain(text);
   });
 
+  test('that cannot be opened is named once', () => {
+    const file = join(directory, 'none.yaml');
+    expect(() => loadProfile(file)).toThrow(
+      expect.objectContaining({
+        message: `${file}: no such file: specify a profile that futurestore init or cert created`,
+      }),
+    );
+    expect(() => loadProfile(directory)).toThrow(
+      expect.objectContaining({ message: `${directory}: the file cannot be read (EISDIR)` }),
+    );
+  });
+
   test('that is missing or not YAML is refused', () => {
     expect(() => loadProfile(join(directory, 'none.yaml'))).toThrow(
       expect.objectContaining({ code: 'CONFIGURATION_INVALID' }),
