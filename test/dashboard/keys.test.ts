@@ -25,7 +25,6 @@ describe('a page of keys', () => {
     for (let after: string | undefined = ''; after !== undefined;) {
       const page = await readKeyPage(client, { filter, after }, allowed?.('list'));
       expect(page.futures.length).toBeLessThanOrEqual(100);
-      expect(page.futures.filter(({ value }) => value !== undefined)).toEqual([]);
       found.push(...page.futures.map(({ key }) => key));
       after = page.next;
     }
@@ -47,7 +46,8 @@ describe('a page of keys', () => {
   test('has no gap if a server ends one of its lists early', async () => {
     const list: Client['list'] = (pattern, options) => rig.admin.list(pattern, { ...options, limit: 3 });
     const { futures } = await readKeyPage({ list }, { filter: '', after: '' }, undefined);
-    expect(futures.map(({ key }) => key)).toEqual(keys.slice(0, 3));
+    // Three with their values, and three without.
+    expect(futures.map(({ key }) => key)).toEqual(keys.slice(0, 6));
   });
 
   test('has only what the viewer may list', async () => {
@@ -64,6 +64,33 @@ describe('a page of keys', () => {
       keys: [],
       unseen: expect.arrayContaining([expect.stringContaining('permission to list')]),
     });
+  });
+
+  const valuesShown = async (filter: string): Promise<readonly unknown[]> => {
+    const page = await readKeyPage(rig.admin, { filter, after: '' }, undefined);
+    return keysView(snapshotOf(new FakeFacts()), page).keys.map(({ value }) => value);
+  };
+
+  test('shows the start of each value, unless it is sensitive', async () => {
+    await rig.admin.resolve('kinds/1', 'db2:5432');
+    await rig.admin.resolve('kinds/2', 'x'.repeat(5000));
+    await rig.admin.resolve('kinds/3', Uint8Array.of(0xff, 0xfe));
+    await rig.admin.resolve('kinds/4', 'hunter2', { sensitive: true });
+    await rig.admin.resolve('kinds/5', '');
+    await rig.admin.declare('kinds/6');
+    expect(await valuesShown('kinds')).toEqual([
+      { kind: 'text', text: 'db2:5432', isWhole: true },
+      { kind: 'text', text: 'x'.repeat(80), isWhole: false },
+      { kind: 'bytes', size: 2 },
+      undefined,
+      { kind: 'text', text: '', isWhole: true },
+      undefined,
+    ]);
+  });
+
+  test('has all its keys despite large values, of which it loads only the first', async () => {
+    for (const name of ['a', 'b', 'c']) await rig.admin.resolve(`large/${name}`, 'x'.repeat(300_000));
+    expect(await valuesShown('large')).toMatchObject([{ kind: 'text' }, undefined, undefined]);
   });
 
   test('explains an invalid filter', async () => {

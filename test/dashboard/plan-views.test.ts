@@ -316,7 +316,9 @@ describe('a run of a plan', () => {
     facts.addRun('web1', 'r1', { outcome: 'changed' }, nowMs - 60_000);
     facts.addWait('lb1', ['nodes/web1/out/url']);
     facts.states.set('nodes/web1/out/url', future('nodes/web1/out/url', 'web1', { state: 'expired' }));
-    expect(incidents().flatMap(({ actions }) => actions.map(({ label }) => label))).toContain('Rerun');
+    expect(incidents().flatMap(({ actions }) => actions.map(({ label }) => label))).toContain(
+      'Repeat last order',
+    );
   });
 
   test('tells of the turn that its failed node keeps, and does not blame an older failure of that node', () => {

@@ -4,6 +4,7 @@ import { noRights, type Rights } from '../../src/dashboard/server/actions/rights
 import { nodeRecordOf } from '../../src/dashboard/server/facts/fact-readers.ts';
 import { clusterView } from '../../src/dashboard/server/views/cluster.ts';
 import { futureView } from '../../src/dashboard/server/views/future.ts';
+import { incidentsView } from '../../src/dashboard/server/views/incidents.ts';
 import { nodesView, nodeView } from '../../src/dashboard/server/views/nodes.ts';
 import { nodesSnapshot } from '../../src/dashboard/server/views/nodes-snapshot.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
@@ -186,6 +187,31 @@ describe('what is wrong now', () => {
     );
     facts.status = cluster(...voters, member(4, 'learner'), member(5, 'learner'));
     expect(told()[1]).toContain('If one more fails, writes become unavailable.');
+  });
+
+  test.each([
+    ['server-2 is down', 'server-2 was down'],
+    ['server-2 is lagging', 'server-2 was lagging'],
+    ['The cluster has no leader', 'The cluster had no leader'],
+    ['web1–web3 are offline', 'web1–web3 were offline'],
+    ['web2 and web3 are deadlocked', 'web2 and web3 were deadlocked'],
+    ['Reruns are held on lb1', 'Reruns were held on lb1'],
+    ['shared/is has not been declared', 'shared/is had not been declared'],
+    ['Too few values match shared/*', 'Too few values matched shared/*'],
+    [
+      'patch is waiting for db1, which still holds turn reboot',
+      'patch was waiting for db1, which still held turn reboot',
+    ],
+    ['db2 let its token expire', 'db2 let its token expire'],
+  ])('does not include "%s" once it has ended', (what, inThePast) => {
+    const effect = 'The other 2 servers are still running.';
+    const open = { sinceMs: nowMs - 9000, what, moment: 'since' as const, effect, nodes: 0, said: [] };
+    const times = [open, { ...open, sinceMs: nowMs - 90_000, untilMs: nowMs - 60_000 }];
+    facts.history = { ...facts.history, records: new Map([['a', { revision: 1, changedAtMs: 1, times }]]) };
+    expect(incidentsView(snapshot, { window }).past.rows).toMatchObject([
+      { what, effect },
+      { what: inThePast, effect: `At the time: ${effect}` },
+    ]);
   });
 
   test('is counted until somebody snoozes it, and everybody sees who is on it', () => {
@@ -379,6 +405,18 @@ describe('a node that has a relay and no Puppet', () => {
   test('counts as healthy while it is connected', () => {
     expect(register('web1').calm.nodes).toBe(1);
     expect(register('web1', { producerGoneSinceMs: nowMs - 600_000 }).calm.nodes).toBe(0);
+  });
+
+  test('is counted by its lack of Puppet runs, and is as connected as the nodes that have one', () => {
+    register('web1');
+    facts.addRun('web2', 'r1', { outcome: 'changed' });
+    const connections = new Map(
+      ['web1', 'web2'].map((node) => [node, future(`nodes/${node}/connection`, node)]),
+    );
+    facts.nodes = { ...facts.nodes, connections };
+    const { counts, nodes } = nodesView(snapshotOf(facts), { filter: 'connected', window });
+    expect(Object.keys(counts).sort()).toEqual(['changed', 'no Puppet run']);
+    expect(nodes.rows.map(({ about }) => about)).toEqual(['connected', 'connected']);
   });
 
   test('can be revoked, unless another principal wrote its record', () => {

@@ -159,7 +159,7 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
     const [download] = await Promise.all([vera.waitForEvent('download'), follow(vera, 'CSV')]);
     expect(readFileSync(await download.path(), 'utf8')).toContain('console:dora');
     await follow(vera, 'deploy');
-    await shows(vera, 'console:rose', 'approved gate', markup);
+    expect(await shows(vera, 'rose', 'approved gate', markup)).not.toMatch(/console:rose|answered gate/);
   });
 
   test('an operator pauses and resumes a schedule, and releases a turn', async () => {

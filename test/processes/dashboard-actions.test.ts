@@ -184,8 +184,8 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
 
   test('a node does its last work again', async () => {
     await go('#/nodes/web1');
-    await press('Rerun');
-    expect(await pasteInstead('Rerun')).toMatchObject({ code: 0 });
+    await press('Repeat last order');
+    expect(await pasteInstead('Repeat last order')).toMatchObject({ code: 0 });
     await go('#/plans');
     await expect.poll(async () => (await shown()).match(/rerun/g)?.length).toBe(2);
   });
@@ -215,7 +215,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     };
     const id = await startPlan();
     await expect.poll(() => on(`#/plans/release/${id}`)).toEqual(['Approve…', 'Refuse…', 'Cancel the run…']);
-    await expect.poll(() => on('#/nodes/web2')).toEqual(['Rerun…']);
+    await expect.poll(() => on('#/nodes/web2')).toEqual(['Repeat last order…']);
     expect(await on('#/cluster')).toEqual([]);
     await on(`#/plans/release/${id}`);
     await press('Cancel the run');

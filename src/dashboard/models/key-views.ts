@@ -1,5 +1,11 @@
-/** The views of the key browser. They contain no values. */
+/** The views of the key browser. */
 import type { NameSample, Rows, StatusTone } from './parts.ts';
+
+export type ShownValue =
+  | { readonly kind: 'text'; readonly text: string; readonly isWhole: boolean }
+  | { readonly kind: 'bytes'; readonly size: number }
+  /** Its producer marked it as sensitive, so it never reaches the page. */
+  | { readonly kind: 'sensitive' };
 
 export interface KeyRow {
   /** The key. */
@@ -7,6 +13,8 @@ export interface KeyRow {
   readonly state: 'pending' | 'resolved' | 'rejected' | 'expired';
   readonly tone: StatusTone;
   readonly isSensitive: boolean;
+  /** The start of the value. Absent if the listing did not include it. */
+  readonly value?: ShownValue;
   readonly producer: string;
   readonly changedAtMs: number;
   /** The nodes whose last Puppet run used the value. */

@@ -7,7 +7,7 @@ import type { Action, RecentEvent, Link, NameSample, Rows, StatusTone } from './
 import type { Topic } from './topics.ts';
 import type { NetGameView } from './net-game.ts';
 import type { PlanNetView } from './plan-net.ts';
-import type { FlowView, KeysView } from './key-views.ts';
+import type { FlowView, KeysView, ShownValue } from './key-views.ts';
 import type { ApprovalsView, OutputView, PlanRunsView, PlanRunView, OutputExpansion } from './run-views.ts';
 import type { NodeReruns, RerunsView } from './rerun-views.ts';
 import type { ViewerView } from './viewer.ts';
@@ -179,11 +179,13 @@ interface WaitView {
   readonly actions: readonly Action[];
 }
 
+export const noPuppetRun = 'no Puppet run';
+
 export interface NodeRow {
   readonly id: string;
   readonly node: string;
   readonly tone: StatusTone;
-  /** 'away', 'applying', 'waiting', the last outcome of Puppet, or else 'connected'. */
+  /** 'away', 'applying', 'waiting', the last outcome of Puppet, or else `noPuppetRun`. */
   readonly status: string;
   readonly detail: string;
   /** Absent if it has never run. */
@@ -296,12 +298,6 @@ export interface NodeView {
   readonly reruns?: NodeReruns;
   readonly actions: readonly Action[];
 }
-
-export type ShownValue =
-  | { readonly kind: 'text'; readonly text: string; readonly isWhole: boolean }
-  | { readonly kind: 'bytes'; readonly size: number }
-  /** Its producer marked it as sensitive, so it never reaches the page. */
-  | { readonly kind: 'sensitive' };
 
 /** A node whose last Puppet run used the value. `isOld`: the value has been replaced since. */
 export interface FutureUse {

@@ -1,4 +1,4 @@
-/** The key browser: one page of keys with their state, producer, age and consumers. */
+/** The key browser: one page of keys with their state, value, producer, age and consumers. */
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { KeyRow, NameSample } from '../../models/index.ts';
@@ -33,6 +33,21 @@ const consumers = (verb: string, { total, first }: NameSample): JSX.Element | fa
     </p>
   );
 
+const valueCell = ({ id, state, isSensitive, value }: KeyRow): JSX.Element | string | false => {
+  if (value?.kind === 'bytes') return `${value.size.toLocaleString('en')} bytes of binary data`;
+  if (value?.kind === 'text')
+    return (
+      <bdi class="resource clamped">
+        {value.text}
+        {!value.isWhole && '…'}
+      </bdi>
+    );
+  // The viewer may not read it, or the values above it were too large.
+  return (
+    state === 'resolved' && !isSensitive && <PageLink to={{ kind: 'future', key: id }}>Not loaded</PageLink>
+  );
+};
+
 const columns: Columns<KeyRow> = [
   {
     title: 'Key',
@@ -44,6 +59,7 @@ const columns: Columns<KeyRow> = [
     ),
   },
   { title: 'State', kind: 'short', cell: ({ tone, state }) => <Status sign={tone}>{state}</Status> },
+  { title: 'Value', kind: 'text', cell: valueCell },
   { title: 'Producer', kind: 'short', cell: ({ producer }) => <bdi>{producer}</bdi> },
   {
     title: 'Consumers',

@@ -1,7 +1,7 @@
 /** The Nodes page: all nodes, unhealthy ones first. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { LastOrder, NodeRow } from '../../models/index.ts';
+import { noPuppetRun, type LastOrder, type NodeRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { Filter } from '../parts/filter.tsx';
 import { LongTable, statusColumn, type Columns } from '../parts/table.tsx';
@@ -66,7 +66,7 @@ export function NodesPage({ filter }: { readonly filter: string }): JSX.Element 
               {Object.entries(counts).map(([status, { tone, count }]) => (
                 <li key={status}>
                   <Status sign={tone}>
-                    {count.toLocaleString('en')} {status}
+                    {count.toLocaleString('en')} {status === noPuppetRun ? 'without a Puppet run' : status}
                   </Status>
                 </li>
               ))}

@@ -99,7 +99,7 @@ export const rerunOffers = (
   return [
     {
       request: { name: 'rerun', node, run: run.facts.id, step: step.name },
-      label: 'Rerun',
+      label: 'Repeat last order',
       question: `${node} repeats ${repeatedWork}, with your permissions. ${run.startedBy} wrote this step:`,
       work: truncateWork([stepText(step)]),
       command: command('rerun', node),

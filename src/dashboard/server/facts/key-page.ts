@@ -1,4 +1,4 @@
-/** Lists one page of keys for the key browser, with the viewer's own connection and without values. */
+/** Lists one page of keys for the key browser, with the viewer's own connection. */
 import type { Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { ifAllowed, type StoreReader } from '../../../orchestration/operations/index.ts';
@@ -57,6 +57,19 @@ const coverageProblems = (wanted: readonly Pattern[], permitted: readonly string
 
 type ListedPage = Awaited<ReturnType<StoreReader['list']>>;
 
+/** Large values end a server's page early. The remaining keys are then listed without values, so that the page is full and cheap. */
+const listPage = async (
+  reader: Pick<StoreReader, 'list'>,
+  pattern: string,
+  after: string,
+): Promise<ListedPage> => {
+  const first = await reader.list(pattern, { after, limit: keysPerPage, values: true, timeoutMs });
+  const limit = keysPerPage - first.futures.length;
+  if (first.next === undefined || limit === 0) return first;
+  const rest = await reader.list(pattern, { after: first.next, limit, timeoutMs });
+  return { ...rest, futures: [...first.futures, ...rest.futures] };
+};
+
 /** Merges the pages of several patterns into one, sorted by key and without duplicates. */
 const mergePages = (pages: readonly ListedPage[]): Omit<KeyPage, 'problems'> => {
   // Each pattern's page ends at a different key. Cut the merged list at the earliest of these, because it would have gaps after that.
@@ -93,7 +106,7 @@ export const readKeyPage = async (
   const pages = await Promise.all(
     permitted.slice(0, listsMax).map(async (pattern) => {
       try {
-        const page = await ifAllowed(reader.list(pattern, { after, limit: keysPerPage, timeoutMs }));
+        const page = await ifAllowed(listPage(reader, pattern, after));
         if (page === undefined)
           problems.push(`You lack permission to list all of ${pattern}: narrow the filter.`);
         return page;

@@ -32,7 +32,7 @@ export interface Symptom {
   readonly broken: readonly string[];
   /** The clients that wait because of it. Symptoms share these sets, which can be large. */
   readonly blocked: readonly ReadonlySet<string>[];
-  /** What has happened, without a time: 'db9 is offline'. */
+  /** What has happened, without a time: 'db9 is offline'. A verb in the present tense needs an entry in `past-tense.ts`. */
   readonly what: string;
   /** The word between `what` and the time: 'since 02:41' for a state, 'at 02:41' for an event. */
   readonly moment: 'since' | 'at';

@@ -21,13 +21,30 @@ export interface RunTopic {
 
 const nameOf = (principal: string): string => decodedName(principalDisplayName(principal));
 
+const isDecision = (kind: string): boolean => kind === 'approved' || kind === 'refused';
+
+/** An answer that counts is recorded twice: as written, and then as a decision. Only answers that did not count are kept. */
+const withoutCountedAnswers = (actions: ArchivedRun['actions']): ArchivedRun['actions'] => {
+  const kept: ArchivedRun['actions'][number][] = [];
+  for (const action of actions) {
+    const answerIndex = isDecision(action.kind)
+      ? kept.findLastIndex(
+          ({ kind, by, step }) => kind === 'answered' && by === action.by && step === action.step,
+        )
+      : -1;
+    if (answerIndex >= 0) kept.splice(answerIndex, 1);
+    kept.push(action);
+  }
+  return kept;
+};
+
 export const eventRows = (archived: ArchivedRun | undefined): readonly RunEventRow[] =>
-  (archived?.actions ?? [])
+  withoutCountedAnswers(archived?.actions ?? [])
     // A step asks, not a person.
     .filter(({ kind }) => kind !== 'asked')
     .map(({ kind, by, atMs, step, nodes }, index) => ({
       id: String(index),
-      by,
+      by: nameOf(by),
       text: `${kind} ${step ?? (nodes === undefined ? 'the run' : `the work on ${nameRangesText(nodes)}`)}`,
       atMs,
     }));
@@ -45,7 +62,7 @@ const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: Ar
   const { name, work, status = 'unknown', cause = '' } = step;
   const targets = step.nodes.map(targetRow);
   const notable = notableAmong(targets);
-  const answer = actions.findLast((one) => one.step === name && ['approved', 'refused'].includes(one.kind));
+  const answer = actions.findLast((one) => one.step === name && isDecision(one.kind));
   const hasStarted = status !== 'skipped';
   const isQuotedBelow = notable.some(({ reason }) => reason !== '' && cause.endsWith(reason));
   const row: StepRow = {

@@ -53,22 +53,25 @@ export const futureView = (
     changedAtMs,
     ...(expiresAtMs !== undefined && { expiresAtMs }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
-    ...(state === 'resolved' && { contentType, value: shownValue(future) }),
+    ...(state === 'resolved' && { contentType, value: shownValue(future, textLengthMax) }),
     ...(state !== 'resolved' && { story: explanation }),
   };
 };
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-const shownValue = ({ sensitive, value = new Uint8Array() }: Future): ShownValue => {
+export const shownValue = (
+  { sensitive, value = new Uint8Array() }: Future,
+  lengthMax: number,
+): ShownValue => {
   if (sensitive) return { kind: 'sensitive' };
   try {
     const text = utf8.decode(value);
-    const isWhole = text.length <= textLengthMax;
+    const isWhole = text.length <= lengthMax;
     return {
       kind: 'text',
       // The cut may have split a surrogate pair.
-      text: isWhole ? text : text.slice(0, textLengthMax).replace(/\p{Surrogate}/gu, ''),
+      text: isWhole ? text : text.slice(0, lengthMax).replace(/\p{Surrogate}/gu, ''),
       isWhole,
     };
   } catch {

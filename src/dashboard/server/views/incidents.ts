@@ -6,6 +6,7 @@
 import type { Action, IncidentRow, OccurrenceRow, ViewOf, RowRange } from '../../models/index.ts';
 import { weekMs, type Note } from '../history/records.ts';
 import type { Incident } from '../incidents/incidents.ts';
+import { inPastTense } from '../incidents/past-tense.ts';
 import { summarizeIncident } from '../incidents/summary.ts';
 import { incidentAddress, isAddressInCluster, type IncidentAddress } from './incident-address.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -62,6 +63,7 @@ export const occurrencesOfLastWeek = (inputs: Pick<Snapshot, 'facts'>): readonly
       if (untilMs > fromMs)
         rows.push({
           ...occurrence,
+          ...(untilMs < Infinity && inPastTense(occurrence)),
           id: `${id} ${sinceMs}`,
           address: incidentAddress(inputs.facts, id, sinceMs),
         });

@@ -1,10 +1,13 @@
-/** The view of one page of keys, with their consumers. */
+/** The view of one page of keys, with their values and consumers. */
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import type { ViewOf } from '../../models/index.ts';
 import type { KeyPage } from '../facts/key-page.ts';
-import { stateTones, useCountsOf, usesByKey } from './future.ts';
+import { shownValue, stateTones, useCountsOf, usesByKey } from './future.ts';
 import { nameSampleOf } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
+
+/** The key's own page has more. */
+const valueLengthMax = 80;
 
 export const keysView = (
   { facts, nodes, waits }: Snapshot,
@@ -22,6 +25,8 @@ export const keysView = (
         state,
         tone: stateTones[state],
         isSensitive: future.sensitive,
+        ...(state === 'resolved' &&
+          future.value !== undefined && { value: shownValue(future, valueLengthMax) }),
         producer: principalDisplayName(future.producer),
         changedAtMs: future.changedAtMs,
         ...useCountsOf(facts, future, allUses.get(key) ?? []),

@@ -13,6 +13,7 @@ import {
   type RunOutcome,
 } from '../../../orchestration/waits/index.ts';
 import type { NodeRecord } from '../../../orchestration/plans/index.ts';
+import { noPuppetRun } from '../../models/index.ts';
 import type {
   NodeWait,
   OutdatedValue,
@@ -30,9 +31,8 @@ import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { allTurns, turnsText } from './turns.ts';
 
-/** A node without Puppet runs may still do other work, so show it as connected. */
-export const statusOf = ({ status, connection }: NodeState): string =>
-  status === 'no run' && connection.kind === 'connected' ? 'connected' : status;
+/** A node without Puppet runs may still do other work, so the status says which kind of run it lacks. */
+const statusOf = ({ status }: NodeState): string => (status === 'no run' ? noPuppetRun : status);
 
 const connectionTexts = { connected: 'connected', away: 'offline', unknown: 'connection unknown' };
 
@@ -75,7 +75,7 @@ const countsOf = (nodes: readonly NodeState[]): Counts => {
   return all;
 };
 
-/** Applies the filter as a selector, such as `role=web`. If it is not a usable selector, searches for it in names and statuses. */
+/** Applies the filter as a selector, such as `role=web`. If it is not a usable selector, searches for it in names, statuses and connections. */
 const filterNodes = (
   snapshot: Snapshot,
   filter: string,
@@ -88,7 +88,9 @@ const filterNodes = (
   const searchText = filter.toLowerCase();
   const shown = allNodes.filter(
     (state) =>
-      state.node.toLowerCase().includes(searchText) || statusOf(state).toLowerCase().includes(searchText),
+      state.node.toLowerCase().includes(searchText) ||
+      [state.status, statusOf(state)].some((status) => status.toLowerCase().includes(searchText)) ||
+      connectionTexts[state.connection.kind] === searchText,
   );
   return { shown, selectorProblem: namesOrProblem };
 };
@@ -107,9 +109,8 @@ export const nodesView = (
       const status = statusOf(state);
       const lastOrder = lastOrderOf(snapshot.plans, node);
       const stalled = status === 'waiting' ? stalledWaitOf(waits, node) : undefined;
-      const statusShowsConnection = status === 'connected' || status === 'away';
       const aboutParts = [
-        statusShowsConnection ? '' : connectionTexts[connection.kind],
+        status === 'away' ? '' : connectionTexts[connection.kind],
         ...factTexts(node, snapshot.facts.nodes.nodeRecords.get(node)),
         turnsText(turns, node),
       ];

@@ -7,7 +7,6 @@ import type { NowView, ViewOf, RowRange } from '../../models/index.ts';
 import { nodesFailedInPlans, symptomsOfRun } from '../incidents/plan-symptoms.ts';
 import { isReportable } from '../incidents/wait-symptoms.ts';
 import { incidentRow, isSnoozed, occurrencesOfLastWeek } from './incidents.ts';
-import { statusOf } from './nodes.ts';
 import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { idOfWait } from './wait-causes.ts';
@@ -65,7 +64,10 @@ export const healthyCounts = ({
   const blocked = blockedByIncidents(waits, facts.nowMs);
   // A node's newest run comes first.
   const nodesRunningPuppet = nodes.sorted.filter(({ runs }) => runs[0]?.isRunning === true);
-  const goodNodes = nodes.sorted.filter((state) => state.tone === 'good' || statusOf(state) === 'connected');
+  const goodNodes = nodes.sorted.filter(
+    ({ tone, status, connection }) =>
+      tone === 'good' || (status === 'no run' && connection.kind === 'connected'),
+  );
   return {
     waits: [...allWaitIds].filter((id) => !blocked.waitIds.has(id)).length,
     runs: nodesRunningPuppet.filter(({ node }) => !blocked.nodes.has(node)).length,
