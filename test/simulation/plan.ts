@@ -274,7 +274,9 @@ export type Workload =
   /** A command that runs until the operator cancels the run. */
   | 'endless'
   /** Short commands, which the operator cancels while the first orders are being written. */
-  | 'regretted';
+  | 'regretted'
+  /** Random plans with `lockstep`, `for_each` and `always`, which the operator often cancels and resumes. */
+  | 'loops';
 
 /** A plan that the operator starts once, at a set time, and lets run to its end. */
 export interface ScriptedRun {

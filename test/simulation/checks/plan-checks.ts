@@ -5,17 +5,20 @@
  */
 import {
   isOk,
+  orderKey,
+  orderResultKey,
   orderStateOf,
   readOrder,
   readPlanRun,
   resultKeyOfRun,
   parsePlanOrOrderKey,
   type Plan,
+  type Step,
   type ParsedPlanOrOrderKey,
 } from '../../../src/orchestration/plans/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { scheduledPlanName } from '../fleet/scheduled-runs.ts';
-import { keepsToWindow } from './step-rules.ts';
+import { keepsToWindow, loopOf } from './step-rules.ts';
 import { violated } from './violation.ts';
 
 const check = 'runs of plans';
@@ -80,14 +83,17 @@ export class PlanChecks {
     if (step === undefined) return violated(check, `${key} belongs to no step`);
     if (part?.startsWith('.probe') === true) return;
     const read = readOrder(value);
-    const isFirst = part === undefined && number === '1' && keepsToWindow(step);
+    const hasOtherOrder = ({ name: other, targets }: Step): boolean =>
+      targets.some((node) => this.#futures.has(orderResultKey(orderKey(node, id, `${other}.1`))));
+    const isFirst = part === undefined && number === '1' && keepsToWindow(run.plan, step, hasOtherOrder);
     if (isFirst && read.ok && read.value.beginByMs >= run.untilMs)
       violated(check, `${key} may be begun after the window of its run has closed`);
     this.#countTries(
       effort,
       part === undefined ? step.tries : part === '.check' ? (step.check?.tries ?? 0) : 1,
     );
-    for (const earlier of run.plan.steps.filter((one) => step.require.includes(one.name))) {
+    const required = [...step.require, ...(loopOf(run.plan, step)?.require ?? [])];
+    for (const earlier of run.plan.steps.filter((one) => required.includes(one.name))) {
       const isConfirmation = earlier.work.kind === 'approve' && earlier.work.rule === undefined;
       const asks = isConfirmation && earlier.when.length === 0 && !earlier.noop && !run.noop;
       if (asks && this.#futures.get(`${run.key}/approvals/${earlier.name}`)?.state !== 'resolved')

@@ -6,10 +6,12 @@ import {
   isOk,
   isNodeWork,
   isParallel,
+  orderKey,
   orderResultKey,
   orderStateOf,
   readOrder,
   readOrderResult,
+  readPlanResult,
   readPlanRun,
   parsePlanOrOrderKey,
   type PlanRun,
@@ -19,10 +21,12 @@ import type { Change, Future } from '../../../src/protocol/index.ts';
 import { wallStartMs } from '../clock.ts';
 import { parallelMax, type FleetNode } from '../fleet/node.ts';
 import type { Work, WorkObserver } from '../fleet/work.ts';
+import { mentions } from '../product-messages.ts';
 import type { ProgramWorld } from '../programs.ts';
 import type { TurnTakers } from '../turn-takers.ts';
+import { KeywordChecks } from './keyword-checks.ts';
 import { RollingChecks } from './rolling-checks.ts';
-import { keepsToWindow, nodesAtOnce } from './step-rules.ts';
+import { iterationOf, keepsToWindow, loopOf, nodesAtOnce } from './step-rules.ts';
 
 /** The clocks of a node and of the cluster run at slightly different rates. */
 const startSlackMs = 200;
@@ -72,6 +76,7 @@ export class WorkChecks implements WorkObserver {
   readonly #done = new Map<string, Done>();
   readonly #results = new Map<string, Future>();
   readonly #rolling: RollingChecks;
+  readonly #keywords: KeywordChecks;
   /** The cluster time by which each open order must be claimed. */
   readonly #unclaimed = new Map<string, number>();
   /** When orders were claimed, in simulated time. */
@@ -91,6 +96,7 @@ export class WorkChecks implements WorkObserver {
     this.#turns = turns;
     this.#nodes = new Map(nodes.map((node) => [node.name, node]));
     this.#rolling = new RollingChecks(world, this.#nodes);
+    this.#keywords = new KeywordChecks({ fail: world.fail, count: (what) => world.operations.add(what), decidesAtOnce: false });
   }
 
   get unrest(): string | undefined {
@@ -120,6 +126,8 @@ export class WorkChecks implements WorkObserver {
       if (part?.kind === 'run') this.#runStored(part.run, change.future);
       if (part?.kind === 'order') this.#orderStored(change.future);
       if (part?.kind === 'order_result') this.#resultStored(part.order, change.future);
+      if (part?.kind === 'approval' && change.future.state === 'rejected') this.#keywords.refused(part.run, change.key.split('/').at(-1) ?? '');
+      if (part?.kind === 'result') this.#endStored(part.run, change.future);
     }
     for (const run of this.#openWindows) {
       if (timeMs < (run.untilMs ?? Infinity)) continue;
@@ -145,6 +153,7 @@ export class WorkChecks implements WorkObserver {
       this.#done.set(key, done);
       // A probe only asks whether the node is healthy.
       if (/\.probe\d+\.\d+$/.test(key)) continue;
+      this.#keywords.started(key);
       this.#judgeWindow(done);
       this.#judgeSequence(done);
       if (done.isMain && !work.isNoop) this.#rolling.started(key, done.run.id, done.step);
@@ -162,6 +171,7 @@ export class WorkChecks implements WorkObserver {
   finished(work: Work): void {
     this.#world.trace.say(`${work.node} has finished ${work.orders.join(', ')}: ${work.outcome}`);
     this.#running.delete(work);
+    for (const key of work.orders) this.#keywords.finished(key);
     this.inTurn(work.node, work, false);
   }
 
@@ -171,6 +181,7 @@ export class WorkChecks implements WorkObserver {
     for (const node of this.#inTurn.keys()) this.#turns.ends(node);
     this.#inTurn.clear();
     this.#unclaimed.clear();
+    this.#keywords.forget();
   }
 
   /** A work or a program of the node starts or stops working in the node's turn. */
@@ -189,12 +200,19 @@ export class WorkChecks implements WorkObserver {
     const run: Run = { ...read.value, id, done: [] };
     this.#runs.set(id, run);
     if (run.untilMs !== undefined) this.#openWindows.add(run);
+    this.#keywords.runStarted(id, run);
+  }
+
+  #endStored(id: string, { value = new Uint8Array() }: Future): void {
+    const read = readPlanResult(value);
+    if (read.ok) this.#keywords.runEnded(id, read.value);
   }
 
   #orderStored({ key, value = new Uint8Array() }: Future): void {
     const read = readOrder(value);
     if (read.ok && !this.#results.has(key)) this.#unclaimed.set(key, read.value.beginByMs);
     this.#rolling.ordered(key);
+    this.#keywords.ordered(key);
   }
 
   /** What a healthy node has done in time never counts as timed out, or it would be done again. */
@@ -205,6 +223,8 @@ export class WorkChecks implements WorkObserver {
     const said = this.#outcomeInStore(key);
     if (said === undefined) this.#rolling.claimed(key);
     else if (isOk(said)) this.#rolling.succeeded(key);
+    const { kind, result } = orderStateOf(future);
+    if (said !== undefined) this.#keywords.closed(key, kind === 'withdrawn' ? kind : said);
     if (work === undefined || said === undefined) return;
     const { fail } = this.#world;
     if (isOk(said) && !this.#wasOk(work))
@@ -213,7 +233,9 @@ export class WorkChecks implements WorkObserver {
         `${orderResultKey(key)} says ${said}, but the work is ${work.outcome ?? 'running'}`,
       );
     const wasTroubled = (this.#nodes.get(work.node)?.troubledUntilMs ?? 0) >= work.startedAtMs;
-    if (said === 'timed_out' && this.#wasOk(work) && !work.isReboot && !wasTroubled)
+    // The plan's timeout stops an order whose result is still on its way.
+    const isOwnTimeout = said === 'timed_out' && !mentions(result?.cause ?? '', 'planTimedOut');
+    if (isOwnTimeout && this.#wasOk(work) && !work.isReboot && !wasTroubled)
       fail('true results', `${key} was done in time, and would be done again: timed out`);
   }
 
@@ -238,7 +260,9 @@ export class WorkChecks implements WorkObserver {
 
   /** A node that has had its first try in time may finish the step. */
   #judgeWindow({ key, work: { startedAtMs }, run, step, isMain }: Done): void {
-    if (!isMain || !keepsToWindow(step) || !this.#isFirstTry(key)) return;
+    const hasOtherOrder = ({ name, targets }: Step): boolean =>
+      targets.map((node) => orderKey(node, run.id, `${name}.1`)).some((other) => other !== key && this.#results.has(other));
+    if (!isMain || !keepsToWindow(run.plan, step, hasOtherOrder) || !this.#isFirstTry(key)) return;
     const { plan, fail } = this.#world;
     const lateMs = startedAtMs - (run.closedAtMs ?? Infinity);
     if (lateMs > startSlackMs)
@@ -281,6 +305,12 @@ export class WorkChecks implements WorkObserver {
     const fail = (problem: string): void => this.#world.fail('order of steps', `${key} runs ${problem}`);
     if (run.resumes?.done[step.name]?.includes(node) === true) fail('although it was ok in the resumed run');
     if (!isMain && !this.#hasDone(run, step, node, false)) fail('before the work of its step is ok');
+    const loop = loopOf(run.plan, step);
+    if (loop !== undefined) this.#judgeNeeds(run, loop, step.iteration?.node ?? '', fail);
+    this.#judgeNeeds(run, step, node, fail);
+  }
+
+  #judgeNeeds(run: Run, step: Step, node: string, fail: (problem: string) => void): void {
     const named = (names: readonly string[]): readonly Step[] =>
       run.plan.steps.filter(({ name }) => names.includes(name));
     // A step with a condition may be omitted, and then those after it continue.
@@ -304,6 +334,10 @@ export class WorkChecks implements WorkObserver {
   /** True also where nothing shows on the node: a comparison may leave nothing to do, and the relay's own restart is no process. */
   #hasDone(run: Run, step: Step, node: string, withCheck = true): boolean {
     if (run.resumes?.done[step.name]?.includes(node) === true || step.only !== undefined) return true;
+    if (step.work.kind === 'for_each')
+      return iterationOf(run.plan, step.name, node).every(
+        (inner) => inner.when.length > 0 || inner.catchErrors || this.#isOkAsAWhole(run, inner),
+      );
     const ok = run.done.filter((one) => one.step === step && one.work.node === node && this.#wasOk(one.work));
     const isInvisible = step.work.kind === 'restart' && step.work.service === undefined;
     const isChecked =

@@ -16,12 +16,12 @@ export const planName = 'release';
 const subPlanName = 'part';
 
 /** Longer than any work takes that finishes by itself. */
-const enough = '20s';
+export const enough = '20s';
 /** Longer than any run of the simulation, so that no timeout hides a run that is stuck. */
-const forever = '1h';
+export const forever = '1h';
 
 /** JSON is YAML. */
-type Text = Readonly<Record<string, unknown>>;
+export type Text = Readonly<Record<string, unknown>>;
 
 interface Drawing {
   readonly random: Random;
@@ -41,7 +41,7 @@ const drawRebootStep = (random: Random): Text => {
   return { reboot, timeout: reboot['back_within'] === '10s' ? enough : reboot['back_within'] };
 };
 
-const drawWork = ({ random, isEndless }: Drawing): Text => {
+export const drawWork = ({ random, isEndless }: Drawing): Text => {
   if (isEndless) return { command: endlessCommand, timeout: forever };
   const works: readonly Text[] = [
     { command: 'install $version', timeout: random.pick([enough, enough, '1s']) },

@@ -24,6 +24,7 @@ import type { Future, SnapshotReadPart } from '../../../src/protocol/index.ts';
 import type { ScriptedRun } from '../plan.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
+import { drawLoopPlan } from './loop-texts.ts';
 import { compiled, drawCompiledPlan, drawPlanOf, planName } from './plan-texts.ts';
 import { saveSnapshot } from './restore.ts';
 import { safeCommand } from './work.ts';
@@ -32,6 +33,8 @@ const meanAnswerMs = 150;
 const meanPauseMs = 500;
 /** Until somebody cancels a run that does not finish by itself. */
 const meanPatienceMs = 4000;
+/** Most of these cancellations find a node inside a loop. */
+const meanLoopPatienceMs = 2000;
 /** A relay with a short grace period that is killed at the start of a run has lost its session by then. */
 const lostWithinMs = 5000;
 const windowsMs = [300, 2000, 6000];
@@ -121,12 +124,13 @@ export class PlannedRuns {
     let resumed: PlanRun | undefined;
     while (!this.#quiet) {
       const id = this.#nextId();
-      const isEndless = workload === 'endless' || (resumed === undefined && random.chance(0.15));
+      const hasLoops = workload === 'loops';
+      const isEndless = !hasLoops && (workload === 'endless' || (resumed === undefined && random.chance(0.15)));
       let run = resumed ?? {
         plan:
           workload === undefined
             ? drawCompiledPlan(random, nodes, isEndless)
-            : drawPlanOf(workload, random, nodes),
+            : hasLoops ? drawLoopPlan(random, nodes) : drawPlanOf(workload, random, nodes),
         noop: random.chance(0.05),
         skip: [],
       };
@@ -134,12 +138,12 @@ export class PlannedRuns {
         const nowMs = (await this.#surely(() => client.clock())) ?? 0;
         run = { ...run, untilMs: nowMs + random.pick(windowsMs) };
       }
-      const isCancelled = isEndless || random.chance(0.15);
+      const isCancelled = isEndless || random.chance(hasLoops ? 0.4 : 0.15);
       const leastMs = workload === 'endless' ? lostWithinMs : 0;
-      const patienceMs = isCancelled ? leastMs + random.exponential(meanPatienceMs) : undefined;
+      const patienceMs = isCancelled ? leastMs + random.exponential(hasLoops ? meanLoopPatienceMs : meanPatienceMs) : undefined;
       const result = await this.#run(id, run, patienceMs);
       operations.add(resumed === undefined ? 'run of a plan' : 'resumed run of a plan');
-      const resumes = result !== undefined && result.outcome !== 'ok' && !isEndless && random.chance(0.5);
+      const resumes = result !== undefined && result.outcome !== 'ok' && !isEndless && random.chance(hasLoops ? 0.75 : 0.5);
       resumed = resumes ? resumedRun(run, id, result) : undefined;
       await pause(time, life, random.exponential(meanPauseMs));
     }
@@ -222,7 +226,9 @@ export class PlannedRuns {
     const key = approvalKey(planName, run, step);
     const before = await surely(time, life, () => client.get(key));
     if (before !== undefined) return;
-    await pause(time, life, random.exponential(meanAnswerMs));
+    // A loop's questions come one after the other. Some are answered in advance, and some keep their node waiting.
+    const slowness = step.includes('@') ? 20 : 1;
+    await pause(time, life, random.exponential(slowness * meanAnswerMs));
     const answer = confirmationWrite(key, before, random.chance(0.3) ? 'not today' : undefined);
     await surely(time, life, () => client.batch([answer]));
   }

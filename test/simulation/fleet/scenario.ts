@@ -17,6 +17,8 @@ const weights: readonly (readonly [kind: NodeFault['kind'], weight: number])[] =
 
 /** Longer than the minute for which a silent node keeps its place in a step. */
 const longMs = 75_000;
+/** The slice and the mutations rely on the scenarios of the first seeds. */
+const seedsWithoutLoops = 100;
 
 /** Only runs in which no policies take rights away have nodes. */
 export const withFleet = (drawn: Plan): Plan => {
@@ -44,7 +46,9 @@ export const withLongFleet = (drawn: Plan): Plan => {
     random.pick([10_000, 30_000, 30_000, 130_000]),
   );
   const restore = { saveAfterMs: random.whole(1000, 6000), loseAfterMs: random.pick([0, 500, 3000]) };
-  const fleet = { ...plan.fleet, hasReruns: drawn.seed % 6 === 1 };
+  const hasReruns = drawn.seed % 6 === 1;
+  const hasLoops = !hasReruns && drawn.seed > seedsWithoutLoops && new Random(drawn.seed, 'loops').chance(0.3);
+  const fleet: FleetPlan = { ...plan.fleet, hasReruns, ...(hasLoops && { workload: 'loops' }) };
   return { ...plan, fleet: random.chance(0.4) ? { ...fleet, restore } : fleet };
 };
 

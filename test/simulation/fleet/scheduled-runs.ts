@@ -16,15 +16,24 @@ import {
 } from '../../../src/orchestration/plans/index.ts';
 import { pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
+import { scheduledLoopTexts } from './loop-texts.ts';
 
 /** Only the schedule begins this plan. */
 export const scheduledPlanName = 'scheduled';
 
-const textFor = ([first]: readonly string[]): string => `
+const textFor = (first: string): string => `
 steps:
   - { name: all, agent: true, targets: '*', concurrency: 1, timeout: 20s }
   - { name: one, agent: true, targets: ${first}, timeout: 20s }
 `;
+
+const filesFor = ([first = '']: readonly string[], hasLoops: boolean): Schedule['files'] => {
+  const texts = hasLoops
+    ? Object.entries(scheduledLoopTexts(scheduledPlanName, first)).map(([name, text]) => [name, JSON.stringify(text)] as const)
+    : [[scheduledPlanName, textFor(first)] as const];
+  return Object.fromEntries(texts.map(([name, text]) => [name, { file: `${name}.yaml`, text }]));
+};
+
 const key = scheduleKey('often');
 const stateKey = stateKeyOfSchedule(key);
 const meanDelayMs = 700;
@@ -69,7 +78,8 @@ export class ScheduledRuns {
   async #operate(nodes: readonly string[]): Promise<void> {
     const { client } = this.#program;
     for (const node of nodes) await this.#surely(() => client.await(nodeRecordKey(node)));
-    while (!this.#quiet) await this.#scheduleOnce(textFor(nodes));
+    const files = filesFor(nodes, this.#world.plan.fleet?.workload === 'loops');
+    while (!this.#quiet) await this.#scheduleOnce(files);
     await this.#surely(() => client.delete(key));
     await this.#surely(() => client.delete(stateKey));
     // The run that the schedule may have begun just before.
@@ -79,7 +89,7 @@ export class ScheduledRuns {
   }
 
   /** One time, and whatever comes of it. */
-  async #scheduleOnce(text: string): Promise<void> {
+  async #scheduleOnce(files: Schedule['files']): Promise<void> {
     const { time, operations, trace } = this.#world;
     const { client, life } = this.#program;
     const revision = await this.#readState();
@@ -88,7 +98,7 @@ export class ScheduledRuns {
     const windowMs = this.#random.pick(windowsMs);
     const schedule: Schedule = {
       plan: scheduledPlanName,
-      files: { [scheduledPlanName]: { file: 'scheduled.yaml', text } },
+      files,
       tasks: {},
       parameters: {},
       noop: false,

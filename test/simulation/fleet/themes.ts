@@ -11,6 +11,7 @@ import { endlessCommand, safeCommand } from './work.ts';
 interface Theme {
   readonly workload: Workload | ScriptedRun;
   readonly sessionGraceMs?: number;
+  readonly hasSchedule?: boolean;
   /** How long the faults of nodes continue after those of the servers. */
   readonly aloneMs: number;
   readonly serverFaults?: readonly Fault[];
@@ -196,6 +197,20 @@ const lateClaims = (random: Random): Theme => ({
   })),
 });
 
+/** Leaders crash, and now and then a relay, just when a node of a loop starts or finishes an order. The operator cancels and resumes. */
+const interruptedLoops = (random: Random): Theme => ({
+  workload: 'loops',
+  hasSchedule: random.chance(0.3),
+  aloneMs: 70_000,
+  nodeFaults: Array.from({ length: 10 }, (_, before) => ({
+    atMs: startMs + before * 6500,
+    node: random.pick(nodes),
+    kind: random.pick(['elect', 'elect', 'elect', 'kill_relay', 'cut'] as const),
+    forMs: random.whole(200, 2000),
+    moment: { of: random.pick(['claim', 'record'] as const), skips: random.whole(0, 3), delayMs: random.pick([0, 5, 20]) },
+  })),
+});
+
 const themes = {
   'missed-turns': missedTurns,
   'queued-writes': queuedWrites,
@@ -211,6 +226,7 @@ const themes = {
   'forgotten-holders': forgottenHolders,
   'forgotten-orders': forgottenOrders,
   'late-claims': lateClaims,
+  'interrupted-loops': interruptedLoops,
 } satisfies Record<string, (random: Random) => Theme>;
 
 export type FleetTheme = keyof typeof themes;
@@ -225,6 +241,7 @@ const shares: readonly (readonly [share: number, themes: readonly FleetTheme[]])
   [0.02, ['forgotten-holders']],
   [0.02, ['forgotten-orders']],
   [0.02, ['late-claims']],
+  [0.05, ['interrupted-loops']],
 ];
 
 /** Undefined for most seeds. */
@@ -249,7 +266,7 @@ export const withTheme = (drawn: Plan, name: FleetTheme): Plan => {
     aloneMs,
     workload,
     isWatched: false,
-    hasSchedule: false,
+    hasSchedule: theme.hasSchedule === true,
   };
   const endsMs = serverFaults.map((fault) => fault.atMs + ('downMs' in fault ? fault.downMs : 0));
   const durationMs = Math.max(healedMs, ...endsMs);

@@ -1,0 +1,156 @@
+/** The simulation's plans and checks for `lockstep`, `for_each` and `always`, on the engine alone. That is much faster than a cluster. */
+import { expect, test } from 'vitest';
+import {
+  cancelledResult,
+  decide,
+  resumedRun,
+  withdrawnResult,
+  type OrderFacts,
+  type OrderResult,
+  type PlanResult,
+  type PlanRun,
+} from '../../../src/orchestration/plans/index.ts';
+import { ModelRun } from '../../orchestration/plans/engine/support/model.ts';
+import { finishedOrder, startedOrder, unclaimedOrder } from '../../support/order-facts.ts';
+import { drawLoopPlan } from '../fleet/loop-texts.ts';
+import { Random } from '../random.ts';
+import { Counts } from '../statistics.ts';
+import { KeywordChecks } from './keyword-checks.ts';
+
+const seeds = Number(process.env['SEEDS'] ?? 600);
+const kinds = ['agent', 'restart', 'reboot', 'command'] as const;
+const nodeRecord = { version: '1', takes: kinds, knows: kinds, variables: {}, start: '1' };
+const nodes = ['a', 'b', 'c', 'd'].map((name) => ({ name, nodeRecord }));
+
+/** One run, in which chance decides what the nodes and the operator do. */
+class PlayedRun {
+  readonly #model: ModelRun;
+  readonly #id: string;
+  readonly #random: Random;
+  readonly #checks: KeywordChecks;
+  readonly #story: string[];
+
+  constructor(run: PlanRun, id: string, random: Random, checks: KeywordChecks, story: string[]) {
+    // The model has no turns.
+    const steps = run.plan.steps.map(({ turn: _, ...step }) => step);
+    this.#model = new ModelRun({ ...run, plan: { ...run.plan, steps } });
+    this.#id = id;
+    this.#random = random;
+    this.#checks = checks;
+    this.#story = story;
+  }
+
+  play(): PlanResult {
+    const model = this.#model;
+    const cancelAt = this.#random.chance(0.4) ? this.#random.whole(0, 25) : Infinity;
+    this.#story.push(`${this.#id} starts: ${JSON.stringify([model.run.untilMs, model.run.resumes])}`);
+    this.#checks.runStarted(this.#id, model.run);
+    for (let events = 0; events < 2000; events += 1) {
+      const wakeAtMs = this.#decide();
+      if (events === cancelAt) model.result ??= cancelledResult(model, 'enough');
+      if (model.result !== undefined) {
+        this.#story.push(`${this.#id} ends: ${model.result.outcome}, ${model.result.cause}`);
+        this.#checks.runEnded(this.#id, model.result);
+        return model.result;
+      }
+      this.#happen(wakeAtMs);
+    }
+    throw new Error('the run does not end');
+  }
+
+  #keyOf(key: string): string {
+    return key.replace(`/${this.#model.id}/`, `/${this.#id}/`);
+  }
+
+  #close(key: string, order: OrderFacts, result: OrderResult): void {
+    const finish = order.kind === 'offered' ? unclaimedOrder : finishedOrder;
+    this.#model.orders.set(key, finish(order, result, this.#model.nowMs));
+    this.#story.push(`${key} is ${result.outcome} ${result.output?.text ?? result.cause}`);
+    this.#checks.closed(this.#keyOf(key), result === withdrawnResult ? 'withdrawn' : result.outcome);
+  }
+
+  /** Returns the time of the next deadline. */
+  #decide(): number {
+    const model = this.#model;
+    for (let round = 0; round < 100; round += 1) {
+      const decision = decide(model, model.nowMs);
+      const { orders, ordersToEnd, wakeAtMs = Infinity } = decision;
+      for (const { key, result } of ordersToEnd) {
+        const order = model.orders.get(key);
+        if (order !== undefined && order.result === undefined) this.#close(key, order, result);
+      }
+      for (const { key } of orders) this.#checks.ordered(this.#keyOf(key));
+      model.carryOut({ ...decision, ordersToEnd: [] });
+      if (orders.length + ordersToEnd.length === 0) return wakeAtMs;
+    }
+    throw new Error('the decisions do not end');
+  }
+
+  #happen(wakeAtMs: number): void {
+    const [model, random] = [this.#model, this.#random];
+    const open = [...model.orders].filter(([, { result }]) => result === undefined);
+    const questions = model.run.plan.steps.filter(({ name, work }) => work.kind === 'approve' && !model.approvals.has(name));
+    if (questions.length > 0 && (open.length === 0 || random.chance(0.1))) {
+      const { name } = random.pick(questions);
+      const isRefused = random.chance(0.15);
+      model.approvals.set(name, isRefused ? { refused: 'no' } : 'approved');
+      this.#story.push(`${name} is ${isRefused ? 'refused' : 'approved'}`);
+      if (isRefused) this.#checks.refused(this.#id, name);
+      return;
+    }
+    if (open.length === 0 || random.chance(0.01)) {
+      model.nowMs = wakeAtMs;
+      return;
+    }
+    const [key, order] = random.pick(open);
+    if (order.kind === 'offered') {
+      model.orders.set(key, startedOrder(order, model.nowMs));
+      this.#story.push(`${key} starts`);
+      this.#checks.started(this.#keyOf(key));
+    } else {
+      const outcome = random.chance(0.1) ? 'failed' : random.pick(['changed', 'unchanged'] as const);
+      const text = random.pick(['yes', 'yes', 'no']);
+      this.#checks.finished(this.#keyOf(key));
+      this.#close(key, order, { outcome, runs: [], output: { text, bytes: text.length } });
+    }
+    model.nowMs += random.whole(0, 300);
+  }
+}
+
+/** Plays a random plan, and resumes it a few times. Returns the first broken promise, with what led to it. */
+const problemOf = (seed: number, counts: Counts): string | undefined => {
+  const random = new Random(seed, 'loops in memory');
+  const story: string[] = [];
+  const fail = (check: string, problem: string): never => {
+    throw new Error(`${check}: ${problem}`);
+  };
+  const checks = new KeywordChecks({ fail, count: (what) => counts.add(what), decidesAtOnce: true });
+  const plan = drawLoopPlan(random, nodes);
+  let run: PlanRun = { plan, noop: false, skip: [] };
+  try {
+    for (const id of ['r1', 'r2', 'r3', 'r4']) {
+      if (random.chance(0.25)) run = { ...run, untilMs: new ModelRun(run).startedAtMs + random.whole(1, 4000) };
+      const result = new PlayedRun(run, id, random, checks, story).play();
+      if (result.outcome === 'ok') break;
+      run = resumedRun(run, id, result);
+    }
+    return undefined;
+  } catch (error) {
+    const steps = plan.steps.filter(({ iteration }) => (iteration?.node ?? 'a') === 'a').map((step) => JSON.stringify(step));
+    return [`seed ${seed}: ${String(error)}`, plan.description, ...steps, ...story].join('\n');
+  }
+};
+
+test('random plans keep the promises of lockstep, for_each and always, across failures, timeouts, windows, cancellations and resumes', () => {
+  const counts = new Counts();
+  const problems = Array.from({ length: seeds }, (_, seed) => problemOf(seed, counts)).filter((one) => one !== undefined);
+  if (process.env['SEEDS']) require('node:fs').writeFileSync('/tmp/loopsim-problems.json', JSON.stringify(problems));
+  expect(problems.length).toBe(0);
+  for (const what of [
+    'interrupted node of a loop resumed',
+    'cleanup named as missed',
+    'cleanup in a run that ends failed',
+    'cleanup in a run that ends timed_out',
+  ])
+    expect(counts.of(what), what).toBeGreaterThan(10);
+}, 120_000);

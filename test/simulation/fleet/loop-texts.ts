@@ -1,0 +1,112 @@
+/** Draws plans with `lockstep`, `for_each` and `always`, as users write them. */
+import type { KnownNode, Plan } from '../../../src/orchestration/plans/index.ts';
+import { cleanupName, lockstepDescription } from '../checks/step-rules.ts';
+import type { Random } from '../random.ts';
+import { turnName } from '../turn-takers.ts';
+import { compiled, drawWork, enough, forever, planName, type Text } from './plan-texts.ts';
+import { safeCommand } from './work.ts';
+
+interface Drawing {
+  readonly random: Random;
+  readonly nodes: readonly string[];
+}
+
+const parameters = { nodes: '$nodes', version: '$version' };
+const text = { type: 'String' };
+const loopParameters = { nodes: { type: 'TargetSpec' }, version: text, node: text };
+
+const pace = (isLockstep: boolean): Text =>
+  isLockstep ? { lockstep: true, description: lockstepDescription } : {};
+
+/** Half of the work never fails, so that loops get beyond their first node. */
+const drawStep = ({ random, nodes }: Drawing, targets: unknown): Text => ({
+  ...(random.chance(0.5)
+    ? { command: safeCommand, timeout: enough }
+    : drawWork({ random, nodes, isEndless: false })),
+  targets,
+  begin_within: random.pick(['10s', forever, forever]),
+  ...(random.chance(0.15) && { concurrency: 1 }),
+  ...(random.chance(0.1) && { turn: turnName }),
+  ...(random.chance(0.1) && { check: { command: 'healthy', tries: 2, try_sleep: '100ms' } }),
+  ...(random.chance(0.1) && { max_failures: 1 }),
+  ...(random.chance(0.1) && { tries: 2, try_sleep: '500ms' }),
+  ...(random.chance(0.1) && { repeat_on_resume: true }),
+  ...(random.chance(0.07) && { catch_errors: true }),
+});
+
+const drawSome = ({ random, nodes }: Drawing): readonly string[] =>
+  random.shuffled(nodes).slice(0, random.whole(1, 2));
+
+/** The steps that may follow `steps`: one with a condition, a rollback, a cleanup, and more work. */
+const drawEnding = (drawing: Drawing, steps: readonly Text[], targets: () => unknown): readonly Text[] => {
+  const { random } = drawing;
+  const tested = (): string => String(random.pick(steps)['name']);
+  const step = (name: string, more: Text = {}): Text => ({ name, ...drawStep(drawing, targets()), ...more });
+  const cleanup = random.chance(0.2)
+    ? { name: cleanupName, plan: 'tidy', parameters, always: true }
+    : step(cleanupName, { always: true });
+  return [
+    ...(random.chance(0.15) ? [step('notify', { when: `${tested()}.changed` })] : []),
+    ...(random.chance(0.3) ? [step('undo', { when: `${tested()}.failed` })] : []),
+    ...(random.chance(0.5) ? [cleanup] : []),
+    ...(random.chance(0.25) ? [step('last')] : []),
+  ];
+};
+
+const drawIteration = (drawing: Drawing): readonly Text[] => {
+  const { random } = drawing;
+  const targets = (): unknown => (random.chance(0.6) ? '$node' : drawSome(drawing));
+  const steps = Array.from({ length: random.whole(1, 3) }, (_, at): Text => ({ name: `s${at}`, ...drawStep(drawing, targets()) }));
+  const approval = { name: 'ask', approve: 'Update $node?' };
+  const all = random.chance(0.2) ? steps.toSpliced(random.whole(0, steps.length - 1), 0, approval) : steps;
+  return [...all, ...drawEnding(drawing, steps, targets)];
+};
+
+const drawLoop = ({ random, nodes }: Drawing, isCompared: boolean): Text => ({
+  name: 'loop',
+  plan: 'one',
+  parameters,
+  for_each: { node: random.chance(0.6) ? '$nodes' : random.shuffled(nodes) },
+  ...(random.chance(0.4) && { concurrency: random.pick([1, 2, 2]) }),
+  ...(random.chance(0.4) && { max_failures: random.pick([0, 1, 1, '50%']) }),
+  ...(isCompared && { when: 'role.output == yes' }),
+  ...(random.chance(0.1) && { catch_errors: true }),
+});
+
+const drawMain = (drawing: Drawing): readonly Text[] => {
+  const { random } = drawing;
+  const targets = (): unknown => (random.chance(0.5) ? '$nodes' : drawSome(drawing));
+  const hasLoop = random.chance(0.8);
+  const isCompared = hasLoop && random.chance(0.25);
+  const steps = [
+    ...(random.chance(0.4) || !hasLoop ? [{ name: 'first', ...drawStep(drawing, targets()) }] : []),
+    ...(isCompared ? [{ name: 'role', command: safeCommand, targets: '$nodes', timeout: enough }] : []),
+    hasLoop ? drawLoop(drawing, isCompared) : { name: 'second', ...drawStep(drawing, targets()) },
+  ];
+  const approval = random.chance(0.1) ? [{ name: 'ask', approve: 'Continue?' }] : [];
+  return [...approval, ...steps, ...drawEnding(drawing, steps, targets)];
+};
+
+export const drawLoopPlan = (random: Random, nodes: readonly KnownNode[]): Plan => {
+  const drawing = { random, nodes: nodes.map(({ name }) => name) };
+  const timeout = random.chance(0.25) ? random.pick(['1s', '3s', '8s']) : forever;
+  const tidy = ['s0', 's1'].map((name) => ({ name, ...drawStep(drawing, drawSome(drawing)) }));
+  return compiled(
+    {
+      [planName]: { ...pace(random.chance(0.5)), timeout, steps: drawMain(drawing) },
+      one: { parameters: loopParameters, steps: drawIteration(drawing) },
+      tidy: { steps: tidy },
+    },
+    nodes,
+  );
+};
+
+/** By name, the plans of a schedule. */
+export const scheduledLoopTexts = (name: string, first: string): Readonly<Record<string, Text>> => {
+  const agent = { agent: true, timeout: enough };
+  const cleanup = { name: cleanupName, ...agent, targets: first, always: true };
+  return {
+    [name]: { ...pace(true), steps: [{ name: 'loop', plan: 'one', for_each: { node: '*' } }, cleanup] },
+    one: { parameters: { node: text }, steps: [{ name: 'update', ...agent, targets: '$node' }, cleanup] },
+  };
+};
