@@ -215,6 +215,8 @@ export interface StepResult {
   readonly due?: readonly string[];
   /** In a step with `only`: the subset of `unchanged` whose comparisons were false, and which a resumed run tests again. */
   readonly recompare?: readonly string[];
+  /** In a rollback or a cleanup: the targets that the run's end stopped before they had an order. Nothing was undone on them. */
+  readonly unordered?: readonly string[];
   /** In a loop: the nodes that started the sub-plan, and did not succeed. */
   readonly halfDone?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */

@@ -7,6 +7,7 @@ import { storedResultBytes } from '../records/plans.ts';
 import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { dueTargets, targetsToRecompare } from './resume.ts';
+import { isRecoveryStep } from './rules.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
 import { causeSentence, shortened, tooManyFailuresToList, withMissedCleanups } from './words.ts';
 
@@ -53,8 +54,10 @@ export const resultOf = (
 ): PlanResult => {
   const unfinished = outcomeOfUnfinished(outcome, cause);
   const stepResults = steps.map((state, index): StepResult => {
+    const unordered = unorderedUndoTargets(state);
     const result = {
       ...stepResult(state, unfinished),
+      ...(unordered.length > 0 && { unordered }),
       ...(isLoop(state.step) && { halfDone: halfDoneNodes(state) }),
     };
     if (state.step.only === undefined) return result;
@@ -66,6 +69,14 @@ export const resultOf = (
   if (cause === undefined) return shrinkToFit({ outcome, steps: stepResults });
   // 'failed' only chooses the wording that replaces a blank cause.
   return shrinkToFit({ outcome, cause: causeSentence(cause, 'failed'), steps: stepResults });
+};
+
+const unorderedUndoTargets = ({ step, targets }: StepState): readonly string[] => {
+  if (!isRecoveryStep(step) && step.always !== true) return [];
+  return step.targets.filter((node) => {
+    const target = targets.get(node);
+    return target?.attempt === 0 && (target.outcome === undefined || target.outcome === 'timed_out');
+  });
 };
 
 const halfDoneNodes = ({ step, targets }: StepState): readonly string[] =>

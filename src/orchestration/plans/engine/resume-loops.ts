@@ -8,10 +8,19 @@ type NodesByStep = ReadonlyMap<string, readonly string[]>;
 const resultsByName = ({ steps }: PlanResult): ReadonlyMap<string, StepResult> =>
   new Map(steps.map((step) => [step.name, step]));
 
+/** The nodes on which a rollback or a cleanup has run, or has tried to. */
+export const undoneNodes = ({ done, leftOut, unordered }: StepResult): readonly string[] => {
+  const untouched = new Set(unordered);
+  const tried = Object.entries(leftOut).filter(
+    ([node, { outcome }]) => outcome !== 'skipped' && !untouched.has(node),
+  );
+  return [...done, ...tried.map(([node]) => node)];
+};
+
 /** Whether the step is a rollback or a cleanup that may have run, and so undone the steps above it. */
 const mayHaveUndone = (step: Step, result: StepResult | undefined): boolean => {
   if (result === undefined || !(isRecoveryStep(step) || step.always === true)) return false;
-  return result.done.length > 0 || Object.values(result.leftOut).some(({ outcome }) => outcome !== 'skipped');
+  return undoneNodes(result).length > 0;
 };
 
 /**

@@ -13,7 +13,7 @@ import { hasApprovalRule } from '../approvals/rule.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
 import { outdatedTargets, recompareAfter } from './recompare.ts';
-import { doneInsideLoops, halfDoneAfter } from './resume-loops.ts';
+import { doneInsideLoops, halfDoneAfter, undoneNodes } from './resume-loops.ts';
 import { isRecoveryStep } from './rules.ts';
 import type { StepState } from './run-state.ts';
 import { failedComparison, omittedValueProblem, unknownResult } from './step-values.ts';
@@ -48,13 +48,7 @@ const nodesWithRecovery = ({ plan }: PlanRun, result: PlanResult): ReadonlySet<s
   const recoverySteps = new Set(
     plan.steps.filter((step) => isRecoveryStep(step) && step.iteration === undefined).map(({ name }) => name),
   );
-  const nodes = new Set<string>();
-  for (const { name, done, leftOut } of result.steps) {
-    if (!recoverySteps.has(name)) continue;
-    for (const node of done) nodes.add(node);
-    for (const [node, { outcome }] of Object.entries(leftOut)) if (outcome !== 'skipped') nodes.add(node);
-  }
-  return nodes;
+  return new Set(result.steps.filter(({ name }) => recoverySteps.has(name)).flatMap(undoneNodes));
 };
 
 /** The names of the steps that run again even where they succeeded. */

@@ -156,6 +156,7 @@ const stepResults = list(
     recompare: optional(nameList),
     // The nodes that a loop has left half-way.
     halfDone: optional(nameList),
+    unordered: optional(nameList),
     // The targets that failed or were skipped.
     leftOut: dictionary(object(outcomeFields)),
   }),

@@ -174,6 +174,21 @@ describe('a resumed run', () => {
     expect(run.resumed().finish()).toEqual(['web.update@c c', ...stepsFor('a')]);
   });
 
+  test('repeats nothing because of a rollback or a cleanup that a cancellation kept from starting', () => {
+    const run = started(
+      planText('', loop(), step('undo', 'a, b, c', 'when: web.failed')),
+      subPlan(step('drain', 'lb'), step('update', '$node'), step('enable', 'lb', 'always: true')),
+    );
+    for (const order of [...stepsFor('a'), 'web.enable@a lb', 'web.drain@b lb']) run.end(order);
+    run.cancel();
+    expect(run.resumed().finish()).toEqual([
+      'web.update@b b',
+      'web.enable@b lb',
+      ...stepsFor('c'),
+      'web.enable@c lb',
+    ]);
+  });
+
   test('first finishes a node that a cancellation left half-way, whatever the comparison says now', () => {
     const main = planText(
       '',
