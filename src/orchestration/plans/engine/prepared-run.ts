@@ -191,7 +191,8 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const outline = withIterations(run.plan.steps);
   const steps: PreparedStep[] = [];
   const outerSteps = prepare(outline.map(({ step }) => step)).map((prepared, position): PreparedStep => {
-    const firstNodes = new Set(halfDone.get(prepared.step.name));
+    const firstNodes = new Map(halfDone.get(prepared.step.name)?.map((node, rank) => [node, rank]));
+    const rankOf = ({ node }: PreparedIteration): number => firstNodes.get(node) ?? firstNodes.size;
     const iterations = (outline[position]?.iterations ?? []).map((iteration, index) => ({
       node: iteration.node,
       index,
@@ -203,7 +204,7 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
     if (!isLoop(prepared.step)) return prepared;
     return {
       ...prepared,
-      iterations: iterations.toSorted((a, b) => Number(b.isHalfDone) - Number(a.isHalfDone)),
+      iterations: iterations.toSorted((a, b) => rankOf(a) - rankOf(b)),
     };
   });
   return {

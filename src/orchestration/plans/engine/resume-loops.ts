@@ -2,6 +2,7 @@
 import { isLoop, withIterations } from '../loops.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
 import { isRecoveryStep } from './rules.ts';
+import { planTimedOut } from './words.ts';
 
 type NodesByStep = ReadonlyMap<string, readonly string[]>;
 
@@ -50,7 +51,10 @@ export const doneInsideLoops = (
   return corrected;
 };
 
-/** By loop, the nodes that this or an earlier run has left half-way. */
+/**
+ * By loop, the nodes that this or an earlier run has left half-way, in the order in which they continue. An interrupted node still has its
+ * slot, whereas a failed one has given it up. So the failed nodes come last.
+ */
 export const halfDoneAfter = (
   { plan, resumes }: PlanRun,
   result: PlanResult,
@@ -58,9 +62,14 @@ export const halfDoneAfter = (
   const results = resultsByName(result);
   const inherited = new Map(Object.entries(resumes?.halfDone ?? {}));
   const entries = plan.steps.filter(isLoop).map(({ name }) => {
-    const nodes = new Set([...(inherited.get(name) ?? []), ...(results.get(name)?.halfDone ?? [])]);
-    for (const node of results.get(name)?.done ?? []) nodes.delete(node);
-    return [name, [...nodes]] as const;
+    const { done = [], halfDone = [], leftOut = {} } = results.get(name) ?? {};
+    const isInterrupted = (node: string): boolean =>
+      leftOut[node]?.outcome === 'cancelled' ||
+      leftOut[node]?.cause?.includes(planTimedOut(plan.timeoutMs)) === true;
+    const nodes = new Set([...halfDone.filter(isInterrupted), ...(inherited.get(name) ?? [])]);
+    const failed = halfDone.filter((node) => !isInterrupted(node));
+    for (const node of [...done, ...failed]) nodes.delete(node);
+    return [name, [...nodes, ...failed]] as const;
   });
   return Object.fromEntries(entries.filter(([, nodes]) => nodes.length > 0));
 };

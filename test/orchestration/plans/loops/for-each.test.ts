@@ -189,6 +189,14 @@ describe('a resumed run', () => {
     ]);
   });
 
+  test('finishes an interrupted node, which is still drained, before it retries a failed one', () => {
+    const run = started(only('max_failures: 1'));
+    run.end('web.drain@a lb', 'failed');
+    run.end('web.drain@b lb');
+    run.cancel();
+    expect(run.resumed().finish()).toEqual(['web.update@b b', ...stepsFor('a', 'c')]);
+  });
+
   test('first finishes a node that a cancellation left half-way, whatever the comparison says now', () => {
     const main = planText(
       '',
