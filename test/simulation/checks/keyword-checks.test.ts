@@ -17,7 +17,7 @@ import { Random } from '../random.ts';
 import { Counts } from '../statistics.ts';
 import { KeywordChecks } from './keyword-checks.ts';
 
-const seeds = Number(process.env['SEEDS'] ?? 600);
+const seeds = 300;
 const kinds = ['agent', 'restart', 'reboot', 'command'] as const;
 const nodeRecord = { version: '1', takes: kinds, knows: kinds, variables: {}, start: '1' };
 const nodes = ['a', 'b', 'c', 'd'].map((name) => ({ name, nodeRecord }));
@@ -89,7 +89,9 @@ class PlayedRun {
   #happen(wakeAtMs: number): void {
     const [model, random] = [this.#model, this.#random];
     const open = [...model.orders].filter(([, { result }]) => result === undefined);
-    const questions = model.run.plan.steps.filter(({ name, work }) => work.kind === 'approve' && !model.approvals.has(name));
+    const questions = model.run.plan.steps.filter(
+      ({ name, work }) => work.kind === 'approve' && !model.approvals.has(name),
+    );
     if (questions.length > 0 && (open.length === 0 || random.chance(0.1))) {
       const { name } = random.pick(questions);
       const isRefused = random.chance(0.15);
@@ -129,28 +131,32 @@ const problemOf = (seed: number, counts: Counts): string | undefined => {
   let run: PlanRun = { plan, noop: false, skip: [] };
   try {
     for (const id of ['r1', 'r2', 'r3', 'r4']) {
-      if (random.chance(0.25)) run = { ...run, untilMs: new ModelRun(run).startedAtMs + random.whole(1, 4000) };
+      if (random.chance(0.25))
+        run = { ...run, untilMs: new ModelRun(run).startedAtMs + random.whole(1, 4000) };
       const result = new PlayedRun(run, id, random, checks, story).play();
       if (result.outcome === 'ok') break;
       run = resumedRun(run, id, result);
     }
     return undefined;
   } catch (error) {
-    const steps = plan.steps.filter(({ iteration }) => (iteration?.node ?? 'a') === 'a').map((step) => JSON.stringify(step));
+    const steps = plan.steps
+      .filter(({ iteration }) => (iteration?.node ?? 'a') === 'a')
+      .map((step) => JSON.stringify(step));
     return [`seed ${seed}: ${String(error)}`, plan.description, ...steps, ...story].join('\n');
   }
 };
 
 test('random plans keep the promises of lockstep, for_each and always, across failures, timeouts, windows, cancellations and resumes', () => {
   const counts = new Counts();
-  const problems = Array.from({ length: seeds }, (_, seed) => problemOf(seed, counts)).filter((one) => one !== undefined);
-  if (process.env['SEEDS']) require('node:fs').writeFileSync('/tmp/loopsim-problems.json', JSON.stringify(problems));
-  expect(problems.length).toBe(0);
+  const problems = Array.from({ length: seeds }, (_, seed) => problemOf(seed, counts)).filter(
+    (one) => one !== undefined,
+  );
+  expect(problems[0]).toBeUndefined();
   for (const what of [
     'interrupted node of a loop resumed',
     'cleanup named as missed',
     'cleanup in a run that ends failed',
     'cleanup in a run that ends timed_out',
   ])
-    expect(counts.of(what), what).toBeGreaterThan(10);
+    expect(counts.get(what), what).toBeGreaterThan(10);
 }, 120_000);

@@ -16,7 +16,9 @@ interface Run {
 /** `loop.cleanup.s0@a` is `loop`, `@a`, `cleanup`, `s0`. */
 const pathOf = ({ name, iteration }: Step): readonly string[] => {
   const path = name.replace(/@.*/, '').split('.');
-  return iteration === undefined ? path : path.toSpliced(iteration.loop.split('.').length, 0, `@${iteration.node}`);
+  return iteration === undefined
+    ? path
+    : path.toSpliced(iteration.loop.split('.').length, 0, `@${iteration.node}`);
 };
 
 /** The check that makes `below` wait until `above` has ended everywhere, if there is one. */
@@ -120,7 +122,8 @@ export class KeywordChecks {
     const { fail } = this.#judge;
     for (const other of orders.filter(({ startedAt }) => startedAt !== undefined)) {
       const waits = ruleBetween(plan, other.step, step);
-      if (waits !== undefined && isRunning(other)) return fail(waits, `${key} starts while ${other.key} is running`);
+      if (waits !== undefined && isRunning(other))
+        return fail(waits, `${key} starts while ${other.key} is running`);
       const isAwaited = ruleBetween(plan, step, other.step);
       if (isAwaited !== undefined) return fail(isAwaited, `${other.key} started before ${key}`);
     }
@@ -131,9 +134,13 @@ export class KeywordChecks {
     for (const step of plan.steps) {
       const path = pathOf(step);
       const depth = path.indexOf(cleanupName);
-      const isFirstOfCleanup = depth >= 0 && step === plan.steps.find((one) => isWithin(one, path.slice(0, depth + 1)));
+      const isFirstOfCleanup =
+        depth >= 0 && step === plan.steps.find((one) => isWithin(one, path.slice(0, depth + 1)));
       if (!isFirstOfCleanup) continue;
-      if (!orders.some((order) => order.startedAt !== undefined && isWithin(order.step, path.slice(0, depth)))) continue;
+      if (
+        !orders.some((order) => order.startedAt !== undefined && isWithin(order.step, path.slice(0, depth)))
+      )
+        continue;
       if (orders.some((order) => order.step === step && (order.outcome ?? 'withdrawn') !== 'withdrawn')) {
         this.#judge.count(`cleanup in a run that ends ${outcome}`);
         continue;
@@ -152,8 +159,10 @@ export class KeywordChecks {
       if (step.work.kind !== 'for_each') return log.hasStepFailed(step);
       return log.failedNodesOf(step).length > (step.maxFailures ?? 0);
     });
-    if (failed !== undefined) this.#judge.fail('hidden failures', `${log.id} is ok, although ${failed.name} failed`);
+    if (failed !== undefined)
+      this.#judge.fail('hidden failures', `${log.id} is ok, although ${failed.name} failed`);
   }
 }
 
-const isOpenCleanup = ({ step, outcome }: LoggedOrder): boolean => step.always === true && outcome === undefined;
+const isOpenCleanup = ({ step, outcome }: LoggedOrder): boolean =>
+  step.always === true && outcome === undefined;

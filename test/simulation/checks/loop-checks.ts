@@ -71,7 +71,8 @@ export class LoopChecks {
       const orders = log.ordersIn(name, node);
       const own = outside.filter((order) => order.node === node);
       if (orders.length > 0) this.#known.add(node);
-      if (log.hasFinished(name, node) || (orders.length > 0 && reportedDone.includes(node))) this.#finished.add(node);
+      if (log.hasFinished(name, node) || (orders.length > 0 && reportedDone.includes(node)))
+        this.#finished.add(node);
       const isRolledBack = own.some(({ step }) => isRollback(step));
       if (isRolledBack) this.#finished.delete(node);
       const isRefused = iterationOf(log.run.plan, name, node).some((step) => log.refusals.has(step.name));
@@ -98,9 +99,14 @@ export class LoopChecks {
     const { targets } = this.#loop;
     this.#entered.push(node);
     for (const [at, early] of this.#entered.entries()) {
-      const overtaken = this.#entered.slice(at).filter((late) => targets.indexOf(late) < targets.indexOf(early));
+      const overtaken = this.#entered
+        .slice(at)
+        .filter((late) => targets.indexOf(late) < targets.indexOf(early));
       if (overtaken.length >= this.#concurrency)
-        return this.#judge.fail('order of loops', `${key} shows that ${early} overtook ${overtaken.join(', ')}`);
+        return this.#judge.fail(
+          'order of loops',
+          `${key} shows that ${early} overtook ${overtaken.join(', ')}`,
+        );
     }
   }
 }

@@ -35,7 +35,9 @@ export class RunLog {
   }
 
   ordersIn(loop: string, node: string): readonly LoggedOrder[] {
-    return this.orders.filter(({ step: { iteration } }) => iteration?.loop === loop && iteration.node === node);
+    return this.orders.filter(
+      ({ step: { iteration } }) => iteration?.loop === loop && iteration.node === node,
+    );
   }
 
   /** Whether more targets have used up their tries than the step tolerates, and nothing catches that. */
@@ -49,7 +51,9 @@ export class RunLog {
   }
 
   failedNodesOf({ name, targets }: Step): readonly string[] {
-    return targets.filter((node) => iterationOf(this.run.plan, name, node).some((step) => this.hasStepFailed(step)));
+    return targets.filter((node) =>
+      iterationOf(this.run.plan, name, node).some((step) => this.hasStepFailed(step)),
+    );
   }
 
   /** Whether all steps of the node's pass have succeeded in this run, except rollbacks. */

@@ -5,7 +5,8 @@ import type { Plan, Step } from '../../../src/orchestration/plans/index.ts';
 export const lockstepDescription = 'in lockstep';
 export const cleanupName = 'cleanup';
 
-export const isRollback = ({ when }: Step): boolean => when.some(({ is }) => is === 'failed' || is === 'skipped');
+export const isRollback = ({ when }: Step): boolean =>
+  when.some(({ is }) => is === 'failed' || is === 'skipped');
 
 export const loopOf = ({ steps }: Plan, { iteration }: Step): Step | undefined =>
   iteration && steps.find(({ name }) => name === iteration.loop);
@@ -17,7 +18,8 @@ export const iterationOf = ({ steps }: Plan, loop: string, node: string): readon
 /** Rollbacks and cleanups start also after the window. Inside a loop, the window applies only to a node's first order. */
 export const keepsToWindow = (plan: Plan, step: Step, hasOtherOrder: (step: Step) => boolean): boolean => {
   const { iteration } = step;
-  if (iteration !== undefined && iterationOf(plan, iteration.loop, iteration.node).some(hasOtherOrder)) return false;
+  if (iteration !== undefined && iterationOf(plan, iteration.loop, iteration.node).some(hasOtherOrder))
+    return false;
   const outer = loopOf(plan, step) ?? step;
   return !isRollback(outer) && outer.always !== true;
 };

@@ -96,7 +96,11 @@ export class WorkChecks implements WorkObserver {
     this.#turns = turns;
     this.#nodes = new Map(nodes.map((node) => [node.name, node]));
     this.#rolling = new RollingChecks(world, this.#nodes);
-    this.#keywords = new KeywordChecks({ fail: world.fail, count: (what) => world.operations.add(what), decidesAtOnce: false });
+    this.#keywords = new KeywordChecks({
+      fail: world.fail,
+      count: (what) => world.operations.add(what),
+      decidesAtOnce: false,
+    });
   }
 
   get unrest(): string | undefined {
@@ -126,7 +130,8 @@ export class WorkChecks implements WorkObserver {
       if (part?.kind === 'run') this.#runStored(part.run, change.future);
       if (part?.kind === 'order') this.#orderStored(change.future);
       if (part?.kind === 'order_result') this.#resultStored(part.order, change.future);
-      if (part?.kind === 'approval' && change.future.state === 'rejected') this.#keywords.refused(part.run, change.key.split('/').at(-1) ?? '');
+      if (part?.kind === 'approval' && change.future.state === 'rejected')
+        this.#keywords.refused(part.run, change.key.split('/').at(-1) ?? '');
       if (part?.kind === 'result') this.#endStored(part.run, change.future);
     }
     for (const run of this.#openWindows) {
@@ -261,7 +266,9 @@ export class WorkChecks implements WorkObserver {
   /** A node that has had its first try in time may finish the step. */
   #judgeWindow({ key, work: { startedAtMs }, run, step, isMain }: Done): void {
     const hasOtherOrder = ({ name, targets }: Step): boolean =>
-      targets.map((node) => orderKey(node, run.id, `${name}.1`)).some((other) => other !== key && this.#results.has(other));
+      targets
+        .map((node) => orderKey(node, run.id, `${name}.1`))
+        .some((other) => other !== key && this.#results.has(other));
     if (!isMain || !keepsToWindow(run.plan, step, hasOtherOrder) || !this.#isFirstTry(key)) return;
     const { plan, fail } = this.#world;
     const lateMs = startedAtMs - (run.closedAtMs ?? Infinity);

@@ -56,7 +56,10 @@ const drawEnding = (drawing: Drawing, steps: readonly Text[], targets: () => unk
 const drawIteration = (drawing: Drawing): readonly Text[] => {
   const { random } = drawing;
   const targets = (): unknown => (random.chance(0.6) ? '$node' : drawSome(drawing));
-  const steps = Array.from({ length: random.whole(1, 3) }, (_, at): Text => ({ name: `s${at}`, ...drawStep(drawing, targets()) }));
+  const steps = Array.from({ length: random.whole(1, 3) }, (_, at): Text => ({
+    name: `s${at}`,
+    ...drawStep(drawing, targets()),
+  }));
   const approval = { name: 'ask', approve: 'Update $node?' };
   const all = random.chance(0.2) ? steps.toSpliced(random.whole(0, steps.length - 1), 0, approval) : steps;
   return [...all, ...drawEnding(drawing, steps, targets)];

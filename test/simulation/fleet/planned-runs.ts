@@ -125,12 +125,15 @@ export class PlannedRuns {
     while (!this.#quiet) {
       const id = this.#nextId();
       const hasLoops = workload === 'loops';
-      const isEndless = !hasLoops && (workload === 'endless' || (resumed === undefined && random.chance(0.15)));
+      const isEndless =
+        !hasLoops && (workload === 'endless' || (resumed === undefined && random.chance(0.15)));
       let run = resumed ?? {
         plan:
           workload === undefined
             ? drawCompiledPlan(random, nodes, isEndless)
-            : hasLoops ? drawLoopPlan(random, nodes) : drawPlanOf(workload, random, nodes),
+            : hasLoops
+              ? drawLoopPlan(random, nodes)
+              : drawPlanOf(workload, random, nodes),
         noop: random.chance(0.05),
         skip: [],
       };
@@ -140,10 +143,13 @@ export class PlannedRuns {
       }
       const isCancelled = isEndless || random.chance(hasLoops ? 0.4 : 0.15);
       const leastMs = workload === 'endless' ? lostWithinMs : 0;
-      const patienceMs = isCancelled ? leastMs + random.exponential(hasLoops ? meanLoopPatienceMs : meanPatienceMs) : undefined;
+      const patienceMs = isCancelled
+        ? leastMs + random.exponential(hasLoops ? meanLoopPatienceMs : meanPatienceMs)
+        : undefined;
       const result = await this.#run(id, run, patienceMs);
       operations.add(resumed === undefined ? 'run of a plan' : 'resumed run of a plan');
-      const resumes = result !== undefined && result.outcome !== 'ok' && !isEndless && random.chance(hasLoops ? 0.75 : 0.5);
+      const resumes =
+        result !== undefined && result.outcome !== 'ok' && !isEndless && random.chance(hasLoops ? 0.75 : 0.5);
       resumed = resumes ? resumedRun(run, id, result) : undefined;
       await pause(time, life, random.exponential(meanPauseMs));
     }

@@ -47,7 +47,8 @@ export const withLongFleet = (drawn: Plan): Plan => {
   );
   const restore = { saveAfterMs: random.whole(1000, 6000), loseAfterMs: random.pick([0, 500, 3000]) };
   const hasReruns = drawn.seed % 6 === 1;
-  const hasLoops = !hasReruns && drawn.seed > seedsWithoutLoops && new Random(drawn.seed, 'loops').chance(0.3);
+  const hasLoops =
+    !hasReruns && drawn.seed > seedsWithoutLoops && new Random(drawn.seed, 'loops').chance(0.3);
   const fleet: FleetPlan = { ...plan.fleet, hasReruns, ...(hasLoops && { workload: 'loops' }) };
   return { ...plan, fleet: random.chance(0.4) ? { ...fleet, restore } : fleet };
 };

@@ -29,7 +29,9 @@ steps:
 
 const filesFor = ([first = '']: readonly string[], hasLoops: boolean): Schedule['files'] => {
   const texts = hasLoops
-    ? Object.entries(scheduledLoopTexts(scheduledPlanName, first)).map(([name, text]) => [name, JSON.stringify(text)] as const)
+    ? Object.entries(scheduledLoopTexts(scheduledPlanName, first)).map(
+        ([name, text]) => [name, JSON.stringify(text)] as const,
+      )
     : [[scheduledPlanName, textFor(first)] as const];
   return Object.fromEntries(texts.map(([name, text]) => [name, { file: `${name}.yaml`, text }]));
 };

@@ -207,7 +207,11 @@ const interruptedLoops = (random: Random): Theme => ({
     node: random.pick(nodes),
     kind: random.pick(['elect', 'elect', 'elect', 'kill_relay', 'cut'] as const),
     forMs: random.whole(200, 2000),
-    moment: { of: random.pick(['claim', 'record'] as const), skips: random.whole(0, 3), delayMs: random.pick([0, 5, 20]) },
+    moment: {
+      of: random.pick(['claim', 'record'] as const),
+      skips: random.whole(0, 3),
+      delayMs: random.pick([0, 5, 20]),
+    },
   })),
 });
 

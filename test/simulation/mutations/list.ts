@@ -9,6 +9,7 @@ import { clientMutations } from './modules/client.ts';
 import { feedMutations } from './modules/feed.ts';
 import { gatewayMutations } from './modules/gateway.ts';
 import { healthMutations } from './modules/health.ts';
+import { loopMutations } from './modules/loops.ts';
 import { orchestrationMutations } from './modules/orchestration.ts';
 import { peersMutations } from './modules/peers.ts';
 import { raftMutations } from './modules/raft.ts';
@@ -38,6 +39,7 @@ export const mutations: readonly Mutation[] = [
   ...clientMutations,
   ...accessMutations,
   ...orchestrationMutations,
+  ...loopMutations,
   ...approvalMutations,
   ...relayMutations,
   ...requestMutations,
