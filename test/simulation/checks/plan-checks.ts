@@ -17,8 +17,7 @@ import {
   type ParsedPlanOrOrderKey,
 } from '../../../src/orchestration/plans/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
-import { scheduledPlanName } from '../fleet/scheduled-runs.ts';
-import { keepsToWindow, loopOf } from './step-rules.ts';
+import { keepsToWindow, loopOf, scheduledPlanName } from './step-rules.ts';
 import { violated } from './violation.ts';
 
 const check = 'runs of plans';

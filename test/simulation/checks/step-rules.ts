@@ -1,6 +1,9 @@
 /** What the manual says about a step. The checks do not ask the engine's rules, or a bug there would change both sides. */
 import type { Plan, Step } from '../../../src/orchestration/plans/index.ts';
 
+/** Only the schedule begins this plan. */
+export const scheduledPlanName = 'scheduled';
+
 /** A compiled plan does not show `lockstep`, nor which sub-plan has `always`. So the drawn plans have this description, and this name. */
 export const lockstepDescription = 'in lockstep';
 export const cleanupName = 'cleanup';

@@ -14,12 +14,10 @@ import {
   type Schedule,
   type ScheduleState,
 } from '../../../src/orchestration/plans/index.ts';
+import { scheduledPlanName } from '../checks/step-rules.ts';
 import { pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
 import { scheduledLoopTexts } from './loop-texts.ts';
-
-/** Only the schedule begins this plan. */
-export const scheduledPlanName = 'scheduled';
 
 const textFor = (first: string): string => `
 steps:
