@@ -32,7 +32,10 @@ class PlayedRun {
 
   constructor(run: PlanRun, id: string, random: Random, checks: KeywordChecks, story: string[]) {
     // The model has no turns.
-    const steps = run.plan.steps.map(({ turn: _, ...step }) => step);
+    const steps = run.plan.steps.map((step) => {
+      const { turn: _, ...rest } = step;
+      return rest;
+    });
     this.#model = new ModelRun({ ...run, plan: { ...run.plan, steps } });
     this.#id = id;
     this.#random = random;
@@ -131,9 +134,10 @@ const problemOf = (seed: number, counts: Counts): string | undefined => {
   let run: PlanRun = { plan, noop: false, skip: [] };
   try {
     for (const id of ['r1', 'r2', 'r3', 'r4']) {
-      if (random.chance(0.25))
-        run = { ...run, untilMs: new ModelRun(run).startedAtMs + random.whole(1, 4000) };
-      const result = new PlayedRun(run, id, random, checks, story).play();
+      const window = random.chance(0.25) && {
+        untilMs: new ModelRun(run).startedAtMs + random.whole(1, 4000),
+      };
+      const result = new PlayedRun({ ...run, ...window }, id, random, checks, story).play();
       if (result.outcome === 'ok') break;
       run = resumedRun(run, id, result);
     }
@@ -148,10 +152,7 @@ const problemOf = (seed: number, counts: Counts): string | undefined => {
 
 test('random plans keep the promises of lockstep, for_each and always, across failures, timeouts, windows, cancellations and resumes', () => {
   const counts = new Counts();
-  const problems = Array.from({ length: seeds }, (_, seed) => problemOf(seed, counts)).filter(
-    (one) => one !== undefined,
-  );
-  expect(problems[0]).toBeUndefined();
+  for (let seed = 0; seed < seeds; seed += 1) expect(problemOf(seed, counts)).toBeUndefined();
   for (const what of [
     'interrupted node of a loop resumed',
     'cleanup named as missed',

@@ -91,8 +91,8 @@ export class PlanChecks {
       effort,
       part === undefined ? step.tries : part === '.check' ? (step.check?.tries ?? 0) : 1,
     );
-    const required = [...step.require, ...(loopOf(run.plan, step)?.require ?? [])];
-    for (const earlier of run.plan.steps.filter((one) => required.includes(one.name))) {
+    const required = new Set([...step.require, ...(loopOf(run.plan, step)?.require ?? [])]);
+    for (const earlier of run.plan.steps.filter((one) => required.has(one.name))) {
       const isConfirmation = earlier.work.kind === 'approve' && earlier.work.rule === undefined;
       const asks = isConfirmation && earlier.when.length === 0 && !earlier.noop && !run.noop;
       if (asks && this.#futures.get(`${run.key}/approvals/${earlier.name}`)?.state !== 'resolved')
