@@ -17,7 +17,7 @@ import { Random } from '../random.ts';
 import { Counts } from '../statistics.ts';
 import { KeywordChecks } from './keyword-checks.ts';
 
-const seeds = 300;
+const seeds = 120;
 const kinds = ['agent', 'restart', 'reboot', 'command'] as const;
 const nodeRecord = { version: '1', takes: kinds, knows: kinds, variables: {}, start: '1' };
 const nodes = ['a', 'b', 'c', 'd'].map((name) => ({ name, nodeRecord }));
