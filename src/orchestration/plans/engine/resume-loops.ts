@@ -2,16 +2,26 @@
 import { isLoop, withIterations } from '../loops.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
 import { isRecoveryStep } from './rules.ts';
+import { planTimedOut } from './words.ts';
 
 type NodesByStep = ReadonlyMap<string, readonly string[]>;
 
 const resultsByName = ({ steps }: PlanResult): ReadonlyMap<string, StepResult> =>
   new Map(steps.map((step) => [step.name, step]));
 
+/** The nodes on which a rollback or a cleanup has run, or has tried to. */
+export const undoneNodes = ({ done, leftOut, unordered }: StepResult): readonly string[] => {
+  const untouched = new Set(unordered);
+  const tried = Object.entries(leftOut).filter(
+    ([node, { outcome }]) => outcome !== 'skipped' && !untouched.has(node),
+  );
+  return [...done, ...tried.map(([node]) => node)];
+};
+
 /** Whether the step is a rollback or a cleanup that may have run, and so undone the steps above it. */
 const mayHaveUndone = (step: Step, result: StepResult | undefined): boolean => {
   if (result === undefined || !(isRecoveryStep(step) || step.always === true)) return false;
-  return result.done.length > 0 || Object.values(result.leftOut).some(({ outcome }) => outcome !== 'skipped');
+  return undoneNodes(result).length > 0;
 };
 
 /**
@@ -41,7 +51,10 @@ export const doneInsideLoops = (
   return corrected;
 };
 
-/** By loop, the nodes that this or an earlier run has left half-way. */
+/**
+ * By loop, the nodes that this or an earlier run has left half-way, in the order in which they continue. An interrupted node still has its
+ * slot, whereas a failed one has given it up. So the failed nodes come last.
+ */
 export const halfDoneAfter = (
   { plan, resumes }: PlanRun,
   result: PlanResult,
@@ -49,9 +62,14 @@ export const halfDoneAfter = (
   const results = resultsByName(result);
   const inherited = new Map(Object.entries(resumes?.halfDone ?? {}));
   const entries = plan.steps.filter(isLoop).map(({ name }) => {
-    const nodes = new Set([...(inherited.get(name) ?? []), ...(results.get(name)?.halfDone ?? [])]);
-    for (const node of results.get(name)?.done ?? []) nodes.delete(node);
-    return [name, [...nodes]] as const;
+    const { done = [], halfDone = [], leftOut = {} } = results.get(name) ?? {};
+    const isInterrupted = (node: string): boolean =>
+      leftOut[node]?.outcome === 'cancelled' ||
+      leftOut[node]?.cause?.includes(planTimedOut(plan.timeoutMs)) === true;
+    const nodes = new Set([...halfDone.filter(isInterrupted), ...(inherited.get(name) ?? [])]);
+    const failed = halfDone.filter((node) => !isInterrupted(node));
+    for (const node of [...done, ...failed]) nodes.delete(node);
+    return [name, [...nodes, ...failed]] as const;
   });
   return Object.fromEntries(entries.filter(([, nodes]) => nodes.length > 0));
 };

@@ -175,6 +175,29 @@ describe('a resumed run', () => {
     expect(run.resumed().finish()).toEqual(['web.update@c c', ...stepsFor('a')]);
   });
 
+  test('repeats nothing because of a rollback or a cleanup that a cancellation kept from starting', () => {
+    const run = started(
+      planText('', loop(), step('undo', 'a, b, c', 'when: web.failed')),
+      subPlan(step('drain', 'lb'), step('update', '$node'), step('enable', 'lb', 'always: true')),
+    );
+    for (const order of [...stepsFor('a'), 'web.enable@a lb', 'web.drain@b lb']) run.end(order);
+    run.cancel();
+    expect(run.resumed().finish()).toEqual([
+      'web.update@b b',
+      'web.enable@b lb',
+      ...stepsFor('c'),
+      'web.enable@c lb',
+    ]);
+  });
+
+  test('finishes an interrupted node, which is still drained, before it retries a failed one', () => {
+    const run = started(only('max_failures: 1'));
+    run.end('web.drain@a lb', 'failed');
+    run.end('web.drain@b lb');
+    run.cancel();
+    expect(run.resumed().finish()).toEqual(['web.update@b b', ...stepsFor('a', 'c')]);
+  });
+
   test('first finishes a node that a cancellation left half-way, whatever the comparison says now', () => {
     const main = planText(
       '',
