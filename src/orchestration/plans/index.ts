@@ -31,14 +31,24 @@ export { decide, type Decision, type EndedOrder, type NewOrder } from './engine/
 export type { TurnStart, TurnMove } from './engine/turns.ts';
 export type * from './engine/facts.ts';
 export * from './engine/order-state.ts';
-export { cancelledResult, failedResult } from './engine/result.ts';
+export { cancelledResult, cleanupsMissedByCancelling, failedResult } from './engine/result.ts';
 export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
 export { producersMax, selectProducers } from './language/rerun-wait.ts';
 export { resumedRun } from './engine/resume.ts';
 export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
-export { isLoop, parseStepName } from './loops.ts';
+export { withLoopsFolded, withoutIdleIterations } from './runs/loop-view.ts';
+export { missedCleanupsText } from './engine/words.ts';
+export { expandedText } from './records/compression.ts';
+export {
+  isLoop,
+  isResultOfLoop,
+  stepsByName,
+  nameInIteration,
+  withIterationFields,
+  parseStepName,
+} from './loops.ts';
 export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules.ts';
 export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';

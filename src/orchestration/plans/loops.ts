@@ -8,12 +8,23 @@
  *
  * The steps of an iteration refer only to each other, and all other steps refer only to the loop.
  */
-import type { Step } from './plan.ts';
+import type { Plan, Step, StepResult } from './plan.ts';
 
 /** The most steps of a plan, counting each iteration. */
 export const stepsWithLoopsMax = 30_000;
 
 export const isLoop = ({ work }: Pick<Step, 'work'>): boolean => work.kind === 'for_each';
+
+export const isResultOfLoop = ({ halfDone }: StepResult): boolean => halfDone !== undefined;
+
+const stepsCache = new WeakMap<Plan, ReadonlyMap<string, Step>>();
+
+/** Cached, because searching the thousands of steps of a loop for each of them would be quadratic. */
+export const stepsByName = (plan: Plan): ReadonlyMap<string, Step> => {
+  const steps = stepsCache.get(plan) ?? new Map(plan.steps.map((step) => [step.name, step]));
+  stepsCache.set(plan, steps);
+  return steps;
+};
 
 export const nameInIteration = (name: string, node: string): string => `${name}@${node}`;
 
@@ -21,6 +32,19 @@ export const nameInIteration = (name: string, node: string): string => `${name}@
 export const parseStepName = (name: string): { readonly shared: string; readonly node?: string } => {
   const at = name.indexOf('@');
   return at < 0 ? { shared: name } : { shared: name.slice(0, at), node: name.slice(at + 1) };
+};
+
+/** Adds `iteration` to records that have only the names of a plan's steps, in the plan's order. */
+export const withIterationFields = <Named extends { readonly name: string }>(
+  steps: readonly Named[],
+): readonly (Named & Pick<Step, 'iteration'>)[] => {
+  let loop = '';
+  return steps.map((step) => {
+    const { node } = parseStepName(step.name);
+    if (node !== undefined) return { ...step, iteration: { loop, node } };
+    loop = step.name;
+    return step;
+  });
 };
 
 interface IterationSteps {

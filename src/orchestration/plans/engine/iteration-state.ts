@@ -99,7 +99,8 @@ const summaryOf = (steps: readonly StepState[]): TargetState => {
   if (firstUnfinished !== undefined) {
     const { step } =
       unfinished.find((one) => one.asks !== undefined || one.targets.list.some(isActive)) ?? firstUnfinished;
-    return { ...common, status: 'working', reason: words.isAtStep(parseStepName(step.name).shared) };
+    const reason = words.isAtStep(parseStepName(step.name).shared);
+    return { ...common, status: 'working', step: step.name, reason };
   }
 
   const failed = steps.filter(isCertainToFail);

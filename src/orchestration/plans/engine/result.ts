@@ -1,6 +1,6 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
 import { limits } from '../../../protocol/index.ts';
-import { isLoop } from '../loops.ts';
+import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, StepResult } from '../plan.ts';
 import { storedResultBytes } from '../records/plans.ts';
@@ -8,7 +8,13 @@ import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { dueTargets, targetsToRecompare } from './resume.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
-import { causeSentence, shortened, tooManyFailuresToList, withMissedCleanups } from './words.ts';
+import {
+  causeSentence,
+  leftHalfWayAt,
+  shortened,
+  tooManyFailuresToList,
+  withMissedCleanups,
+} from './words.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 
@@ -25,17 +31,16 @@ export const interruptedResult = (
   state: RunState,
   outcome: PlanResult['outcome'],
   cause: string,
-): PlanResult => {
-  const cleanups = state.currentSteps.some(({ hasStarted }) => hasStarted) ? unfinishedCleanups(state) : [];
-  return resultOf(
-    state,
-    outcome,
-    withMissedCleanups(
-      cause,
-      cleanups.map(({ name }) => name),
-    ),
-  );
-};
+): PlanResult => resultOf(state, outcome, withMissedCleanups(cause, missedCleanups(state)));
+
+const missedCleanups = (state: RunState): readonly string[] =>
+  state.currentSteps.some(({ hasStarted }) => hasStarted)
+    ? unfinishedCleanups(state).map(({ name }) => name)
+    : [];
+
+/** The names of the cleanups that a cancellation would prevent now. */
+export const cleanupsMissedByCancelling = (facts: RunFacts): readonly string[] =>
+  missedCleanups(runStateOf(facts));
 
 /** The outcome given to all steps and targets that are still unfinished when the run ends. */
 export const outcomeOfUnfinished = (
@@ -95,7 +100,9 @@ export const stepResult = (
   const leftOut: [string, OutcomeWithCause][] = [];
   for (const [index, target] of targets.list.entries()) {
     const node = step.targets[index] ?? '';
-    if (target.outcome === undefined) leftOut.push([node, unfinished]);
+    if (target.step !== undefined && target.attempt > 0)
+      leftOut.push([node, withCause(unfinished.outcome, leftHalfWayAt(parseStepName(target.step).shared))]);
+    else if (target.outcome === undefined) leftOut.push([node, unfinished]);
     else if (!isOk(target.outcome)) leftOut.push([node, withCause(target.outcome, target.reason)]);
     else {
       done.push(node);

@@ -25,6 +25,8 @@ import {
 } from './words.ts';
 
 export interface TargetState {
+  /** For a node inside a loop: the step that it is at. */
+  readonly step?: string;
   readonly status: TargetStatus;
   /** Set once the target has finished the step. */
   readonly outcome?: Outcome | undefined;

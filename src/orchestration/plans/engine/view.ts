@@ -1,4 +1,5 @@
 /** Builds the status of a run for display. */
+import { isLoop } from '../loops.ts';
 import { isOk } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
@@ -29,21 +30,28 @@ export const planView = (facts: RunFacts, nowMs = 0): PlanView => {
       // If the plan cannot run at all, its steps have no states, and `problem` says why.
       const state = states.get(step.name);
       return state === undefined
-        ? { name: step.name, status: 'waiting', reason: problem, targets: [] }
+        ? { ...identityOf(step), status: 'waiting', reason: problem, targets: [] }
         : liveStepView(state);
     }),
   };
 };
 
+const identityOf = (step: Step): Pick<StepView, 'name' | 'isLoop' | 'iteration'> => {
+  const { name, iteration } = step;
+  if (iteration !== undefined) return { name, iteration };
+  return isLoop(step) ? { name, isLoop: true } : { name };
+};
+
 /** `asks` is the prompt of an approval step that is waiting for an answer. */
 const liveStepView = ({ step, targets, hasStarted, outcome, reason, asks }: StepState): StepView => ({
-  name: step.name,
+  ...identityOf(step),
   status: outcome ?? (hasStarted ? 'working' : 'waiting'),
   ...(reason !== undefined && { reason }),
   ...(asks !== undefined && { asks }),
-  targets: targets.list.map((target, index) =>
-    targetView(step.targets[index] ?? '', target, target.status, target.reason),
-  ),
+  targets: targets.list.map((target, index) => {
+    const view = targetView(step.targets[index] ?? '', target, target.status, target.reason);
+    return target.step === undefined ? view : { ...view, step: target.step };
+  }),
 });
 
 /** What a target's orders show. `runs` has the ids of their Puppet runs. */
@@ -99,7 +107,7 @@ const finishedStepView = (
   };
 
   return {
-    name: step.name,
+    ...identityOf(step),
     status: outcome,
     ...(cause !== undefined && !isOk(outcome) && { reason: cause }),
     targets: step.targets.map(finishedTargetView),

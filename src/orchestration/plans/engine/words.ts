@@ -125,6 +125,7 @@ export const windowClosedTooEarly = "the run's window closed before all nodes ha
 export const waitsForStepOnNode = (step: string): string => `waiting for step ${step} on this node`;
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
 export const isAtStep = (step: string): string => `at step ${step}`;
+export const leftHalfWayAt = (step: string): string => `left half-way at step ${step}`;
 export const waitsForSlot = (concurrency: number): string =>
   concurrency === 1 ? 'queued: one at a time' : `queued: ${concurrency} at a time`;
 /** `why` describes what blocks the node, if that is known. */
@@ -178,11 +179,14 @@ export const mayRun = (source: string): string =>
 
 export const planTimedOut = (timeoutMs: number): string =>
   `the plan did not finish within ${duration(timeoutMs)}`;
+export const missedCleanupsText = (steps: readonly string[]): string => {
+  const names = `${shortened(steps.slice(0, 3).join(', '), 300)}${andOthers(Math.max(0, steps.length - 3))}`;
+  return `the ${steps.length === 1 ? 'cleanup' : 'cleanups'} ${names} did not run to the end`;
+};
 /** Adds the cleanups that a run's end has prevented to its cause, which is shortened to make room for them. */
 export const withMissedCleanups = (cause: string, steps: readonly string[]): string => {
   if (steps.length === 0) return cause;
-  const names = `${shortened(steps.slice(0, 3).join(', '), 300)}${andOthers(Math.max(0, steps.length - 3))}`;
-  const note = `; the ${steps.length === 1 ? 'cleanup' : 'cleanups'} ${names} did not run to the end`;
+  const note = `; ${missedCleanupsText(steps)}`;
   return shortened(cause, causeLengthMax - note.length) + note;
 };
 export const planHasEnded = (outcome: PlanResult['outcome'], cause: string | undefined): string =>

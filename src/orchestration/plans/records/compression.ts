@@ -14,3 +14,18 @@ export const decompressed = (text: string): string => {
     return '';
   }
 };
+
+/** Where `envelope.ts` puts a compressed run, and `plans.ts` the compressed steps of a result. */
+const markers = ['"description":"deflated:', '"allSteps":"'];
+
+/** The compressed part of a stored run or result, decompressed but not parsed. Empty if it has none. */
+export const expandedText = (value: Uint8Array): string => {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
+  for (const marker of markers) {
+    const at = bytes.indexOf(marker);
+    if (at < 0) continue;
+    const start = at + marker.length;
+    return decompressed(bytes.toString('latin1', start, bytes.indexOf('"', start)));
+  }
+  return '';
+};

@@ -8,6 +8,7 @@ import type { Future } from '../../../protocol/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { orderKey } from '../../../protocol/keys/index.ts';
 import type { RunFacts } from '../engine/facts.ts';
+import { isResultOfLoop } from '../loops.ts';
 import type { Step, StepResult } from '../plan.ts';
 import { autoRerunPlanName } from './auto-rerun.ts';
 
@@ -30,9 +31,10 @@ const isAuthentic = ({ run, result }: EndedRun): boolean =>
 
 const hasWorkedOn = (node: string, step: StepResult, { facts, orders }: EndedRun): boolean => {
   const { name, done: successfulTargets, leftOut: unsuccessfulTargets } = step;
-  if (facts.run.skip.includes(name)) return false;
-  if (successfulTargets.includes(node)) return true;
-  if (!Object.hasOwn(unsuccessfulTargets, node)) return false;
+  const hasSucceeded = successfulTargets.includes(node);
+  if (!hasSucceeded && !Object.hasOwn(unsuccessfulTargets, node)) return false;
+  if (isResultOfLoop(step) || facts.run.skip.includes(name)) return false;
+  if (hasSucceeded) return true;
   const outcome = unsuccessfulTargets[node]?.outcome;
   if (outcome === 'cancelled') {
     // A run that was refused also lists its nodes as cancelled, so look for an actual order.

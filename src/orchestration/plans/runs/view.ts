@@ -21,10 +21,16 @@ export interface TargetView extends Pick<
   readonly sinceMs?: number;
   /** The ids of its Puppet runs. */
   readonly runs: readonly string[];
+  /** Only for a node that is inside a loop now: the step that it is at, such as `web.drain@web1`. */
+  readonly step?: string;
 }
 
 export interface StepView {
   readonly name: string;
+  /** The step has `for_each`. It runs nothing itself: each target sums up the steps of that node, which follow it. */
+  readonly isLoop?: true;
+  /** For a step inside a loop: the loop, and the node for which the step runs. Its targets can be other nodes. */
+  readonly iteration?: { readonly loop: string; readonly node: string };
   readonly status: 'waiting' | 'working' | Outcome;
   readonly reason?: string;
   /** The question of an approval step, while it waits for an answer. */
