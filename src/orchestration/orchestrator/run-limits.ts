@@ -9,7 +9,7 @@ export interface RunLimits {
   /** The total size of the orders of all finished runs, with their results. */
   readonly orderBytesMax: number;
   readonly finishedRunsMax: number;
-  /** The records of all finished runs: their plans, results and approvals. */
+  /** The records of all finished runs: their plans, results and approvals, before compression. */
   readonly recordBytesMax: number;
   /** Runs in progress of one published plan, so that its requesters cannot use up `runsMax`. */
   readonly publishedRunsMax: number;

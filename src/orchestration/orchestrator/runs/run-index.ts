@@ -7,6 +7,7 @@
 import { withoutValue } from '../../../protocol/index.ts';
 import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import {
+  expandedText,
   isResultOfLostNode,
   RunRecords,
   parsePlanOrOrderKey,
@@ -21,6 +22,10 @@ const futureOverheadBytes = 256;
 
 const sizeOf = ({ key, value, rejection, author = '' }: Future): number =>
   futureOverheadBytes + key.length + author.length + (value?.length ?? 0) + (rejection?.message.length ?? 0);
+
+/** A compressed record counts in full, because the limit also bounds the memory of those who read all runs, such as the dashboard. */
+const recordSizeOf = (future: Future): number =>
+  sizeOf(future) + (future.value === undefined ? 0 : expandedText(future.value).length);
 
 export const isSettled = (future: Future | undefined): future is Future =>
   future !== undefined && future.state !== 'pending';
@@ -70,13 +75,14 @@ export class IndexedRun {
   setRecord(parsedKey: ParsedPlanOrOrderKey, key: string, future: Future | undefined): void {
     this.records.set(parsedKey, future && withoutValue(future));
     if (future === undefined) this.#recordSizes.delete(key);
-    else this.#recordSizes.set(key, sizeOf(future));
+    else this.#recordSizes.set(key, recordSizeOf(future));
   }
 
   /** Corrects the size of a record that was first listed without its value. */
   measureRecord(future: Future): void {
     const listedSize = this.#recordSizes.get(future.key);
-    if (listedSize !== undefined) this.#recordSizes.set(future.key, Math.max(listedSize, sizeOf(future)));
+    if (listedSize !== undefined)
+      this.#recordSizes.set(future.key, Math.max(listedSize, recordSizeOf(future)));
   }
 
   /** Adds an order, or an order's result, to the totals. */
@@ -155,4 +161,6 @@ const allOrdersPattern = ordersOfNodePattern('*');
 /** Searches the run's bytes, which is much cheaper than parsing its plan. */
 const mayHaveCatalogs = ({ value }: Future): boolean =>
   value !== undefined &&
-  Buffer.from(value.buffer, value.byteOffset, value.length).includes('encrypted_catalog');
+  [Buffer.from(value.buffer, value.byteOffset, value.length), expandedText(value)].some((content) =>
+    content.includes('encrypted_catalog'),
+  );
