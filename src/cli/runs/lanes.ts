@@ -3,7 +3,7 @@
  *
  * A step's `asks` is the text of its approval request, and is set only while the step waits for approval.
  */
-import { isOutcome } from '../../orchestration/plans/index.ts';
+import { isOutcome, parseStepName } from '../../orchestration/plans/index.ts';
 import type { PlanView, StepView, TargetStatus, TargetView } from '../../orchestration/plans/index.ts';
 import { Counts } from '../../lib/collections/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
@@ -62,7 +62,9 @@ const prefersLaterStep = (earlier: TargetStatus, later: TargetStatus): boolean =
 
 /** One row for each node: its most urgent step. */
 export const nodeRowsOf = ({ steps }: PlanView): readonly NodeRow[] => {
-  const allRows = steps.flatMap(({ name: step, targets }) => targets.map((target) => ({ step, target })));
+  const allRows = steps.flatMap(({ name, targets }) =>
+    targets.map((target) => ({ step: parseStepName(target.step ?? name).shared, target })),
+  );
   const shownByNode = new Map<string, TargetView>();
   for (const { target } of allRows) {
     const earlier = shownByNode.get(target.node);

@@ -3,7 +3,7 @@
  *
  * It lists the steps, and then one row per node.
  */
-import { isOutcome } from '../../orchestration/plans/index.ts';
+import { isOutcome, withLoopsFolded } from '../../orchestration/plans/index.ts';
 import type { PlanRun, PlanView, StepView } from '../../orchestration/plans/index.ts';
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import type { NodeRow } from './lanes.ts';
@@ -115,15 +115,27 @@ const nodeLines = (nodeRows: readonly NodeRow[], linesMax: number, table: LiveTa
   ];
 };
 
+/** A loop is one step, followed by the approvals inside it that wait for an answer. */
+const shownView = ({ steps }: PlanView): PlanView => {
+  const asking = steps.filter(({ asks }) => asks !== undefined);
+  return {
+    steps: withLoopsFolded(steps).flatMap((step) => [
+      step,
+      ...asking.filter(({ iteration }) => iteration?.loop === step.name),
+    ]),
+  };
+};
+
 /** At most `rows` lines of at most `columns` characters. */
 export const liveTable = (table: LiveTable): readonly string[] => {
-  const { view, title, columns, rows } = table;
+  const { title, columns, rows } = table;
+  const view = shownView(table.view);
   const nodeRows = nodeRowsOf(view);
   const availableLines = Math.max(rows - fixedLines, stepLinesMin);
 
   // The steps may use all lines except a few that are reserved for nodes.
   const reservedForNodes = Math.min(nodeRows.length, nodeLinesMin);
-  const stepList = stepLines(table, Math.max(availableLines - reservedForNodes, stepLinesMin));
+  const stepList = stepLines({ ...table, view }, Math.max(availableLines - reservedForNodes, stepLinesMin));
 
   // The nodes get the rest. The steps' heading is already counted in `fixedLines`.
   const usedBySteps = stepList.length - 1;

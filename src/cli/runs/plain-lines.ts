@@ -1,5 +1,6 @@
 /** Compares two snapshots of a run's status, and returns one line for each change, for output that is not a terminal. */
-import { isOutcome } from '../../orchestration/plans/index.ts';
+import { groupBy } from '../../lib/collections/index.ts';
+import { isOutcome, withoutIdleIterations } from '../../orchestration/plans/index.ts';
 import type { PlanView, StepView, TargetView } from '../../orchestration/plans/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
 import { statusText, stepDetail, stepStatus } from './lanes.ts';
@@ -40,6 +41,13 @@ const isStepWorthPrinting = (before: StepView | undefined, step: StepView): bool
   return hasNewStatus && isOutcome(step.status);
 };
 
+/** Moves each loop behind the steps inside it, because it reports their outcome. */
+const loopsLast = (steps: readonly StepView[]): readonly StepView[] =>
+  [...groupBy(steps, ({ name, iteration }) => iteration?.loop ?? name).values()].flatMap((group) => [
+    ...group.slice(1),
+    ...group.slice(0, 1),
+  ]);
+
 /** `run`: the id of the run, for printed commands. */
 export const plainLines = (
   before: PlanView | undefined,
@@ -47,10 +55,12 @@ export const plainLines = (
   run: string,
 ): readonly string[] => {
   const stepsBefore = new Map(before?.steps.map((step) => [step.name, step]));
-  return steps.flatMap((step) => {
+  return loopsLast(withoutIdleIterations(steps)).flatMap((step) => {
     const stepBefore = stepsBefore.get(step.name);
     const targetsBefore = new Map(stepBefore?.targets.map((target) => [target.node, target]));
     const lines = step.targets
+      // While a node is inside a loop, the lines of its steps report on it.
+      .filter((target) => target.step === undefined)
       .filter((target) => isTargetWorthPrinting(targetsBefore.get(target.node), target))
       .map((target) => targetLine(step.name, target));
     if (isStepWorthPrinting(stepBefore, step)) lines.push(stepLine(step, run));

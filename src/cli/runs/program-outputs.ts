@@ -1,6 +1,6 @@
 /** The output of commands and scripts, with identical outputs grouped: "37 nodes: active". */
 import { printedLines } from '../../orchestration/outputs/index.ts';
-import { attemptOrderKey, isOk, isOutcome } from '../../orchestration/plans/index.ts';
+import { parseStepName, attemptOrderKey, isOk, isOutcome } from '../../orchestration/plans/index.ts';
 import type { PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import { amountOfBytes, escapeForTerminal } from '../command/output.ts';
 import { statusText } from './lanes.ts';
@@ -19,6 +19,8 @@ interface OutputOptions {
 interface OutputGroup {
   readonly step: string;
   readonly targets: [TargetView, ...TargetView[]];
+  /** For a step inside a loop that runs on other nodes, such as a load balancer: the loop's nodes for which it ran. */
+  readonly loopNodes: Set<string>;
   readonly succeeded: boolean;
   readonly lines: readonly string[];
 }
@@ -49,19 +51,22 @@ const groupByOutput = (
   { facts, isPlan, shown = new Set() }: OutputOptions,
 ): readonly OutputGroup[] => {
   const groups = new Map<string, OutputGroup>();
-  for (const { name: step, targets } of steps) {
+  for (const { name, iteration, targets } of steps) {
+    const step = parseStepName(name).shared;
     for (const target of targets) {
       const { status, output, exitCode, reason } = target;
-      const wasShown = shown.has(attemptOrderKey(facts, step, target));
+      const wasShown = shown.has(attemptOrderKey(facts, name, target));
       if (!shouldList(target, { isPlan, wasShown })) continue;
       const succeeded = hasSucceeded(target);
       const newOutput = wasShown ? '' : outputText(target);
+      const loopNodes = iteration === undefined || iteration.node === target.node ? [] : [iteration.node];
       // Targets share a group if they agree in everything that is printed about them.
       const groupKey = JSON.stringify({
         newOutput,
         fullBytes: output?.bytes,
         fullSum: wasShown ? undefined : output?.sum,
         step: isPlan ? step : undefined,
+        isForOtherNode: loopNodes.length > 0,
         failure: succeeded ? undefined : [status, exitCode],
         reason: newOutput === '' ? reason : undefined,
       });
@@ -69,9 +74,10 @@ const groupByOutput = (
       if (group === undefined) {
         const isSilentSuccess = succeeded && newOutput === '';
         const lines = printedLines(isSilentSuccess ? (reason ?? '(no output)') : newOutput);
-        groups.set(groupKey, { step, targets: [target], succeeded, lines });
+        groups.set(groupKey, { step, targets: [target], loopNodes: new Set(loopNodes), succeeded, lines });
       } else {
         group.targets.push(target);
+        for (const node of loopNodes) group.loopNodes.add(node);
       }
     }
   }
@@ -79,12 +85,12 @@ const groupByOutput = (
 };
 
 /** 'web1, web2'. For a large group: '37 nodes' if it succeeded, and 'web1, …, web12 and 25 more' if it failed. */
-const nodesLabel = ({ targets, succeeded }: OutputGroup): string => {
+const nodesLabel = (nodes: ReadonlySet<string>, succeeded: boolean): string => {
   const max = succeeded ? namesMax.ok : namesMax.failed;
-  const names = targets.slice(0, max).map(({ node }) => escapeForTerminal(node));
-  if (targets.length <= max) return names.join(', ');
-  if (succeeded) return `${targets.length} nodes`;
-  return `${names.join(', ')} and ${targets.length - max} more`;
+  const names = [...nodes].slice(0, max).map((node) => escapeForTerminal(node));
+  if (nodes.size <= max) return names.join(', ');
+  if (succeeded) return `${nodes.size} nodes`;
+  return `${names.join(', ')} and ${nodes.size - max} more`;
 };
 
 const failureSuffix = (target: TargetView, isPlan: boolean): string => {
@@ -101,7 +107,10 @@ const failureSuffix = (target: TargetView, isPlan: boolean): string => {
 const titleOf = (group: OutputGroup, isPlan: boolean): string => {
   const prefix = isPlan ? `${escapeForTerminal(group.step)}: ` : '';
   const suffix = group.succeeded ? '' : failureSuffix(group.targets[0], isPlan);
-  return prefix + nodesLabel(group) + suffix;
+  const { targets, loopNodes, succeeded } = group;
+  const nodes = nodesLabel(new Set(targets.map(({ node }) => node)), succeeded);
+  const purpose = loopNodes.size === 0 ? '' : ` for ${nodesLabel(loopNodes, succeeded)}`;
+  return prefix + nodes + purpose + suffix;
 };
 
 /** If the result has only the tail of the output: a line that says how to get all of it. */

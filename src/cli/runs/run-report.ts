@@ -1,6 +1,7 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
 import {
+  missedCleanupsText,
   isAdHoc as isAdHocPlan,
   isProgram,
   isSigned,
@@ -163,5 +164,7 @@ export const writeRun = (
   writeLines(output, lines);
 };
 
-export const cancelledLine = ({ run, cancelled }: CancelledRun): string =>
-  `run ${escapeForTerminal(run)} ${cancelled ? 'was cancelled' : 'had already finished'}\n`;
+export const cancelledLine = ({ run, cancelled, missedCleanups }: CancelledRun): string => {
+  const missed = missedCleanups === undefined ? '' : `; ${missedCleanupsText(missedCleanups)}`;
+  return `${escapeForTerminal(`run ${run} ${cancelled ? 'was cancelled' : 'had already finished'}${missed}`)}\n`;
+};

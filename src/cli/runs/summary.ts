@@ -1,5 +1,11 @@
 /** The summary of a finished run: each step, and which nodes failed or were skipped and why. */
-import { changedInSpiteOfNoop, isOk } from '../../orchestration/plans/index.ts';
+import {
+  isResultOfLoop,
+  parseStepName,
+  withIterationFields,
+  changedInSpiteOfNoop,
+  isOk,
+} from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanRun, PlanView, StepResult } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
@@ -27,6 +33,28 @@ const failureGroupsOf = (steps: readonly StepResult[]): readonly FailureGroup[] 
       else group.nodes.push(node);
     }
   return [...groups.values()];
+};
+
+/**
+ * The steps outside loops, and the failures inside that a loop's result does not name: it has only the first for each node, and so
+ * would hide a cleanup that failed too.
+ */
+const withUnnamedFailures = ({ steps, outcome: runOutcome }: PlanResult): readonly StepResult[] => {
+  const loops = new Map(steps.filter(isResultOfLoop).map((loop) => [loop.name, loop]));
+  return withIterationFields(steps).flatMap((step): readonly StepResult[] => {
+    if (step.iteration === undefined) return [step];
+    const { loop, node } = step.iteration;
+    const { shared } = parseStepName(step.name);
+    if (loops.get(loop)?.leftOut[node]?.cause?.startsWith(`step ${shared} `) === true) return [];
+    const failures = Object.entries(step.leftOut).filter(
+      ([, { outcome }]) =>
+        outcome !== 'skipped' &&
+        outcome !== 'cancelled' &&
+        !(outcome === 'timed_out' && runOutcome === outcome),
+    );
+    const name = failures.every(([target]) => target === node) ? shared : step.name;
+    return [{ ...step, name, leftOut: Object.fromEntries(failures) }];
+  });
 };
 
 const namesOf = (nodes: readonly string[]): string => {
@@ -60,10 +88,12 @@ const noopChangesOf = (view: PlanView, run: PlanRun): readonly NoopChange[] => {
   const realSteps = run.noop ? [] : run.plan.steps.filter(({ noop }) => !noop);
   const realStepNames = new Set(realSteps.map(({ name }) => name));
   const changes: NoopChange[] = [];
-  for (const { name: step, targets } of view.steps) {
-    if (realStepNames.has(step)) continue;
-    for (const { node, status, reason } of targets)
+  for (const { name, iteration, targets } of view.steps) {
+    if (realStepNames.has(name)) continue;
+    for (const { node, status, reason } of targets) {
+      const step = iteration?.node === node ? parseStepName(name).shared : name;
       if (status === 'changed' && reason !== undefined) changes.push({ step, node, description: reason });
+    }
   }
   return changes;
 };
@@ -93,7 +123,8 @@ export const writeNoopReport = (output: OutputStream, view: PlanView, run: PlanR
     output.write('\nNothing was changed (noop).\n');
 };
 
-export const writeSummary = (output: OutputStream, { steps }: PlanResult): void => {
+export const writeSummary = (output: OutputStream, result: PlanResult): void => {
+  const steps = result.steps.filter(({ name }) => parseStepName(name).node === undefined);
   const hasCauses = steps.some((step) => causeCell(step) !== '');
   new Table(output, ['STEP', 'OUTCOME', 'OK', ...(hasCauses ? ['CAUSE'] : [])]).write(
     steps.map((step) => [
@@ -103,7 +134,7 @@ export const writeSummary = (output: OutputStream, { steps }: PlanResult): void 
       ...(hasCauses ? [causeCell(step)] : []),
     ]),
   );
-  const groups = failureGroupsOf(steps);
+  const groups = failureGroupsOf(withUnnamedFailures(result));
   if (groups.length === 0) return;
   output.write('\nFailed or skipped:\n');
   for (const { step, outcome, cause, nodes } of groups)

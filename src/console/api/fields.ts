@@ -51,3 +51,10 @@ export const windowMs = v.optional(
 export const startedRun = v.object({ plan: text, run: text });
 
 export const emptyResponse = v.object({});
+
+export const iteration = v.optional(
+  described(
+    v.object({ loop: text, node: text }),
+    'For a step inside a loop: the loop, and the node for which the step runs.',
+  ),
+);

@@ -13,7 +13,7 @@ import { HistoryQueryError } from '../history/search.ts';
 import { HttpError } from '../http/problems.ts';
 import type { Person } from '../people/person.ts';
 import { jsonEndpoint, streamEndpoint, type Endpoint } from './endpoint.ts';
-import { described, instant, name, optionalText, text, texts, time } from './fields.ts';
+import { iteration, described, instant, name, optionalText, text, texts, time } from './fields.ts';
 import { defaultLimit, pageSchema, pageQuery } from './paging.ts';
 
 const namePattern = described(
@@ -85,7 +85,13 @@ const details = v.object({
   outputNote: v.optional(described(text, 'Why the history has no output of this run.')),
   nodes: v.array(v.object({ node: text, ...result })),
   steps: v.array(
-    v.object({ name: text, work: text, ...result, nodes: v.array(v.object({ node: text, ...result })) }),
+    v.object({
+      name: text,
+      iteration,
+      work: text,
+      ...result,
+      nodes: v.array(v.object({ node: text, ...result })),
+    }),
   ),
 });
 

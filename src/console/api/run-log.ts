@@ -8,6 +8,7 @@ import {
   type RunAddress,
   type RunStatus,
 } from '../../orchestration/operations/index.ts';
+import { withoutIdleIterations } from '../../orchestration/plans/index.ts';
 import type { History } from '../history/history.ts';
 import { httpErrorOf } from '../http/problems.ts';
 import type { Person } from '../people/person.ts';
@@ -38,7 +39,7 @@ const resultsText = ({ plan, run, outcome, cause, noop, startedAtMs, steps }: Ru
     `${noop ? 'Dry run' : 'Run'} ${run} of ${plan}, started at ${new Date(startedAtMs).toISOString()}`,
   );
   text += line(outcome ?? 'not finished', cause);
-  for (const { name, status, reason, targets } of steps) {
+  for (const { name, status, reason, targets } of withoutIdleIterations(steps)) {
     text += `\n${line(`Step ${name}`, status, targets.length === 0 ? reason : undefined)}`;
     for (const target of targets) text += `  ${line(target.node, target.status, target.reason)}`;
   }

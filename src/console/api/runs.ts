@@ -18,6 +18,7 @@ import { hasErrorCode } from '../../protocol/index.ts';
 import type { Person } from '../people/person.ts';
 import { apiRoot, jsonEndpoint, type Endpoint } from './endpoint.ts';
 import {
+  iteration,
   described,
   name,
   optionalText,
@@ -45,12 +46,17 @@ export const runSchema = v.object({
       name: text,
       status: text,
       reason: optionalText,
+      isLoop: v.optional(
+        described(v.boolean(), "The step has for_each. Each target sums up that node's steps, which follow."),
+      ),
+      iteration,
       asks: v.optional(described(text, 'The question, while the step waits for approval.')),
       targets: v.array(
         v.object({
           node: text,
           status: text,
           reason: optionalText,
+          step: v.optional(described(text, 'For a node that is inside a loop now: the step that it is at.')),
           attempt: v.number(),
           exitCode: v.optional(v.number()),
           data: v.optional(described(v.unknown(), "A task's result, unless it is large.")),
@@ -194,7 +200,12 @@ export const runEndpoints: readonly Endpoint[] = [
       summary: 'Cancel a run',
       params: runParams,
       body: { reason: v.optional(reason) },
-      returns: v.object({ cancelled: described(v.boolean(), 'False if the run had already ended.') }),
+      returns: v.object({
+        cancelled: described(v.boolean(), 'False if the run had already ended.'),
+        missedCleanups: v.optional(
+          described(v.array(text), 'The steps with always that did not run to the end.'),
+        ),
+      }),
     },
     async ({ person, params, body }) =>
       cancelRun(person.context, await findVisibleRun(person, params.run), body.reason),

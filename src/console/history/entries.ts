@@ -87,6 +87,8 @@ interface HistoryNode {
 
 interface HistoryStep {
   readonly name: string;
+  /** For a step inside a loop. */
+  readonly iteration?: { readonly loop: string; readonly node: string };
   readonly work: string;
   readonly status?: string;
   readonly cause?: string;

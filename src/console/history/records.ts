@@ -6,6 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import {
+  withIterationFields,
   autoRerunPlanName,
   boltProcessOf,
   hasPrivateOutput,
@@ -327,7 +328,9 @@ export const withResult = (
       ...(cause !== undefined && {
         cause: plan === undefined ? cause : shownCause(plan, publicCause(plan, cause)),
       }),
-      ...(details && { failedCount: [...worstOutcomeByNode(details).values()].filter(hasFailed).length }),
+      ...(details && {
+        failedCount: [...worstOutcomeIn(details.steps.filter(hasOrders)).values()].filter(hasFailed).length,
+      }),
     },
     details,
   };
@@ -341,8 +344,18 @@ const hasFailed = ({ status }: OutcomeGroup): boolean => !nonFailureStatuses.inc
 const rankOf = (group: OutcomeGroup): number =>
   hasFailed(group) ? nonFailureStatuses.length : nonFailureStatuses.indexOf(group.status);
 
+/** A loop only sums up the steps inside it. It blames its node even for a failure on another, such as a load balancer. */
+const hasOrders = ({ work }: StoredStep): boolean => work !== 'for_each';
+
 /** Each node's overall outcome: its first failure, or else its worst status in `nonFailureStatuses`. */
-export const worstOutcomeByNode = ({ steps }: EntryDetails): ReadonlyMap<string, OutcomeGroup> => {
+export const worstOutcomeByNode = ({ steps }: EntryDetails): ReadonlyMap<string, OutcomeGroup> =>
+  // A loop's outcome applies only to a node on which no step runs.
+  new Map([
+    ...worstOutcomeIn(steps.filter((step) => !hasOrders(step))),
+    ...worstOutcomeIn(steps.filter(hasOrders)),
+  ]);
+
+const worstOutcomeIn = (steps: readonly StoredStep[]): ReadonlyMap<string, OutcomeGroup> => {
   const worst = new Map<string, OutcomeGroup>();
   for (const group of steps.flatMap(({ groups }) => groups)) {
     const rank = rankOf(group);
@@ -366,7 +379,7 @@ export const shownDetails = (entry: HistoryEntry, details: EntryDetails = { step
     node,
     ...outcome,
   })),
-  steps: details.steps.map(({ groups, ...step }) => ({
+  steps: withIterationFields(details.steps).map(({ groups, ...step }) => ({
     ...step,
     nodes: groups.flatMap(({ nodes, ...outcome }) => nodes.map((node) => ({ node, ...outcome }))),
   })),

@@ -1,6 +1,13 @@
 /** Notifications for the servers' events: a run has failed, or asks for approval. */
+import { groupBy } from '../../lib/collections/index.ts';
 import { ifAllowed, type StoreReader } from '../../orchestration/operations/index.ts';
-import { autoRerunPlanName, readPlanResult, type PlanResult } from '../../orchestration/plans/index.ts';
+import {
+  isResultOfLoop,
+  parseStepName,
+  autoRerunPlanName,
+  readPlanResult,
+  type PlanResult,
+} from '../../orchestration/plans/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';
@@ -26,12 +33,19 @@ interface Failures {
 const failuresOf = (result: PlanResult): Failures => {
   const steps: string[] = [];
   const nodes = new Set<string>();
-  for (const { name, outcome, leftOut: failedOrSkippedNodes } of result.steps) {
+  for (const { name, outcome, leftOut: failedOrSkippedNodes } of result.steps.filter(
+    (step) => !isResultOfLoop(step),
+  )) {
     if (isFailure(outcome)) steps.push(name);
     for (const [node, nodeResult] of Object.entries(failedOrSkippedNodes))
       if (isFailure(nodeResult.outcome)) nodes.add(node);
   }
-  return { steps, nodes: [...nodes] };
+  // A step that has failed for several nodes of a loop is named once.
+  const copies = groupBy(steps, (name) => parseStepName(name).shared);
+  return {
+    steps: [...copies].flatMap(([shared, names]) => (names.length > 1 ? shared : names)),
+    nodes: [...nodes],
+  };
 };
 
 /** Undefined if the result is unreadable, or has been replaced since the run ended. */

@@ -100,6 +100,8 @@ export interface TargetRow {
   readonly reason: string;
   readonly attempt: number;
   readonly sinceMs?: number;
+  /** For a node of a loop: the `step` in the page's address that shows the node's steps. */
+  readonly steps?: string;
   /** From the start of the first attempt to the end of the last. */
   readonly beganAtMs?: number;
   readonly endedAtMs?: number;
@@ -108,6 +110,8 @@ export interface TargetRow {
 export interface StepRow {
   readonly id: string;
   readonly name: string;
+  /** The step is inside the loop above it. The page gets such steps for one node, and those that wait for approval. */
+  readonly isInLoop?: true;
   readonly tone: StatusTone;
   readonly status: string;
   readonly reason: string;

@@ -5,6 +5,7 @@
 import { expectsOutput, ifAllowed, listAll, outputSources } from '../../../orchestration/operations/index.ts';
 import type { OutputSource, StoreReader } from '../../../orchestration/operations/index.ts';
 import {
+  stepsByName,
   wasNeverBegun,
   hasPrivateOutput,
   isOk,
@@ -47,8 +48,8 @@ const outputFromResult = (source: OutputSource): ArchivedOutput => {
 };
 
 /** The most attempts that the step's `tries` allow for this order. Only the node knows how many were made. */
-const attemptsMaxOf = (steps: readonly Step[], { origin }: OutputSource): number => {
-  const { tries = 1, check } = steps.find(({ name }) => name === origin.step) ?? {};
+const attemptsMaxOf = (step: Step | undefined, { origin }: OutputSource): number => {
+  const { tries = 1, check } = step ?? {};
   return origin.phase === 'check' ? tries * (check?.tries ?? 1) : tries;
 };
 
@@ -69,7 +70,7 @@ const outputOfMissingOrder = (
   const isMainWork = source.origin.phase === undefined;
   return {
     ...pendingOutput(source),
-    attemptsMax: attemptsMaxOf(facts.run.plan.steps, source),
+    attemptsMax: attemptsMaxOf(stepsByName(facts.run.plan).get(source.origin.step), source),
     isExpected: hasRun(status) && areAllOrdersDeleted && isMainWork,
   };
 };

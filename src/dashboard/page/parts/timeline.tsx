@@ -18,6 +18,9 @@ import { plural, PageLink, NodeLink } from './texts.tsx';
 /** A context, because the axis changes every second and memoized rows must follow it. */
 const AxisContext = createContext<TimeAxis>({ startMs: 0, endMs: 1, pastWidth: 100, ticks: [] });
 
+/** For the links in memoized rows. */
+const RunContext = createContext({ plan: '', run: '' });
+
 const barStyle = ({ left, width }: Bar): CSSProperties => ({
   left: `${left.toFixed(2)}%`,
   width: `${width.toFixed(2)}%`,
@@ -40,6 +43,7 @@ function useStable<Value>(value: Value): Value {
 
 export function Timeline({ view, expandedStep, onWindowChange }: TimelineProps): JSX.Element {
   const axis = useStable(timeAxisOf(view, useNowMs()));
+  const address = useStable({ plan: view.plan, run: view.run });
   const upcoming = view.steps.filter(({ beganAtMs }) => beganAtMs === undefined);
   // The times of steps are deleted with the run's orders.
   const hasTimes =
@@ -49,31 +53,33 @@ export function Timeline({ view, expandedStep, onWindowChange }: TimelineProps):
       <section class="timeline" aria-label="Steps">
         {hasTimes && <Scale axis={axis} />}
         {hasTimes && <GridLines axis={axis} />}
-        <ol role="list">
-          {view.steps.map((step) => (
-            <li key={step.id} class={`step ${step.tone}`}>
-              <Step
-                step={step}
-                bar={barOf(step, axis) ?? upcomingBar(upcoming.indexOf(step), upcoming.length, axis)}
-              />
-              {step.name === expandedStep && view.targets !== undefined ? (
-                <LongList
-                  list={view.targets}
-                  label={`Nodes in step ${step.name}`}
-                  estimatedRowHeight={36}
-                  onWindowChange={onWindowChange}
-                  draw={drawTarget}
+        <RunContext.Provider value={address}>
+          <ol role="list">
+            {view.steps.map((step) => (
+              <li key={step.id} class={`step ${step.tone}${step.isInLoop ? ' in-loop' : ''}`}>
+                <Step
+                  step={step}
+                  bar={barOf(step, axis) ?? upcomingBar(upcoming.indexOf(step), upcoming.length, axis)}
                 />
-              ) : (
-                <NotableTargets step={step} />
-              )}
-              <ExpandLink view={view} step={step} isOpen={step.name === expandedStep} />
-              {step.output !== undefined && (
-                <Output of={{ plan: view.plan, run: view.run, step: step.name }} shown={step.output} />
-              )}
-            </li>
-          ))}
-        </ol>
+                {step.name === expandedStep && view.targets !== undefined ? (
+                  <LongList
+                    list={view.targets}
+                    label={`Nodes in step ${step.name}`}
+                    estimatedRowHeight={36}
+                    onWindowChange={onWindowChange}
+                    draw={drawTarget}
+                  />
+                ) : (
+                  <NotableTargets step={step} />
+                )}
+                <ExpandLink view={view} step={step} isOpen={step.name === expandedStep} />
+                {step.output !== undefined && (
+                  <Output of={{ plan: view.plan, run: view.run, step: step.name }} shown={step.output} />
+                )}
+              </li>
+            ))}
+          </ol>
+        </RunContext.Provider>
       </section>
     </AxisContext.Provider>
   );
@@ -163,7 +169,8 @@ const Counts = ({ step: { name, counts } }: { readonly step: StepRow }): JSX.Ele
 
 function Target({ target }: { readonly target: TargetRow }): JSX.Element {
   const bar = barOf(target, useContext(AxisContext));
-  const { node, tone, status, reason, attempt } = target;
+  const address = useContext(RunContext);
+  const { node, tone, status, reason, attempt, steps } = target;
   return (
     <div class="lane">
       <div class="label">
@@ -175,6 +182,11 @@ function Target({ target }: { readonly target: TargetRow }): JSX.Element {
           {status}
           {attempt > 1 && `, attempt ${attempt}`}
         </span>
+        {steps !== undefined && (
+          <PageLink class="note" to={{ kind: 'plan-run', ...address, step: steps }}>
+            Steps<span class="unseen-text"> of {node}</span>
+          </PageLink>
+        )}
       </div>
       <div class="track">{bar !== undefined && <span class={`bar ${tone}`} style={barStyle(bar)} />}</div>
       {reason !== '' && (

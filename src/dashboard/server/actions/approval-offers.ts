@@ -5,7 +5,7 @@
  * question record that lists the approvals so far, and each person writes an answer key of their own.
  */
 import { runPreview } from '../../../orchestration/operations/index.ts';
-import { approvalKey, personOf, approvalRuleOf } from '../../../orchestration/plans/index.ts';
+import { stepsByName, approvalKey, personOf, approvalRuleOf } from '../../../orchestration/plans/index.ts';
 import { answerKey } from '../../../protocol/keys/index.ts';
 import type { Action, PendingApproval } from '../../models/index.ts';
 import type { RunState } from '../views/plans-snapshot.ts';
@@ -28,7 +28,7 @@ export const approverStatus = (
   { may, principal }: Rights,
 ): ApproverStatus => {
   const { plan, id, run } = facts;
-  const approvalStep = run.plan.steps.find(({ name }) => name === step);
+  const approvalStep = stepsByName(run.plan).get(step);
   const rule = approvalStep && approvalRuleOf(approvalStep);
   if (rule === undefined) {
     const key = approvalKey(plan, id, step);

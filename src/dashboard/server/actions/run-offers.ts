@@ -74,6 +74,7 @@ export const puppetRunOffers = (
 const wasLastPuppetRunOrdered = (node: string, plans: PlansSnapshot, nodeFacts: NodeFacts): boolean => {
   const last = lastWorkOf(plans, node);
   if (last === undefined || !['apply', 'agent'].includes(last.step.work.kind)) return false;
+  if (last.step.iteration !== undefined) return false;
   const planEndedAtMs = last.run.facts.endedAtMs ?? Infinity;
   const puppetRuns = nodeFacts.runs.get(node)?.values() ?? [];
   return [...puppetRuns].every(({ run }) => run.changedAtMs <= planEndedAtMs);
@@ -89,6 +90,8 @@ export const rerunOffers = (
   const last = lastWorkOf(plans, node);
   if (last === undefined) return [];
   const { run, step } = last;
+  // `rerun` refuses a step inside a loop.
+  if (step.iteration !== undefined) return [];
   if (!canRepeat([step], nodeRecords) || !mayRun(rights, 'rerun', [node])) return [];
   const { plan: planName, run: runRecord } = run.facts;
   // A rerun would bypass the plan's approval rule.

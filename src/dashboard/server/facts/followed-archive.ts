@@ -11,6 +11,7 @@ interface Outcome {
 
 export interface ArchivedStep extends Outcome {
   readonly name: string;
+  readonly iteration?: { readonly loop: string; readonly node: string };
   readonly work: string;
   readonly nodes: readonly (Outcome & { readonly node: string })[];
 }

@@ -4,6 +4,7 @@
  * A symptom is one observed problem. The dashboard groups symptoms into incidents: by their `subject`, and by the subjects that they list
  * in `because` as possible root causes.
  */
+import { groupBy } from '../../../lib/collections/index.ts';
 import {
   holdersAndWaiters,
   turnAdvice,
@@ -11,7 +12,7 @@ import {
   blockingHolder,
 } from '../../../orchestration/waits/index.ts';
 import type { StepView } from '../../../orchestration/plans/index.ts';
-import { isSigned, publicCause, shownCause } from '../../../orchestration/plans/index.ts';
+import { parseStepName, isSigned, publicCause, shownCause } from '../../../orchestration/plans/index.ts';
 import { failedTargets } from '../views/failed-targets.ts';
 import type { Snapshot } from '../views/snapshot.ts';
 import type { PlansSnapshot, RunState } from '../views/plans-snapshot.ts';
@@ -47,8 +48,8 @@ export const runningPlansWithNodes = (plans: PlansSnapshot): readonly RunningPla
   runsInProgress(plans).map(({ facts: { plan, id }, view }) => ({
     plan,
     run: id,
-    activeNodes: view().steps.flatMap(({ targets }) =>
-      targets.filter(({ status }) => activeStatuses.has(status)).map(({ node }) => node),
+    activeNodes: view().steps.flatMap(({ isLoop, targets }) =>
+      targets.filter(({ status }) => isLoop !== true && activeStatuses.has(status)).map(({ node }) => node),
     ),
   }));
 
@@ -134,7 +135,8 @@ const failureHeadlines = (
 /** The symptoms of a run in progress. */
 export const symptomsOfRun = (run: RunState): readonly Symptom[] => {
   const { steps } = run.view();
-  const failures = steps.flatMap((step) => nodeFailureSymptoms(run, step));
+  const copies = groupBy(steps, ({ name }) => parseStepName(name).shared);
+  const failures = [...copies.values()].flatMap((copiesOfStep) => nodeFailureSymptoms(run, copiesOfStep));
   const turnWaits = steps.flatMap((step) => turnWaitSymptom(run, step, failures) ?? []);
   const symptoms = [...failures, ...turnWaits];
   // An incident takes its headline from its first symptom.
@@ -145,13 +147,17 @@ export const symptomsOfRun = (run: RunState): readonly Symptom[] => {
 const adviceWhileRunning =
   'Fix the cause. Other nodes continue where possible, and you can resume the run when it finishes.';
 
-/** One symptom for each cause of failure among the step's targets. */
-const nodeFailureSymptoms = (run: RunState, step: StepView): readonly Symptom[] =>
-  groupFailuresByCause(failedTargets(run.facts, step)).map((group): Symptom => {
-    const nodes = group.all.map(({ node }) => node);
+/** One symptom for each cause of failure among the step's targets. A step inside a loop has one copy for each node. */
+const nodeFailureSymptoms = (run: RunState, copies: readonly StepView[]): readonly Symptom[] =>
+  groupFailuresByCause(
+    copies.flatMap((step) =>
+      failedTargets(run.facts, step).map((failure) => ({ ...failure, step: step.name })),
+    ),
+  ).map((group): Symptom => {
+    const nodes = [...new Set(group.all.map(({ node }) => node))];
     const lostTargets = group.all.filter(({ isLost }) => isLost);
     return {
-      ...subjectAndLink(run, step.name),
+      ...subjectAndLink(run, group.first.step),
       severity: 'bad',
       because: lostTargets.map(({ node }) => `node ${node}` as const),
       broken: nodes,

@@ -1,11 +1,18 @@
 /** Decides which failed plan runs still need attention. */
 import {
+  isResultOfLoop,
+  stepsByName,
   autoRerunPlanName,
   isAdHoc,
   type Step,
   type StepResult,
 } from '../../../orchestration/plans/index.ts';
-import { stepsAfter, toneOfWorkStatus, type PlansSnapshot, type RunState } from '../views/plans-snapshot.ts';
+import {
+  stepsNeededBy,
+  toneOfWorkStatus,
+  type PlansSnapshot,
+  type RunState,
+} from '../views/plans-snapshot.ts';
 import { idsRepeating, workId } from './repeated-work.ts';
 
 /** Older failures are shown only in the list of plan runs. */
@@ -24,22 +31,50 @@ const isFailure = (status: string): boolean => toneOfWorkStatus(status) === 'bad
 /** The approvals that were refused, or not given before the run timed out. */
 const failedApprovalsOf = ({ facts: { result, run } }: RunState): readonly StepResult[] =>
   result?.steps.filter(
-    ({ name, outcome }) =>
-      isFailure(outcome) && run.plan.steps.some((step) => step.name === name && step.work.kind === 'approve'),
+    ({ name, outcome }) => isFailure(outcome) && stepsByName(run.plan).get(name)?.work.kind === 'approve',
   ) ?? [];
 
-/** The targets that did not succeed. A timeout counts as a skip for those that were still waiting for an approval. */
-const unfinishedTargetsOf = (run: RunState): readonly { step: string; node: string; outcome: string }[] => {
+/** The steps that were still waiting for an approval, or for their node's slot in a loop, if the run timed out. */
+const neverStartedSteps = (run: RunState): ReadonlySet<string> => {
+  const { result, run: stored } = run.facts;
   const unanswered = failedApprovalsOf(run).filter(({ outcome }) => outcome === 'timed_out');
-  const neverStarted = unanswered.flatMap(({ name }) => stepsAfter(run.facts.run.plan.steps, name));
-  return (run.facts.result?.steps ?? []).flatMap(({ name: step, leftOut }) => {
-    const hasStarted = !neverStarted.some(({ name }) => name === step);
-    return Object.entries(leftOut).map(([node, { outcome }]) => ({
+  const blocked = new Set(unanswered.map(({ name }) => name));
+  const enteredNodes = new Map(
+    result?.steps.map(({ name, done, halfDone }) => [name, halfDone && new Set([...done, ...halfDone])]),
+  );
+  for (const step of stored.plan.steps) {
+    const { name, iteration } = step;
+    const isQueued =
+      iteration !== undefined && enteredNodes.get(iteration.loop)?.has(iteration.node) !== true;
+    if (isQueued || stepsNeededBy(step).some((needed) => blocked.has(needed))) blocked.add(name);
+  }
+  return blocked;
+};
+
+interface UnfinishedTarget {
+  readonly step: string;
+  readonly node: string;
+  readonly outcome: string;
+}
+
+/** A run can have thousands of steps, and incidents are derived after each change in the cluster. */
+const unfinishedCache = new WeakMap<RunState, readonly UnfinishedTarget[]>();
+
+/** The targets that did not succeed. A timeout counts as a skip for those that never started. */
+const unfinishedTargetsOf = (run: RunState): readonly UnfinishedTarget[] => {
+  const cached = unfinishedCache.get(run);
+  if (cached !== undefined) return cached;
+  const neverStarted = neverStartedSteps(run);
+  const steps = run.facts.result?.steps.filter((step) => !isResultOfLoop(step)) ?? [];
+  const targets = steps.flatMap(({ name: step, leftOut }) =>
+    Object.entries(leftOut).map(([node, { outcome }]) => ({
       step,
       node,
-      outcome: outcome === 'timed_out' && !hasStarted ? 'skipped' : outcome,
-    }));
-  });
+      outcome: outcome === 'timed_out' && neverStarted.has(step) ? 'skipped' : outcome,
+    })),
+  );
+  unfinishedCache.set(run, targets);
+  return targets;
 };
 
 export const unfinishedNodesOf = (run: RunState): UnfinishedNodes => {
@@ -86,7 +121,7 @@ class NewerResults {
     if (run.tone === 'good') {
       for (const { name, targets } of stored.plan.steps) this.#addFinished(run, name, targets);
     } else if (result === undefined) {
-      for (const { name, targets } of run.view().steps)
+      for (const { name, targets } of run.view().steps.filter(({ isLoop }) => isLoop !== true))
         for (const { node, status } of targets) {
           if (status === 'changed' || status === 'unchanged') this.#addSuccess(run, name, node);
           else if (isFailure(status)) this.#addFinished(run, name, [node]);

@@ -1,6 +1,6 @@
 /** Reads from a run's records who approved or refused each approval step, and when. */
 import type { Future } from '../../../client/index.ts';
-import { approvalRuleOf, type RunFacts } from '../../../orchestration/plans/index.ts';
+import { stepsByName, approvalRuleOf, type RunFacts } from '../../../orchestration/plans/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { parsePlanKey } from '../../../protocol/keys/index.ts';
 
@@ -20,9 +20,8 @@ export const answersByStep = (
   for (const future of futures) {
     const key = parsePlanKey(future.key);
     if (key?.kind !== 'approval' && key?.kind !== 'question') continue;
-    const hasRule = facts.run.plan.steps.some(
-      (step) => step.name === key.step && approvalRuleOf(step) !== undefined,
-    );
+    const step = stepsByName(facts.run.plan).get(key.step);
+    const hasRule = step !== undefined && approvalRuleOf(step) !== undefined;
     let answer: ApprovalAnswer | undefined;
     if (hasRule && key.kind === 'question') answer = answerUnderRule(facts, key.step, future.changedAtMs);
     else if (!hasRule && key.kind === 'approval') answer = answerWithoutRule(future);

@@ -1,6 +1,12 @@
 /** The view of the steps that wait for approval. */
 import { newerRunsWarning } from '../../../orchestration/operations/index.ts';
-import { concurrencyOf, tallyText, triggerOf, type Step } from '../../../orchestration/plans/index.ts';
+import {
+  parseStepName,
+  concurrencyOf,
+  tallyText,
+  triggerOf,
+  type Step,
+} from '../../../orchestration/plans/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { PendingApproval, ViewOf, RowRange } from '../../models/index.ts';
 import { pluralize, nameRangesText } from '../incidents/texts.ts';
@@ -57,7 +63,8 @@ export const pendingApproval = (
   const work = steps.find(({ name }) => name === step)?.work;
   const approval = work?.kind === 'approve' ? work : undefined;
   const rule = approval?.rule;
-  const isIncluded = ({ name }: Step): boolean => !run.skip.includes(name);
+  const skipped = new Set(run.skip);
+  const isIncluded = ({ name }: Step): boolean => !skipped.has(name);
   const nodes = [...new Set(steps.filter(isIncluded).flatMap(({ targets }) => targets))];
   // `ineligible` is the reason why an approval by the viewer would not count.
   const { ineligible } = offers.approverStatus(state, step);
@@ -102,7 +109,7 @@ const nextStepsText = (after: readonly Step[]): string => {
 
 const warningsAbout = (state: RunState, allRuns: readonly RunState[]): readonly string[] => {
   const factsOfAllRuns = allRuns.map(({ facts }) => facts);
-  const { skip } = state.facts.run;
+  const skip = [...new Set(state.facts.run.skip.map((name) => parseStepName(name).shared))];
   const skipWarning = skip.length === 0 ? undefined : `this run skips ${skip.join(', ')}`;
   const warnings = [newerRunsWarning(state.facts, factsOfAllRuns), failuresWarning(state), skipWarning];
   return warnings.filter((warning) => warning !== undefined);

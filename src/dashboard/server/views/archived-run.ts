@@ -1,10 +1,12 @@
 /** The parts of a run's page that come from a console's history: who did what, and the whole run once the servers have deleted it. */
+import { nameInIteration } from '../../../orchestration/plans/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { RowRange, RunEventRow, StepRow, TargetRow, ViewOf } from '../../models/index.ts';
 import type { ActionOffers } from '../actions/offers.ts';
 import type { ArchivedRun, ArchivedStep } from '../facts/followed-archive.ts';
 import { nameRangesText } from '../incidents/texts.ts';
+import { stepsOnPage } from './loop-rows.ts';
 import { openStepsMax } from './output.ts';
 import { toneOfRunStatus, toneOfWorkStatus } from './plans-snapshot.ts';
 import { rowsInRange } from './rows.ts';
@@ -32,18 +34,24 @@ export const eventRows = (archived: ArchivedRun | undefined): readonly RunEventR
       atMs,
     }));
 
-const targetRow = ({ node, status = 'unknown', cause = '' }: ArchivedStep['nodes'][number]): TargetRow => ({
+const isLoop = ({ work }: ArchivedStep): boolean => work === 'for_each';
+
+const targetRow = (
+  step: ArchivedStep,
+  { node, status = 'unknown', cause = '' }: ArchivedStep['nodes'][number],
+): TargetRow => ({
   id: node,
   node,
   tone: toneOfWorkStatus(status),
   status,
   reason: cause,
   attempt: 1,
+  ...(isLoop(step) && { steps: nameInIteration(step.name, node) }),
 });
 
 const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: ArchivedStep): StepRow => {
   const { name, work, status = 'unknown', cause = '' } = step;
-  const targets = step.nodes.map(targetRow);
+  const targets = step.nodes.map((target) => targetRow(step, target));
   const notable = notableAmong(targets);
   const answer = actions.findLast((one) => one.step === name && ['approved', 'refused'].includes(one.kind));
   const hasStarted = status !== 'skipped';
@@ -51,6 +59,7 @@ const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: Ar
   const row: StepRow = {
     id: name,
     name,
+    ...(step.iteration && { isInLoop: true }),
     tone: toneOfWorkStatus(status),
     status: answer === undefined ? status : `${answer.kind} by ${nameOf(answer.by)}`,
     reason: isQuotedBelow && hasStarted ? '' : cause,
@@ -60,13 +69,15 @@ const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: Ar
     counts: countByStatus(targets),
     notable: notable.map((target) => withoutRepeatedCause(target, runCause)),
     actions: [],
-    ...(hasStarted && targets.length > 0 && { output: steps.length <= openStepsMax ? 'open' : 'closed' }),
+    ...(hasStarted &&
+      targets.length > 0 &&
+      !isLoop(step) && { output: steps.length <= openStepsMax ? 'open' : 'closed' }),
   };
   return withoutRepeatedCause(row, runCause);
 };
 
 /** A run can have thousands of targets, and its view is computed after each change in the cluster. */
-const stepRowsCache = new WeakMap<ArchivedRun, readonly StepRow[]>();
+const stepRowsCache = new WeakMap<ArchivedStep, StepRow>();
 
 export const archivedRunView = (
   archived: ArchivedRun,
@@ -75,8 +86,11 @@ export const archivedRunView = (
 ): ViewOf<'plan-run'> => {
   const { id, title, status, cause, startedAtMs, startedBy, triggeredBy, endedAtMs } = archived;
   const { version, commit, resumes, isPartial } = archived;
-  const steps = stepRowsCache.get(archived) ?? archived.steps.map((one) => stepRow(archived, one));
-  stepRowsCache.set(archived, steps);
+  const steps = stepsOnPage(archived.steps, step).map((one) => {
+    const row = stepRowsCache.get(one) ?? stepRow(archived, one);
+    stepRowsCache.set(one, row);
+    return row;
+  });
   const expandedStep = archived.steps.find(({ name }) => name === step);
   return {
     kind: 'plan-run',
@@ -97,7 +111,9 @@ export const archivedRunView = (
     mayRunAgain: version !== undefined && status !== 'running' && offers.mayStart(plan),
     ...(resumes !== undefined && { resumes }),
     steps,
-    ...(expandedStep && { targets: rowsInRange(expandedStep.nodes, window, targetRow) }),
+    ...(expandedStep && {
+      targets: rowsInRange(expandedStep.nodes, window, (target) => targetRow(expandedStep, target)),
+    }),
     events: eventRows(archived),
     archived: { entry: id, isPartial },
     actions: [],

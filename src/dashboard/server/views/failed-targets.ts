@@ -45,8 +45,12 @@ const failureBeforeRetry = (facts: RunFacts, step: string, target: TargetView): 
 };
 
 /** The failed targets of a step in progress. A node that is retrying counts as failed until an attempt succeeds. */
-export const failedTargets = (facts: RunFacts, { name, targets }: StepView): readonly FailedTarget[] =>
-  targets
+export const failedTargets = (
+  facts: RunFacts,
+  { name, isLoop, targets }: StepView,
+): readonly FailedTarget[] =>
+  // The steps inside a loop report its failures.
+  (isLoop === true ? [] : targets)
     .map((target): FailedTarget | undefined => {
       const { node, status, reason = '', sinceMs = facts.startedAtMs } = target;
       if (failedStatuses.has(status)) return { node, cause: reason, sinceMs, isLost: status === 'lost' };

@@ -1,5 +1,5 @@
 /** The latest order of each node. */
-import { orderStatusOf } from '../../../orchestration/plans/index.ts';
+import { isResultOfLoop, orderStatusOf } from '../../../orchestration/plans/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { LastOrder } from '../../models/index.ts';
 import { stepOfOrder, toneOfWorkStatus, type PlansSnapshot, type RunState } from './plans-snapshot.ts';
@@ -29,7 +29,9 @@ const lastOrdersIn = ({ facts, title }: RunState): ReadonlyMap<string, LastOrder
   }
   if (orders.size > 0) return last;
   // A finished run's orders are deleted long before its result, so fall back on the result.
-  for (const { name, done, leftOut: failedOrSkipped } of result?.steps ?? []) {
+  for (const { name, done, leftOut: failedOrSkipped } of result?.steps.filter(
+    (step) => !isResultOfLoop(step),
+  ) ?? []) {
     for (const node of done) keepIfLatest(node, name, 'ok', endedAtMs);
     for (const [node, { outcome }] of Object.entries(failedOrSkipped))
       if (outcome !== 'skipped') keepIfLatest(node, name, outcome, endedAtMs);

@@ -26,6 +26,7 @@ export const recentOrdersOf = ({ plans }: Snapshot, node: string): readonly Node
   const rows: NodeOrder[] = [];
   for (const { facts: storedRun, title } of plans.runs) {
     const { id: runId, plan: planName, orders } = storedRun;
+    if (orders.size === 0) continue;
     for (const { name: step, work } of storedRun.run.plan.steps.toReversed()) {
       const key = latestOrderKey(storedRun, node, step);
       const order = orders.get(key);

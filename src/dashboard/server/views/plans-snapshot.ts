@@ -7,6 +7,7 @@
 import { isResumable } from '../../../orchestration/operations/index.ts';
 import { principalDisplayName, type TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
+  stepsByName,
   lastStepOf,
   planView,
   runTitle,
@@ -175,7 +176,7 @@ export const stepOfOrder = (key: string): string =>
   (parseOrderKey(key)?.name ?? '').replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
 
 /** The step's direct dependencies. */
-const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [
+export const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [
   ...require,
   ...after,
   ...when.flatMap(({ steps }) => steps),
@@ -192,13 +193,22 @@ export const stepsAfter = (steps: readonly Step[], step: string): readonly Step[
 
 /** Estimates when an approval was requested: when the last order of the steps that it depends on finished. */
 export const askedAtMs = (facts: RunFacts, step: string, answeredAtMs = Infinity): number => {
-  const needs = new Map(facts.run.plan.steps.map((planStep) => [planStep.name, stepsNeededBy(planStep)]));
-  const ancestors = new Set(needs.get(step));
+  const steps = stepsByName(facts.run.plan);
+  const loopOf = (name: string): string => steps.get(name)?.iteration?.loop ?? '';
+  const needsOf = (name: string): readonly string[] => {
+    const found = steps.get(name);
+    return found === undefined ? [] : stepsNeededBy(found);
+  };
+  // The first step of a node in a loop has waited for the nodes before it.
+  const ancestors = new Set(
+    needsOf(step).length === 0 && loopOf(step) !== '' ? [loopOf(step)] : needsOf(step),
+  );
+  const isAncestor = (name: string): boolean => ancestors.has(name) || ancestors.has(loopOf(name));
   // The loop also visits the names that it adds, and so finds indirect dependencies.
-  for (const name of ancestors) for (const earlier of needs.get(name) ?? []) ancestors.add(earlier);
+  for (const name of ancestors) for (const earlier of needsOf(name)) ancestors.add(earlier);
   let latestMs = facts.startedAtMs;
   for (const [key, { endedAtMs = 0 }] of facts.orders)
-    if (endedAtMs > latestMs && endedAtMs <= answeredAtMs && ancestors.has(stepOfOrder(key)))
+    if (endedAtMs > latestMs && endedAtMs <= answeredAtMs && isAncestor(stepOfOrder(key)))
       latestMs = endedAtMs;
   return latestMs;
 };

@@ -1,5 +1,10 @@
 /** The views of the list of plan runs, and of one run with its steps and targets. */
-import { groupBoltRuns, triggerOf, type RunFacts } from '../../../orchestration/plans/index.ts';
+import {
+  withLoopsFolded,
+  groupBoltRuns,
+  triggerOf,
+  type RunFacts,
+} from '../../../orchestration/plans/index.ts';
 import { dueAt, timeText } from '../../../orchestration/schedules/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';
@@ -8,6 +13,7 @@ import type { Facts } from '../facts/facts.ts';
 import type { Snapshot } from './snapshot.ts';
 import type { ArchivedRun } from '../facts/followed-archive.ts';
 import { archivedRunView, eventRows, type RunTopic } from './archived-run.ts';
+import { stepsOnPage } from './loop-rows.ts';
 import { archivedRunOf, runStateOf, type RunState } from './plans-snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { parametersOf } from './run-texts.ts';
@@ -122,7 +128,8 @@ export const planRunView = (
   const description = title === plan ? facts.run.plan.description : undefined;
   const times = new RunTimes(facts);
   const { publication, resumes } = facts.run;
-  const steps = view().steps;
+  const folded = new Map(withLoopsFolded(view().steps).map((step) => [step.name, step]));
+  const steps = stepsOnPage(view().steps, expandedStepName).map((step) => folded.get(step.name) ?? step);
   const expandedStep = steps.find(({ name }) => name === expandedStepName);
   return {
     kind: 'plan-run',
@@ -143,11 +150,9 @@ export const planRunView = (
     ...(publication && { publication: versionAndCommitOf(publication) }),
     mayRunAgain: publication !== undefined && facts.result !== undefined && offers.mayStart(plan),
     ...(resumes && { resumes: resumes.run }),
-    steps: steps.map((step, index) => stepRow({ plans, offers }, state, times, step, index)),
+    steps: steps.map((step) => stepRow({ plans, offers }, state, times, step, steps.length)),
     ...(expandedStep && {
-      targets: rowsInRange(expandedStep.targets, window, (target) =>
-        targetRow(target, expandedStep.name, times),
-      ),
+      targets: rowsInRange(expandedStep.targets, window, (target) => targetRow(target, expandedStep, times)),
     }),
     events: eventRows(archivedRunOf(state, archived)),
     actions: offers.forPlanRun(state, nodes),

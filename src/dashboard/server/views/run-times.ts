@@ -1,5 +1,10 @@
 /** The start and end times of a run's steps and targets. They come from the orders, which are deleted some time after the run. */
-import type { OrderFacts, RunFacts } from '../../../orchestration/plans/index.ts';
+import {
+  stepsByName,
+  type OrderFacts,
+  type Plan,
+  type RunFacts,
+} from '../../../orchestration/plans/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import { stepOfOrder } from './plans-snapshot.ts';
 
@@ -13,12 +18,19 @@ interface SpanKeys {
   readonly step: string;
   /** The step and the node. */
   readonly target: string;
+  /** An order inside a loop also extends the spans of the loop and of its node. */
+  readonly loop?: SpanKeys;
 }
 
-const spanKeysOf = (orderKey: string): SpanKeys => {
+const spanKeysOf = (orderKey: string, plan: Plan): SpanKeys => {
   const node = nodeOfKey(orderKey) ?? '';
   const step = stepOfOrder(orderKey);
-  return { step, target: `${step} ${node}` };
+  const iteration = stepsByName(plan).get(step)?.iteration;
+  return {
+    step,
+    target: `${step} ${node}`,
+    ...(iteration && { loop: { step: iteration.loop, target: `${iteration.loop} ${iteration.node}` } }),
+  };
 };
 
 /** By run, and then by order key. Avoids parsing thousands of order keys for each view. */
@@ -28,17 +40,20 @@ export class RunTimes {
   readonly #targets = new Map<string, Span>();
   readonly #steps = new Map<string, Span>();
 
-  constructor({ orders }: RunFacts) {
+  constructor({ orders, run }: RunFacts) {
     const keysByOrder = spanKeysCache.get(orders) ?? new Map<string, SpanKeys>();
     spanKeysCache.set(orders, keysByOrder);
     for (const [orderKey, order] of orders) {
       let spanKeys = keysByOrder.get(orderKey);
       if (spanKeys === undefined) {
-        spanKeys = spanKeysOf(orderKey);
+        spanKeys = spanKeysOf(orderKey, run.plan);
         keysByOrder.set(orderKey, spanKeys);
       }
       extendSpan(this.#targets, spanKeys.target, order);
       extendSpan(this.#steps, spanKeys.step, order);
+      if (spanKeys.loop === undefined) continue;
+      extendSpan(this.#targets, spanKeys.loop.target, order);
+      extendSpan(this.#steps, spanKeys.loop.step, order);
     }
   }
 

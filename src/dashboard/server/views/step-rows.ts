@@ -1,5 +1,12 @@
 /** The rows of steps and targets on the page of a plan run. A row's `tone` selects the colour of its status, and `reason` explains it. */
-import type { Step, StepView, TargetView } from '../../../orchestration/plans/index.ts';
+import {
+  nameInIteration,
+  parseStepName,
+  stepsByName,
+  type Step,
+  type StepView,
+  type TargetView,
+} from '../../../orchestration/plans/index.ts';
 import { awaitingApproval } from '../../models/index.ts';
 import type { StepRow, TargetRow } from '../../models/index.ts';
 import { pendingApproval } from './approvals.ts';
@@ -18,35 +25,38 @@ const isFinished = (status: string): boolean =>
 /** A step has `asks`, its question, only while it waits for approval. */
 const isAwaitingApproval = ({ asks }: StepView): boolean => asks !== undefined;
 
+const atStepText = (step: string, detail: string): string =>
+  `at step ${parseStepName(step).shared}${detail === '' ? '' : `, ${detail}`}`;
+
 export const targetRow = (
-  { node, status, reason = '', attempt, sinceMs }: TargetView,
-  step: string,
+  { node, status, reason = '', attempt, sinceMs, step: currentStep }: TargetView,
+  { name: step, isLoop }: StepView,
   times: RunTimes,
 ): TargetRow => ({
   id: node,
   node,
   tone: toneOfWorkStatus(status),
   status,
-  reason,
+  reason: currentStep === undefined ? reason : atStepText(currentStep, reason),
   attempt,
+  ...(isLoop && { steps: nameInIteration(step, node) }),
   ...(sinceMs !== undefined && { sinceMs }),
   ...times.ofTarget(step, node, isFinished(status)),
 });
 
-/** `index` is the step's position in the plan. */
+/** `stepCount` is the number of steps on the page. */
 export const stepRow = (
   snapshot: Pick<Snapshot, 'plans' | 'offers'>,
   run: RunState,
   times: RunTimes,
   step: StepView,
-  index: number,
+  stepCount: number,
 ): StepRow => {
-  const definitions = run.facts.run.plan.steps;
-  const definition = definitions[index];
+  const definition = stepsByName(run.facts.run.plan).get(step.name);
   const row = basicStepRow(step, definition, times);
   const approval = isAwaitingApproval(step) ? pendingApproval(snapshot, run, step.name) : undefined;
   // Whether the output starts expanded or collapsed. Undefined if the step's work has no output.
-  const output = definition && outputExpansionOf(definition.work, definitions.length);
+  const output = definition && outputExpansionOf(definition.work, stepCount);
   return {
     // The page already shows why the run failed, so the rows do not repeat that cause.
     ...withoutRepeatedCause(row, run.cause),
@@ -70,6 +80,7 @@ const basicStepRow = (
   return {
     id: name,
     name,
+    ...(step.iteration && { isInLoop: true }),
     tone: awaitsApproval ? 'approval' : toneOfWorkStatus(status),
     status: awaitsApproval ? awaitingApproval : status,
     reason: isReasonShownElsewhere ? '' : reason,
@@ -77,7 +88,7 @@ const basicStepRow = (
     hasStarted: status !== 'waiting' && status !== 'skipped',
     require: definition?.require ?? [],
     counts: countByStatus(targets),
-    notable: notable.map((target) => targetRow(target, name, times)),
+    notable: notable.map((target) => targetRow(target, step, times)),
     ...times.ofStep(name, isFinished(status)),
   };
 };

@@ -181,8 +181,9 @@ export class ServedRun {
 
   /** False once all attached steps have finished: the rest of the run can do without this process. */
   isNeededBy(view: PlanView | undefined): boolean {
+    const statuses = new Map(view?.steps.map(({ name, status }) => [name, status]));
     return [...this.#steps.keys()].some((name) => {
-      const status = view?.steps.find((step) => step.name === name)?.status ?? 'waiting';
+      const status = statuses.get(name) ?? 'waiting';
       return status === 'waiting' || status === 'working';
     });
   }

@@ -3,6 +3,7 @@ import { hasErrorCode, resolveTo } from '../../../protocol/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import {
+  cleanupsMissedByCancelling,
   cancelledResult,
   orderKey,
   orderResultKey,
@@ -59,6 +60,8 @@ const resolveUnlessSettled = async (
 export interface CancelledRun extends RunAddress {
   /** False: it had finished already. */
   readonly cancelled: boolean;
+  /** The steps with `always` that the cancellation has kept from finishing. Absent if there are none. */
+  readonly missedCleanups?: readonly string[];
 }
 
 /** `reason` becomes part of the run's cause. */
@@ -75,21 +78,28 @@ export const cancelRun = async (
     throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
   if (facts.result !== undefined) return { plan, run, cancelled: false };
   const result = writePlanResult(cancelledResult(facts, causeOf(client, reason)));
+  const missedCleanups = cleanupsMissedByCancelling(facts);
+  const reported = (cancelled: boolean): CancelledRun => ({
+    plan,
+    run,
+    cancelled,
+    ...(cancelled && missedCleanups.length > 0 && { missedCleanups }),
+  });
   const resultWrite = resolveUnlessSettled(client, planResultKey(plan, run), result, timeoutMs);
   const isOfPublishedPlan = facts.run.publication !== undefined;
-  if (!isOfPublishedPlan) return { plan, run, cancelled: await resultWrite };
+  if (!isOfPublishedPlan) return reported(await resultWrite);
 
   // A user who may only start a published plan may not write its result, which could claim that steps succeeded. If the write is denied,
   // the servers are asked to cancel the run instead.
   const cancelled = await ifAllowed(resultWrite);
   const wasAllowed = cancelled !== undefined;
-  if (wasAllowed) return { plan, run, cancelled };
+  if (wasAllowed) return reported(cancelled);
   const answer = await sendRequest(context, plan, {
     kind: 'cancel',
     run,
     ...(reason !== undefined && { reason }),
   });
-  return { plan, run, cancelled: answer.cancelled === true };
+  return reported(answer.cancelled === true);
 };
 
 /** Throws if the user has named a plan or a run instead of a node. Cancelling that run would be wrong if a deleted node was meant. */

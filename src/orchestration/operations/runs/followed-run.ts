@@ -14,7 +14,7 @@ import type { SubscriptionEvent } from '../context.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { readWaitingRecord } from '../../../protocol/waiting/index.ts';
-import { planView, readRunFacts } from '../../plans/index.ts';
+import { planView, RunRecords } from '../../plans/index.ts';
 import type { PlanView, RunFacts } from '../../plans/index.ts';
 import { placeText, TurnQueues } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
@@ -37,9 +37,34 @@ class Futures {
   readonly byKey = new Map<string, Future>();
 
   apply(event: SubscriptionEvent): void {
-    if (event.kind === 'reset') this.byKey.clear();
-    else if (event.kind === 'future') this.byKey.set(event.key, event.future);
-    else if (event.kind === 'deleted') this.byKey.delete(event.key);
+    if (event.kind === 'reset') this.clear();
+    else if (event.kind === 'future') this.set(event.key, event.future);
+    else if (event.kind === 'deleted') this.set(event.key, undefined);
+  }
+
+  clear(): void {
+    this.byKey.clear();
+  }
+
+  set(key: string, future: Future | undefined): void {
+    if (future === undefined) this.byKey.delete(key);
+    else this.byKey.set(key, future);
+  }
+}
+
+/** Parses each future once, since a run can have thousands of steps, and its status is derived after every change. */
+class RunFutures extends Futures {
+  records = new RunRecords();
+
+  override clear(): void {
+    super.clear();
+    this.records = new RunRecords();
+  }
+
+  override set(key: string, future: Future | undefined): void {
+    super.set(key, future);
+    const part = parsePlanOrOrderKey(key);
+    if (part !== undefined) this.records.set(part, future);
   }
 }
 
@@ -60,7 +85,7 @@ export class FollowedRun {
   readonly address: RunAddress;
   readonly #client: StoreClient;
   readonly #clusterTime: () => number;
-  readonly #futures = new Futures();
+  readonly #futures = new RunFutures();
   readonly #waitingRecords = new Futures();
   /** Who holds or waits for each turn, a permit that a step can require before a node starts. */
   #turns = new TurnQueues();
@@ -78,8 +103,9 @@ export class FollowedRun {
 
   /** The run's parsed records. Undefined if the run is not in the store, or this version can't read it. */
   get facts(): RunFacts | undefined {
-    const facts = readRunFacts(this.#futures.byKey);
-    return facts && { ...facts, turns: this.#turns };
+    const { facts } = this.#futures.records;
+    // The copy keeps later changes from the caller.
+    return facts && { ...facts, orders: new Map(facts.orders), turns: this.#turns };
   }
 
   /** Cluster time, once the run has ended. */
@@ -133,7 +159,7 @@ export class FollowedRun {
   async load(timeoutMs: number): Promise<void> {
     const read = async (futures: Futures, pattern: string): Promise<void> => {
       for (const future of await listAll(this.#client, pattern, { timeoutMs, values: true }))
-        futures.byKey.set(future.key, future);
+        futures.set(future.key, future);
     };
     await Promise.all([
       ...patternsOfRun(this.address).map((pattern) => read(this.#futures, pattern)),

@@ -3,7 +3,7 @@
  * so that output which a node has lost is noticed.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { isOk } from '../../plans/index.ts';
+import { isLoop, isOk } from '../../plans/index.ts';
 import type { OrderFacts, RunFacts, Step } from '../../plans/index.ts';
 
 export interface OutputOrigin {
@@ -28,6 +28,7 @@ const mainPhase = undefined;
 
 /** The kinds of orders that the step gives each target. */
 export const phasesOf = (step: Step): readonly OutputOrigin['phase'][] => {
+  if (isLoop(step)) return [];
   const phases: OutputOrigin['phase'][] = [mainPhase];
   if (step.reboot !== undefined) phases.push('reboot');
   if (step.check !== undefined) phases.push('check');

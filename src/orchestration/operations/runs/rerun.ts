@@ -93,6 +93,12 @@ const lastWorkOf = async (
 /** A step can use the results of earlier steps to filter its targets (`only`) or as parameters (`values`). A rerun has no such results. */
 const refuseDependent = (works: readonly LastWork[]): void => {
   for (const { plan, run, step } of works) {
+    // Alone, the step would run on all nodes at once, and without the steps around it, such as a drain.
+    if (step.iteration !== undefined)
+      throw new OrchestrationError(
+        'invalid_request',
+        `step ${step.name} of run ${run} is part of the loop ${step.iteration.loop}, so it cannot be repeated alone: resume that run if it failed, or start the plan ${plan} again`,
+      );
     const dependency = step.only?.[0] ?? step.values?.[0];
     if (dependency !== undefined)
       throw new OrchestrationError(

@@ -4,8 +4,9 @@
  * For example, a canary awaits a value of web2, whose `agent` step comes after the canary's. The plan cannot reach that step, and no rerun
  * overtakes the plan, so nothing is working on the value.
  */
+import { groupBy } from '../../../lib/collections/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
-import { dependenciesOf, isOutcome, runsAgent } from '../../plans/index.ts';
+import { isLoop, concurrencyOf, dependenciesOf, isOutcome, runsAgent } from '../../plans/index.ts';
 import type { PlanView, RunFacts, Step } from '../../plans/index.ts';
 import type { PlanHold, StoredRecord } from '../../waits/index.ts';
 
@@ -23,11 +24,19 @@ const awaitedNodesByWaiter = (records: readonly StoredRecord[]): ReadonlyMap<str
 };
 
 /** The names of the steps that depend on this one, directly or not. A step names only earlier ones. */
-const dependentsOf = (name: string, steps: readonly Step[]): ReadonlySet<string> => {
+const dependentsOf = ({ name, iteration }: Step, steps: readonly Step[]): ReadonlySet<string> => {
+  const ownLoop = steps.find((step) => step.name === iteration?.loop);
   const dependents = new Set<string>();
+  // A node that is blocked in a loop's only slot holds up the loop's other nodes.
+  const isInBlockedLoop = ({ iteration: other }: Step): boolean =>
+    other !== undefined &&
+    (other.loop === ownLoop?.name
+      ? other.node !== iteration?.node && concurrencyOf(ownLoop) === 1
+      : dependents.has(other.loop));
+  const isBlocked = (other: string): boolean =>
+    other === name || other === ownLoop?.name || dependents.has(other);
   for (const step of steps)
-    if (dependenciesOf(step).some((other) => other === name || dependents.has(other)))
-      dependents.add(step.name);
+    if (isInBlockedLoop(step) || dependenciesOf(step).some(isBlocked)) dependents.add(step.name);
   return dependents;
 };
 
@@ -40,12 +49,12 @@ const unfinishedStepsByNode = (
   steps: readonly Step[],
   view: PlanView,
 ): ReadonlyMap<string, readonly UnfinishedStep[]> => {
-  const byNode = new Map<string, readonly UnfinishedStep[]>();
-  for (const [index, step] of steps.entries())
-    for (const { node, status } of view.steps[index]?.targets ?? [])
-      if (!isOutcome(status))
-        byNode.set(node, [...(byNode.get(node) ?? []), { step, isWaiting: status === 'waiting' }]);
-  return byNode;
+  const unfinished = steps.flatMap((step, index) =>
+    (isLoop(step) ? [] : (view.steps[index]?.targets ?? []))
+      .filter(({ status }) => !isOutcome(status))
+      .map(({ node, status }) => ({ node, step, isWaiting: status === 'waiting' })),
+  );
+  return groupBy(unfinished, ({ node }) => node);
 };
 
 /** By producer. `records` are the waiting records of all nodes. */
@@ -59,7 +68,7 @@ export const heldProducers = (
   if (records.length === 0 || !steps.some((step) => runsAgent(run, step))) return holds;
   const unfinished = unfinishedStepsByNode(steps, view);
   for (const [waiter, producers] of awaitedNodesByWaiter(records)) {
-    const blocked = unfinished.get(waiter)?.find(({ isWaiting }) => !isWaiting)?.step.name;
+    const blocked = unfinished.get(waiter)?.find(({ isWaiting }) => !isWaiting)?.step;
     if (blocked === undefined) continue;
     const later = dependentsOf(blocked, steps);
     for (const producer of producers) {
@@ -68,7 +77,7 @@ export const heldProducers = (
       // A node that has finished the blocked step itself can move on without the others.
       const staysBehind = own.every(({ step, isWaiting }) => isWaiting && later.has(step.name));
       if (agentStep !== undefined && staysBehind)
-        holds.set(producer, { plan, run: id, step: agentStep.name, blockedStep: blocked });
+        holds.set(producer, { plan, run: id, step: agentStep.name, blockedStep: blocked.name });
     }
   }
   return holds;
