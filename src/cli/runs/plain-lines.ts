@@ -57,6 +57,7 @@ export const plainLines = (
   const stepsBefore = new Map(before?.steps.map((step) => [step.name, step]));
   return loopsLast(withoutIdleIterations(steps)).flatMap((step) => {
     const stepBefore = stepsBefore.get(step.name);
+    if (stepBefore === step) return [];
     const targetsBefore = new Map(stepBefore?.targets.map((target) => [target.node, target]));
     const lines = step.targets
       // While a node is inside a loop, the lines of its steps report on it.

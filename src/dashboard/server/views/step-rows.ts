@@ -1,5 +1,6 @@
 /** The rows of steps and targets on the page of a plan run. A row's `tone` selects the colour of its status, and `reason` explains it. */
 import {
+  toleratedText,
   nameInIteration,
   parseStepName,
   stepsByName,
@@ -82,7 +83,7 @@ const basicStepRow = (
     name,
     ...(step.iteration && { isInLoop: true }),
     tone: awaitsApproval ? 'approval' : toneOfWorkStatus(status),
-    status: awaitsApproval ? awaitingApproval : status,
+    status: awaitsApproval ? awaitingApproval : (toleratedText(status, targets) ?? status),
     reason: isReasonShownElsewhere ? '' : reason,
     work: definition === undefined || awaitsApproval ? '' : workText(definition.work),
     hasStarted: status !== 'waiting' && status !== 'skipped',

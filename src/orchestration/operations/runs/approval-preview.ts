@@ -6,10 +6,13 @@
  */
 import { formatDuration } from '../../../protocol/index.ts';
 import {
+  comparisonText,
   concurrencyOf,
   failureEffects,
   jsonText,
   approvalRuleOf,
+  resultReferenceText,
+  settledTargets,
   stepsNamedBy,
   stepText,
   tallyText,
@@ -60,19 +63,11 @@ const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string>
   const cachedEffects = effectsCache.get(run);
   if (cachedEffects !== undefined) return cachedEffects;
   const untilMs = now() + effectsMsMax;
-  const { ifFails } = failureEffects(run.plan, () => now() > untilMs);
+  const { ifFails } = failureEffects(run, () => now() > untilMs);
   const effects = new Map(ifFails.map(({ step, effect }) => [step, effect]));
   effectsCache.set(run, effects);
   return effects;
 };
-
-const resultReferenceText = ({
-  step,
-  path,
-}: {
-  readonly step: string;
-  readonly path: readonly string[];
-}): string => (path.length === 0 ? `${step}.output` : `${step}.data.${path.join('.')}`);
 
 const termsOfStep = (step: Step): readonly string[] => {
   const { only: comparisons = [], values: inputs = [], turn, maxFailures, tries } = step;
@@ -81,10 +76,7 @@ const termsOfStep = (step: Step): readonly string[] => {
   if (earlierSteps.length > 0) terms.push(`after ${earlierSteps.join(', ')}`);
   for (const condition of step.when)
     terms.push(`if ${stepsNamedBy(condition).join(', ')} is ${condition.is}`);
-  for (const comparison of comparisons) {
-    const operator = comparison.isEqual ? '==' : '!=';
-    terms.push(`where ${resultReferenceText(comparison)} ${operator} ${comparison.text}`);
-  }
+  for (const comparison of comparisons) terms.push(`where ${comparisonText(comparison)}`);
   for (const input of inputs) terms.push(`with ${input.parameter} from ${resultReferenceText(input)}`);
   const concurrency = concurrencyOf(step);
   if (concurrency < step.targets.length) terms.push(`${concurrency} at a time`);
@@ -114,7 +106,7 @@ const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun
 /** All that a run does. If it resumes an earlier run, the work that is already complete is omitted. */
 export const runPreview = (run: PlanRun, now: () => number): Pick<ApprovalPreview, 'terms' | 'steps'> => {
   const effects = effectsOf(run, now);
-  const completedNodesByStep = new Map(Object.entries(run.resumes?.done ?? {}));
+  const completedNodesByStep = settledTargets(run);
   const steps: PreviewedStep[] = [];
   for (const step of run.plan.steps) {
     const completedNodes = new Set(completedNodesByStep.get(step.name));

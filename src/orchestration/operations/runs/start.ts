@@ -13,6 +13,7 @@ import {
   planOfWork,
   runIdAt,
   runTitle,
+  settledTargets,
   startRunWrite,
   unknownResultProblem,
   usesCallerKey,
@@ -37,6 +38,8 @@ export interface StartedRun extends RunAddress {
   readonly title: string;
   /** One message for each target without a relay, saying when its own schedule next runs Puppet. The run has to wait for that. */
   readonly delays: readonly string[];
+  /** The compiler's warnings, if the run was started from a plan file. */
+  readonly warnings?: readonly string[];
   /** Present if the run has attached steps. This process must then stay connected until the run finishes. */
   readonly served?: ServedRun;
 }
@@ -54,19 +57,14 @@ export interface LaunchOptions {
   readonly isLocal?: true;
 }
 
-/** The nodes that completed the step in the run that this one resumes. */
-const completedNodesOf = ({ resumes }: PlanRun, step: Step): ReadonlySet<string> => {
-  if (resumes === undefined || !Object.hasOwn(resumes.done, step.name)) return new Set();
-  return new Set(resumes.done[step.name]);
-};
-
 /** The attached steps that will run, each without the targets that a resumed run has already completed. */
 const attachedSteps = (run: PlanRun): readonly Step[] => {
   if (run.noop) return [];
+  const completedNodesByStep = settledTargets(run);
   const steps: Step[] = [];
   for (const step of run.plan.steps) {
     if (!needsCaller(step.work) || step.noop || run.skip.includes(step.name)) continue;
-    const completedNodes = completedNodesOf(run, step);
+    const completedNodes = new Set(completedNodesByStep.get(step.name));
     const targets = step.targets.filter((node) => !completedNodes.has(node));
     if (targets.length > 0) steps.push({ ...step, targets });
   }
@@ -183,7 +181,11 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   // Before anything is stored for the nodes.
   refuseUnknownResults({ plan: prepared.plan, noop, skip });
   const plan = await withPayloads(context, prepared);
-  return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs, isLocal: true });
+  const { known, warnings } = prepared;
+  return {
+    ...(await launchRun(context, { plan, noop, skip }, { known, windowMs, isLocal: true })),
+    warnings,
+  };
 };
 
 export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart' | 'end'> {

@@ -115,11 +115,25 @@ const summaryOf = (steps: readonly StepState[]): TargetState => {
   return { ...common, status: outcome, outcome, reason: words.stepFailed(sharedStep, outcome, reason) };
 };
 
+type WhyIdle = { readonly state: TargetState } | { readonly excludedBecause: string };
+
+/** Most nodes of a large loop are queued, and stay so from one view of the run to the next. */
+const idleIterations = new WeakMap<
+  PreparedIteration,
+  { readonly why: string; readonly steps: readonly StepState[] }
+>();
+
 /** The steps of a node that is outside the loop. They share the node's `state`, unless they are not part of the run. */
-export const idleSteps = (
-  { steps }: PreparedIteration,
-  why: { readonly state: TargetState } | { readonly excludedBecause: string },
-): readonly StepState[] =>
+export const idleSteps = (iteration: PreparedIteration, why: WhyIdle): readonly StepState[] => {
+  const cached = idleIterations.get(iteration);
+  const whyText = JSON.stringify(why);
+  if (cached?.why === whyText) return cached.steps;
+  const steps = newIdleSteps(iteration, why);
+  idleIterations.set(iteration, { why: whyText, steps });
+  return steps;
+};
+
+const newIdleSteps = ({ steps }: PreparedIteration, why: WhyIdle): readonly StepState[] =>
   steps.map((prepared): StepState => {
     const { step, done } = prepared;
     const idle = { step, needs: [], hasStarted: false, hasQueue: false };

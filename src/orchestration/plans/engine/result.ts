@@ -1,4 +1,5 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
+import { shortened } from '../../../lib/values/index.ts';
 import { limits } from '../../../protocol/index.ts';
 import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
@@ -8,13 +9,7 @@ import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { dueTargets, targetsToRecompare } from './resume.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
-import {
-  causeSentence,
-  leftHalfWayAt,
-  shortened,
-  tooManyFailuresToList,
-  withMissedCleanups,
-} from './words.ts';
+import { causeSentence, leftHalfWayAt, tooManyFailuresToList, withMissedCleanups } from './words.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 

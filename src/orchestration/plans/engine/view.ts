@@ -8,6 +8,9 @@ import { outcomeOfUnfinished, stepResult } from './result.ts';
 import { runStateAt, type StepState } from './run-state.ts';
 import type { TargetState } from './target-state.ts';
 
+/** The steps of a loop's finished and queued nodes keep their states, so their views need not be built again. */
+const liveViews = new WeakMap<StepState, StepView>();
+
 /**
  * While the run is in progress, the view shows the same state on which the engine decides; afterwards, the stored result. Without `nowMs`
  * (cluster time), the run's maintenance window is assumed to be still open.
@@ -29,9 +32,11 @@ export const planView = (facts: RunFacts, nowMs = 0): PlanView => {
     steps: run.plan.steps.map((step) => {
       // If the plan cannot run at all, its steps have no states, and `problem` says why.
       const state = states.get(step.name);
-      return state === undefined
-        ? { ...identityOf(step), status: 'waiting', reason: problem, targets: [] }
-        : liveStepView(state);
+      if (state === undefined)
+        return { ...identityOf(step), status: 'waiting', reason: problem, targets: [] };
+      const view = liveViews.get(state) ?? liveStepView(state);
+      if (step.iteration !== undefined) liveViews.set(state, view);
+      return view;
     }),
   };
 };

@@ -48,6 +48,8 @@ export interface ReaderHooks {
   readonly select?: (selectors: readonly string[]) => SelectedNodes;
   /** Replaces the selection of a loop's nodes. `select` does not, because the sub-plan needs their real names. */
   readonly selectForLoop?: (selectors: readonly string[]) => SelectedNodes;
+  /** The real nodes behind a target that `select` has returned, for warnings. */
+  readonly nodesOf?: (target: string) => readonly string[];
   /** Whether the value of a parameter stands for one that is not known yet. Its type is not checked. */
   readonly isUnknown?: (value: unknown) => boolean;
   /** Gets each step with its parameters filled in, and returns what is read instead. */

@@ -1,5 +1,6 @@
 /** Shortens the view of a run with loops (`../loops.ts`), which lists every step of every node. */
 import { groupBy } from '../../../lib/collections/index.ts';
+import { namesText } from '../../../lib/values/index.ts';
 import { parseStepName } from '../loops.ts';
 import { isOk, isOutcome } from '../orders/order.ts';
 import type { StepView, TargetView } from './view.ts';
@@ -29,12 +30,6 @@ const hasFailed = ({ status }: StepView): boolean =>
 
 const namesMax = 3;
 
-const namesText = (targets: readonly TargetView[]): string =>
-  targets
-    .slice(0, namesMax)
-    .map(({ node }) => node)
-    .join(', ') + (targets.length > namesMax ? ` and ${targets.length - namesMax} more` : '');
-
 /** Gives a node inside a loop the status of the step that it is at. `steps` are the node's own. */
 const atItsStep = (target: TargetView, steps: readonly StepView[]): TargetView => {
   const current = steps.find(({ name }) => name === target.step);
@@ -44,7 +39,12 @@ const atItsStep = (target: TargetView, steps: readonly StepView[]): TargetView =
   const shown = active[0] ?? unfinished[0];
   const failed = steps.find(hasFailed);
   const details = [
-    active.some(({ node }) => node !== target.node) ? `on ${namesText(active)}` : undefined,
+    active.some(({ node }) => node !== target.node)
+      ? `on ${namesText(
+          active.slice(0, namesMax).map(({ node }) => node),
+          active.length,
+        )}`
+      : undefined,
     current.asks === undefined ? (shown ?? current).reason : 'waiting for approval',
     failed && `${parseStepName(failed.name).shared}: ${failed.reason ?? failed.status}`,
   ].filter((detail) => detail !== undefined);
