@@ -1,6 +1,6 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
-import { isProgram, isSigned, runTitle, streamsOf } from '../../orchestration/plans/index.ts';
+import { isProgram, isSigned, missedCleanupsText, runTitle, streamsOf } from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanRun, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
@@ -160,5 +160,7 @@ export const writeRun = (
   writeLines(output, lines);
 };
 
-export const cancelledLine = ({ run, cancelled }: CancelledRun): string =>
-  `run ${escapeForTerminal(run)} ${cancelled ? 'was cancelled' : 'had already finished'}\n`;
+export const cancelledLine = ({ run, cancelled, missedCleanups }: CancelledRun): string => {
+  const missed = missedCleanups === undefined ? '' : `; ${missedCleanupsText(missedCleanups)}`;
+  return `${escapeForTerminal(`run ${run} ${cancelled ? 'was cancelled' : 'had already finished'}${missed}`)}\n`;
+};

@@ -1,4 +1,5 @@
 /** Builds the status of a run for display. */
+import { isLoop } from '../loops.ts';
 import { isOk } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
@@ -6,6 +7,9 @@ import type { RunFacts } from './facts.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
 import { runStateAt, type StepState } from './run-state.ts';
 import type { TargetState } from './target-state.ts';
+
+/** The steps of a loop's finished and queued nodes keep their states, so their views need not be built again. */
+const liveViews = new WeakMap<StepState, StepView>();
 
 /**
  * While the run is in progress, the view shows the same state on which the engine decides; afterwards, the stored result. Without `nowMs`
@@ -28,22 +32,31 @@ export const planView = (facts: RunFacts, nowMs = 0): PlanView => {
     steps: run.plan.steps.map((step) => {
       // If the plan cannot run at all, its steps have no states, and `problem` says why.
       const state = states.get(step.name);
-      return state === undefined
-        ? { name: step.name, status: 'waiting', reason: problem, targets: [] }
-        : liveStepView(state);
+      if (state === undefined)
+        return { ...identityOf(step), status: 'waiting', reason: problem, targets: [] };
+      const view = liveViews.get(state) ?? liveStepView(state);
+      if (step.iteration !== undefined) liveViews.set(state, view);
+      return view;
     }),
   };
 };
 
+const identityOf = (step: Step): Pick<StepView, 'name' | 'isLoop' | 'iteration'> => {
+  const { name, iteration } = step;
+  if (iteration !== undefined) return { name, iteration };
+  return isLoop(step) ? { name, isLoop: true } : { name };
+};
+
 /** `asks` is the prompt of an approval step that is waiting for an answer. */
 const liveStepView = ({ step, targets, hasStarted, outcome, reason, asks }: StepState): StepView => ({
-  name: step.name,
+  ...identityOf(step),
   status: outcome ?? (hasStarted ? 'working' : 'waiting'),
   ...(reason !== undefined && { reason }),
   ...(asks !== undefined && { asks }),
-  targets: targets.list.map((target, index) =>
-    targetView(step.targets[index] ?? '', target, target.status, target.reason),
-  ),
+  targets: targets.list.map((target, index) => {
+    const view = targetView(step.targets[index] ?? '', target, target.status, target.reason);
+    return target.step === undefined ? view : { ...view, step: target.step };
+  }),
 });
 
 /** What a target's orders show. `runs` has the ids of their Puppet runs. */
@@ -99,7 +112,7 @@ const finishedStepView = (
   };
 
   return {
-    name: step.name,
+    ...identityOf(step),
     status: outcome,
     ...(cause !== undefined && !isOk(outcome) && { reason: cause }),
     targets: step.targets.map(finishedTargetView),
