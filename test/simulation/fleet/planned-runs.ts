@@ -5,6 +5,7 @@
 import {
   confirmationWrite,
   approvalKey,
+  cancellationPreconditions,
   cancelledResult,
   nodeRecordKey,
   ordersOfRunPattern,
@@ -20,7 +21,7 @@ import {
   type PlanResult,
   type PlanRun,
 } from '../../../src/orchestration/plans/index.ts';
-import type { Future, SnapshotReadPart } from '../../../src/protocol/index.ts';
+import { hasErrorCode, type Future, type SnapshotReadPart } from '../../../src/protocol/index.ts';
 import type { ScriptedRun } from '../plan.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
@@ -205,15 +206,24 @@ export class PlannedRuns {
   async #cancel(id: string): Promise<void> {
     const { client } = this.#operator;
     const key = planRunKey(planName, id);
-    await this.#surely(async () => {
+    const resultKey = planResultKey(planName, id);
+    const tryToCancel = async (): Promise<'outdated' | undefined> => {
       const futures = new Map<string, Future>();
       for (const pattern of [key, `${key}/**`, ordersOfRunPattern(id)])
         for await (const future of client.listAll(pattern, { values: true })) futures.set(future.key, future);
       const facts = readRunFacts(futures);
-      if (facts === undefined) return;
-      await client.resolve(planResultKey(planName, id), writePlanResult(cancelledResult(facts, 'enough')));
+      if (facts === undefined) return undefined;
+      const preconditions = facts.result ? {} : cancellationPreconditions(facts, futures.get(resultKey), 0);
+      try {
+        await client.resolve(resultKey, writePlanResult(cancelledResult(facts, 'enough')), preconditions);
+      } catch (error) {
+        if (hasErrorCode(error, 'PRECONDITION_FAILED')) return 'outdated';
+        throw error;
+      }
       this.#world.operations.add('run of a plan cancelled');
-    });
+      return undefined;
+    };
+    while ((await this.#surely(tryToCancel)) === 'outdated');
   }
 
   /** Cancels without reading anything, so that the cancellation can be in the log while the leader is deciding. */

@@ -1,9 +1,10 @@
 /** Cancels runs, and the orders of individual nodes. To cancel either is to write its result before the orchestrator or the node does. */
 import { hasErrorCode, resolveTo } from '../../../protocol/index.ts';
-import type { Future } from '../../../protocol/index.ts';
+import type { Future, Preconditions } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import {
   cleanupsMissedByCancelling,
+  cancellationPreconditions,
   cancelledResult,
   orderKey,
   orderResultKey,
@@ -35,19 +36,26 @@ const isLost = (result: Future | undefined): boolean => result?.rejection?.code 
 const canBeCancelled = (result: Future | undefined): boolean =>
   result === undefined || result.state === 'pending' || isLost(result);
 
-/** Writes a result, and returns false if another writer was first. It replaces `currentResult` only if that is lost. */
+interface WriteConditions {
+  readonly preconditions?: Preconditions;
+  readonly supersede?: true;
+}
+
+/** A result replaces the current one only if that is lost. */
+const replacing = (current: Future | undefined): WriteConditions =>
+  current !== undefined && isLost(current)
+    ? { preconditions: { ifRevision: current.revision }, supersede: true }
+    : {};
+
+/** Writes a result, and returns false if another writer was first. */
 const resolveUnlessSettled = async (
   client: StoreClient,
   key: string,
   value: Uint8Array,
   timeoutMs: number,
-  currentResult?: Future,
+  conditions: WriteConditions,
 ): Promise<boolean> => {
-  const replacement =
-    currentResult !== undefined && isLost(currentResult)
-      ? { preconditions: { ifRevision: currentResult.revision }, supersede: true }
-      : {};
-  const operation = resolveTo(key, value, { contentType: recordContentType, ...replacement });
+  const operation = resolveTo(key, value, { contentType: recordContentType, ...conditions });
   try {
     await client.batch([operation], { timeoutMs });
     return true;
@@ -64,42 +72,51 @@ export interface CancelledRun extends RunAddress {
   readonly missedCleanups?: readonly string[];
 }
 
-/** `reason` becomes part of the run's cause. */
-export const cancelRun = async (
+/** Undefined if the run has advanced or finished since it was read. */
+const tryToCancel = async (
   context: OperationContext,
   { plan, run }: RunAddress,
-  reason?: string,
-): Promise<CancelledRun> => {
+  reason: string | undefined,
+  triedForMs: number,
+): Promise<CancelledRun | undefined> => {
   const { client, timeoutMs } = context;
+  const resultKey = planResultKey(plan, run);
+  const [pendingResult] = await listAll(client, resultKey, { timeoutMs });
   const followed = new FollowedRun(client, { plan, run });
   await followed.load(timeoutMs);
   const { facts } = followed;
   if (facts === undefined)
     throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
   if (facts.result !== undefined) return { plan, run, cancelled: false };
-  const result = writePlanResult(cancelledResult(facts, causeOf(client, reason)));
   const missedCleanups = cleanupsMissedByCancelling(facts);
-  const reported = (cancelled: boolean): CancelledRun => ({
-    plan,
-    run,
-    cancelled,
-    ...(cancelled && missedCleanups.length > 0 && { missedCleanups }),
-  });
-  const resultWrite = resolveUnlessSettled(client, planResultKey(plan, run), result, timeoutMs);
-  const isOfPublishedPlan = facts.run.publication !== undefined;
-  if (!isOfPublishedPlan) return reported(await resultWrite);
+  const cancelled = { plan, run, cancelled: true, ...(missedCleanups.length > 0 && { missedCleanups }) };
+  const result = writePlanResult(cancelledResult(facts, causeOf(client, reason)));
+  const preconditions = cancellationPreconditions(facts, pendingResult, triedForMs);
+  const resultWrite = resolveUnlessSettled(client, resultKey, result, timeoutMs, { preconditions });
 
   // A user who may only start a published plan may not write its result, which could claim that steps succeeded. If the write is denied,
   // the servers are asked to cancel the run instead.
-  const cancelled = await ifAllowed(resultWrite);
-  const wasAllowed = cancelled !== undefined;
-  if (wasAllowed) return reported(cancelled);
+  const isWritten = await (facts.run.publication === undefined ? resultWrite : ifAllowed(resultWrite));
+  if (isWritten !== undefined) return isWritten ? cancelled : undefined;
   const answer = await sendRequest(context, plan, {
     kind: 'cancel',
     run,
     ...(reason !== undefined && { reason }),
   });
-  return reported(answer.cancelled === true);
+  return answer.cancelled === true ? cancelled : { plan, run, cancelled: false };
+};
+
+/** `reason` becomes part of the run's cause. */
+export const cancelRun = async (
+  context: OperationContext,
+  address: RunAddress,
+  reason?: string,
+): Promise<CancelledRun> => {
+  const startMs = context.now();
+  for (;;) {
+    const outcome = await tryToCancel(context, address, reason, context.now() - startMs);
+    if (outcome !== undefined) return outcome;
+  }
 };
 
 /** Throws if the user has named a plan or a run instead of a node. Cancelling that run would be wrong if a deleted node was meant. */
@@ -151,7 +168,9 @@ export const cancelOrders = async (
     .filter((key) => canBeCancelled(resultsByKey.get(key)));
   const value = writeOrderResult({ outcome: 'cancelled', cause: causeOf(client, reason), runs: [] });
   const cancelled = await Promise.all(
-    keysToWrite.map((key) => resolveUnlessSettled(client, key, value, timeoutMs, resultsByKey.get(key))),
+    keysToWrite.map((key) =>
+      resolveUnlessSettled(client, key, value, timeoutMs, replacing(resultsByKey.get(key))),
+    ),
   );
   return cancelled.filter(Boolean).length;
 };

@@ -12,6 +12,7 @@ import { FuturestoreError, resolveTo, type Future, type Operation } from '../../
 import { publicationKey, requestKey, type ParsedRequestKey } from '../../../protocol/keys/index.ts';
 import { decodeAuthor, planOfRunId } from '../../../protocol/scopes/index.ts';
 import {
+  cancellationPreconditions,
   cancelledResult,
   ciActorOf,
   groupKey,
@@ -116,10 +117,11 @@ export function* decideRequest(context: JobContext, submission: Submission): Cor
 
 function* decideCancel(
   { store }: JobContext,
-  { parsedKey: { plan }, request, requester }: Authenticated<Extract<PlanRequest, { kind: 'cancel' }>>,
+  { parsedKey: { plan }, request, requester, atMs }: Authenticated<Extract<PlanRequest, { kind: 'cancel' }>>,
 ): Coroutine<RequestDecision> {
   const { run: runId, reason } = request;
   const key = planRunKey(plan, runId);
+  const [pendingResult] = yield* store.firstPage(resultKeyOfRun(key));
   const futures = yield* store.collect([key, `${key}/**`, ordersOfRunPattern(runId)], { values: true });
   // Has one element, or none if the plan was withdrawn.
   const publications = yield* store.firstPage(publicationKey(plan));
@@ -135,7 +137,14 @@ function* decideCancel(
   const result = writePlanResult(
     cancelledResult(facts, `cancelled by ${principalDisplayName(requester.name)}${reasonSuffix}`),
   );
-  const operations = [resolveTo(resultKeyOfRun(key), result, { contentType: recordContentType })];
+  const preconditions = cancellationPreconditions(
+    facts,
+    pendingResult,
+    (yield* store.clusterTimeMs()) - atMs,
+  );
+  const operations = [
+    resolveTo(resultKeyOfRun(key), result, { contentType: recordContentType, preconditions }),
+  ];
   return { run: runId, cancelled: true, write: { operations, actors } };
 }
 

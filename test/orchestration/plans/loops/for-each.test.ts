@@ -285,7 +285,9 @@ describe('the stored run', () => {
     for (let count = 0; count < 3; count += 1) run.end(run.open[0] ?? '');
     run.cancel();
     expect(run.result?.steps).toHaveLength(5001);
-    expect(writePlanResult(run.model.result!).length).toBeLessThan(limits.valueBytesMax / 2);
+    expect(writePlanResult(run.result ?? { outcome: 'ok', steps: [] }).length).toBeLessThan(
+      limits.valueBytesMax / 2,
+    );
     expect(run.resumed().open).toEqual([`web.update@${nodes[0]} lb1`, `web.update@${nodes[0]} lb2`]);
   });
 
