@@ -11,7 +11,7 @@ import type { Work } from '../orders/work.ts';
 import type { LocalFiles } from './file-steps.ts';
 import { planKeywords } from './keywords.ts';
 import { readLoop, reportLoopKeywords } from './loop.ts';
-import { selectNodes } from './nodes.ts';
+import { nodesWithoutCluster, selectNodes } from './nodes.ts';
 import type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from './nodes.ts';
 import { sortedByDependencies } from './outline.ts';
 import type { Item, SubPlan } from './outline.ts';
@@ -44,8 +44,8 @@ export interface PlanSources {
 
 /** For compiling a plan without running it: to prove a published plan, or to check an order against a signed one. */
 export interface ReaderHooks {
-  /** Replaces the selection of nodes. */
-  readonly select?: (selectors: readonly string[]) => SelectedNodes;
+  /** Replaces the selection of nodes. With `isLoopNode`, the only selector is the name of the iteration's node. */
+  readonly select?: (selectors: readonly string[], isLoopNode: boolean) => SelectedNodes;
   /** Replaces the selection of a loop's nodes. `select` does not, because the sub-plan needs their real names. */
   readonly selectForLoop?: (selectors: readonly string[]) => SelectedNodes;
   /** Whether the value of a parameter stands for one that is not known yet. Its type is not checked. */
@@ -104,6 +104,10 @@ export class PlanReader {
   /** Set while the sub-plan of a loop is read. */
   #loopNode: string | undefined;
 
+  /** Without a cluster, a loop's node is the text of its selector, which need not fit the parameter's type. */
+  readonly #isUnknownLoopNode = (value: unknown): boolean =>
+    this.#nodes === nodesWithoutCluster && this.#loopNode !== undefined && value === this.#loopNode;
+
   constructor(
     sources: PlanSources,
     nodes: readonly KnownNode[],
@@ -137,7 +141,7 @@ export class PlanReader {
     );
     const description = root.field('description')?.text();
     const timeoutMs = root.field('timeout')?.duration(/* minMs */ 1);
-    const parameterValues = valuesOf(root, planArguments, this.#hooks.isUnknown);
+    const parameterValues = valuesOf(root, planArguments, this.#hooks.isUnknown ?? this.#isUnknownLoopNode);
     const stepsField = root.field('steps');
     const entries = stepsField?.items() ?? [];
     if (entries.length === 0)
@@ -256,14 +260,18 @@ export class PlanReader {
   }
 
   #select(targets: readonly string[], hook = this.#hooks.select): SelectedNodes {
-    const selected = hook?.(targets) ?? this.#selectKnownNodes(targets);
+    const selected = hook?.(targets, this.#isLoopNode(targets)) ?? this.#selectKnownNodes(targets);
     if (!selected.ok) this.wanted.push(...selected.wanted);
     return selected;
   }
 
+  /** `targets: $node` means that very node, even if its name could also be read as a group or an operator. */
+  #isLoopNode(targets: readonly string[]): boolean {
+    return targets.length === 1 && targets[0] === this.#loopNode;
+  }
+
   #selectKnownNodes(targets: readonly string[]): SelectedNodes {
-    // `targets: $node` means that very node, even if its name could also be read as a group or an operator.
-    if (targets.length === 1 && targets[0] === this.#loopNode) return { ok: true, nodes: targets };
+    if (this.#isLoopNode(targets)) return { ok: true, nodes: targets };
     const key = JSON.stringify(targets);
     const selected = this.#selections.get(key) ?? selectNodes(targets, this.#nodes, this.#selectorData);
     this.#selections.set(key, selected);
