@@ -138,11 +138,20 @@ test('under the old server, a requested run waits, and a request fails with the 
 
   await serve(build.command);
   await admin('resolve', `nodes/web1/orders/${id}/one.1/result`, '{"outcome":"changed","runs":[]}');
+  writeFileSync(cluster.path('each.yaml'), `parameters: { node: { type: String } }\nsteps: ${steps}`);
+  const loop =
+    '{ name: web, plan: each, for_each: { node: web1 } }, { name: last, agent: true, targets: web1, always: true }';
+  writeFileSync(cluster.path('roll.yaml'), `lockstep: true\nsteps: [${loop}]`);
+  const loopId = (await admin('plan', 'run', './roll.yaml', '--no-wait')).stdout.trim();
   const refused = await admin('plan', 'start', 'deploy', '--timeout', '5s');
   expect([refused.code, refused.stderr]).toEqual([4, expect.stringContaining('upgrade all servers')]);
   expect((await admin('list', 'nodes/web1/orders/**')).stdout).not.toContain('two.1');
+  expect((await operate(build.command, 'plan', 'status', 'roll')).stdout).toContain('newer_servers');
 
   await serve(command);
+  expect((await admin('await', `nodes/web1/orders/${loopId}/web.one@web1.1`, '--timeout', '30s')).code).toBe(
+    0,
+  );
   expect((await admin('await', `nodes/web1/orders/${id}/two.1`, '--timeout', '30s')).code).toBe(0);
   const { runs } = JSON.parse((await admin('plan', 'list', 'deploy', '--json')).stdout) as { runs: object[] };
   expect(runs).toEqual([expect.objectContaining({ run: id })]);

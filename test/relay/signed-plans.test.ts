@@ -220,6 +220,54 @@ test('a signed plan can reboot a node that refuses every other reboot', async ()
   expect(await ended).toMatchObject({ code: 0 });
 });
 
+const loopText = (nodes: string): string => `
+lockstep: true
+parameters: { nodes: { type: String, default: db1 } }
+steps:
+  - { name: roll, plan: one, for_each: { node: ${nodes} } }
+  - { name: last, command: ${program()} last, targets: web1, always: true }
+`;
+
+const publishLoop = (nodes: string, ...options: readonly string[]): Promise<void> => {
+  const steps = `[{ name: drain, command: ${program()} drain $node, targets: web1 }, { name: own, command: ${program()} own, targets: $node, when: drain.failed }]`;
+  write(operator.local('one.yaml'), `parameters: { node: { type: String } }\nsteps: ${steps}`);
+  return publish(loopText(nodes), '--key', 'ops.key', ...options);
+};
+
+const forgeInLoop = (step: string, line: string, parameters = {}): Promise<string> =>
+  forge({ step, parameters, work: { kind: 'command', command: `${program()} ${line}` } });
+
+test('it accepts the orders of a loop only for the nodes that were signed', async () => {
+  await publishLoop('[web1, db1]');
+  expect(await operator.run(['plan', 'start', 'deploy'])).toMatchObject({ code: 0 });
+  expect(noted()).toBe('drain web1\ndrain db1\nlast\n');
+  expect(await forgeInLoop('roll.own@web1', 'own')).toBe('accepted');
+  expect(await forgeInLoop('roll.own@db1', 'own')).toContain('was not signed for web1');
+  expect(await forgeInLoop('roll.drain@db1', 'drain web1')).toContain('its work is not that of step');
+  expect(await forgeInLoop('roll', 'drain web1')).toContain('its work is not that of step');
+  await publishLoop('db1');
+  expect(await forgeInLoop('roll.drain@web1', 'drain web1')).toContain(
+    'roll.drain of deploy was not signed for web1',
+  );
+  await publishLoop('$nodes', '--nodes', 'web1,db1');
+  expect(await forgeInLoop('roll.drain@db1', 'drain db1', { nodes: 'db*' })).toBe('accepted');
+  expect(await forgeInLoop('roll.drain@db2', 'drain db2', { nodes: 'db2' })).toContain(
+    'was not signed for db2',
+  );
+});
+
+test('no run starts if a relay that demands a signature is too old to compile the plan', async () => {
+  const key = nodeRecordKey('db1');
+  const current = Buffer.from((await operator.client.get(key))?.value ?? []).toString();
+  onTestFinished(async () => void (await operator.client.resolve(key, current, { supersede: true })));
+  await operator.client.resolve(key, current.replace('"lockstep",', ''), { supersede: true });
+  await publish(`lockstep: true${planText()}`, '--key', 'ops.key');
+  expect((await operator.run(['plan', 'start', 'deploy', 'version=7'])).stderr).toContain(
+    'the relay on db1 is too old for a signed plan with lockstep: update it',
+  );
+  expect(noted()).toBe('');
+});
+
 test('it refuses a plan that was signed with another key, or for other nodes', async () => {
   await publish(planText(), '--key', 'other/ops.key');
   expect(await forge()).toContain('the signature does not match the operator key "ops"');

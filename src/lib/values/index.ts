@@ -25,3 +25,15 @@ export const noBytes = new Uint8Array(0);
 /** For a command that people copy: quoted if anything in the text could mean something else to a shell. */
 export const shellWord = (text: string): string =>
   /^[A-Za-z0-9_./:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+
+/** Like `Map.groupBy`, which Node.js 20 lacks. */
+export const groupBy = <Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> => {
+  const groups = new Map<Key, Item[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+};

@@ -4,7 +4,9 @@
  * The result is a run, a refusal, or `wanted`: further facts about nodes, such as groups, with which the caller must try again.
  */
 import {
+  newerKeywordsIn,
   nodeRecordsByName,
+  signedKeywordsProblem,
   unfitNodesProblem,
   unknownResultProblem,
   type PlanRun,
@@ -30,7 +32,11 @@ export const buildRun = (source: RunSource, inventory: Inventory): BuiltRun => {
   if (!('run' in built)) return built;
   const unknownResult = unknownResultProblem(built.run);
   if (unknownResult !== undefined) return refused('invalid_plan', unknownResult);
-  const unfit = unfitNodesProblem(built.run.plan.steps, nodeRecordsByName(built.allowedNodes));
+  const { steps } = built.run.plan;
+  const records = nodeRecordsByName(built.allowedNodes);
+  const isSigned = source.kind !== 'schedule' && source.publication.signature !== undefined;
+  const keywords = isSigned ? newerKeywordsIn(source.publication) : [];
+  const unfit = unfitNodesProblem(steps, records) ?? signedKeywordsProblem(steps, keywords, records);
   return unfit === undefined ? built : refused('unfit_nodes', unfit);
 };
 

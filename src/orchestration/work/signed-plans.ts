@@ -13,6 +13,7 @@ import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import {
   compilePlan,
   canonicalWorkJson,
+  parseStepName,
   readSignedPlan,
   readSignedText,
   storedSources,
@@ -66,20 +67,19 @@ export interface StepCheck extends Pick<SignatureCheck, 'keys' | 'node' | 'ownNa
 /** The dummy target of the steps that do not run on this node. */
 const otherNode = '~';
 
-/** Whether a step's selectors include the node, according to the selections that were recorded when the plan was signed. */
-const selectsNode = (
+/** The nodes that the selectors may choose, according to the selections that were recorded when the plan was signed. */
+const signedNodes = (
   selectors: readonly string[],
-  node: string,
   signedWork: SignedWork,
   signedPlan: SignedPlan,
-): boolean => {
+): readonly string[] => {
   const selection = signedPlan.selections.find(
     (candidate) => JSON.stringify(candidate.selectors) === JSON.stringify(selectors),
   );
   // Selectors that were not recorded are accepted only if the plan lets requesters choose targets.
-  if (selection === undefined) return signedPlan.hasOpenTargets;
+  if (selection === undefined) return signedPlan.hasOpenTargets ? signedWork.nodes : [];
   // A selection lists its nodes as indexes into the permitted nodes.
-  return selection.nodes.includes(signedWork.nodes.indexOf(node));
+  return selection.nodes.flatMap((index) => signedWork.nodes[index] ?? []);
 };
 
 /** Why the order is not what the compiled step asks of this node. Undefined if it is. */
@@ -114,19 +114,30 @@ const stepProblem = (
   if (overriddenName !== undefined)
     return `the publisher of ${planName} has fixed the parameter ${overriddenName}`;
 
-  const select = (selectors: readonly string[]): SelectedNodes => ({
-    ok: true,
-    nodes: [selectsNode(selectors, node, signedWork, signedPlan) ? node : otherNode],
-  });
+  const select = (selectors: readonly string[], isLoopNode: boolean): SelectedNodes => {
+    const nodes = isLoopNode ? selectors : signedNodes(selectors, signedWork, signedPlan);
+    return { ok: true, nodes: [nodes.includes(node) ? node : otherNode] };
+  };
+  // Each loop is compiled for one of its signed nodes: that of the order's step, if it is among them.
+  const { shared: sharedName, node: loopNode } = parseStepName(stepName);
+  const selectForLoop = (selectors: readonly string[]): SelectedNodes => {
+    const nodes = signedNodes(selectors, signedWork, signedPlan);
+    const chosen = nodes.find((name) => name === loopNode) ?? nodes[0];
+    return chosen === undefined
+      ? { ok: false, problems: ['no node was signed for it'], wanted: [] }
+      : { ok: true, nodes: [chosen] };
+  };
   const compiled = compilePlan(storedSources(signedPlan, 'a published plan'), planName, {
     parameters: { ...parameters, ...fixedParameters },
     // The compiler needs no list of nodes, because the hook selects the targets.
     nodes: [],
-    hooks: { select },
+    hooks: { select, selectForLoop },
   });
   if (!compiled.ok) return `${planName} does not permit these values: ${compiled.problems[0]?.message ?? ''}`;
 
   const step = compiled.plan.steps.find((candidate) => candidate.name === stepName);
+  if (step === undefined && compiled.plan.steps.some(({ name }) => parseStepName(name).shared === sharedName))
+    return `step ${sharedName} of ${planName} was not signed for ${loopNode ?? 'use outside its loop'}: publish the plan again with --key`;
   if (step === undefined) return `${planName} has no step ${stepName}`;
   return orderMismatch(order, step, planName, node);
 };

@@ -4,6 +4,7 @@
  */
 import {
   featureNames,
+  newerKeywords,
   rerunsFeature,
   signedPlansFeature,
   streamsFeature,
@@ -81,7 +82,14 @@ export class NodeReporter {
       version,
       takes: acceptedKinds,
       // What this version of the relay supports, whether or not its profile accepts it.
-      knows: [...workKinds, ...featureNames, signedPlansFeature, streamsFeature, rerunsFeature],
+      knows: [
+        ...workKinds,
+        ...featureNames,
+        ...newerKeywords,
+        signedPlansFeature,
+        streamsFeature,
+        rerunsFeature,
+      ],
       // The node runs its own version of the built-in patch task, whichever version an order names.
       ...(acceptedKinds.includes('task') && { runsOwnPatch: true as const }),
       ...(acceptedKinds.includes('script') && hasPuppet === true && { hasPuppet: true as const }),

@@ -80,6 +80,17 @@ describe('schedule add', () => {
     expect(Object.keys(kept?.files ?? {})).toEqual(['release', 'rollback']);
   });
 
+  test('names the keywords that an older leader lacks, so that it leaves the schedule to a newer one', async () => {
+    const cluster = new FakeCluster(nodes);
+    file('paced.yaml', 'lockstep: true\nsteps: [{ name: undo, plan: rollback, always: true }]');
+    await schedule(cluster, nightly);
+    await schedule(cluster, ['add', 'paced', './paced.yaml', '--every', '0 3 * * *']);
+    expect([stored(cluster)?.requires, stored(cluster, 'paced')?.requires]).toEqual([
+      undefined,
+      ['lockstep', 'always'],
+    ]);
+  });
+
   test('does not replace a schedule by mistake', async () => {
     const cluster = new FakeCluster(nodes);
     await schedule(cluster, nightly);

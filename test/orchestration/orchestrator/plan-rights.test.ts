@@ -8,6 +8,7 @@ import {
 } from '../../../src/orchestration/plans/index.ts';
 import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import { planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
+import * as loops from '../plans/loops/support.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { openPolicies, PlanCluster, teamPolicies } from './support/plan-cluster.ts';
 
@@ -74,6 +75,27 @@ describe('a run', () => {
     expect(cluster.resultOf()).toMatchObject(refused);
     expect(cluster.nodes.orders).toEqual([]);
   });
+
+  const onlyBalancer = loops.subPlan('name: drain, command: drain $node, targets: lb');
+  test.each([
+    ['the balancer', ['a', 'b', 'c'], loops.drainAndUpdate, 'nodes/lb/orders/r1/web.drain@a.1'],
+    ['its last node', ['lb', 'a', 'b'], loops.drainAndUpdate, 'nodes/c/orders/r1/web.update@c.1'],
+    ['nodes that get no order', ['lb'], onlyBalancer, undefined],
+  ])(
+    'with a loop is checked before its first order, if it has no right to %s',
+    async (_, nodes, one, key) => {
+      const rules = ['plans/**', ...nodes.map((node) => `nodes/${node}/**`)].map((on) => ({
+        allow: ['*' as const],
+        on,
+      }));
+      cluster = await PlanCluster.begin({ policies: { ...openPolicies, policies: { all: rules } } });
+      await cluster.start(loops.runOf(loops.planText('', loops.loop()), one));
+      await cluster.end();
+      expect([cluster.resultOf()?.cause, cluster.nodes.orders.length]).toEqual(
+        key === undefined ? [undefined, 3] : [`agents:test may not resolve ${key}: no policy allows it`, 0],
+      );
+    },
+  );
 
   describe.each(['the policy file', 'the cluster'])('with claims, by the policies of %s', (source) => {
     const outcomeFor = async (name: string, claims?: Record<string, string>): Promise<unknown> => {

@@ -390,6 +390,32 @@ describe('a schedule', () => {
     expect(cluster.nodes.orders.slice(before + 1)).toEqual(['web1/web.1', 'web2/web.1', 'web3/web.1']);
   });
 
+  test('finishes the node that is inside a loop when the window closes, cleans up, and continues the next time', async () => {
+    await begin();
+    await addNodes('web1', 'web2', 'web3', 'lb');
+    const text = `steps:
+      - { name: web, plan: one, for_each: { node: web* } }
+      - { name: unmute, apply: alerts, targets: lb, always: true }`;
+    const one = `parameters: { node: { type: String } }
+steps: [{ name: update, apply: shop, targets: $node }, { name: enable, apply: pool, targets: lb }]`;
+    const files = { release: { file: 'release.yaml', text }, one: { file: 'one.yaml', text: one } };
+    const ordersFor = (node: string): string[] => [`${node}/web.update@${node}.1`, `lb/web.enable@${node}.1`];
+    cluster.nodes.behave = (node) => (node === 'web2' ? 'works' : { outcome: 'changed', runs: [] });
+    await schedule('often', { windowMs: 20_000, files, requires: ['for_each', 'always'] });
+    await pass(1.2);
+    cluster.nodes.behave = () => ({ outcome: 'changed', runs: [] });
+    await pass(0.2);
+    expect(cluster.nodes.orders).toEqual([...ordersFor('web1'), ...ordersFor('web2'), 'lb/unmute.1']);
+    await addNodes('web4');
+    await pass(1);
+    expect(cluster.nodes.orders.slice(5)).toEqual([
+      ...ordersFor('web3'),
+      ...ordersFor('web4'),
+      'lb/unmute.1',
+    ]);
+    expect(runs().map(resultOf)).toMatchObject([{ outcome: 'timed_out' }, { outcome: 'ok' }]);
+  });
+
   test('starts with all nodes again if a run has got no further than the one before it', async () => {
     await begin();
     await addNodes('web1', 'web2');

@@ -13,6 +13,7 @@ import { parsePrincipal } from '../../../protocol/scopes/index.ts';
 import {
   isOpenRequest,
   idempotentRequestPrefix,
+  newerKeywords,
   readRequestAnswer,
   recordContentType,
   requestValidMs,
@@ -161,7 +162,16 @@ const refusalError = (
   { reason, problems }: NonNullable<RequestAnswer['refusal']>,
   { countsActor }: { readonly countsActor: boolean },
 ): Error => {
-  if (reason === 'invalid_plan') return new InvalidPlanError(problems);
+  // Publishing has compiled the plan, so only an older leader can lack one of its keywords.
+  const unknown = newerKeywords.find((keyword) =>
+    problems.some((one) => one.includes(`unknown keyword ${keyword}:`)),
+  );
+  if (reason === 'invalid_plan')
+    return new InvalidPlanError(
+      unknown === undefined
+        ? problems
+        : [`the leader is too old for plans with ${unknown}, so nothing was started: upgrade all servers`],
+    );
   const isLeaderTooOld =
     countsActor && problems.some((problem) => problem.includes('unknown field "countsActor"'));
   if (isLeaderTooOld)

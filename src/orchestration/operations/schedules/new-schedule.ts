@@ -1,5 +1,5 @@
 /** Adds a schedule, or runs an existing one immediately. Both operations compile the plan as the servers do. */
-import { compilePlan, planProblemText } from '../../plans/index.ts';
+import { compilePlan, listedSteps, newerKeywordsIn, planProblemText } from '../../plans/index.ts';
 import type {
   SelectorData,
   KnownNode,
@@ -92,7 +92,8 @@ const newSchedule = async (context: OperationContext, request: ScheduleRequest):
   }
   const allNodes = await knownNodes(context.client, context.timeoutMs);
   const copy = await copiedPlan(context, request, allNodes);
-  const schedule = { ...copy, ...settings };
+  const requires = newerKeywordsIn(copy);
+  const schedule = { ...copy, ...settings, ...(requires.length > 0 && { requires }) };
   // Only to verify that the stored copy can run.
   await compileSchedule(context, schedule, allNodes);
   return schedule;
@@ -162,7 +163,7 @@ export const runSchedule = async (
   const allNodes = await knownNodes(client, timeoutMs);
   const plan = await compileWithCurrentTasks(context, schedule, allNodes);
   const { noop, windowMs } = schedule;
-  const preview = { ...author, steps: plan.steps.map(stepSummary) };
+  const preview = { ...author, steps: listedSteps(plan.steps).map(stepSummary) };
   return launchRun(
     context,
     { plan, noop, skip: [] },

@@ -4,7 +4,7 @@
  * A future records its writer in two ways: `producer` is just 'realm:name', and `author` is JSON that also has the token claims or
  * certificate extensions on which policies can depend. Older servers recorded no author.
  */
-import { orderKey, type RunFacts, type Step } from '../../plans/index.ts';
+import { isLoop, orderKey, type RunFacts, type Step } from '../../plans/index.ts';
 import { denied, writeRefusal, type Failure, type Future, type Operation } from '../../../protocol/index.ts';
 import {
   decodeAuthor,
@@ -151,8 +151,10 @@ export const missingRight = (
   const rights = rightsOf(policies, actor);
   // `authorizeWrite` refuses every write of an invalid actor anyway.
   if (rights === undefined) return undefined;
+  const skipped = new Set(run.skip);
+  // A loop's own step has no orders. Its nodes may be only arguments of the steps inside it.
   const steps = run.plan.steps.filter(
-    ({ work, name }) => work.kind !== 'approve' && !run.skip.includes(name),
+    (step) => !isLoop(step) && !skipped.has(step.name) && !skipped.has(step.iteration?.loop ?? ''),
   );
   // A noop run takes no turns.
   const turnRefusal = run.noop ? undefined : firstTurnRefusal(rights, steps);

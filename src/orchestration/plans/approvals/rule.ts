@@ -1,4 +1,5 @@
 /** Approval rules. An approval with a rule is a control, which nothing can bypass. One without a rule is only a confirmation. */
+import { parseStepName } from '../loops.ts';
 import type { ApprovalRule, Plan, PlanRun, Step } from '../plan.ts';
 
 export const approvalRuleOf = ({ work }: Pick<Step, 'work'>): ApprovalRule | undefined =>
@@ -21,19 +22,22 @@ export const ruleText = (rule: ApprovalRule): string => {
 
 /** Returns an error message if the run could get past a control without its approvals. */
 export const bypassProblem = ({ plan, skip }: Pick<PlanRun, 'plan' | 'skip'>): string | undefined => {
-  let lastSkippedStep: string | undefined;
+  const skipped = new Set(skip);
+  let lastSkippedStep: Step | undefined;
   for (const step of plan.steps) {
-    const { name, catchErrors, when } = step;
-    const isSkipped = skip.includes(name);
+    const { name, catchErrors, when, iteration } = step;
+    const isSkipped = skipped.has(name);
     if (approvalRuleOf(step) !== undefined) {
-      const control = `step ${name} is an approval with a rule`;
+      const control = `step ${parseStepName(name).shared} is an approval with a rule`;
       if (isSkipped) return `${control}, so it cannot be skipped`;
       if (catchErrors) return `${control}, so neither it nor a sub-plan around it can have catch_errors`;
-      // Skipping an earlier step could make the approval's condition false, and the run would then continue without it.
-      if (when.length > 0 && lastSkippedStep !== undefined)
-        return `${control} and a condition, so the earlier step ${lastSkippedStep} cannot be skipped`;
+      // Skipping an earlier step could make the approval's condition false, and the run would then continue without it. Inside a loop,
+      // the condition depends only on its own iteration.
+      const isRelated = iteration === undefined || lastSkippedStep?.iteration?.loop === iteration.loop;
+      if (when.length > 0 && lastSkippedStep !== undefined && isRelated)
+        return `${control} and a condition, so the earlier step ${parseStepName(lastSkippedStep.name).shared} cannot be skipped`;
     }
-    if (isSkipped) lastSkippedStep = name;
+    if (isSkipped) lastSkippedStep = step;
   }
   return undefined;
 };

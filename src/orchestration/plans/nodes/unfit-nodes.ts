@@ -76,6 +76,29 @@ const settingsProblem = (steps: readonly Step[], records: NodeRecords): string |
   return undefined;
 };
 
+/** A relay that demands a signature compiles the signed plan itself, so it must know the `keywords` that the plan's files use. */
+export const signedKeywordsProblem = (
+  steps: readonly Step[],
+  keywords: readonly string[],
+  records: NodeRecords,
+): string | undefined => {
+  const checkingNodes = steps.flatMap((step) =>
+    step.targets.filter((node) =>
+      worksOf(step).some(({ kind }) => records.get(node)?.signed?.includes(kind)),
+    ),
+  );
+  for (const keyword of keywords) {
+    const outdated = nodesWhere(
+      checkingNodes,
+      records,
+      (record) => record?.knows?.includes(keyword) !== true,
+    );
+    if (outdated.size > 0)
+      return `the relay on ${nodeNamesText(outdated)} is too old for a signed plan with ${keyword}: update it`;
+  }
+  return undefined;
+};
+
 /** Finds targets that require a signature which neither the work itself nor a signed plan provides. */
 const unsignedProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
   for (const step of steps) {

@@ -1,4 +1,5 @@
 /** Turns every approval of a published plan into a control: an approval with a rule about who may answer, which cannot be bypassed. */
+import { withIterations } from '../loops.ts';
 import type { ApprovalRule, Plan, Step } from '../plan.ts';
 
 const anyoneButRequester: ApprovalRule = { users: [], roles: [], count: 1, requesterMayAnswer: false };
@@ -19,17 +20,23 @@ export const withDefaultApprovalRule = (step: Step): Step =>
  * In a resumed run, `build` may be done already, and `deploy` would then start without waiting for the approval.
  */
 export const withEnforcedApprovals = (plan: Plan): Plan => {
-  const steps: Step[] = [];
+  // No reference may cross a loop's boundary. The loop's own step requires the approval above it, and so holds back all iterations.
+  const outline = withIterations(plan.steps);
+  const steps = requiringApprovals(outline.map(({ step }) => step)).flatMap((step, index) => [
+    step,
+    ...(outline[index]?.iterations ?? []).flatMap((iteration) => requiringApprovals(iteration.steps)),
+  ]);
+  return { ...plan, steps };
+};
+
+const requiringApprovals = (steps: readonly Step[]): readonly Step[] => {
   let lastApproval: string | undefined;
-  for (const step of plan.steps) {
+  return steps.map((step) => {
     if (step.work.kind === 'approve') {
       lastApproval = step.name;
-      steps.push(withDefaultApprovalRule(step));
-    } else if (lastApproval === undefined || step.require.includes(lastApproval)) {
-      steps.push(step);
-    } else {
-      steps.push({ ...step, require: [lastApproval, ...step.require] });
+      return withDefaultApprovalRule(step);
     }
-  }
-  return { ...plan, steps };
+    if (lastApproval === undefined || step.require.includes(lastApproval)) return step;
+    return { ...step, require: [lastApproval, ...step.require] };
+  });
 };

@@ -5,6 +5,7 @@
  * The requester is the user who starts the plan. The plan is compiled with placeholders for that user's values, to see where they end up.
  * A parameter with few possible values may instead get each of them in turn; each such compilation is a variant.
  */
+import { groupBy } from '../../../lib/values/index.ts';
 import { approvalRuleOf } from '../approvals/rule.ts';
 import { selectNodes } from '../language/nodes.ts';
 import type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from '../language/nodes.ts';
@@ -13,6 +14,7 @@ import { PlanReader } from '../language/plan-reader.ts';
 import type { PlanSources } from '../language/plan-reader.ts';
 import type { PlanProblem } from '../language/problems.ts';
 import { anyType, parseType } from '../language/types.ts';
+import { listedSteps, sharedNameOf, withNodePlaceholder } from '../listed-steps.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import type { Step } from '../plan.ts';
 import { stepText } from '../orders/work-text.ts';
@@ -124,8 +126,8 @@ const requesterParameters = (
 const resultsText = ({ values = [] }: Step): string =>
   values.map(({ parameter, step }) => `; ${parameter} is a result of step ${step}`).join('');
 
-/** Merges the variants of one step: its compiled forms for different parameter values. */
-const provedStep = (name: string, variants: readonly VariantStep[]): ProvedStep => {
+/** Merges the variants of one step: its compiled forms for different parameter values, and for the nodes of its loop. */
+const provedStep = (name: string, variants: readonly VariantStep[], listed: readonly Step[]): ProvedStep => {
   // Variants with the same selectors share one array of nodes, which need not be merged twice.
   const nodeLists = new Set(variants.map(({ nodes }) => nodes));
   const isRequiredInAllVariants = (approval: string): boolean =>
@@ -135,21 +137,22 @@ const provedStep = (name: string, variants: readonly VariantStep[]): ProvedStep 
     isApproval: variants.every(({ step }) => step.work.kind === 'approve'),
     requesterMayAnswer: variants.some(({ step }) => approvalRuleOf(step)?.requesterMayAnswer),
     usesResults: variants.some(({ step }) => step.values !== undefined),
-    work: unique(variants.map(({ step }) => withReadablePlaceholders(stepText(step)) + resultsText(step))),
+    work: unique(listed.map((step) => withReadablePlaceholders(stepText(step)) + resultsText(step))),
     nodes: unique([...nodeLists].flat()),
     approvals: variants[0]?.approvals.filter(isRequiredInAllVariants) ?? [],
   };
 };
 
-const mergeStepsByName = (variantSteps: readonly VariantStep[]): ProvedStep[] => {
-  const variantsByName = new Map<string, VariantStep[]>();
-  for (const variant of variantSteps) {
-    const variants = variantsByName.get(variant.step.name) ?? [];
-    variants.push(variant);
-    variantsByName.set(variant.step.name, variants);
-  }
-  return [...variantsByName].map(([name, variants]) => provedStep(name, variants));
+const mergeStepsByName = (variantSteps: readonly VariantStep[], listed: readonly Step[]): ProvedStep[] => {
+  const listedByName = groupBy(listed, ({ name }) => name);
+  const variantsByName = groupBy(variantSteps, ({ step }) => sharedNameOf(step.name));
+  return [...variantsByName].map(([name, variants]) =>
+    provedStep(name, variants, listedByName.get(name) ?? []),
+  );
 };
+
+const shownSelectors = ({ selectors, step: { iteration } }: VariantStep): readonly string[] =>
+  iteration === undefined ? selectors : selectors.map((text) => withNodePlaceholder(text, iteration.node));
 
 /** Each distinct list of selectors that contains no requester's value, with its nodes. */
 const fixedSelections = (variantSteps: readonly VariantStep[]): Selection[] => {
@@ -229,8 +232,9 @@ export const provePlan = (sources: PlanSources, name: string, context: ProofCont
     return { ok: false, problems, wanted: unique(compiled.missingSelectorData) };
   // Every variant is safe. Merge them into one description.
   const variantSteps = compiled.plans.flatMap(({ steps }) => steps);
-  const steps = mergeStepsByName(variantSteps);
-  const limitingSelectors = allowed ?? variantSteps.flatMap(({ selectors }) => selectors);
+  const listed = compiled.plans.flatMap(({ plan }) => listedSteps(plan.steps));
+  const steps = mergeStepsByName(variantSteps, listed);
+  const limitingSelectors = allowed ?? variantSteps.flatMap(shownSelectors);
   const description = compiled.plans[0]?.plan.description;
   const proof: PlanProof = {
     plan: name,
@@ -246,6 +250,6 @@ export const provePlan = (sources: PlanSources, name: string, context: ProofCont
     // Handovers are the requester's values that are passed to code which cannot be analysed.
     assumptions: assumptionsOf(compiled.handoversToUncheckedCode, domains, limitingSelectors),
   };
-  const controls = variantSteps.map(({ step }) => step).filter((step) => approvalRuleOf(step) !== undefined);
+  const controls = listed.filter((step) => approvalRuleOf(step) !== undefined);
   return { ok: true, proof, warnings: compiled.problems, controls };
 };

@@ -12,6 +12,7 @@ import type { SelectedNodes, MissingSelectorData } from '../language/nodes.ts';
 import type { YamlPart } from '../language/parts.ts';
 import type { PlanSources, ReaderHooks } from '../language/plan-reader.ts';
 import type { PlanProblem } from '../language/problems.ts';
+import { sharedNameOf } from '../listed-steps.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import type { Plan, Step } from '../plan.ts';
@@ -114,6 +115,7 @@ export const variantsOf = (planToProve: PlanToProve): Variants => {
  *
  * Each step is compiled with a dummy target of its own instead of its nodes. If steps shared targets, the compiler would drop some
  * dependencies between them as redundant, and the check of approvals needs them all. The dummy target also identifies the compiled step.
+ * Only a loop has its real nodes, because its sub-plan uses their names.
  */
 class Variant {
   readonly findings: ProofFindings;
@@ -121,6 +123,8 @@ class Variant {
   readonly #chosenValues: ChosenValues;
   readonly #results: Variants;
   readonly #selectionByDummyTarget = new Map<string, Selection>();
+  /** By the very array that is a loop's `targets`. */
+  readonly #selectionByLoopNodes = new Map<readonly string[], Selection>();
   readonly #yamlByDummyTarget = new Map<string, YamlPart>();
 
   constructor(planToProve: PlanToProve, chosenValues: ChosenValues, results: Variants) {
@@ -151,7 +155,8 @@ class Variant {
         this.#yamlByDummyTarget.set(dummyTargetOf(parsedStep), yaml);
         checkWork(yaml, parsedStep, this.findings);
       },
-      select: (selectors) => this.#assignDummyTarget(selectors),
+      select: (selectors, isLoopNode) => this.#assignDummyTarget(selectors, isLoopNode),
+      selectForLoop: (selectors) => this.#selectForLoop(selectors),
     };
     return compilePlan({ ...sources, task }, this.#planToProve.name, { parameters, nodes: [], hooks });
   }
@@ -166,11 +171,25 @@ class Variant {
       }
   }
 
-  #assignDummyTarget(selectors: readonly string[]): SelectedNodes {
+  #selectForLoop(selectors: readonly string[]): SelectedNodes {
     const selected = this.#planToProve.select(selectors);
     if (!selected.ok) return selected;
+    const nodes = [...selected.nodes];
+    this.#selectionByLoopNodes.set(nodes, { selectors, nodes: selected.nodes });
+    return { ...selected, nodes };
+  }
+
+  #assignDummyTarget(selectors: readonly string[], isLoopNode: boolean): SelectedNodes {
+    const selected: SelectedNodes = isLoopNode
+      ? { ok: true, nodes: selectors }
+      : this.#planToProve.select(selectors);
+    if (!selected.ok) return selected;
+    // The loop's own selectors cover its node.
     const target = `target${this.#selectionByDummyTarget.size}`;
-    this.#selectionByDummyTarget.set(target, { selectors, nodes: selected.nodes });
+    this.#selectionByDummyTarget.set(target, {
+      selectors: isLoopNode ? [] : selectors,
+      nodes: selected.nodes,
+    });
     return { ...selected, nodes: [target] };
   }
 
@@ -193,8 +212,9 @@ class Variant {
     this.#reportUnguardedSteps(guardedSteps);
 
     const steps = guardedSteps.map(({ step, guards }): VariantStep => {
-      const selection = this.#selectionByDummyTarget.get(dummyTargetOf(step)) ?? { selectors: [], nodes: [] };
-      return { step, approvals: guards.map(({ name }) => name), ...selection };
+      const selection = this.#selectionByLoopNodes.get(step.targets) ??
+        this.#selectionByDummyTarget.get(dummyTargetOf(step)) ?? { selectors: [], nodes: [] };
+      return { step, approvals: guards.map(({ name }) => sharedNameOf(name)), ...selection };
     });
     this.#results.plans.push({ plan, steps });
     this.#results.handoversToUncheckedCode.push(...this.findings.handovers);
@@ -202,13 +222,10 @@ class Variant {
 
   /** Reports each step that can start without the nearest approval above it in the plan. */
   #reportUnguardedSteps(steps: readonly GuardedStep[]): void {
-    let approvalAbove: Step | undefined;
-    for (const { step, guards } of steps) {
-      if (step.work.kind === 'approve') approvalAbove = step;
-      else if (approvalAbove !== undefined && !guards.includes(approvalAbove)) {
-        const file = this.#yamlByDummyTarget.get(dummyTargetOf(step))?.file ?? this.#planToProve.file;
-        this.#report({ file, line: step.line, message: unguardedStepMessage(step, approvalAbove) });
-      }
+    for (const { step, bypassed } of steps) {
+      if (bypassed === undefined) continue;
+      const file = this.#yamlByDummyTarget.get(dummyTargetOf(step))?.file ?? this.#planToProve.file;
+      this.#report({ file, line: step.line, message: unguardedStepMessage(step, bypassed) });
     }
   }
 

@@ -3,6 +3,7 @@ import {
   byKind,
   dictionary,
   flag,
+  list,
   oneOf,
   optional,
   segment,
@@ -11,6 +12,7 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
+import { newerKeywords } from '../published/newer-keywords.ts';
 import type { ScheduleTiming, Schedule, ScheduleState } from '../published/schedule.ts';
 import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { storedPlanFields } from './stored-plans.ts';
@@ -18,6 +20,7 @@ import { storedPlanFields } from './stored-plans.ts';
 const schedule = strictObject({
   ...storedPlanFields,
   published: flag,
+  requires: optional(list(oneOf(newerKeywords))),
   parameters: dictionary(text),
   noop: yesOrNo,
   begins: byKind<ScheduleTiming>({

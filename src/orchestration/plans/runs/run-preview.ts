@@ -1,4 +1,5 @@
 /** What a request for a published plan would do, for a requester who cannot read the node records. */
+import { listedSteps } from '../listed-steps.ts';
 import type { Plan } from '../plan.ts';
 import { stepText } from '../orders/work-text.ts';
 
@@ -44,7 +45,8 @@ const truncate = (text: string, lengthMax: number): string =>
   text.slice(0, lengthMax).replaceAll(/\p{Surrogate}/gu, '');
 
 /** The most detailed preview that fits in `bytesMax`. */
-export const runPreview = ({ steps }: Plan, version: number): RunPreview => {
+export const runPreview = (plan: Plan, version: number): RunPreview => {
+  const steps = listedSteps(plan.steps);
   const nodes = [...new Set(steps.flatMap(({ targets }) => targets))];
   const previewAt = (level: DetailLevel): RunPreview => ({
     version,
