@@ -69,7 +69,7 @@ import type {
   StepSummary,
   TurnEntry,
 } from './operations/index.ts';
-import type { RunPreview, Step } from './plans/index.ts';
+import { listedSteps, type RunPreview, type Step } from './plans/index.ts';
 import { constructorSignature, orchestrationSignatures } from './signatures.ts';
 
 export interface OrchestrationOptions {
@@ -148,7 +148,7 @@ export class Orchestration {
   /** Compiles the plan for the present nodes, and checks whether it always finishes. Starts nothing. */
   async check(plan: string, options: CheckOptions = {}): Promise<CheckResult> {
     const checked = await checkPlan(this.#context, { ...options, plan });
-    return { steps: checked.plan.steps.map(stepSummary), ...checkReport(checked.findings) };
+    return { steps: listedSteps(checked.plan.steps).map(stepSummary), ...checkReport(checked.findings) };
   }
 
   /** Resolves when the run is stored. It continues without this program, except for steps that upload or download. */

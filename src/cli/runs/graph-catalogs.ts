@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { addCatalog } from '../../orchestration/operations/index.ts';
 import type { KnownCatalogs } from '../../orchestration/operations/index.ts';
-import { readCatalog } from '../../orchestration/plans/index.ts';
+import { isLoop, readCatalog, sharedNameOf } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, Plan, Step } from '../../orchestration/plans/index.ts';
 import { manifestOf, puppetErrorsIn } from '../../orchestration/work/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
@@ -40,7 +40,7 @@ const fromFiles = async (
   { name, work }: Step,
   node: string,
 ): Promise<CatalogValues | undefined> => {
-  const files = [join(directory, name, `${node}.json`)];
+  const files = [...new Set([name, sharedNameOf(name)])].map((step) => join(directory, step, `${node}.json`));
   // The node's general catalog applies only to steps that run Puppet.
   if (work.kind === 'apply' || work.kind === 'agent') files.push(join(directory, `${node}.json`));
   for (const file of files) {
@@ -131,7 +131,7 @@ export const valuesOfCatalogs = async (
   const add = ({ step, node }: Pick<Compilation, 'step' | 'node'>, values: CatalogValues): void =>
     addCatalog(knownCatalogs, step, node, values);
   const compilations: Compilation[] = [];
-  for (const step of plan.steps) {
+  for (const step of plan.steps.filter((one) => !isLoop(one))) {
     const manifest = modulepath === undefined ? undefined : manifestOfStep(step);
     for (const node of step.targets) {
       const valuesFromFile = directory === undefined ? undefined : await fromFiles(directory, step, node);

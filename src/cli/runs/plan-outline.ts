@@ -1,6 +1,14 @@
 /** What a plan would do, step by step. */
-import { comparisonText, concurrencyOf, stepsNamedBy, workText } from '../../orchestration/plans/index.ts';
-import type { Condition, Plan, Step } from '../../orchestration/plans/index.ts';
+import {
+  comparisonText,
+  concurrencyOf,
+  isLoop,
+  listedSteps,
+  nodePlaceholder,
+  stepsNamedBy,
+  workText,
+} from '../../orchestration/plans/index.ts';
+import type { Condition, ListedStep, Plan, Step } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 
@@ -17,12 +25,13 @@ export const nodesText = (nodes: readonly string[]): string =>
 
 /** Describes a dependency. A node that is a target of both steps waits only for itself, unless the step has `waitForAll`. */
 const dependencyText = (
-  { targets, waitForAll = false }: Step,
-  dependency: Step | undefined,
+  { targets, waitForAll = false, always = false }: ListedStep,
+  dependency: ListedStep | undefined,
   name: string,
 ): string => {
-  if (dependency === undefined || dependency.targets.length < 2) return name;
-  if (waitForAll) return `${name} on all nodes`;
+  if (dependency === undefined || dependency.targets.length < 2 || dependency.runsOnLoopNode === true)
+    return name;
+  if (waitForAll || always || isLoop(dependency)) return `${name} on all nodes`;
   return targets.some((node) => dependency.targets.includes(node)) ? `${name} on the same node` : name;
 };
 
@@ -30,19 +39,21 @@ const doesCell = ({ work, reboot }: Step): string =>
   reboot === undefined ? workText(work) : `${workText(work)}, then ${workText(reboot)}`;
 
 /** For example: `install on the same node, if smoke is ok`. */
-const afterCell = (step: Step, stepsByName: ReadonlyMap<string, Step>): string => {
+const afterCell = (step: Step, stepsByName: ReadonlyMap<string, ListedStep>): string => {
   const dependencyNames = new Set([...step.require, ...step.after]);
   const dependencies = [...dependencyNames].map((name) => dependencyText(step, stepsByName.get(name), name));
   const conditions = step.when.map(conditionText);
-  return [...dependencies, ...conditions].join(', ') || '-';
+  const cleanup = step.always === true ? ['also after a failure'] : [];
+  return [...dependencies, ...conditions, ...cleanup].join(', ') || '-';
 };
 
 /** For example: `db1, db2 where role.output == replica (1 at a time)`. */
-const nodesCell = (step: Step): string => {
-  const { targets, turn, only = [] } = step;
+const nodesCell = (step: ListedStep): string => {
+  const { turn, only = [] } = step;
+  const targets = step.runsOnLoopNode === true ? [nodePlaceholder] : step.targets;
   const concurrency = concurrencyOf(step);
   const limits: string[] = [];
-  if (concurrency < targets.length) limits.push(`${concurrency} at a time`);
+  if (concurrency < targets.length || isLoop(step)) limits.push(`${concurrency} at a time`);
   if (turn !== undefined) limits.push(`each holding turn ${turn.name}`);
   const nodes =
     only.length === 0
@@ -51,7 +62,8 @@ const nodesCell = (step: Step): string => {
   return limits.length === 0 ? nodes : `${nodes} (${limits.join(', ')})`;
 };
 
-export const writePlan = (output: OutputStream, { steps }: Plan): void => {
+export const writePlan = (output: OutputStream, plan: Plan): void => {
+  const steps = listedSteps(plan.steps);
   const stepsByName = new Map(steps.map((step) => [step.name, step]));
   const rows = steps.map((step) =>
     [step.name, doesCell(step), afterCell(step, stepsByName), nodesCell(step)].map(escapeForTerminal),

@@ -4,6 +4,7 @@ import {
   stepsBlockableByKeptTurns,
   isBlockedByWindow,
   keysOfPlan,
+  sharedNameOf,
   soundnessOfPlan,
   withExistingValues,
 } from '../../plans/index.ts';
@@ -30,7 +31,7 @@ export interface PlanFindings {
   readonly keys: KeyReport;
   /** The steps that can be blocked because a failed node keeps its turn, a permit that only a few nodes can hold at once. */
   readonly stepsBlockedByKeptTurns: readonly string[];
-  /** The recovery steps, such as rollbacks, which can start even after the run's time window has passed. */
+  /** The steps that can start even after the run's time window has passed: rollbacks, cleanups, and those of a node that is inside a loop. */
   readonly afterWindow: readonly string[];
   /** The checks that were skipped because there is no connection to a cluster. */
   readonly skippedOffline: readonly string[];
@@ -131,11 +132,17 @@ const findingsOf = async (
     catalogs: countCatalogs(plan, knownCatalogs),
     runtimeKeys: describeRuntimeKeys(plan, knownCatalogs),
     stepsBlockedByKeptTurns: stepsBlockableByKeptTurns(plan),
-    afterWindow: plan.steps.filter((step) => !isBlockedByWindow(step, 'closing')).map(({ name }) => name),
+    afterWindow: sharedNames(
+      plan.steps.filter((step) => step.iteration !== undefined || !isBlockedByWindow(step, 'closing')),
+    ),
     skippedOffline: earlierRuns === undefined ? checksSkippedOffline(plan) : [],
     soundness: soundnessOfPlan(plan, catalogsWithUnmetWaits, { memoryBytes: memoryBytesMax, timeUsed }),
   };
 };
+
+const sharedNames = (steps: Plan['steps']): readonly string[] => [
+  ...new Set(steps.map(({ name }) => sharedNameOf(name))),
+];
 
 const nodesWithoutCatalog = ({ steps }: Plan, catalogs: KnownCatalogs): readonly string[] => {
   const nodes = steps.flatMap(({ name, targets }) =>
@@ -160,9 +167,9 @@ const describeRuntimeKeys = ({ steps }: Plan, catalogs: KnownCatalogs): readonly
     const stepCatalogs = [...(catalogs.get(step)?.values() ?? [])];
     return stepCatalogs.some((catalog) => catalog.unknown.length > 0);
   };
-  return steps
-    .filter(({ name }) => hasRuntimeKeys(name))
-    .map(({ name }) => `the keys that step ${name} computes at run time`);
+  return sharedNames(steps.filter(({ name }) => hasRuntimeKeys(name))).map(
+    (name) => `the keys that step ${name} computes at run time`,
+  );
 };
 
 /** Without a cluster, selectors such as `web*` or `role=db` remain unexpanded among a step's targets. */

@@ -12,13 +12,13 @@ import {
   jsonText,
   approvalRuleOf,
   resultReferenceText,
-  settledTargets,
   stepsNamedBy,
   stepText,
   tallyText,
   triggerOf,
 } from '../../plans/index.ts';
 import type { PlanRun, RunFacts, Step } from '../../plans/index.ts';
+import { remainingSteps } from './remaining-steps.ts';
 
 interface PreviewedStep {
   readonly name: string;
@@ -72,6 +72,8 @@ const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string>
 const termsOfStep = (step: Step): readonly string[] => {
   const { only: comparisons = [], values: inputs = [], turn, maxFailures, tries } = step;
   const terms: string[] = [];
+  if (step.iteration !== undefined) terms.push(`for each node of ${step.iteration.loop}`);
+  if (step.always === true) terms.push('also after a failure or a timeout');
   const earlierSteps = [...new Set([...step.require, ...step.after])];
   if (earlierSteps.length > 0) terms.push(`after ${earlierSteps.join(', ')}`);
   for (const condition of step.when)
@@ -106,18 +108,17 @@ const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun
 /** All that a run does. If it resumes an earlier run, the work that is already complete is omitted. */
 export const runPreview = (run: PlanRun, now: () => number): Pick<ApprovalPreview, 'terms' | 'steps'> => {
   const effects = effectsOf(run, now);
-  const completedNodesByStep = settledTargets(run);
-  const steps: PreviewedStep[] = [];
-  for (const step of run.plan.steps) {
-    const completedNodes = new Set(completedNodesByStep.get(step.name));
-    const targets = step.targets.filter((node) => !completedNodes.has(node));
-    // An approval step never has targets, and is still shown.
-    const isComplete = step.targets.length > 0 && targets.length === 0;
-    if (isComplete || run.skip.includes(step.name)) continue;
-    const preview = { name: step.name, targets, work: stepText(step), terms: termsOfStep(step) };
-    const ifFails = effects.get(step.name);
-    steps.push(ifFails === undefined ? preview : { ...preview, ifFails });
-  }
+  const steps = remainingSteps(run).map((step): PreviewedStep => {
+    const { name, targets } = step;
+    const ifFails = effects.get(name);
+    return {
+      name,
+      targets,
+      work: stepText(step),
+      terms: termsOfStep(step),
+      ...(ifFails !== undefined && { ifFails }),
+    };
+  });
   return { terms: termsOfRun(run), steps };
 };
 

@@ -7,10 +7,9 @@ import {
   planRunKey,
   resumableRun,
   resumedRun,
-  settledTargets,
   unfitNodesProblem,
 } from '../../plans/index.ts';
-import type { NodeRecords, PlanRun, Step } from '../../plans/index.ts';
+import type { NodeRecords, Step } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -19,6 +18,7 @@ import { knownNodes } from '../nodes/known-nodes.ts';
 import { requestedRun, sendRequest } from '../publications/request.ts';
 import type { RunAddress } from './followed-run.ts';
 import { readNewerRunsWarning } from './newer-runs.ts';
+import { remainingSteps } from './remaining-steps.ts';
 import { launchRun } from './start.ts';
 import type { StartedRun } from './start.ts';
 
@@ -68,19 +68,6 @@ export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean
   !steps.some((step) => isSigned(step) || needsCaller(step.work)) &&
   includesValueSources(steps) &&
   unfitNodesProblem(steps, records) === undefined;
-
-/** The steps that a resumed run has yet to do, each without the targets that earlier runs have completed. */
-const remainingSteps = (run: PlanRun): readonly Step[] => {
-  const completedNodesByStep = settledTargets(run);
-  return run.plan.steps.flatMap((step) => {
-    if (run.skip.includes(step.name)) return [];
-    const completedNodes = new Set(completedNodesByStep.get(step.name));
-    const targets = step.targets.filter((node) => !completedNodes.has(node));
-    // A step that never had targets, such as an approval, remains.
-    const isComplete = step.targets.length > 0 && targets.length === 0;
-    return isComplete ? [] : [{ ...step, targets }];
-  });
-};
 
 export const resumeRun = async (
   context: OperationContext,

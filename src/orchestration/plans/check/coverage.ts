@@ -7,6 +7,7 @@
  */
 import { withTurnAsLimit } from '../engine/rules.ts';
 import type { Keyword } from '../language/keywords.ts';
+import { sharedNameOf } from '../listed-steps.ts';
 import type { Plan, Step } from '../plan.ts';
 
 /** A keyword with an effect that the model lacks. Its other effects may still be simulated. */
@@ -101,7 +102,10 @@ const coverageByKeyword: Readonly<Record<Keyword, Coverage>> = {
     isUsedBy: (step) => step.noop && hasCatalog(step),
     hidesWaits: hasCatalog,
   },
-  repeat_on_resume: { aspect: 'resumed runs', isUsedBy: ({ repeatOnResume }) => repeatOnResume === true },
+  repeat_on_resume: {
+    aspect: 'resumed runs',
+    isUsedBy: ({ repeatOnResume, always }) => repeatOnResume === true && always !== true,
+  },
 };
 
 export interface UncheckedKeyword {
@@ -118,7 +122,8 @@ export const uncheckedKeywords = (plan: Plan): readonly UncheckedKeyword[] =>
     const { aspect, isUsedBy, hidesWaits = () => false } = coverage;
     const steps = plan.steps.filter(isUsedBy);
     if (steps.length === 0) return [];
-    return { keyword, steps: steps.map(({ name }) => name), aspect, hidesWaits: steps.some(hidesWaits) };
+    const names = [...new Set(steps.map(({ name }) => sharedNameOf(name)))];
+    return { keyword, steps: names, aspect, hidesWaits: steps.some(hidesWaits) };
   });
 
 const stepFieldHandling: Readonly<Record<keyof Step, 'keep' | 'remove'>> = {

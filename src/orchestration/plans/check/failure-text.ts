@@ -39,18 +39,24 @@ const effectOn = (step: string, trials: readonly Trial[]): Effect | undefined =>
   return avoidsFailedNodes && !endings.has('left out') ? 'elsewhere' : 'maybe';
 };
 
-const planOutcomeText = (trials: readonly Trial[]): string => {
+/** Inside a `loop`, the outcomes are those of the node's iteration. */
+const outcomeText = (trials: readonly Trial[], loop: string | undefined): string => {
   const outcomes = new Set(trials.map(({ run }) => run.outcome));
   if (outcomes.has('stuck')) return outcomes.size === 1 ? 'the plan gets stuck' : 'the plan may get stuck';
-  if (outcomes.size > 1) return 'the plan may fail';
-  return outcomes.has('failed') ? 'the plan fails' : 'the plan succeeds';
+  const onlyOutcome = outcomes.has('failed') ? 'fails' : 'succeeds';
+  const verb = outcomes.size > 1 ? 'may fail' : onlyOutcome;
+  return loop === undefined ? `the plan ${verb}` : `this node ${verb} in ${loop}`;
 };
 
 const listText = (names: readonly string[]): string =>
   names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 
 /** Such as 'restart is skipped; rollback runs; the plan fails'. */
-export const failureText = (otherSteps: readonly string[], trials: readonly Trial[]): string => {
+export const failureText = (
+  otherSteps: readonly string[],
+  trials: readonly Trial[],
+  loop?: string,
+): string => {
   const stepsByEffect = new Map<Effect, string[]>();
   for (const step of otherSteps) {
     const effect = effectOn(step, trials);
@@ -59,5 +65,5 @@ export const failureText = (otherSteps: readonly string[], trials: readonly Tria
   const stepTexts = [...stepsByEffect].map(
     ([effect, names]) => `${listText(names)} ${verbs[effect][names.length === 1 ? 0 : 1]}`,
   );
-  return [...stepTexts, planOutcomeText(trials)].join('; ');
+  return [...stepTexts, outcomeText(trials, loop)].join('; ');
 };

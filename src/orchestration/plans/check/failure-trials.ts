@@ -3,12 +3,18 @@
  *
  * Nodes move at their own pace, so the effect depends on which nodes fail, and when. Each step therefore gets several trials, with the
  * nodes and the timing that let each later step get furthest, and those that stop it soonest.
+ *
+ * A step inside a loop is described by its effect on its own iteration. The loop's own step has the effect on the rest of the plan.
  */
+import { groupBy } from '../../../lib/values/index.ts';
 import { settledTargets } from '../engine/recompare.ts';
 import { limitsOf, withLimits } from '../engine/rules.ts';
+import { sharedNameOf } from '../listed-steps.ts';
+import { isLoop } from '../loops.ts';
 import type { PlanRun, Step } from '../plan.ts';
 import { failureText, type Trial } from './failure-text.ts';
 import { trimmedPlan } from './fold.ts';
+import { reportedNamesOf } from './loop-steps.ts';
 import { Simulation, type Job } from './simulation.ts';
 import { trialRun, type Timing, type TrialRun } from './trial-runs.ts';
 import type { KnownValues } from './values.ts';
@@ -41,6 +47,9 @@ interface Baseline {
   readonly run: TrialRun;
 }
 
+const withoutConcurrency = (step: Step): Step =>
+  withLimits(step, (limit, kind) => (kind === 'work' ? undefined : limit));
+
 /** The first pace is the plan as it is. Timing matters only if a limit can keep a target from starting, or catalogs wait for each other. */
 const pacesOf = (run: PlanRun, catalogs: KnownValues): readonly [Pace, ...Pace[]] => {
   const { plan } = run;
@@ -51,9 +60,7 @@ const pacesOf = (run: PlanRun, catalogs: KnownValues): readonly [Pace, ...Pace[]
   const late: Pace = { simulation, timing: 'late' };
   if (!canStop || plan.steps.every((step) => limitsOf(step).atOnce === Infinity)) return [early, late];
   // A node that is slow to start moves behind the waiting nodes, so all of these can overtake it, as if there were no limit.
-  const steps = plan.steps.map((step) =>
-    withLimits(step, (limit, kind) => (kind === 'work' ? undefined : limit)),
-  );
+  const steps = plan.steps.map((step) => (isLoop(step) ? step : withoutConcurrency(step)));
   return [early, late, { simulation: new Simulation({ ...plan, steps }, catalogs, run), timing: 'late' }];
 };
 
@@ -104,11 +111,16 @@ class Trials {
   readonly #settled: ReadonlyMap<string, ReadonlySet<string>>;
   readonly #runs = new Map<string, TrialRun>();
 
-  constructor(run: PlanRun, catalogs: KnownValues) {
+  constructor(run: PlanRun, catalogs: KnownValues, isTimeOver: () => boolean) {
     this.#steps = run.plan.steps;
     this.#paces = pacesOf(run, catalogs);
     this.#settled = settledTargets(run);
-    this.#run([], this.#paces[0], () => false);
+    // A loop whose nodes all differ can take minutes, so only then does the first run have a time limit.
+    this.#run(
+      [],
+      this.#paces[0],
+      this.#steps.length > triedStepsMax && this.#steps.some(isLoop) ? isTimeOver : () => false,
+    );
   }
 
   get simulation(): Simulation {
@@ -126,9 +138,20 @@ class Trials {
     return run;
   }
 
+  /** The steps of the same iteration, or those outside all loops. */
+  peersOf({ iteration: own }: Step): readonly Step[] {
+    return this.#steps.filter(
+      ({ iteration }) => iteration?.loop === own?.loop && iteration?.node === own?.node,
+    );
+  }
+
+  #jobsInside(loop: Step): readonly Job[] {
+    return this.simulation.jobs.filter(({ step }) => step.iteration?.loop === loop.name);
+  }
+
   /** The runs in which the step starts. For a step such as a rollback, these are runs in which earlier steps fail. */
   baselinesOf(step: Step): readonly Baseline[] {
-    const jobs = this.simulation.jobsOf(step.name);
+    const jobs = isLoop(step) ? this.#jobsInside(step) : this.simulation.jobsOf(step.name);
     const starting = this.baselines.filter(
       ({ run }) =>
         run.endings.get(step.name) !== 'failed' &&
@@ -137,7 +160,8 @@ class Trials {
     );
     if (starting[0]?.failingJobs.length === 0) return starting.slice(0, 1);
     // One run for each way in which the rest of the plan ends.
-    const rest = this.#steps.slice(this.#steps.indexOf(step));
+    const peers = this.peersOf(step);
+    const rest = peers.slice(peers.indexOf(step));
     const endOf = ({ run }: Baseline): string =>
       [run.outcome, ...rest.map(({ name }) => run.endings.get(name))].join();
     return [...new Map(starting.toReversed().map((baseline) => [endOf(baseline), baseline])).values()];
@@ -149,40 +173,101 @@ class Trials {
     baselines: readonly Baseline[],
     isTimeOver: () => boolean,
   ): readonly Trial[] | undefined {
-    const jobs = this.simulation
-      .jobsOf(step.name)
-      .filter(({ node }) => this.#settled.get(step.name)?.has(node) !== true);
-    const laterSteps = this.#steps.slice(this.#steps.indexOf(step) + 1);
+    const isOpen = ({ node }: Job): boolean => this.#settled.get(step.name)?.has(node) !== true;
+    if (!isLoop(step)) {
+      const jobs = this.simulation.jobsOf(step.name).filter(isOpen);
+      return this.#trialsOfTargets(step, { jobs, failingFor: (job) => [job] }, baselines, isTimeOver);
+    }
+    // Each node of the loop is represented by a job. Any way to fail the node has the same effect outside the loop, so one is enough.
+    const inside = this.#jobsInside(step);
+    const jobsByNode = groupBy(inside, (job) => job.step.iteration?.node ?? '');
+    const jobs = [...jobsByNode]
+      .flatMap(([node, [first]]) => (first ? [{ ...first, node }] : []))
+      .filter(isOpen);
+    for (const name of [undefined, ...new Set(inside.map((job) => sharedNameOf(job.step.name)))]) {
+      const failingFor = ({ node }: Job): readonly Job[] =>
+        (jobsByNode.get(node) ?? []).filter(
+          (job) => name === undefined || sharedNameOf(job.step.name) === name,
+        );
+      const trials = this.#trialsOfTargets(step, { jobs, failingFor }, baselines, isTimeOver);
+      if (trials?.length !== 0) return trials;
+    }
+    return [];
+  }
+
+  /** `jobs` has one job for each target, and `failingFor` the jobs that must fail for that target to fail. */
+  #trialsOfTargets(
+    step: Step,
+    {
+      jobs,
+      failingFor,
+    }: { readonly jobs: readonly Job[]; readonly failingFor: (job: Job) => readonly Job[] },
+    baselines: readonly Baseline[],
+    isTimeOver: () => boolean,
+  ): readonly Trial[] | undefined {
+    const peers = this.peersOf(step);
     const canFail = limitsOf(step).failuresMaxToSucceed < jobs.length;
-    const failingSets = failingSetsOf(step, jobs, laterSteps);
+    const failingSets = failingSetsOf(step, jobs, peers.slice(peers.indexOf(step) + 1));
     const trials: Trial[] = [];
     for (const { failingJobs: earlierFailures } of baselines)
       for (const pace of this.#paces)
-        for (const failingJobs of failingSets) {
+        for (const failing of failingSets) {
           const baseline = this.#run(earlierFailures, pace, isTimeOver);
-          const run = this.#run([...earlierFailures, ...failingJobs], pace, isTimeOver);
+          const run = this.#run([...earlierFailures, ...failing.flatMap(failingFor)], pace, isTimeOver);
           if (baseline === undefined || run === undefined) return undefined;
+          const hasFailedIn = (job: Job): boolean =>
+            run.started.has(job.offset) && (!isLoop(step) || run.uncaught.has(job.step.name));
           const failedNodes = new Set(
-            failingJobs.filter(({ offset }) => run.started.has(offset)).map(({ node }) => node),
+            failing.filter((job) => failingFor(job).some(hasFailedIn)).map(({ node }) => node),
           );
           const hasFailed =
             failedNodes.size > 0 && (!canFail || (run.endings.get(step.name) ?? 'failed') === 'failed');
           // Only the plan with its own limits shows whether it gets stuck.
           if (!hasFailed || (run.outcome === 'stuck' && pace.simulation !== this.simulation)) continue;
-          const jobsOnFailedNodes = this.simulation.jobs.filter(
-            // An approval or a wait has no nodes, so it cannot avoid the failed ones.
-            (job) =>
-              run.started.has(job.offset) && (failedNodes.has(job.node) || job.step.targets.length === 0),
-          );
-          trials.push({
-            baseline,
-            run,
-            stepsOnFailedNodes: new Set(jobsOnFailedNodes.map((job) => job.step.name)),
-          });
+          const trial = { baseline, run, stepsOnFailedNodes: this.#stepsOn(failedNodes, run) };
+          trials.push(step.iteration === undefined ? trial : withinIteration(trial, peers));
         }
     return trials;
   }
+
+  /** The steps and loops that have started on one of the nodes. */
+  #stepsOn(nodes: ReadonlySet<string>, { started }: TrialRun): ReadonlySet<string> {
+    const names = new Set<string>();
+    for (const { step, node, offset } of this.simulation.jobs) {
+      if (!started.has(offset)) continue;
+      // An approval or a wait has no nodes, so it cannot avoid the failed ones.
+      if (nodes.has(node) || step.targets.length === 0) names.add(step.name);
+      if (step.iteration !== undefined && nodes.has(step.iteration.node)) names.add(step.iteration.loop);
+    }
+    return names;
+  }
 }
+
+/** The trial as if the iteration were the whole plan, and its steps had their shared names. */
+const withinIteration = ({ baseline, run, stepsOnFailedNodes }: Trial, steps: readonly Step[]): Trial => {
+  const names = steps.map(({ name }) => name);
+  const viewOf = (whole: TrialRun): TrialRun => {
+    const outcome = names.some((name) => whole.uncaught.has(name)) ? 'failed' : 'ok';
+    const endings = [...whole.endings].filter(([name]) => names.includes(name));
+    return {
+      ...whole,
+      outcome: whole.outcome === 'stuck' ? 'stuck' : outcome,
+      endings: new Map(endings.map(([name, ending]) => [sharedNameOf(name), ending])),
+    };
+  };
+  return {
+    baseline: viewOf(baseline),
+    run: viewOf(run),
+    stepsOnFailedNodes: new Set(names.filter((name) => stepsOnFailedNodes.has(name)).map(sharedNameOf)),
+  };
+};
+
+/** When the loop stops, by its real limits. Empty if it never does. */
+const loopStopText = (loop: Step): string => {
+  const { failuresMaxToContinue: tolerated } = limitsOf(loop);
+  if (tolerated === Infinity) return '';
+  return `${tolerated === 0 ? 'no further node starts' : `no further node starts once ${tolerated + 1} have failed`}; `;
+};
 
 /** Simulates the run without failures, and then lets each step fail in turn, to describe the effect. */
 export const tryFailures = (
@@ -190,21 +275,55 @@ export const tryFailures = (
   catalogs: KnownValues,
   isTimeOver: () => boolean,
 ): FailureTrials => {
-  const { plan, catalogValues } = trimmedPlan(run.plan, catalogs, settledTargets(run));
-  const trials = new Trials({ ...run, plan }, catalogValues);
+  // Unless catalogs wait for each other, a loop's concurrency changes no outcome that is reported. Without it, a trial needs few rounds.
+  const steps = run.plan.steps.map((step) =>
+    isLoop(step) && catalogs.size === 0 ? withoutConcurrency(step) : step,
+  );
+  const { plan, catalogValues, representatives } = trimmedPlan(
+    { ...run.plan, steps },
+    catalogs,
+    settledTargets(run),
+  );
+  const trials = new Trials({ ...run, plan }, catalogValues, isTimeOver);
+  const tried = plan.steps.filter(
+    ({ iteration }) => iteration === undefined || representatives.has(iteration.node),
+  );
+  const copiesByName = groupBy(tried, ({ name }) => sharedNameOf(name));
+  if (trials.baselines.length === 0)
+    return { ifFails: [], untried: copiesByName.size, executedSteps: new Set() };
+
+  /** Undefined if the time is over first. */
+  const trialsOfCopies = (copies: readonly Step[], isOver: () => boolean): readonly Trial[] | undefined => {
+    const all: Trial[] = [];
+    for (const copy of copies) {
+      const baselines = trials.baselinesOf(copy);
+      if (baselines.length === 0) continue;
+      const results = isOver() ? undefined : trials.trialsOf(copy, baselines, isOver);
+      if (results === undefined) return undefined;
+      all.push(...results);
+    }
+    return all;
+  };
   const ifFails: FailureEffect[] = [];
   let untried = 0;
-  for (const [index, step] of plan.steps.entries()) {
-    const baselines = trials.baselinesOf(step);
-    if (baselines.length === 0) continue;
-    const results =
-      index < triedStepsMax && !isTimeOver() ? trials.trialsOf(step, baselines, isTimeOver) : undefined;
-    const otherSteps = plan.steps.filter((other) => other !== step).map(({ name }) => name);
+  for (const [index, [name, copies]] of [...copiesByName].entries()) {
+    const results = trialsOfCopies(copies, () => index >= triedStepsMax || isTimeOver());
     if (results === undefined) untried += 1;
-    else if (results.length > 0) ifFails.push({ step: step.name, effect: failureText(otherSteps, results) });
+    if (results === undefined || results.length === 0) continue;
+    const peers = new Set(
+      copies.flatMap((copy) => trials.peersOf(copy)).map((peer) => sharedNameOf(peer.name)),
+    );
+    peers.delete(name);
+    const loop = run.plan.steps.find((step) => step.name === name && isLoop(step));
+    const text = failureText([...peers], results, copies[0]?.iteration?.loop);
+    ifFails.push({ step: name, effect: loop === undefined ? text : loopStopText(loop) + text });
   }
   const startedJobs = trials.simulation.jobs.filter(({ offset }) =>
     trials.baselines.some((baseline) => baseline.run.started.has(offset)),
   );
-  return { ifFails, untried, executedSteps: new Set(startedJobs.map(({ step }) => step.name)) };
+  return {
+    ifFails,
+    untried,
+    executedSteps: new Set(startedJobs.flatMap(({ step }) => reportedNamesOf(step))),
+  };
 };

@@ -3,14 +3,16 @@
  *
  * Targets are interchangeable if they have the same steps, and their Puppet catalogs await and publish the same keys, apart from the node's
  * own name. Only two or three of each such group are kept, and limits and waits are scaled down to match. For example, a step for 100 web
- * servers with concurrency 10 becomes a step for 3 with concurrency 2.
+ * servers with concurrency 10 becomes a step for 3 with concurrency 2. A loop keeps the iterations of the remaining nodes.
  */
 import { matches, parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Wait } from '../../../protocol/waiting/index.ts';
 import { limitsOf, withLimits } from '../engine/rules.ts';
+import { sharedNameOf } from '../listed-steps.ts';
+import { isLoop } from '../loops.ts';
 import type { Plan, Step } from '../plan.ts';
 import type { CatalogValues } from './catalog-values.ts';
-import type { KnownValues } from './values.ts';
+import { PlanValues, type KnownValues } from './values.ts';
 
 export interface FoldedPlan {
   readonly plan: Plan;
@@ -22,27 +24,63 @@ export interface FoldedPlan {
 
 export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   const groups = interchangeableGroups(plan, catalogs);
+  const exactLoops = loopsWithRelevantOrder(plan, catalogs, groups);
   // Two targets let one succeed and one fail. With limits or waits, a third is needed that starts after both.
-  const keptPerGroup = plan.steps.some(isLimited) || catalogs.size > 0 ? 3 : 2;
+  const usualCount = plan.steps.some(isLimited) || catalogs.size > 0 ? 3 : 2;
+  const keptPerGroup = Math.max(usualCount, ...exactLoops.map(({ concurrency = 1 }) => concurrency + 1));
   const reducedGroups = groups.filter((nodes) => nodes.length > keptPerGroup);
   if (reducedGroups.length === 0) return { plan, catalogValues: catalogs, others: new Map() };
-  const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, keptPerGroup)));
+  const keptNodes = keptOf(groups, keptPerGroup, exactLoops.length > 0);
+  const steps = stepsFor(plan, keptNodes).map((step) => ({
+    ...foldedStep(step, keptNodes),
+    ...(exactLoops.includes(step) && { concurrency: step.concurrency ?? 1 }),
+  }));
   return {
-    plan: { ...plan, steps: plan.steps.map((step) => foldedStep(step, keptNodes)) },
-    catalogValues: foldedCatalogs(catalogs, keptNodes),
+    plan: { ...plan, steps },
+    catalogValues: foldedCatalogs(catalogs, steps),
     others: new Map(reducedGroups.map(([first = '', ...others]) => [first, others.length])),
   };
+};
+
+type Groups = readonly (readonly string[])[];
+
+/** The first nodes of each group. A wait for a whole group ends only with its last node. */
+const keptOf = (groups: Groups, count: number, keepsLast: boolean): ReadonlySet<string> =>
+  new Set(groups.flatMap((nodes) => [...nodes.slice(0, count), ...(keepsLast ? nodes.slice(-1) : [])]));
+
+/** Removes the iterations of the other nodes. */
+const stepsFor = ({ steps }: Plan, keptNodes: ReadonlySet<string>): readonly Step[] =>
+  steps.filter(({ iteration }) => iteration === undefined || keptNodes.has(iteration.node));
+
+/**
+ * The loops in which some kinds of node may wait for others. Such a loop gets stuck if the waiting nodes take all its slots, so neither
+ * its concurrency nor the positions of its groups may change.
+ */
+const loopsWithRelevantOrder = (plan: Plan, catalogs: KnownValues, groups: Groups): readonly Step[] => {
+  if (catalogs.size === 0 || !plan.steps.some(isLoop)) return [];
+  const values = new PlanValues(plan, catalogs);
+  return plan.steps.filter(isLoop).filter((loop) => {
+    const jobs = plan.steps
+      .filter(({ iteration }) => iteration?.loop === loop.name)
+      .flatMap(({ name, targets }) => targets.map((node) => values.ofTarget(name, node)));
+    return (
+      jobs.some(({ needs }) => needs.length > 0) &&
+      jobs.some(({ publishes }) => publishes.length > 0) &&
+      groups.filter(([first = '']) => loop.targets.includes(first)).length > 1
+    );
+  });
 };
 
 /**
  * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit as it is. That is more targets, but exact numbers of
  * failures have the same effect as in the whole plan. `doneTargets` has, by step, the targets that a resumed run does not repeat.
+ * `representatives` has one node of each group.
  */
 export const trimmedPlan = (
   plan: Plan,
   catalogs: KnownValues,
   doneTargets: ReadonlyMap<string, ReadonlySet<string>>,
-): Pick<FoldedPlan, 'plan' | 'catalogValues'> => {
+): Pick<FoldedPlan, 'plan' | 'catalogValues'> & { readonly representatives: ReadonlySet<string> } => {
   const limits = plan.steps.map(limitsOf);
   const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));
   const tolerated = largest(limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed));
@@ -52,8 +90,8 @@ export const trimmedPlan = (
   // Enough to fail a step while its slots are in use, and to leave more targets unstarted than a later step tolerates.
   const keptPerGroup = 2 * (tolerated + 1) + Math.max(atOnce, 1);
   const groups = interchangeableGroups(plan, catalogs, doneTargets);
-  const keptNodes = new Set(groups.flatMap((nodes) => nodes.slice(0, keptPerGroup)));
-  const steps = plan.steps.map((step) => {
+  const keptNodes = keptOf(groups, keptPerGroup, loopsWithRelevantOrder(plan, catalogs, groups).length > 0);
+  const steps = stepsFor(plan, keptNodes).map((step) => {
     const targets = step.targets.filter((node) => keptNodes.has(node));
     const { atOnce: concurrency, failuresMaxToContinue } = limitsOf(step);
     // Any other concurrency limit matters only because it keeps a target waiting.
@@ -64,7 +102,11 @@ export const trimmedPlan = (
       ...(isScaled && { concurrency: Math.min(concurrency, Math.max(targets.length - 1, 1)) }),
     };
   });
-  return { plan: { ...plan, steps }, catalogValues: foldedCatalogs(catalogs, keptNodes) };
+  return {
+    plan: { ...plan, steps },
+    catalogValues: foldedCatalogs(catalogs, steps),
+    representatives: new Set(groups.flatMap((nodes) => nodes.slice(0, 1))),
+  };
 };
 
 const isLimited = (step: Step): boolean => {
@@ -72,23 +114,53 @@ const isLimited = (step: Step): boolean => {
   return atOnce < Infinity || failuresMaxToContinue < Infinity;
 };
 
+/** A step on one target, as part of a node's signature. */
+interface Role {
+  readonly label: string;
+  readonly catalog: CatalogValues | undefined;
+}
+
+/** The nodes of a loop are in the loop's order. */
 const interchangeableGroups = (
   plan: Plan,
   catalogs: KnownValues,
   doneTargets?: ReadonlyMap<string, ReadonlySet<string>>,
-): readonly (readonly string[])[] => {
-  const stepsByNode = new Map<string, string[]>();
-  for (const { name, targets } of plan.steps)
-    for (const node of targets)
-      append(stepsByNode, node, doneTargets?.get(name)?.has(node) === true ? `${name} (done)` : name);
-  const quorumKeys = quorumKeysOf(catalogs);
+): Groups => {
+  const loopNodes = plan.steps.filter(isLoop).flatMap(({ targets }) => targets);
+  const rolesByNode = new Map<string, Role[]>(loopNodes.map((node) => [node, []]));
+  for (const { name, line, targets, iteration } of plan.steps)
+    for (const node of targets) {
+      const catalog = catalogs.get(name)?.get(node);
+      const done = doneTargets?.get(name)?.has(node) === true ? ' (done)' : '';
+      if (node !== iteration?.node) append(rolesByNode, node, { label: name + done, catalog });
+      if (iteration === undefined) continue;
+      // The whole iteration belongs to its node, including what other nodes do for it.
+      const target = node === iteration.node ? '*' : node;
+      append(rolesByNode, iteration.node, {
+        label: `${sharedNameOf(name)}:${line} on ${target}${done}`,
+        catalog,
+      });
+    }
+  const keys = { quorumKeys: quorumKeysOf(catalogs), waitersByKey: waitersByKeyOf(catalogs) };
   const nodesBySignature = new Map<string, string[]>();
-  for (const [node, steps] of stepsByNode)
-    append(nodesBySignature, signatureOf(node, steps, catalogs, quorumKeys), node);
+  for (const [node, roles] of rolesByNode) append(nodesBySignature, signatureOf(node, roles, keys), node);
   return [...nodesBySignature.values()];
 };
 
-const append = (lists: Map<string, string[]>, key: string, item: string): void => {
+/** For each key that a wait names: the waiting targets. Its publisher cannot be replaced by one whose key they do not wait for. */
+const waitersByKeyOf = (catalogs: KnownValues): ReadonlyMap<string, readonly string[]> => {
+  const waitersByKey = new Map<string, string[]>();
+  for (const [step, byNode] of catalogs)
+    for (const [node, { waits }] of byNode) {
+      // The spaces make each node a word that `signatureOf` can mask.
+      const waiter = `${step.replace('@', ' ')} ${node}`;
+      for (const wait of waits)
+        if (wait.kind === 'sets') for (const key of wait.sets.flat()) append(waitersByKey, key, waiter);
+    }
+  return waitersByKey;
+};
+
+const append = <T>(lists: Map<string, T[]>, key: string, item: T): void => {
   const list = lists.get(key);
   if (list === undefined) lists.set(key, [item]);
   else list.push(item);
@@ -125,21 +197,25 @@ const wordPattern = /[^/"\s[\]',]+/g;
 /** A string that is equal for interchangeable targets. */
 const signatureOf = (
   node: string,
-  steps: readonly string[],
-  catalogs: KnownValues,
-  quorumKeys: ReadonlySet<string>,
+  roles: readonly Role[],
+  {
+    quorumKeys,
+    waitersByKey,
+  }: {
+    readonly quorumKeys: ReadonlySet<string>;
+    readonly waitersByKey: ReadonlyMap<string, readonly string[]>;
+  },
 ): string => {
-  const nodeCatalogs = steps.map((step) => catalogs.get(step)?.get(node));
   // Without catalogs, only the steps distinguish targets.
-  if (nodeCatalogs.every((catalog) => catalog === undefined)) return steps.join();
-  const publishesQuorumKey = nodeCatalogs.some((catalog) =>
-    catalog?.owes.some(({ key }) => quorumKeys.has(key)),
-  );
+  if (roles.every(({ catalog }) => catalog === undefined)) return roles.map(({ label }) => label).join();
+  const publishedKeys = roles.flatMap(({ catalog }) => catalog?.owes.map(({ key }) => key) ?? []);
+  const publishesQuorumKey = publishedKeys.some((key) => quorumKeys.has(key));
   // A unique signature ensures that the target is kept.
   if (publishesQuorumKey) return `only ${node}`;
   // Mask the node's own name: nodes/web1/out/url becomes nodes/*/out/url.
-  return JSON.stringify([steps, nodeCatalogs]).replaceAll(wordPattern, (word) =>
-    word === node ? '*' : word,
+  return JSON.stringify([roles, publishedKeys.map((key) => waitersByKey.get(key))]).replaceAll(
+    wordPattern,
+    (word) => (word === node ? '*' : word),
   );
 };
 
@@ -169,9 +245,14 @@ const foldedFailureLimit = (limit: number, originalCount: number, foldedCount: n
 };
 
 /** The catalogs of the targets that are kept. A wait for all the original targets' keys becomes a wait for all the remaining ones. */
-const foldedCatalogs = (catalogs: KnownValues, keptNodes: ReadonlySet<string>): KnownValues => {
+const foldedCatalogs = (catalogs: KnownValues, keptSteps: readonly Step[]): KnownValues => {
+  const kept = new Map<string, ReadonlyMap<string, CatalogValues>>();
+  for (const { name, targets } of keptSteps) {
+    const byNode = catalogs.get(name);
+    if (byNode !== undefined) kept.set(name, new Map([...byNode].filter(([node]) => targets.includes(node))));
+  }
   const originalKeys = publishedKeysOf(catalogs);
-  const remainingKeys = publishedKeysOf(catalogs, keptNodes);
+  const remainingKeys = publishedKeysOf(kept);
   const foldedWait = (wait: Wait): Wait => {
     const { atLeast = 1 } = wait;
     if (atLeast === 1) return wait;
@@ -179,22 +260,19 @@ const foldedCatalogs = (catalogs: KnownValues, keptNodes: ReadonlySet<string>): 
     return needsAllKeys ? { ...wait, atLeast: keysMatchingWait(wait, remainingKeys).length } : wait;
   };
   const byStep = new Map<string, ReadonlyMap<string, CatalogValues>>();
-  for (const [step, byNode] of catalogs) {
+  for (const [step, byNode] of kept) {
     const byKeptNode = new Map<string, CatalogValues>();
     for (const [node, catalog] of byNode)
-      if (keptNodes.has(node)) byKeptNode.set(node, { ...catalog, waits: catalog.waits.map(foldedWait) });
+      byKeptNode.set(node, { ...catalog, waits: catalog.waits.map(foldedWait) });
     byStep.set(step, byKeptNode);
   }
   return byStep;
 };
 
-const publishedKeysOf = (catalogs: KnownValues, onlyNodes?: ReadonlySet<string>): ReadonlySet<string> => {
+const publishedKeysOf = (catalogs: KnownValues): ReadonlySet<string> => {
   const keys = new Set<string>();
   for (const byNode of catalogs.values())
-    for (const [node, { owes }] of byNode) {
-      const isIncluded = onlyNodes === undefined || onlyNodes.has(node);
-      if (isIncluded) for (const { key } of owes) keys.add(key);
-    }
+    for (const { owes } of byNode.values()) for (const { key } of owes) keys.add(key);
   return keys;
 };
 

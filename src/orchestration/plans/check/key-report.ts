@@ -1,7 +1,10 @@
 /** Lists the publishers of each key that a plan awaits, and reports keys with none or with several. */
+import { groupBy } from '../../../lib/values/index.ts';
 import { nearestKey, placeText } from '../../waits/index.ts';
 import type { WaitLocation, Wait } from '../../../protocol/waiting/index.ts';
 import { matches, parsePattern } from '../../../protocol/scopes/index.ts';
+import { sharedNameOf } from '../listed-steps.ts';
+import { isLoop } from '../loops.ts';
 import type { Plan } from '../plan.ts';
 import { targetText } from './stuck.ts';
 import type { KnownValues } from './values.ts';
@@ -99,12 +102,18 @@ const collectKeyUsage = (
   const waitingTargets = new Map<string, string[]>();
   const previousReaders = new Map<string, Set<string>>();
   const unknown: string[] = [];
-  for (const { name: step, targets } of plan.steps) {
-    const withoutCatalog: string[] = [];
-    for (const node of targets) {
+  // The copies of a step in a loop are reported together.
+  for (const [sharedName, copies] of groupBy(
+    plan.steps.filter((step) => !isLoop(step)),
+    ({ name }) => sharedNameOf(name),
+  )) {
+    const withoutCatalog = new Set<string>();
+    for (const [step, node] of copies.flatMap(({ name, targets }) =>
+      targets.map((one) => [name, one] as const),
+    )) {
       const catalog = catalogs.get(step)?.get(node);
       if (catalog === undefined) {
-        withoutCatalog.push(node);
+        withoutCatalog.add(node);
         for (const key of lastReadKeys.get(node) ?? []) addNode(previousReaders, key, node);
         continue;
       }
@@ -120,8 +129,10 @@ const collectKeyUsage = (
           `${target} computes a key only at run time, at ${placeText(place) ?? 'an unknown resource'}`,
         );
     }
-    if (withoutCatalog.length > 0)
-      unknown.push(`what step ${step} waits for and publishes on ${abbreviatedList(withoutCatalog)}`);
+    if (withoutCatalog.size > 0)
+      unknown.push(
+        `what step ${sharedName} waits for and publishes on ${abbreviatedList([...withoutCatalog])}`,
+      );
   }
   return { publishingTargets, publishingNodes, waitingTargets, previousReaders, unknown };
 };

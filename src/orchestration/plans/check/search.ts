@@ -7,6 +7,7 @@
  *
  * An event of kind `orders` issues all orders that are due. Every other event belongs to one job, such as `ends`, when the job finishes.
  */
+import { reportedNamesOf } from './loop-steps.ts';
 import type { Event, Snapshot, Move, Moves, Simulation } from './simulation.ts';
 
 export interface SearchOptions {
@@ -57,7 +58,7 @@ export const search = (
       if (moves.progress.length === 0)
         return { isDone: true, stuck: { events: pathTo(from), snapshot: from.snapshot }, executed };
       for (const { event, next } of movesToTry(simulation, moves)) {
-        if (event.kind === 'ends') executed.add(event.job.step.name);
+        if (event.kind === 'ends') for (const name of reportedNamesOf(event.job.step)) executed.add(name);
         const key = simulation.keyOf(next);
         if (visited.has(key)) continue;
         visited.add(key);

@@ -10,6 +10,7 @@ import { preparedRun } from '../engine/prepared-run.ts';
 import { settledTargets } from '../engine/recompare.ts';
 import { dependenciesOf } from '../engine/rules.ts';
 import { runStateOf, type RunState } from '../engine/run-state.ts';
+import { isLoop } from '../loops.ts';
 import { isNodeWork, type Plan, type PlanRun, type Step, type StepTurn } from '../plan.ts';
 import { simulatedStep } from './coverage.ts';
 import {
@@ -100,6 +101,7 @@ const simulatedRun = (plan: Plan, run: PlanRun | undefined): StateFacts['run'] =
   const steps = plan.steps.map((step) => ({
     ...simulatedStep(step),
     targets: step.targets.map(validNameOf),
+    ...(step.iteration && { iteration: { ...step.iteration, node: validNameOf(step.iteration.node) } }),
   }));
   const simulated = { plan: { ...plan, steps }, noop: false, skip: run?.skip ?? [] };
   if (run?.resumes === undefined) return simulated;
@@ -112,7 +114,7 @@ const simulatedRun = (plan: Plan, run: PlanRun | undefined): StateFacts['run'] =
   };
 };
 
-/** The jobs get consecutive offsets, in the order of steps and targets. */
+/** The jobs get consecutive offsets, in the order of steps and targets. A loop's own step has none. */
 const createJobsByStep = (
   steps: readonly Step[],
   values: PlanValues,
@@ -121,6 +123,7 @@ const createJobsByStep = (
   const jobsByStep = new Map<string, readonly Job[]>();
   let offset = 0;
   for (const step of steps) {
+    if (isLoop(step)) continue;
     const nodes = isNodeWork(step.work) ? step.targets : [approvalPlaceholderNode];
     const turn = stepsSharingTurn.has(step.name) ? step.turn : undefined;
     const jobs: Job[] = [];
@@ -135,6 +138,7 @@ const createJobsByStep = (
 };
 
 export class Simulation {
+  readonly steps: readonly Step[];
   readonly jobs: readonly Job[];
   readonly values: PlanValues;
   readonly #run: StateFacts['run'];
@@ -154,6 +158,7 @@ export class Simulation {
   /** `run` supplies the steps to skip, and the work that an earlier run has done. */
   constructor(plan: Plan, catalogs: KnownValues, run?: PlanRun) {
     const { steps } = plan;
+    this.steps = steps;
     this.#run = simulatedRun(plan, run);
     this.values = new PlanValues(plan, catalogs);
     const contention = contentionOf(plan, this.values);
@@ -176,7 +181,7 @@ export class Simulation {
     this.#jobsWithIrrelevantOutcome = this.jobs.filter(
       ({ step }) => !stepsWithRelevantOutcome.has(step.name),
     );
-    this.#interchangeableGroups = this.#groupInterchangeableJobs();
+    this.#interchangeableGroups = this.#groupInterchangeableJobs(steps);
   }
 
   /** The engine looks for a job's order under the key in `firstOrders`, which has one for each target of the step. */
@@ -209,13 +214,14 @@ export class Simulation {
   }
 
   /**
-   * Jobs are interchangeable if they belong to one step whose order of events is irrelevant, their nodes have no other job, and they wait
+   * Jobs are interchangeable if they belong to one step whose order of events is irrelevant, their nodes have no other job or loop, and they wait
    * for and publish to the same supplies.
    */
-  #groupInterchangeableJobs(): readonly (readonly JobOffsets[])[] {
+  #groupInterchangeableJobs(steps: readonly Step[]): readonly (readonly JobOffsets[])[] {
+    const loopNodes = new Set(steps.filter(isLoop).flatMap(({ targets }) => targets));
     const groups = new Map<string, JobOffsets[]>();
     for (const job of this.jobs) {
-      if (!this.isIndependent(job)) continue;
+      if (!this.isIndependent(job) || loopNodes.has(job.node)) continue;
       const nodeHasOtherJob = this.jobs.some((other) => other !== job && other.node === job.node);
       if (nodeHasOtherJob) continue;
       const signature = jobSignature(job.step, job.values);
@@ -299,7 +305,7 @@ export class Simulation {
     const progress: Move[] = [];
     const failures: Move[] = [];
     const due: Job[] = [];
-    for (const { step, targets, asks: pendingApproval, awaitsReruns } of state.steps) {
+    for (const { step, targets, asks: pendingApproval, awaitsReruns } of state.currentSteps) {
       const jobs = this.jobsOf(step.name);
       // A pending approval can be given or refused, and a wait for reruns can succeed or fail.
       if (pendingApproval !== undefined || awaitsReruns === true)
@@ -320,7 +326,7 @@ export class Simulation {
       }
     }
     if (due.length > 0) progress.unshift(ordersMove(snapshot, due));
-    const isOver = state.steps.every(({ outcome }) => outcome !== undefined);
+    const isOver = state.currentSteps.every(({ outcome }) => outcome !== undefined);
     return { state, isOver, progress, failures };
   }
 

@@ -3,15 +3,18 @@
  *
  * The plan is first folded (reduced to a few representative targets), and then simulated. A job is one step on one target.
  */
+import { sharedNameOf } from '../listed-steps.ts';
+import { isLoop } from '../loops.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
 import { dependenciesOf, withTurnAsLimit } from '../engine/rules.ts';
 import { uncheckedKeywords, type UncheckedKeyword } from './coverage.ts';
 import { tryFailures } from './failure-trials.ts';
 import { foldedPlan, type FoldedPlan } from './fold.ts';
 import { abbreviatedList } from './key-report.ts';
+import { withUsableNames } from './loop-steps.ts';
 import { Simulation, type Event } from './simulation.ts';
 import { search, type SearchOptions } from './search.ts';
-import { explainStuck, targetText } from './stuck.ts';
+import { explainStuck, jobText } from './stuck.ts';
 import type { KnownValues, PlanValues } from './values.ts';
 
 export interface PlanSoundness {
@@ -41,15 +44,15 @@ export const uncheckedText = ({ keyword, steps, aspect }: UncheckedKeyword): str
 const failureTrialsTimeShare = 0.2;
 
 /**
- * First simulates a few runs per failing step, and then searches exhaustively for what these runs leave open. `catalogValues` has what
+ * First simulates a few runs per failing step, and then searches exhaustively for what these runs leave open. `knownValues` has what
  * each target's catalog waits for and publishes.
  */
 export const soundnessOfPlan = (
   plan: Plan,
-  catalogValues: KnownValues,
+  knownValues: KnownValues,
   options: Omit<SearchOptions, 'isEnough'>,
 ): PlanSoundness => {
-  const limitedPlan = withTurnLimits(plan);
+  const { plan: limitedPlan, catalogs: catalogValues } = withUsableNames(withTurnLimits(plan), knownValues);
   const folded = foldedPlan(limitedPlan, catalogValues);
   const simulation = new Simulation(folded.plan, folded.catalogValues);
   const isTrialTimeOver = (): boolean => options.timeUsed() > failureTrialsTimeShare;
@@ -87,12 +90,12 @@ const searchForVerdict = (
   executedInTrials: ReadonlySet<string>,
   options: Omit<SearchOptions, 'isEnough'>,
 ): Pick<PlanSoundness, 'isSound' | 'trouble' | 'neverRun'> => {
-  const unexecutedSteps = folded.plan.steps
-    .map(({ name }) => name)
-    .filter((name) => !executedInTrials.has(name));
+  const unexecutedSteps = [...new Set(folded.plan.steps.map(({ name }) => sharedNameOf(name)))].filter(
+    (name) => !executedInTrials.has(name),
+  );
   const waitingSteps = simulation.jobs
     .filter(({ values }) => values.needs.length > 0)
-    .map(({ step }) => step.name);
+    .map(({ step }) => sharedNameOf(step.name));
   const stepsInDoubt = [...waitingSteps, ...unexecutedSteps];
   if (stepsInDoubt.length === 0) return { isSound: true, neverRun: [] };
 
@@ -116,15 +119,20 @@ const searchForVerdict = (
   return { isSound: neverRun.length === 0, neverRun };
 };
 
-/** Reduces the plan to the named steps and all steps that can affect them. */
+/** Reduces the plan to the steps with these shared names, and all steps that can affect them. */
 const sliceOf = (plan: Plan, values: PlanValues, names: readonly string[]): Plan => {
   const steps = new Map(plan.steps.map((step) => [step.name, step]));
-  const needed = new Set(names);
+  const wanted = new Set(names);
+  const needed = new Set([...steps.keys()].filter((name) => wanted.has(sharedNameOf(name))));
   // The set grows while it is iterated: by each step's dependencies, and by the publishers of the keys that it waits for.
   for (const name of needed) {
     const step = steps.get(name);
     if (step === undefined) continue;
     for (const earlier of dependenciesOf(step)) needed.add(earlier);
+    // A loop is kept whole.
+    if (step.iteration !== undefined) needed.add(step.iteration.loop);
+    if (isLoop(step))
+      for (const inner of plan.steps) if (inner.iteration?.loop === name) needed.add(inner.name);
     for (const publisher of publishingStepsFor(step, values)) needed.add(publisher);
   }
   return { ...plan, steps: plan.steps.filter(({ name }) => needed.has(name)) };
@@ -147,7 +155,7 @@ const eventTexts = (event: Event, steps: ReadonlySet<string>): readonly string[]
   const jobs = event.kind === 'orders' ? event.jobs : [event.job];
   return jobs
     .filter(({ step }) => steps.has(step.name))
-    .map(({ step, node }) => `${targetText(step.name, node)} ${eventVerb(event)}`);
+    .map(({ step, node }) => `${jobText({ step, node })} ${eventVerb(event)}`);
 };
 
 const eventVerb = (event: Event): string => {

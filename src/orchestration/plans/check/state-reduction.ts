@@ -4,6 +4,7 @@
  * The simulation has a job for each step and target, and stores a state of the run as an array of bytes, the snapshot.
  */
 import { dependenciesOf, limitsOf, voteOf } from '../engine/rules.ts';
+import { isLoop } from '../loops.ts';
 import type { Plan, Step } from '../plan.ts';
 import { stepsThatShareTurns } from './turns.ts';
 import type { PlanValues, SupplyNeed, TargetValues } from './values.ts';
@@ -37,6 +38,8 @@ export const stepsTestedForChanges = (steps: readonly Step[]): ReadonlySet<strin
       const ifUnchanged = voteOf(condition, step, { outcome: 'unchanged', isExcluded: false });
       if (ifChanged !== ifUnchanged) tested.add(name);
     }
+  for (const { name, iteration } of steps)
+    if (iteration !== undefined && tested.has(iteration.loop)) tested.add(name);
   return tested;
 };
 
@@ -56,7 +59,9 @@ export const timingSensitiveSteps = (
   // Steps depend on earlier ones, so a backward pass also finds the indirect dependencies.
   for (const step of steps.toReversed()) {
     const hasSharedNode = step.targets.some((node) => sharedNodes.has(node));
-    if (hasEffectiveLimits(step) || stepsSharingTurn.has(step.name) || hasSharedNode)
+    // Whether a loop admits another node depends on all steps inside it.
+    const isPartOfLoop = isLoop(step) || step.iteration !== undefined;
+    if (isPartOfLoop || hasEffectiveLimits(step) || stepsSharingTurn.has(step.name) || hasSharedNode)
       sensitive.add(step.name);
     if (sensitive.has(step.name)) for (const earlier of dependenciesOf(step)) sensitive.add(earlier);
   }

@@ -5,13 +5,19 @@
  * (`needs`) and publishes.
  */
 import { dependenciesOf } from '../engine/rules.ts';
+import { parseStepName } from '../loops.ts';
+import type { Step } from '../plan.ts';
 import { placeText } from '../../waits/index.ts';
 import { hasEnded, approvalPlaceholderNode, type Snapshot, type Job, type Simulation } from './simulation.ts';
 
-export const targetText = (step: string, node: string): string =>
-  node === approvalPlaceholderNode ? `step ${step}` : `${node} in step ${step}`;
+/** `loopNode` is the node of the step's iteration, if it is inside a loop. */
+export const targetText = (step: string, node: string, loopNode = parseStepName(step).node): string => {
+  const stepText = `step ${parseStepName(step).shared}${loopNode === undefined || loopNode === node ? '' : ` for ${loopNode}`}`;
+  return node === approvalPlaceholderNode ? stepText : `${node} in ${stepText}`;
+};
 
-const jobText = ({ step, node }: Job): string => targetText(step.name, node);
+export const jobText = ({ step, node }: Pick<Job, 'step' | 'node'>): string =>
+  targetText(step.name, node, step.iteration?.node);
 
 /** A sentence about a blocked job, and the job that blocks it. */
 interface Blocker {
@@ -52,7 +58,8 @@ const withTransitiveDependencies = (
   const names = new Set(stepNames);
   // The loop also visits the names that it adds.
   for (const name of names) {
-    const step = simulation.jobsOf(name)[0]?.step;
+    const step = simulation.steps.find((one) => one.name === name);
+    if (step?.iteration !== undefined) names.add(step.iteration.loop);
     if (step !== undefined) for (const earlier of dependenciesOf(step)) names.add(earlier);
   }
   return names;
@@ -96,7 +103,7 @@ class StuckRun {
       const jobOnSameNode = others.find((other) => other.node === job.node && isRunning(other));
       if (jobOnSameNode !== undefined)
         return {
-          text: `${jobText(job)} cannot start while ${job.node} is busy in step ${jobOnSameNode.step.name}`,
+          text: `${jobText(job)} cannot start while ${job.node} is busy in step ${parseStepName(jobOnSameNode.step.name).shared}`,
           job: jobOnSameNode,
         };
       const [holder] = this.#simulation.blockingHolders(this.#snapshot, job);
@@ -110,11 +117,41 @@ class StuckRun {
     const sibling = others.find((other) => other.step === job.step && isRunning(other));
     if (sibling !== undefined)
       return { text: `${jobText(job)} starts only after ${sibling.node}`, job: sibling };
-    const earlier = new Set(dependenciesOf(job.step));
-    const earlierJobs = others.filter((other) => earlier.has(other.step.name));
+    const loopStep = this.#loopNotEnteredBy(job);
+    const inside = others.find(
+      (other) => other.step.iteration?.loop === loopStep?.name && this.#hasOrder(other),
+    );
+    if (loopStep !== undefined && inside !== undefined)
+      return {
+        text: `${jobText(job)} starts only after ${inside.step.iteration?.node} has finished step ${loopStep.name}`,
+        job: inside,
+      };
+    const earlier = new Set(dependenciesOf(loopStep ?? job.step));
+    const outerNameOf = ({ step }: Job): string =>
+      step.iteration !== undefined && earlier.has(step.iteration.loop) ? step.iteration.loop : step.name;
+    const earlierJobs = others.filter((other) => earlier.has(outerNameOf(other)));
     const first =
       earlierJobs.find((other) => other.node === job.node) ?? earlierJobs.find(isRunning) ?? earlierJobs[0];
     if (first === undefined) return undefined;
-    return { text: `${jobText(job)} starts only after step ${first.step.name}`, job: first };
+    return {
+      text: `${jobText(job)} starts only after step ${parseStepName(outerNameOf(first)).shared}`,
+      job: first,
+    };
+  }
+
+  #hasOrder(job: Job): boolean {
+    return this.#simulation.isRunning(this.#snapshot, job) || this.#simulation.isOrdered(this.#snapshot, job);
+  }
+
+  /** The job's loop, unless the job's node is inside it. In a stuck run, such a node has an unfinished order. */
+  #loopNotEnteredBy({ step: { iteration } }: Job): Step | undefined {
+    if (iteration === undefined) return undefined;
+    const isInside = this.#unfinished.some(
+      (other) =>
+        other.step.iteration?.loop === iteration.loop &&
+        other.step.iteration.node === iteration.node &&
+        this.#hasOrder(other),
+    );
+    return isInside ? undefined : this.#simulation.steps.find(({ name }) => name === iteration.loop);
   }
 }

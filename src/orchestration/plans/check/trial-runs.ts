@@ -1,5 +1,5 @@
 /** Simulates one run in which chosen jobs fail, and all others succeed. A job is one step on one target. */
-import { failsPlan } from '../engine/rules.ts';
+import { failsPlan, isUncaughtFailure } from '../engine/rules.ts';
 import type { RunState, StepState } from '../engine/run-state.ts';
 import { isOk } from '../orders/order.ts';
 import type { Job, Move, Moves, Simulation, Snapshot } from './simulation.ts';
@@ -17,6 +17,8 @@ export interface TrialRun {
   readonly outcome: 'ok' | 'failed' | 'stuck';
   /** By step name, for the steps that have finished. */
   readonly endings: ReadonlyMap<string, StepEnding>;
+  /** The steps that have failed or were skipped, without `catch_errors`. */
+  readonly uncaught: ReadonlySet<string>;
   /** The offsets of the jobs that have started. */
   readonly started: ReadonlySet<number>;
 }
@@ -34,18 +36,20 @@ const endingOf = ({ outcome, isExcluded, hasStarted, targets }: StepState): Step
 const trialRunOf = (simulation: Simulation, { steps }: RunState): TrialRun => {
   const endings = new Map<string, StepEnding>();
   const started = new Set<number>();
+  const uncaught = new Set<string>();
   let hasFailed = false;
   for (const state of steps) {
     const { step, outcome, isExcluded, targets, hasStarted } = state;
     const ending = endingOf(state);
     if (ending !== undefined) endings.set(step.name, ending);
     hasFailed ||= outcome !== undefined && failsPlan(step, { outcome, isExcluded });
+    if (outcome !== undefined && isUncaughtFailure(step, { outcome, isExcluded })) uncaught.add(step.name);
     for (const [index, { offset }] of simulation.jobsOf(step.name).entries())
       if (step.targets.length === 0 ? hasStarted : (targets.list[index]?.attempt ?? 0) > 0)
         started.add(offset);
   }
-  if (endings.size < steps.length) return { outcome: 'stuck', endings, started };
-  return { outcome: hasFailed ? 'failed' : 'ok', endings, started };
+  if (endings.size < steps.length) return { outcome: 'stuck', endings, uncaught, started };
+  return { outcome: hasFailed ? 'failed' : 'ok', endings, uncaught, started };
 };
 
 /** Makes moves of different jobs at once. A move only raises bytes of the snapshot. */

@@ -5,6 +5,8 @@
  * A step lists the steps that must succeed first in `require`, those that must merely finish in `after`, and its conditions in `when`.
  */
 import { advancesPerTarget, limitsOf } from '../engine/rules.ts';
+import { listedSteps, type ListedStep } from '../listed-steps.ts';
+import { isLoop } from '../loops.ts';
 import type { Plan, Step, StepTurn } from '../plan.ts';
 
 /** By step name: the names of the steps that have succeeded before any of its targets starts. */
@@ -38,8 +40,36 @@ export const stepsThatShareTurns = (
  */
 export const stepsBlockableByKeptTurns = (plan: Plan): readonly string[] => {
   if (plan.steps.every((step) => turnOf(step) === undefined)) return [];
-  const succeededBefore = stepsSucceededBefore(plan);
-  return plan.steps.filter((step) => isBlockable(plan, step, succeededBefore)).map(({ name }) => name);
+  const steps = withLoopsAsSteps(listedSteps(plan.steps));
+  const listed = { ...plan, steps };
+  const succeededBefore = stepsSucceededBefore(listed);
+  return steps.filter((step) => isBlockable(listed, step, succeededBefore)).map(({ name }) => name);
+};
+
+/** Each step of a loop gets the loop's dependencies and its tolerance for failures, and the loop then requires its steps. */
+const withLoopsAsSteps = (steps: readonly ListedStep[]): readonly ListedStep[] =>
+  steps.flatMap((step) => {
+    if (!isLoop(step)) return step.iteration === undefined ? [step] : [];
+    const inner = steps
+      .filter(({ iteration }) => iteration?.loop === step.name)
+      .map((one) => ({
+        ...one,
+        require: [...step.require, ...one.require],
+        after: [...step.after, ...one.after],
+        when: [...step.when, ...one.when],
+        waitForAll: one.waitForAll === true || one.runsOnLoopNode === true || one.require.length === 0,
+        ...(step.maxFailures !== 0 && { maxFailures: one.targets.length }),
+      }));
+    return [...inner, { ...step, require: inner.map(({ name }) => name) }];
+  });
+
+/** How many of the step's own targets can have failed while another has yet to start. */
+const ownFailuresMaxOf = ({ steps }: Plan, step: ListedStep): number => {
+  const loop = steps.find(({ name }) => name === step.iteration?.loop);
+  if (loop === undefined || step.runsOnLoopNode !== true || step.catchErrors)
+    return limitsOf(step).failuresMaxToContinue;
+  // A node that is inside the loop continues although the others have failed.
+  return (loop.maxFailures ?? 0) + (loop.concurrency ?? 1) - 1;
 };
 
 /** Whether failed nodes can keep all permits of the step's turn while one of its targets has yet to start. */
@@ -52,7 +82,7 @@ const isBlockable = (plan: Plan, step: Step, succeededBefore: SucceededBefore): 
   // Only another node can block a node.
   if (countNodes([step, ...rivals]) <= 1) return false;
   // In the worst case, all targets of the rivals fail, and as many of the step's own as it tolerates, except for the one that waits.
-  const ownFailuresMax = Math.min(limitsOf(step).failuresMaxToContinue, step.targets.length - 1);
+  const ownFailuresMax = Math.min(ownFailuresMaxOf(plan, step), step.targets.length - 1);
   return countNodes(rivals) + ownFailuresMax >= turn.atMost;
 };
 

@@ -6,6 +6,7 @@
  */
 import type { Wait } from '../../../protocol/waiting/index.ts';
 import { matches, parsePattern } from '../../../protocol/scopes/index.ts';
+import { isLoop } from '../loops.ts';
 import type { Plan } from '../plan.ts';
 import type { CatalogValues } from './catalog-values.ts';
 
@@ -180,7 +181,7 @@ export class PlanValues {
   /** The nodes that are in several steps and await a value in one. A node runs one order at a time, so that wait blocks the others. */
   nodesBlockedByWaits(plan: Plan): ReadonlySet<string> {
     const stepsByNode = new Map<string, string[]>();
-    for (const { name, targets } of plan.steps)
+    for (const { name, targets } of plan.steps.filter((step) => !isLoop(step)))
       for (const node of targets) stepsByNode.set(node, [...(stepsByNode.get(node) ?? []), name]);
     const blockedNodes = new Set<string>();
     for (const [node, steps] of stepsByNode) {

@@ -93,7 +93,10 @@ export const arrangedNet = (plan: Plan, net: Net): Net => {
   const stepByElement = planNet(plan).steps;
   const parts = partsOf(net, stepByElement);
   if ([...parts.values()].some(isTooLargeToDraw)) return net;
-  const positions = layOutRows([wholePlan, ...plan.steps.map(({ name }) => name)], parts);
+  const positions = layOutRows(
+    [wholePlan, ...plan.steps.flatMap(({ name, iteration }) => (iteration === undefined ? [name] : []))],
+    parts,
+  );
   const withPosition = <Node extends { readonly id: string }>(node: Node): Node => {
     const position = positions.get(node.id);
     return position === undefined ? node : { ...node, position };

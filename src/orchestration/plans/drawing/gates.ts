@@ -18,6 +18,7 @@ import {
   type StepEnd,
   type Vote,
 } from '../engine/rules.ts';
+import { isLoop } from '../loops.ts';
 import type { Condition, Step } from '../plan.ts';
 import type { Fact, NetBuilder, PlannedTransition } from './net-builder.ts';
 import { targetsOf, type Decision, type StepReport } from './step-report.ts';
@@ -35,6 +36,8 @@ interface StepNeed {
   /** Supplies the facts about the earlier step. `report.decide` turns a function of its outcome into a `Decision`. */
   readonly report: StepReport;
   readonly ok: boolean;
+  /** It concerns the earlier step as a whole, even for a target that both steps have. */
+  readonly isWhole?: boolean;
 }
 
 /** More facts than this are first combined into one, because a gate has a transition for each combination of values. */
@@ -53,6 +56,29 @@ const yesOrNo = (isTrue: boolean): string => (isTrue ? 'yes' : 'no');
 const yesUnlessAnyNo = (...answers: readonly string[]): string => yesOrNo(!answers.includes('no'));
 
 const canBeExcluded = (step: Step): boolean => step.when.length > 0;
+
+/** Whether the step's gate can differ by target. A loop skips a node whose failure an earlier step has tolerated. */
+const hasGatesByNode = (step: Step): boolean => advancesPerTarget(step) || isLoop(step);
+
+/** A loop starts and finishes as a whole, and a cleanup waits until the steps above have ended everywhere. */
+const waitsForWhole = (reader: Step, earlier: Step): boolean =>
+  isLoop(reader) || isLoop(earlier) || reader.always === true;
+
+/** Only a cleanup can start on one node although the whole of a required step has failed. */
+const mustSucceedAsWhole = ({ report, ok }: StepNeed, reader: Step): boolean =>
+  ok && (isLoop(reader) || isLoop(report.step));
+
+/** Whether a node's own outcome can close a gate that has waited for the whole step. */
+const hasOutcomeByNode = (need: StepNeed, reader: Step): boolean =>
+  need.ok && (!mustSucceedAsWhole(need, reader) || limitsOf(need.report.step).failuresMaxToSucceed > 0);
+
+/** Splits a need into one for the whole earlier step and one for the node's own outcome, where the `reader` has both. */
+const partsOf = (need: StepNeed, reader: Step, node: string | undefined): readonly StepNeed[] => {
+  const earlier = need.report.step;
+  if (node === undefined || !waitsForWhole(reader, earlier) || !earlier.targets.includes(node)) return [need];
+  const whole = { ...need, ok: mustSucceedAsWhole(need, reader), isWhole: true };
+  return hasOutcomeByNode(need, reader) ? [whole, need] : [whole];
+};
 
 /** A vote is how one step's outcome counts towards a condition. Returns the one vote that has the same effect as all of these. */
 const combinedVote = (votes: readonly Vote[]): Vote => {
@@ -81,16 +107,16 @@ export class Gates {
   /** The gate of one target or, without `target`, of the whole step. */
   gateOf(step: Step, target?: string): Gate {
     // With a `node`, needs refer to that node's outcome in the earlier steps. Without one, they refer to those steps as a whole.
-    const node = advancesPerTarget(step) ? target : undefined;
+    const node = hasGatesByNode(step) ? target : undefined;
     // A sibling is a needed step with the same conditions. It is excluded exactly when this step is, so one fact about its outcome
     // decides both the conditions and that need.
     const isSibling = ({ report }: StepNeed): boolean =>
       canBeExcluded(step) && conditionsText(report.step) === conditionsText(step);
-    const needs = this.#needsOf(step);
+    const needs = this.#needsOf(step).flatMap((need) => partsOf(need, step, node));
     const siblings = needs.filter(isSibling);
     const otherNeeds = needs.filter((need) => !isSibling(need));
 
-    const factPerNeed = otherNeeds.map((need) => this.#needMetFact(need, node));
+    const factPerNeed = otherNeeds.map((need) => this.#needMetFact(need, node, step));
     const conditions =
       siblings.length > 0 ? this.#decisionFromSiblings(siblings, node) : this.#decisionFromConditions(step);
     const needFacts =
@@ -109,19 +135,20 @@ export class Gates {
 
   /** Whether the step's targets can start at different times, because each waits for its own part of an earlier step. */
   isPerTarget(step: Step): boolean {
-    if (step.targets.length < 2 || !advancesPerTarget(step)) return false;
-    return this.#needsStepOnAnyOf(step, new Set(step.targets));
+    if (step.targets.length < 2 || !hasGatesByNode(step)) return false;
+    return this.#needsStepOnAnyOf(step, new Set(step.targets), step);
   }
 
   /** Whether the step needs an earlier step in which one of the `nodes` has an outcome of its own. */
-  #needsStepOnAnyOf(step: Step, nodes: ReadonlySet<string>): boolean {
+  #needsStepOnAnyOf(step: Step, nodes: ReadonlySet<string>, reader: Step): boolean {
     for (const need of this.#needsOf(step)) {
       const earlier = need.report.step;
       // A step's only target has the same outcome as the whole step, unless the step tolerates its failure.
       const hasSingleOutcome = earlier.targets.length === 1 && limitsOf(earlier).failuresMaxToSucceed === 0;
-      if (!hasSingleOutcome && earlier.targets.some((node) => nodes.has(node))) return true;
+      const isByNode = !waitsForWhole(reader, earlier) || hasOutcomeByNode(need, reader);
+      if (isByNode && !hasSingleOutcome && earlier.targets.some((node) => nodes.has(node))) return true;
       // If the earlier step is excluded, its own needs apply instead.
-      if (canBeExcluded(earlier) && this.#needsStepOnAnyOf(earlier, nodes)) return true;
+      if (canBeExcluded(earlier) && this.#needsStepOnAnyOf(earlier, nodes, reader)) return true;
     }
     return false;
   }
@@ -141,12 +168,15 @@ export class Gates {
   }
 
   /** Whether the needed step meets the need (`open`), fails it (`closed`) or is excluded (`out`). The decision has exactly one fact. */
-  #decisionFromNeed({ report, ok }: StepNeed, node: string | undefined): Decision<GateState> {
+  #decisionFromNeed(
+    { report, ok, isWhole = false }: StepNeed,
+    node: string | undefined,
+  ): Decision<GateState> {
     const stateAfter = ({ outcome, isExcluded }: StepEnd): GateState => {
       if (isExcluded) return 'out';
       return isMetBy({ ok }, outcome) ? 'open' : 'closed';
     };
-    const runsOnNode = node !== undefined && targetsOf(report.step).includes(node);
+    const runsOnNode = !isWhole && node !== undefined && targetsOf(report.step).includes(node);
     return runsOnNode ? report.decide(stateAfter, node) : report.decide(stateAfter);
   }
 
@@ -165,7 +195,7 @@ export class Gates {
   }
 
   /** A fact that is `no` if the need cannot be met. If the needed step is excluded, that step's own needs are inherited instead. */
-  #needMetFact(need: StepNeed, node: string | undefined): Fact {
+  #needMetFact(need: StepNeed, node: string | undefined, reader: Step): Fact {
     const direct = this.#decisionFromNeed(need, node);
     const [directFact] = direct.facts;
     if (directFact === undefined) throw new Error('a need asks one question');
@@ -173,13 +203,15 @@ export class Gates {
     const inheritedNeeds = canBeExcluded(step) ? this.#needsOf(step) : [];
     if (inheritedNeeds.length === 0) return directFact;
 
-    const id = node === undefined ? `${directFact.id}/or instead` : `${directFact.id}/or instead for ${node}`;
+    // What a loop or a cleanup inherits differs from what other steps do.
+    const owner = isLoop(reader) || reader.always === true ? ` in ${reader.name}` : '';
+    const id = `${directFact.id}/or instead${node === undefined ? '' : ` for ${node}`}${owner}`;
     const labels = { yes: `${step.name} or before: ok`, no: `${step.name} or before: not ok` };
     return this.#sharedFact(id, labels, (fact) => {
       // An inherited need requires success only if the direct need does too.
-      const inheritedFacts = inheritedNeeds.map(({ report, ok }) =>
-        this.#needMetFact({ report, ok: ok && need.ok }, node),
-      );
+      const inheritedFacts = inheritedNeeds
+        .flatMap(({ report, ok }) => partsOf({ report, ok: ok && need.ok }, reader, node))
+        .map((inherited) => this.#needMetFact(inherited, node, reader));
       this.#builder.derive(
         fact,
         [directFact, ...inheritedFacts],

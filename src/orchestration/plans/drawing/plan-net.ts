@@ -3,6 +3,8 @@
  *
  * A workflow net is a Petri net with one start place and one end place. `StepNet` adds the part for one step, `Gates` builds the tests that
  * let it start, and its `StepReport` records which of its outcomes later steps test.
+ *
+ * A loop is drawn as one step. Each of its targets stands for that node's pass through the sub-plan.
  */
 import type { Plan } from '../plan.ts';
 import { Gates } from './gates.ts';
@@ -15,7 +17,11 @@ import { StepReport } from './step-report.ts';
 export const planNet = (plan: Plan): PlanNet => {
   const builder = new NetBuilder();
   const start = builder.place('start', 'start');
-  const reports = new Map(plan.steps.map((step) => [step.name, new StepReport(builder, step)]));
+  const reports = new Map(
+    plan.steps
+      .filter(({ iteration }) => iteration === undefined)
+      .map((step) => [step.name, new StepReport(builder, step)]),
+  );
   const gates = new Gates(builder, reports);
   // The tokens that the plan's first transition produces, and those that its last one consumes.
   const startTokens: Tokens[] = [];

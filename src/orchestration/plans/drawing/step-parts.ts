@@ -64,7 +64,9 @@ export class StepParts {
   declareRunningToken(node: string): Tokens {
     const subject = this.#labelOf(node);
     const approvalRule = approvalRuleOf(this.step);
-    const activity = approvalRule === undefined ? 'at work' : ruleText(approvalRule);
+    const { work } = this.step;
+    const working = work.kind === 'for_each' ? `in the plan ${work.plan}` : 'at work';
+    const activity = approvalRule === undefined ? working : ruleText(approvalRule);
     return oneTokenIn(this.builder.place(this.id(node, 'working'), `${subject}: ${activity}`));
   }
 

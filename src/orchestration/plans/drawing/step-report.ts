@@ -15,7 +15,7 @@ import type { Fact, NetBuilder } from './net-builder.ts';
 export const approvalPlaceholderTarget = '';
 
 export const targetsOf = ({ targets, work }: Step): readonly string[] =>
-  isNodeWork(work) ? targets : [approvalPlaceholderTarget];
+  isNodeWork(work) || work.kind === 'for_each' ? targets : [approvalPlaceholderTarget];
 
 /**
  * The questions about an outcome. `yes` and `no` label the answers in the drawing. For a whole step, `ok` tests the step's outcome, and the

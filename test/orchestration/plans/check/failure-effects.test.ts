@@ -3,7 +3,9 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { runPreview } from '../../../../src/orchestration/operations/index.ts';
 import {
+  isLoop,
   orderKey,
+  sharedNameOf,
   planView,
   soundnessOfPlan,
   type Plan,
@@ -12,6 +14,7 @@ import {
 } from '../../../../src/orchestration/plans/index.ts';
 import { seedOr, shortOrLong } from '../../../support/length.ts';
 import { ModelRun } from '../engine/support/model.ts';
+import { withLoop } from '../support/small-loops.ts';
 import { plan as planOf, smallPlans, step as stepOf } from '../support/small-plans.ts';
 
 const count = shortOrLong(300, 5000);
@@ -57,8 +60,27 @@ const play = (run: PlanRun, failing: ReadonlySet<string>, random: Random): Model
   return model;
 };
 
+/** The steps of an iteration, or those outside the loop. */
+const stepsIn = ({ plan }: PlanRun, within: Step['iteration']): readonly Step[] =>
+  plan.steps.filter(({ iteration }) => iteration?.loop === within?.loop && iteration?.node === within?.node);
+
+const hasFailedInLoop = ({ result }: ModelRun, loop: string, node: string): boolean =>
+  result?.steps.find(({ name }) => name === loop)?.leftOut[node]?.outcome === 'failed';
+
+/** The jobs that must fail for the step to fail on the node. For a loop, they are those of some steps inside it. */
+const jobsOf = (run: PlanRun, step: Step, node: string, random: Random): readonly string[] =>
+  isLoop(step)
+    ? stepsIn(run, { loop: step.name, node })
+        .filter(() => random(3) > 0)
+        .flatMap((inner) => nodesOf(inner).map((one) => `${one}/${inner.name}`))
+    : [`${node}/${step.name}`];
+
 const nodesThatRan = (model: ModelRun, step: Step): readonly string[] =>
   nodesOf(step).filter((node) => {
+    if (isLoop(step))
+      return stepsIn(model.run, { loop: step.name, node }).some(
+        (inner) => nodesThatRan(model, inner).length > 0,
+      );
     if (node === person) return model.approvals.has(step.name);
     const orders = [1, 2, 3, 4].map((number) =>
       model.orders.get(orderKey(node, model.id, `${step.name}.${number}`)),
@@ -73,7 +95,8 @@ const nodesLeft = ({ resumes }: PlanRun, step: Step): readonly string[] =>
 const claimsOf = (sentence: string): ReadonlyMap<string, string> =>
   new Map(
     sentence.split('; ').flatMap((part) => {
-      const [, names = '', verb = ''] = /^(the plan|s\d(?:(?:, | and )s\d)*) (.*)$/.exec(part) ?? [];
+      const [, names = '', verb = ''] =
+        /^(the plan|this node|s[\d.s]+(?:(?:, | and )s[\d.s]+)*) (.*?)(?: in s\d)?$/.exec(part) ?? [];
       const singular = verb.replace(/^are /, 'is ').replace(/^do /, 'does ').replace(/^run$/, 'runs');
       return names.split(/, | and /).map((name) => [name, singular] as const);
     }),
@@ -89,11 +112,16 @@ const expectAgreement = (
 ): void => {
   const claims = claimsOf(sentence);
   const context = `${failed.name} fails on ${failedNodes.join()}: ${sentence}`;
-  const outcome = model.result?.outcome === 'ok' ? 'succeeds' : 'fails';
-  expect([outcome, 'may fail'], context).toContain(claims.get('the plan'));
-  for (const step of model.run.plan.steps.filter((one) => one !== failed)) {
+  const { iteration } = failed;
+  const hasFailed = iteration
+    ? hasFailedInLoop(model, iteration.loop, iteration.node)
+    : model.result?.outcome !== 'ok';
+  expect([hasFailed ? 'fails' : 'succeeds', 'may fail'], context).toContain(
+    claims.get(iteration ? 'this node' : 'the plan'),
+  );
+  for (const step of stepsIn(model.run, iteration).filter((one) => one !== failed)) {
     const ran = nodesThatRan(model, step);
-    const claim = claims.get(step.name);
+    const claim = claims.get(sharedNameOf(step.name));
     const message = `${context}; ${step.name} ran on [${ran.join()}]`;
     if (claim === undefined)
       expect(ran, message).toEqual(usual === undefined ? ran : nodesThatRan(usual, step));
@@ -121,7 +149,7 @@ const compareAll = (
   for (const [index, step] of run.plan.steps.entries()) {
     const nodes = nodesLeft(run, step);
     const isUsual = nodesThatRan(usual, step).length > 0;
-    const sentence = sentences.get(step.name);
+    const sentence = sentences.get(sharedNameOf(step.name));
     if (isUsual) expect(sentence).toBeDefined();
     if (sentence === undefined) continue;
     const tolerated = step.targets.length > 0 ? (step.maxFailures ?? 0) : 0;
@@ -130,9 +158,16 @@ const compareAll = (
         const chosen = nodes.filter((other) => other === node || random(3) < share);
         // A step such as a rollback needs an earlier failure.
         const cause = isUsual ? undefined : run.plan.steps[random(index)];
-        const earlier = cause === undefined ? [] : nodesOf(cause).map((one) => `${one}/${cause.name}`);
-        const model = play(run, new Set([...earlier, ...chosen.map((one) => `${one}/${step.name}`)]), random);
-        const failedNodes = nodesThatRan(model, step).filter((one) => chosen.includes(one));
+        const earlier =
+          cause === undefined ? [] : nodesOf(cause).flatMap((one) => jobsOf(run, cause, one, random));
+        const model = play(
+          run,
+          new Set([...earlier, ...chosen.flatMap((one) => jobsOf(run, step, one, random))]),
+          random,
+        );
+        const failedNodes = nodesThatRan(model, step).filter(
+          (one) => chosen.includes(one) && (!isLoop(step) || hasFailedInLoop(model, step.name, one)),
+        );
         // A step that tolerates all its nodes never fails, so its sentence is about any failed node.
         if (failedNodes.length <= (tolerated < nodes.length ? tolerated : 0)) continue;
         expectAgreement(model, step, failedNodes, sentence, isUsual ? usual : undefined);
@@ -172,6 +207,24 @@ test('plan check says what the engine does, whichever nodes fail', { timeout }, 
       compared += compareAll({ plan, noop: false, skip: [] }, sentencesOf(plan), randomFrom(seed));
     }),
     settings,
+  );
+  expect(compared).toBeGreaterThan(5 * count);
+});
+
+test('so it does for loops and cleanups', { timeout }, () => {
+  const outerPlans = fc
+    .tuple(smallPlans(3), fc.constantFrom(1, 1, 2, 8))
+    .map(([plan, copies]) => enlarged(plan, copies));
+  const subPlans = smallPlans(3).map((plan) => ({
+    ...plan,
+    steps: plan.steps.map((step) => ({ ...step, timeoutMs: 600_000, beginWithinMs: 600_000 })),
+  }));
+  let compared = 0;
+  fc.assert(
+    fc.property(withLoop(outerPlans, subPlans), fc.noShrink(fc.nat()), (plan, seed) => {
+      compared += compareAll({ plan, noop: false, skip: [] }, sentencesOf(plan), randomFrom(seed));
+    }),
+    { ...settings, numRuns: count / 3 },
   );
   expect(compared).toBeGreaterThan(5 * count);
 });

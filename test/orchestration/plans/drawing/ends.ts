@@ -122,6 +122,8 @@ export const endsOfEngine = (plan: Plan): ReadonlySet<string> => {
 const endOf = (plan: Plan, facts: RunFacts): End => {
   const found: Record<string, string> = {};
   for (const { name, targets, status } of planView(facts).steps) {
+    // The net draws a loop as one step.
+    if (name.includes('@')) continue;
     const statuses = new Map(targets.map((target) => [target.node, target.status]));
     for (const node of targetsOf(plan, name)) {
       const own = node === '' ? status : (statuses.get(node) ?? 'left out');

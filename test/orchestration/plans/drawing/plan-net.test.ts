@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { planNet } from '../../../../src/orchestration/plans/index.ts';
 import type { Plan } from '../../../../src/orchestration/plans/index.ts';
 import { endsOfEngine, endsOfNet } from './ends.ts';
+import { withLoop } from '../support/small-loops.ts';
 import { plan, smallPlans, step } from '../support/small-plans.ts';
 
 /**
@@ -36,6 +37,22 @@ describe('the net of a plan', () => {
       { numRuns: 25, seed: 20_261_220 },
     );
     expect(exact).toBeGreaterThan(12);
+  });
+
+  test('is sound with a loop and cleanups, and comes to the same ends', () => {
+    fc.assert(
+      fc.property(
+        withLoop(smallPlans(3, { nodesMax: 2 }), fc.constant(plan(step('one', ['a'])))),
+        (small) => {
+          const net = endsOfNet(small, planNet(small));
+          const engine = endsOfEngine(small);
+          expect([...engine].filter((end) => !net.has(end))).toEqual([]);
+          const outer = { ...small, steps: small.steps.filter(({ iteration }) => iteration === undefined) };
+          if (isExact(outer)) expect([...net].filter((end) => !engine.has(end))).toEqual([]);
+        },
+      ),
+      { numRuns: 300, seed: 20_270_102 },
+    );
   });
 
   test('comes to the same ends as the engine with each limit that a step can have', () => {
