@@ -54,10 +54,33 @@ const tableOf = (plan: Plan): readonly string[] => {
 
 test('a loop over 1,000 nodes is listed once, and checked', () => {
   const plan = planFor(1000);
-  expect(tableOf(plan)).toMatchInlineSnapshot();
+  expect(tableOf(plan)).toMatchInlineSnapshot(`
+    [
+      "STEP | DOES | AFTER | NODES",
+      "web | run the plan one for each node | - | web1, web2, web3, web4, web5 and 995 more (2 at a time)",
+      "web.drain | run drain <node> | - | lb1, lb2",
+      "web.update | run work | web.drain | <node>",
+      "web.smoke | run work | web.update | <node>",
+      "web.undo | run work | if web.smoke is failed | <node>",
+      "web.enable | run enable <node> | web.drain on all nodes, web.update, web.smoke, web.undo, also after a failure | lb1, lb2",
+      "finish | run work | web on all nodes | lb1",
+      "unmute | run work | web on all nodes, finish, also after a failure | lb1",
+    ]
+  `);
   const soundness = check(plan);
   expect(soundness).toMatchObject({ isSound: true, untried: 0 });
-  expect(effectsOf(soundness)).toMatchInlineSnapshot();
+  expect(effectsOf(soundness)).toMatchInlineSnapshot(`
+    [
+      "web: no further node starts; finish is skipped; the plan fails",
+      "web.drain: web.update and web.smoke are skipped; web.undo runs; this node fails in web",
+      "web.update: web.smoke is skipped; web.undo runs; this node fails in web",
+      "web.smoke: web.undo runs; this node fails in web",
+      "web.undo: this node fails in web",
+      "web.enable: this node fails in web",
+      "finish: the plan fails",
+      "unmute: the plan fails",
+    ]
+  `);
   expect(soundness.unchecked[0]?.steps).toHaveLength(7);
   expect(keysOfPlan(plan, new Map()).unknown).toHaveLength(7);
 });
