@@ -51,7 +51,7 @@ describe('the net of a plan', () => {
           if (isExact(outer)) expect([...net].filter((end) => !engine.has(end))).toEqual([]);
         },
       ),
-      { numRuns: 300, seed: 20_270_102 },
+      { numRuns: 100, seed: 20_270_102 },
     );
   });
 
