@@ -55,6 +55,7 @@ export {
   withIterationFields,
   parseStepName,
 } from './loops.ts';
+export { listedSteps, nodePlaceholder, sharedNameOf, type ListedStep } from './listed-steps.ts';
 export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules.ts';
 export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';
@@ -172,10 +173,11 @@ export { arrangedNet } from './drawing/arrangement.ts';
 export { netOfRun } from './drawing/marking.ts';
 export { withExistingValues } from './check/values.ts';
 export { namedMax, nodeNamesText } from './nodes/node-names.ts';
-export { nodeRecordsByName, unfitNodesProblem } from './nodes/unfit-nodes.ts';
+export { nodeRecordsByName, signedKeywordsProblem, unfitNodesProblem } from './nodes/unfit-nodes.ts';
 export { provePlan, type PlanProof } from './proof/prove.ts';
 export { proofLines } from './proof/report.ts';
 export { withEnforcedApprovals } from './proof/controls.ts';
+export { newerKeywords, newerKeywordsIn } from './published/newer-keywords.ts';
 export * from './published/signed-plan.ts';
 export { readSignedPlan, readSignedText, signedPlanBytesMax } from './records/signed-plans.ts';
 export { noScripts, storedSources, type PlanHolder } from './published/stored-sources.ts';

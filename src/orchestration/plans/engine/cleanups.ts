@@ -5,7 +5,7 @@
 import type { Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
-import type { RunState, StepState } from './run-state.ts';
+import type { RunState, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import { TargetStates, type TargetState } from './target-state.ts';
 import * as words from './words.ts';

@@ -19,7 +19,8 @@ import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
 import { interruptedResult, resultOf } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
 import { failsPlan, isBlockedByWindow } from './rules.ts';
-import { isInProgress, runStateAt, runStateOf, type RunState, type StepState } from './run-state.ts';
+import { isInProgress, runStateAt, runStateOf } from './run-state.ts';
+import type { RunState, StepState } from './step-state.ts';
 import { turnMoves, type TurnMove } from './turns.ts';
 import * as words from './words.ts';
 

@@ -5,7 +5,7 @@ import type { OrderFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { isUncaughtFailure } from './rules.ts';
-import type { StepState } from './run-state.ts';
+import type { StepState } from './step-state.ts';
 import { isActive, noTargets, TargetStates, type TargetState } from './target-state.ts';
 import { unchangedState } from './unstarted-targets.ts';
 import * as words from './words.ts';

@@ -10,7 +10,7 @@ import type { StateFacts } from './facts.ts';
 import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { admissionOf } from './rules.ts';
-import type { StepState } from './run-state.ts';
+import type { LoopProgress, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import type { EarlierTargets } from './step-values.ts';
 import { TargetStates, type TargetState } from './target-state.ts';
@@ -22,15 +22,6 @@ import {
   waitingState,
 } from './unstarted-targets.ts';
 import * as words from './words.ts';
-
-export interface LoopProgress {
-  /** The steps of the nodes that are inside the loop. */
-  readonly currentSteps: readonly StepState[];
-  /** The steps of all iterations, in the order of the plan. */
-  readonly allSteps: () => readonly StepState[];
-  /** The nodes inside the loop on whose behalf no work has started yet. The window still applies to their orders. */
-  readonly startingNodes: ReadonlySet<string>;
-}
 
 interface LoopContext {
   /** The node's state if earlier steps keep it from starting. */

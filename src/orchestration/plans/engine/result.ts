@@ -9,7 +9,8 @@ import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { dueTargets, targetsToRecompare } from './resume.ts';
 import { isRecoveryStep } from './rules.ts';
-import { runStateOf, type RunState, type StepState } from './run-state.ts';
+import { runStateOf } from './run-state.ts';
+import type { RunState, StepState } from './step-state.ts';
 import { causeSentence, leftHalfWayAt, tooManyFailuresToList, withMissedCleanups } from './words.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;

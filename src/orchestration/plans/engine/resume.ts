@@ -15,7 +15,7 @@ import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts'
 import { outdatedTargets, recompareAfter } from './recompare.ts';
 import { doneInsideLoops, halfDoneAfter, undoneNodes } from './resume-loops.ts';
 import { isRecoveryStep } from './rules.ts';
-import type { StepState } from './run-state.ts';
+import type { StepState } from './step-state.ts';
 import { failedComparison, omittedValueProblem, unknownResult } from './step-values.ts';
 import type { TargetState } from './target-state.ts';
 

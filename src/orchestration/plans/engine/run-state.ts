@@ -12,10 +12,9 @@ import { isLoop } from '../loops.ts';
 import { isNodeWork, type Condition, type Step } from '../plan.ts';
 import { stoppedByTimeout } from './cleanups.ts';
 import type { RunFacts, StateFacts } from './facts.ts';
-import { excludedLoop, loopProgress, type LoopProgress } from './loop-progress.ts';
+import { excludedLoop, loopProgress } from './loop-progress.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
-import { rerunWaitProgress, type RerunWaitProgress } from './rerun-waits.ts';
-import type { Probe, UnclaimedOrder } from './rolling.ts';
+import { rerunWaitProgress } from './rerun-waits.ts';
 import {
   advancesPerTarget,
   conditionHolds,
@@ -25,6 +24,7 @@ import {
   voteOf,
   type StepEnd,
 } from './rules.ts';
+import type { ResolvedNeed, RunState, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import type { EarlierTargets } from './step-values.ts';
 import { TargetAdmission, type NewTarget, type TargetsBeforeAdmission } from './target-admission.ts';
@@ -46,49 +46,6 @@ import {
   waitingState,
 } from './unstarted-targets.ts';
 import * as words from './words.ts';
-
-export interface RunState {
-  /** In the order of the plan. */
-  readonly steps: readonly StepState[];
-  /** Omits the steps of the nodes that are not inside their loop now, so that a decision need not visit thousands of them. */
-  readonly currentSteps: readonly StepState[];
-  /** Why the plan can't run at all. */
-  readonly problem?: string;
-}
-
-export interface StepState extends Pick<RerunWaitProgress, 'awaitsReruns'> {
-  readonly step: Step;
-  readonly targets: TargetStates;
-  readonly hasStarted: boolean;
-  /** Some targets are waiting only for a free concurrency slot or turn. */
-  readonly hasQueue: boolean;
-  /** In a rolling step, which takes its targets down a few at a time: the health probes to send before the next target starts. */
-  readonly probes?: readonly Probe[];
-  /** In a rolling step: the orders that their nodes have not started yet. */
-  readonly unclaimed?: readonly UnclaimedOrder[] | undefined;
-  /** Set once the step has finished. */
-  readonly outcome?: Outcome;
-  readonly reason?: string;
-  /** The question of an approval step that is waiting for an answer. */
-  readonly asks?: string;
-  /** The operator skipped the step, or its condition is false. This is not a failure. */
-  readonly isExcluded: boolean;
-  /** The option of the run that keeps the step from running, so that its result is unknown. */
-  readonly withheldBy?: WithheldBy | undefined;
-  /** Its condition cannot be evaluated yet. Meanwhile, later steps ignore the outcomes that it has inherited from a resumed run. */
-  readonly mayBeExcluded?: boolean;
-  /** Steps that depend on an excluded step inherit its needs, which preserves the ordering. */
-  readonly needs: readonly ResolvedNeed[];
-  /** Only for a loop. */
-  readonly loop?: LoopProgress;
-}
-
-/** A dependency on an earlier step, with that step's state. */
-interface ResolvedNeed {
-  readonly state: StepState;
-  /** True if the earlier step must have succeeded; false if it merely must have finished. */
-  readonly ok: boolean;
-}
 
 /** The state at the given cluster time. After `untilMs`, the run's maintenance window is over, and no more targets start. */
 export const runStateAt = (facts: StateFacts & Pick<RunFacts, 'startedAtMs'>, nowMs: number): RunState => {

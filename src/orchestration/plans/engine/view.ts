@@ -5,7 +5,8 @@ import type { PlanResult, Step, StepResult } from '../plan.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
 import type { RunFacts } from './facts.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
-import { runStateAt, type StepState } from './run-state.ts';
+import { runStateAt } from './run-state.ts';
+import type { StepState } from './step-state.ts';
 import type { TargetState } from './target-state.ts';
 
 /** The steps of a loop's finished and queued nodes keep their states, so their views need not be built again. */
