@@ -1,6 +1,7 @@
 /** Finds the parameters that select nodes, without compiling the plan. In a selector, `@FILE` names a list of nodes. */
+import { isList } from '../../../lib/values/index.ts';
 import { referencesIn } from './interpolation.ts';
-import { isList, isMap } from './parts.ts';
+import { isMap } from './parts.ts';
 import { parsePlanFile, type PlanFile } from './plan-reader.ts';
 
 const selectorKeywords = ['targets', 'wait_for_reruns', 'for_each'];
