@@ -1,0 +1,11 @@
+# Follows "Rolling restart" in the Elasticsearch documentation.
+description: Restart Elasticsearch with a new version, one node at a time
+lockstep: true
+parameters:
+  version: { type: String }
+  nodes: { type: TargetSpec, default: es* }
+steps:
+  - name: restart
+    plan: elasticsearch_node
+    for_each: { node: $nodes }
+    parameters: { version: $version }

@@ -1,0 +1,10 @@
+# Follows lamp_haproxy/rolling_update.yml of ansible/ansible-examples.
+description: Update the web servers one at a time, without losing a request
+lockstep: true
+parameters:
+  version: { type: String }
+steps:
+  - name: web
+    plan: web_server
+    for_each: { node: web* }
+    parameters: { version: $version }
