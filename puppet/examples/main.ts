@@ -1,4 +1,4 @@
-/** `npm run example -- NAME` runs several Puppet agents on this machine, once each, with a real cluster. */
+/** `npm run example -- NAME` runs real services on this machine, with a real cluster. All but the default example also run Puppet. */
 import { performance } from 'node:perf_hooks';
 import { puppetVersion } from '../../test/support/puppet-agents.ts';
 import { LiveTable } from './live-table.ts';
@@ -6,24 +6,26 @@ import { patch } from './patch.ts';
 import { hasProgram } from './programs.ts';
 import { release } from './release.ts';
 import { rollingEtcd } from './rolling-etcd.ts';
+import { rollingWeb } from './rolling-web.ts';
 import { runExample } from './run-example.ts';
 import { examples } from './scenarios.ts';
 import { shop } from './shop.ts';
 
-const all = [shop, ...examples, release, rollingEtcd, patch];
+const all = [rollingWeb, shop, ...examples, release, rollingEtcd, patch];
 
 const usage = (): string =>
   `npm run example -- NAME\n${all.map(({ name, title }) => `  ${name.padEnd(13)} ${title}`).join('\n')}\n`;
 
 const main = async (): Promise<number> => {
-  const [name = ''] = process.argv.slice(2);
+  const [name = rollingWeb.name] = process.argv.slice(2);
   const example = all.find((one) => one.name === name);
   if (example === undefined) {
     process.stderr.write(usage());
     return 2;
   }
   const missing = example.programs.filter((program) => !hasProgram(program));
-  if (!puppetVersion) missing.unshift('puppet');
+  const usesPuppet = example !== rollingWeb;
+  if (usesPuppet && !puppetVersion) missing.unshift('puppet');
   if (missing.length > 0) {
     process.stderr.write(`this example needs programs that are not installed: ${missing.join(', ')}\n`);
     return 1;
@@ -33,10 +35,11 @@ const main = async (): Promise<number> => {
     process.stderr.write(`this example needs ${lacking}\n`);
     return 1;
   }
-  console.log(`${example.title} (Puppet ${puppetVersion})`);
+  console.log(usesPuppet ? `${example.title} (Puppet ${puppetVersion})` : example.title);
   const startMs = performance.now();
   if (!('agents' in example)) {
     console.log(`\n${await example.run('inherit')}`);
+    if (process.argv.length <= 2) console.log(`\nAll examples: ${usage().trimEnd()}`);
     return 0;
   }
   const table = new LiveTable(

@@ -68,7 +68,7 @@ export class PlanNodes {
     chmodSync(this.#work, 0o755);
   }
 
-  /** `example` has a folder with its `policy.yaml`, and its `modules` and plans. */
+  /** `example` has a folder, which may have its `policy.yaml`, `modules` and plans. */
   static async start(
     example: string,
     names: readonly string[],
@@ -87,7 +87,8 @@ export class PlanNodes {
   }
 
   async #start(): Promise<void> {
-    copyFileSync(join(this.#folder, 'policy.yaml'), this.#cluster.path('policy.yaml'));
+    const policy = join(this.#folder, 'policy.yaml');
+    if (existsSync(policy)) copyFileSync(policy, this.#cluster.path('policy.yaml'));
     for (const id of this.#cluster.ids) this.#cluster.startServer(id);
     await this.#cluster.ready();
     const modulepath = `${this.#agents.modules}:${join(this.#folder, 'modules')}`;
@@ -140,7 +141,7 @@ export class PlanNodes {
     return this.#cluster.connect();
   }
 
-  /** Runs a plan of the example, or one that comes with futurestore, to its end, which must be the expected one. */
+  /** Runs a plan of the example, a file, or a plan that comes with futurestore, to its end, which must be the expected one. */
   async run(
     plan: string,
     parameters: Readonly<Record<string, unknown>>,
