@@ -109,14 +109,21 @@ describe('the pages in Markdown', () => {
 describe('docs/guides/plans.md', () => {
   const page = readFileSync(join(root, 'docs', 'guides', 'plans.md'), 'utf8');
 
+  const files = new Map(
+    [...page.matchAll(/^```yaml\n# orchestration\/(\w+)\.yaml\n([^]*?)^```$/gm)].map(
+      ([, name = '', text = '']) => [name, { file: name, content: Buffer.from(text) }],
+    ),
+  );
+  const nodes = ['web1', 'web2', 'web3', 'db1', 'mon1'].map((name) => ({ name }));
+  const sources = { read: (name: string) => files.get(name) };
+
+  test.each(['web', 'web_server'])('shows the tested plan %s', (name) => {
+    const tested = readFileSync(join(root, 'examples', 'procedures', `${name}.yaml`), 'utf8');
+    expect(files.get(name)?.content.toString()).toBe(tested);
+  });
+
   test('has plans that can run', () => {
-    const files = new Map(
-      [...page.matchAll(/^```yaml\n# orchestration\/(\w+)\.yaml\n([^]*?)^```$/gm)].map(
-        ([, name = '', text = '']) => [name, { file: name, content: Buffer.from(text) }],
-      ),
-    );
-    const nodes = ['web1', 'web2', 'web3', 'db1', 'db2', 'mon1'].map((name) => ({ name }));
-    const sources = { read: (name: string) => files.get(name) };
+    expect(compilePlan(sources, 'build', { parameters: {}, nodes })).toMatchObject({ ok: true });
     const compiled = compilePlan(sources, 'release', { parameters: { version: '2.4' }, nodes });
     const shown = [...page.matchAll(/^([\w.]+) +(?:apply|ask:) .* {2}/gm)].map(([, name]) => name);
     expect(compiled.ok ? compiled.plan.steps.map(({ name }) => name) : compiled.problems).toEqual(shown);

@@ -1,4 +1,5 @@
 description: Build all parts of the shop in parallel
+lockstep: false # faster, and safe here: the futures put the work in order
 parameters:
   version: { type: String }
   web: { type: 'Array[String]', default: [web1, web2, web3] }

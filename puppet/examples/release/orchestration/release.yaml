@@ -1,4 +1,5 @@
 description: Release a version of the shop, one web server at a time
+lockstep: true
 parameters:
   version: { type: String }
   last: { type: String, description: The version to roll back to if the new one fails }
@@ -8,9 +9,8 @@ steps:
     apply: shop::web
     parameters: { version: $version }
     targets: $web
-    concurrency: 1
-    check: { apply: shop::healthy, tries: 3, try_sleep: 1s } # on each node, before the next one starts
-    max_failures: 0
+    concurrency: 1 # in lockstep, the first node that fails stops the others
+    check: { apply: shop::healthy, tries: 3, try_sleep: 1s }
   - name: smoke
     apply: shop::smoke_test
     parameters: { version: $version }

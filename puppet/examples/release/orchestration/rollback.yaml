@@ -1,4 +1,5 @@
 description: Roll the shop back to a version, one web server at a time
+lockstep: true
 parameters:
   version: { type: String }
   web: { type: TargetSpec }

@@ -1,4 +1,5 @@
 description: Start an etcd cluster, or reconfigure it one member at a time
+lockstep: true
 parameters:
   quota: { type: String, description: How many bytes etcd may store }
   at_once: { type: Integer, default: 1, description: New members wait for each other and must start together }
@@ -8,5 +9,4 @@ steps:
     parameters: { quota: $quota }
     targets: etcd*
     concurrency: $at_once
-    check: etcd::healthy # on each node, before the next one starts
-    max_failures: 0 # if one fails to restart, the others are left unchanged
+    check: etcd::healthy # in lockstep, a member that fails it stops the others
