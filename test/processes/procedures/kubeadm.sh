@@ -14,6 +14,7 @@ case $call in
     all configured lb1 lb2 "$NODE" || violation 'got a kubelet that is newer than the control plane'
     has "drained.$NODE" || violation 'restarted with pods on it'
     restart
+    ! has "broken.$NODE"
     ;;
   'kubectl wait node '*) wait_until_up "$3" ;;
   'kubectl uncordon '*)
