@@ -16,6 +16,7 @@ steps:
   - name: stop_reads
     command: patroni-reads off
     targets: $node
+    repeat_on_resume: true # the resumed run may have updated this member as a replica, and allowed reads
   - name: update
     command: install-version postgresql $version
     targets: $node

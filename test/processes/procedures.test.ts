@@ -216,7 +216,7 @@ describe.each(procedures)('$name', (procedure) => {
   test('is safe and cleans up if a node fails half-way, and a resumed run does only the rest', async () => {
     expectEnd(await start(procedure, ['web2']), 3, halfWay);
     expectEnd(await repairAndResume(procedure, 'web2'), 0, after);
-    expect(each('updated', updatedNodes(procedure))).toEqual(
+    expect(each('updated', updatedNodes(procedure)).toSorted()).toEqual(
       after.filter((fact) => fact.startsWith('updated.') && !halfWay.includes(fact)),
     );
   });
