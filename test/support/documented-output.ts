@@ -17,6 +17,8 @@ export const examplesOf = (block: string): Example[] =>
 /** Masks what differs between runs: ids, ports, process ids, revisions, durations, and which server leads. */
 const masked = (text: string): string =>
   text
+    // Which states of the demo's reruns a wait sees depends on when it starts.
+    .replaceAll(/^waiting for demo-web.*\n/gm, '')
     .replaceAll(/\d{8}-\d{4}-\w{6}|\b[0-9a-f]{32}\b/g, 'ID')
     .replaceAll(/(?<=127\.0\.0\.1:|revision |valid for |server-)\d+|\d+(?= +\.futurestore)|^\d+(?=\t)/gm, 'N')
     .replaceAll(/(?:\d+ {2,})?\b[\d.]+ ?(?:ms|s|m|min)\b/g, 'TIME')

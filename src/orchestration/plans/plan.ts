@@ -122,6 +122,8 @@ export interface Step {
   readonly after: readonly string[];
   /** No target starts until the required steps have finished on all their targets. */
   readonly waitForAll?: boolean;
+  /** A node that is slow to start is overtaken only as far as `maxFailures` allows. */
+  readonly keepsOrder?: boolean;
   /** A cleanup: it starts when all steps that it depends on have ended, and neither the plan's timeout nor the window stops it. */
   readonly always?: boolean;
   /** A resumed run repeats the step even where it succeeded, because it checks something that may have changed. */

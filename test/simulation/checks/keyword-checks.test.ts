@@ -150,6 +150,9 @@ const problemOf = (seed: number, counts: Counts): string | undefined => {
   }
 };
 
+// Promise: lockstep-plans-run-step-by-step
+// Promise: loops-keep-their-limit
+// Promise: cleanups-run-or-are-named
 test('random plans keep the promises of lockstep, for_each and always, across failures, timeouts, windows, cancellations and resumes', () => {
   const counts = new Counts();
   for (let seed = 0; seed < seeds; seed += 1) expect(problemOf(seed, counts)).toBeUndefined();

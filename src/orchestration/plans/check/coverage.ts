@@ -131,6 +131,7 @@ const stepFieldHandling: Readonly<Record<keyof Step, 'keep' | 'remove'>> = {
   line: 'keep',
   iteration: 'keep',
   always: 'keep',
+  keepsOrder: 'keep',
   work: 'keep',
   targets: 'keep',
   require: 'keep',

@@ -96,12 +96,9 @@ const now: Admission = { kind: 'now' };
 export const concurrencyOf = ({ concurrency = Infinity, turn }: Pick<Step, 'concurrency' | 'turn'>): number =>
   Math.min(concurrency, turn?.atMost ?? Infinity);
 
-/**
- * How many targets may fail or be overtaken, because their nodes do not start their orders, before the others must keep the listed order.
- * Only with `waitForAll` are all targets ready at once, so that there is an order to keep.
- */
-export const overtakenMaxOf = (step: Step): number =>
-  advancesPerTarget(step) ? Infinity : (step.maxFailures ?? Infinity);
+/** How many targets may fail or be overtaken, because their nodes do not start their orders, before the others must keep the listed order. */
+export const overtakenMaxOf = ({ keepsOrder, maxFailures = 0 }: Step): number =>
+  keepsOrder === true ? maxFailures : Infinity;
 
 /** Decides whether one more target may start. `window` is undefined unless the run's window has passed. */
 export const admissionOf = (

@@ -1,5 +1,5 @@
 /**
- * Implements `lockstep: true` with what compiled steps already have: `waitForAll`, needs and `maxFailures`. The engine knows nothing of it.
+ * Implements `lockstep: true` by filling in each step's `waitForAll`, needs, `maxFailures` and `keepsOrder`. The engine knows only those.
  *
  * An `Item` is one entry in a list of steps. `Needs` map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
  */
@@ -55,11 +55,17 @@ const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] =
   const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;
   const stopsAtFirstFailure =
     pace.isLockstep && concurrencyOf(draft) < Infinity && draft.maxFailures === undefined;
+  // Only if all nodes are ready at once is there an order to keep.
+  const keepsOrder =
+    pace.isLockstep &&
+    (waitsForAll || draft.waitForAll === true) &&
+    concurrencyOf(draft) < draft.targets.length;
   return {
     ...content,
     draft: {
       ...draft,
       ...(waitsForAll && { waitForAll: true }),
+      ...(keepsOrder && { keepsOrder }),
       ...(stopsAtFirstFailure && { maxFailures: 0 }),
     },
   };

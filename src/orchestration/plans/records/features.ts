@@ -47,6 +47,7 @@ export const featureForms = {
   streams: 'two_spaces',
   always: 'requires',
   for_each: 'requires',
+  kept_order: 'requires',
   unknown_results: 'requires',
   upload_access: 'requires',
   wait_for_reruns: 'requires',
@@ -209,6 +210,7 @@ const stepRule = fields<Step>({
   require: noFeature,
   after: noFeature,
   waitForAll: needsFeature('wait_for_all'),
+  keepsOrder: needsFeature('kept_order'),
   always: needsFeature('always'),
   repeatOnResume: needsFeature('repeat_on_resume'),
   when: each(

@@ -93,6 +93,7 @@ const step = strictObject({
   // Parameters that are filled in from earlier results.
   values: optional(list(strictObject({ ...valuePath, parameter: text }))),
   waitForAll: optional(yesOrNo),
+  keepsOrder: optional(yesOrNo),
   always: optional(yesOrNo),
   repeatOnResume: optional(yesOrNo),
   // A cluster-wide semaphore that each target must hold.

@@ -202,6 +202,7 @@ const sentencesOf = (plan: Plan): ReadonlyMap<string, string> =>
 const settings = { numRuns: count, seed: seedOr(20_270_102) };
 const timeout = 100_000 + 200 * count;
 
+// Promise: checks-tell-what-runs
 test('plan check says what the engine does, whichever nodes fail', { timeout }, () => {
   let compared = 0;
   fc.assert(

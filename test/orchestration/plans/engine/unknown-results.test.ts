@@ -38,6 +38,7 @@ const play = (run: PlanRun): ModelRun => {
 
 const outcomesOf = (model: ModelRun): readonly string[] => planView(model).steps.map(({ status }) => status);
 
+// Promise: unknown-results-decide-nothing
 describe('a skipped step', () => {
   const first = step('first');
   const ifChanged = { ...role, when: [{ steps: ['first'], is: 'changed' }] } as const;

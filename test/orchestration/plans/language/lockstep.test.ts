@@ -117,6 +117,13 @@ describe('a node that does not start its order', () => {
     expect([model.go(), after(model, 2), after(model, 2)]).toEqual([['a/roll.1'], ['b/roll.1'], []]);
   });
 
+  test('is overtaken in a plan without lockstep, as in earlier releases', () => {
+    const model = modelOf(
+      planText(undefined, step('roll', 'a, b', 'concurrency: 1', 'wait_for_all: true', 'max_failures: 0')),
+    );
+    expect([model.go(), after(model, 2)]).toEqual([['a/roll.1'], ['b/roll.1']]);
+  });
+
   test('is overtaken in a step whose nodes start at their own pace', () => {
     const model = roll('wait_for_all: false');
     expect([model.go(), after(model, 2), after(model, 2)]).toEqual([

@@ -55,10 +55,8 @@ const warnIfOrderIsNotKept = ({ step, part }: WrittenStep, overlapped: readonly 
     (other) => needsOf(step).some((need) => need.step === other.name) && !passesNodesInOrder(other, step),
   );
   if (cause === undefined) return;
-  // Without `max_failures`, a node that is slow to start is still overtaken.
-  const limit = step.maxFailures === undefined ? ' and max_failures: 0' : '';
   targets.reportWarning(
-    `the nodes start in the order in which they finish step ${nameFrom(step, cause)}, not in this order: ${useLockstep}, or add wait_for_all: true${limit}`,
+    `the nodes start in the order in which they finish step ${nameFrom(step, cause)}, not in this order: ${useLockstep}, or add wait_for_all: true`,
   );
 };
 
