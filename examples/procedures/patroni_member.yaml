@@ -4,7 +4,7 @@ parameters:
   node: { type: String }
   version: { type: String }
 steps:
-  # Ask again: a resumed run finishes a member that was left half-way, even if it has become the leader since.
+  # Ask again, because the roles can change while other members are updated.
   - name: role
     command: patroni-role
     targets: $node
@@ -16,7 +16,6 @@ steps:
   - name: stop_reads
     command: patroni-reads off
     targets: $node
-    repeat_on_resume: true # the resumed run may have updated this member as a replica, and allowed reads
   - name: update
     command: install-version postgresql $version
     targets: $node

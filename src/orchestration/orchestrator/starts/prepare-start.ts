@@ -101,7 +101,7 @@ const buildWithTimeLimit = (
     withinTime(compileMsMax, () => buildRun(source, inventory)) ??
     refused(
       'invalid_request',
-      `compiling ${source.publication.plan} with these values took more than ${compileMsMax} ms: use shorter values, or ask its publisher to simplify its patterns`,
+      `compiling ${source.publication.plan} with these values took more than ${compileMsMax} ms: use shorter values or fewer nodes, or ask its publisher to simplify its patterns`,
     )
   );
 };

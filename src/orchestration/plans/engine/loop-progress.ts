@@ -16,6 +16,7 @@ import type { EarlierTargets } from './step-values.ts';
 import { TargetStates, type TargetState } from './target-state.ts';
 import {
   aboutToStart,
+  failedState,
   finalStateWithoutOrder,
   skippedState,
   unchangedState,
@@ -27,6 +28,7 @@ interface LoopContext {
   /** The node's state if earlier steps keep it from starting. */
   readonly stateAtGate: (node: string) => TargetState | undefined;
   readonly earlier: EarlierTargets;
+  readonly earlierLoops: readonly StepState[];
   readonly statesOf: StatesOf;
 }
 
@@ -44,6 +46,18 @@ export const excludedLoop = (prepared: PreparedStep, reason: string): LoopProgre
 
 const hasOrders = ({ orders }: StateFacts, { steps }: PreparedIteration): boolean =>
   steps.some(({ firstOrders }) => firstOrders.some((key) => orders.get(key) !== undefined));
+
+/** Undefined if the node is selected. One that was left half-way may be out of service, so it is not silently dropped. */
+const stateByComparisons = (
+  prepared: PreparedStep,
+  { node, isHalfDone }: PreparedIteration,
+  { earlier, earlierLoops }: LoopContext,
+): TargetState | undefined => {
+  const state = finalStateWithoutOrder(prepared, earlier, node);
+  if (!isHalfDone || state?.isUnselected !== true) return state;
+  const hasPassedAnotherLoop = earlierLoops.some(({ targets }) => (targets.get(node)?.attempt ?? 0) > 0);
+  return hasPassedAnotherLoop ? state : failedState(words.noLongerSelected(state.reason ?? ''));
+};
 
 export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context: LoopContext): Progress => {
   const { step, done, iterations = [] } = prepared;
@@ -69,7 +83,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   const queue: PreparedIteration[] = [];
   let overtakenCount = 0;
   for (const iteration of iterations) {
-    const { node, isHalfDone } = iteration;
+    const { node } = iteration;
     if (done.has(node)) {
       settle(iteration, unchangedState);
       continue;
@@ -80,10 +94,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
       overtakenCount = queue.length;
       continue;
     }
-    // A node that was left half-way must finish, whatever the comparisons say now.
-    const stateOutside =
-      context.stateAtGate(node) ??
-      (isHalfDone ? undefined : finalStateWithoutOrder(prepared, context.earlier, node));
+    const stateOutside = context.stateAtGate(node) ?? stateByComparisons(prepared, iteration, context);
     if (stateOutside === undefined) queue.push(iteration);
     else settle(iteration, stateOutside);
   }

@@ -26,7 +26,8 @@ const mayHaveUndone = (step: Step, result: StepResult | undefined): boolean => {
 
 /**
  * Corrects `done` for the steps inside loops. A node that has finished repeats none of them, not even a check. A node that was rolled back
- * or cleaned up, by its own iteration or as one of `recoveredNodes`, repeats them all. Any other node continues where it stopped.
+ * or cleaned up, by its own iteration or as one of `recoveredNodes`, repeats them all. So does one that an earlier loop may
+ * take first, and put back in service. Any other node continues where it stopped.
  */
 export const doneInsideLoops = (
   { plan }: PlanRun,
@@ -36,6 +37,7 @@ export const doneInsideLoops = (
 ): NodesByStep => {
   const results = resultsByName(result);
   const corrected = new Map<string, readonly string[]>();
+  const nodesOfEarlierLoops = new Set<string>();
   for (const { step: loop, iterations } of withIterations(plan.steps)) {
     const finishedNodes = new Set(done.get(loop.name));
     const { done: succeeded = [], halfDone = [] } = results.get(loop.name) ?? {};
@@ -44,8 +46,14 @@ export const doneInsideLoops = (
       const wasUndone =
         halfDoneNodes.has(node) && steps.some((step) => mayHaveUndone(step, results.get(step.name)));
       if (finishedNodes.has(node)) for (const { name, targets } of steps) corrected.set(name, targets);
-      else if (wasUndone || succeededNodes.has(node) || recoveredNodes.has(node))
+      else if (
+        wasUndone ||
+        succeededNodes.has(node) ||
+        recoveredNodes.has(node) ||
+        nodesOfEarlierLoops.has(node)
+      )
         for (const { name } of steps) corrected.set(name, []);
+      if (!finishedNodes.has(node)) nodesOfEarlierLoops.add(node);
     }
   }
   return corrected;

@@ -129,7 +129,11 @@ const stepStateOf = (
       ...progressWithoutTargets(facts, step, gates.of()),
     };
   const stateAtGate = loopGates(gates);
-  return { ...state, ...loopProgress(facts, prepared, { stateAtGate, earlier: earlierTargets, statesOf }) };
+  const earlierLoops = [...earlier.values()].filter(({ loop }) => loop !== undefined);
+  return {
+    ...state,
+    ...loopProgress(facts, prepared, { stateAtGate, earlier: earlierTargets, earlierLoops, statesOf }),
+  };
 };
 
 /** A cleanup waits for every target of the steps before it, even if it requires only its own targets to have succeeded. */

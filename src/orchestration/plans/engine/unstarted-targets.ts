@@ -30,7 +30,7 @@ export const skippedState = (reason: string): TargetState => ({
   runs: noPuppetRuns,
 });
 
-const failedState = (reason: string): TargetState => ({
+export const failedState = (reason: string): TargetState => ({
   status: 'failed',
   outcome: 'failed',
   reason,

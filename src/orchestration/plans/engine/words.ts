@@ -121,6 +121,8 @@ export const waitsForStepOnNode = (step: string): string => `waiting for step ${
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
 export const isAtStep = (step: string): string => `at step ${step}`;
 export const leftHalfWayAt = (step: string): string => `left half-way at step ${step}`;
+export const noLongerSelected = (comparison: string): string =>
+  `an earlier run left this node half-way, but it is no longer selected (${comparison}): put it back in service, and start a new run`;
 export const waitsForSlot = (concurrency: number): string =>
   concurrency === 1 ? 'queued: one at a time' : `queued: ${concurrency} at a time`;
 /** `why` describes what blocks the node, if that is known. */

@@ -198,24 +198,54 @@ describe('a resumed run', () => {
     expect(run.resumed().finish()).toEqual(['web.update@b b', ...stepsFor('a', 'c')]);
   });
 
-  test('first finishes a node that a cancellation left half-way, whatever the comparison says now', () => {
-    const main = planText(
-      '',
-      step('role', 'a, b, c', 'repeat_on_resume: true'),
-      loop('when: role.output == replica'),
-    );
-    const first = started(main);
-    for (const [node, role] of Object.entries({ a: 'leader', b: 'replica', c: 'replica' }))
-      first.print(`role ${node}`, role);
-    first.end('web.drain@b lb');
-    first.cancel();
-    // A run that is cancelled before it reaches the loop must not forget the node.
-    const second = first.resumed();
-    second.cancel();
-    const third = second.resumed();
-    for (const [node, role] of Object.entries({ a: 'replica', b: 'leader', c: 'replica' }))
-      third.print(`role ${node}`, role);
-    expect(third.finish()).toEqual(['web.update@b b', ...stepsFor('a', 'c')]);
+  describe('after a failover', () => {
+    const role = step('role', 'a, b, c', 'repeat_on_resume: true');
+    const replicas = loop('when: role.output == replica');
+    const withLeader = (run: Rollout, leader: string): Rollout => {
+      for (const node of ['a', 'b', 'c']) run.print(`role ${node}`, node === leader ? 'leader' : 'replica');
+      return run;
+    };
+    const cancelledWhileBIsDrained = (): Rollout => {
+      const first = withLeader(started(planText('', role, replicas)), 'a');
+      first.end('web.drain@b lb');
+      first.cancel();
+      // A run that is cancelled before it reaches the loop must not forget the node.
+      const second = first.resumed();
+      second.cancel();
+      return second.resumed();
+    };
+
+    test('first finishes the node that was left half-way', () => {
+      expect(withLeader(cancelledWhileBIsDrained(), 'c').finish()).toEqual([
+        'web.update@b b',
+        ...stepsFor('a'),
+      ]);
+    });
+
+    test('stops if that node has become the leader, instead of updating it or leaving it drained', () => {
+      const run = withLeader(cancelledWhileBIsDrained(), 'b');
+      expect(run.open).toEqual([]);
+      expect(run.result?.cause).toMatch(
+        /failed on b .*left this node half-way.* is leader, not replica.*start a new run/,
+      );
+    });
+
+    const failedOnLeader = (): Rollout => {
+      const leader = 'name: last, plan: one, for_each: { node: [a, b, c] }, when: role.output == leader';
+      const run = withLeader(started(planText('lockstep: true', role, replicas, leader)), 'a');
+      run.finish('last.update@a a');
+      return run.resumed();
+    };
+
+    test('updates a half-done leader as the replica that it has become, and only once', () => {
+      const run = withLeader(failedOnLeader(), 'b');
+      expect(run.finish().filter((order) => order.includes('@a'))).toEqual(stepsFor('a'));
+      expect(run.result?.outcome).toBe('ok');
+    });
+
+    test('drains a half-done node again if another loop could have enabled it', () => {
+      expect(withLeader(failedOnLeader(), 'a').finish()).toEqual(['last.drain@a lb', 'last.update@a a']);
+    });
   });
 });
 
