@@ -1,6 +1,12 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
-import { isProgram, isSigned, missedCleanupsText, runTitle, streamsOf } from '../../orchestration/plans/index.ts';
+import {
+  isProgram,
+  isSigned,
+  missedCleanupsText,
+  runTitle,
+  streamsOf,
+} from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanRun, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';

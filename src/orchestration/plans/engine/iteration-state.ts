@@ -111,8 +111,10 @@ const summaryOf = (steps: readonly StepState[]): TargetState => {
     return { ...common, status: outcome, outcome };
   }
   const { step, outcome, reason = '' } = cause;
+  // `skipped` would mean that the node has not started.
+  const status = outcome === 'skipped' ? 'failed' : outcome;
   const sharedStep = { ...step, name: parseStepName(step.name).shared };
-  return { ...common, status: outcome, outcome, reason: words.stepFailed(sharedStep, outcome, reason) };
+  return { ...common, status, outcome: status, reason: words.stepFailed(sharedStep, outcome, reason) };
 };
 
 type WhyIdle = { readonly state: TargetState } | { readonly excludedBecause: string };

@@ -6,8 +6,9 @@ export const loopMutations: readonly Mutation[] = [
     name: 'loop-without-slots',
     rule: 'At most `concurrency` nodes are inside a loop.',
     file: 'orchestration/plans/engine/loop-progress.ts',
-    find: 'if (state.target.outcome === undefined) counts.running += 1;',
-    replace: 'if (state.target.outcome === undefined && !state.hasBegun) counts.running += 1;',
+    find: 'if (state.target.outcome === undefined) counts.running = inside.push([iteration, state]);',
+    replace:
+      'if (state.target.outcome === undefined && inside.push([iteration, state]) && !state.hasBegun) counts.running += 1;',
     relays: 'interrupted-loops',
   },
   {
