@@ -159,7 +159,9 @@ const compareAll = (
       for (const share of [0, 1, 2]) {
         const chosen = nodes.filter((other) => other === node || random(3) < share);
         // A step such as a rollback needs an earlier failure.
-        const cause = isUsual ? undefined : run.plan.steps[random(index)];
+        // To fail its own loop would also fail later steps, which the sentence assumes to succeed.
+        const causes = run.plan.steps.slice(0, index).filter(({ name }) => name !== step.iteration?.loop);
+        const cause = isUsual ? undefined : causes[random(causes.length)];
         const earlier =
           cause === undefined ? [] : nodesOf(cause).flatMap((one) => jobsOf(run, cause, one, random));
         const model = play(
