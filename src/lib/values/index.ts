@@ -51,15 +51,3 @@ export const namesInSentence = (first: readonly string[], total: number): string
   total > first.length || total < 2
     ? namesText(first, total)
     : `${first.slice(0, -1).join(', ')} and ${first.at(-1) ?? ''}`;
-
-/** Like `Map.groupBy`, which Node.js 20 lacks. */
-export const groupBy = <Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> => {
-  const groups = new Map<Key, Item[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
-};

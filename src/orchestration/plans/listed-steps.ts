@@ -2,7 +2,7 @@
  * A plan's steps as reports list them. The copies of a step in a loop (`loops.ts`) become one entry, with `<node>` in place of the node:
  * `web.drain@web1` and `web.drain@web2` become `web.drain`, which runs `drain <node>`.
  */
-import { groupBy } from '../../lib/values/index.ts';
+import { groupBy } from '../../lib/collections/index.ts';
 import { parseStepName } from './loops.ts';
 import { jsonText } from './parameters/parameter-values.ts';
 import type { Step } from './plan.ts';

@@ -6,7 +6,7 @@
  *
  * A step inside a loop is described by its effect on its own iteration. The loop's own step has the effect on the rest of the plan.
  */
-import { groupBy } from '../../../lib/values/index.ts';
+import { groupBy } from '../../../lib/collections/index.ts';
 import { settledTargets } from '../engine/recompare.ts';
 import { limitsOf, withLimits } from '../engine/rules.ts';
 import { sharedNameOf } from '../listed-steps.ts';

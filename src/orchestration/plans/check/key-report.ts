@@ -1,5 +1,5 @@
 /** Lists the publishers of each key that a plan awaits, and reports keys with none or with several. */
-import { groupBy } from '../../../lib/values/index.ts';
+import { groupBy } from '../../../lib/collections/index.ts';
 import { nearestKey, placeText } from '../../waits/index.ts';
 import type { WaitLocation, Wait } from '../../../protocol/waiting/index.ts';
 import { matches, parsePattern } from '../../../protocol/scopes/index.ts';

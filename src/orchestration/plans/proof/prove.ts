@@ -5,7 +5,7 @@
  * The requester is the user who starts the plan. The plan is compiled with placeholders for that user's values, to see where they end up.
  * A parameter with few possible values may instead get each of them in turn; each such compilation is a variant.
  */
-import { groupBy } from '../../../lib/values/index.ts';
+import { groupBy } from '../../../lib/collections/index.ts';
 import { approvalRuleOf } from '../approvals/rule.ts';
 import { selectNodes } from '../language/nodes.ts';
 import type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from '../language/nodes.ts';
