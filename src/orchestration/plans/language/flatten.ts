@@ -12,9 +12,8 @@ import { minimalNeeds } from '../engine/needs.ts';
 import { nameInIteration } from '../loops.ts';
 import type { Condition, Iteration, Step, ValuePath } from '../plan.ts';
 import { needsAfterFailure } from './lockstep.ts';
-import type { Loop } from './loop.ts';
 import { cleanedUpBy, draftIn, prerequisitesOf } from './outline.ts';
-import type { Item, SubPlan } from './outline.ts';
+import type { Item, Loop, SubPlan } from './outline.ts';
 import type { StepDraft } from './step.ts';
 
 /** An item as its siblings see it. */

@@ -1,18 +1,11 @@
 /** Reads a step with `for_each`: a sub-plan that runs once for each node. `../loops.ts` describes what it compiles to. */
 import { stepsWithLoopsMax } from '../loops.ts';
 import type { SelectedNodes } from './nodes.ts';
-import type { SubPlan } from './outline.ts';
+import type { Loop, SubPlan } from './outline.ts';
 import { isMap, type YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
 import { selectedBy } from './step-targets.ts';
-import { commonFieldsOf, maxFailuresOf, type StepDraft } from './step.ts';
-
-export interface Loop {
-  /** The loop's own step. */
-  readonly draft: StepDraft;
-  /** The sub-plan, as it was read for each of the draft's targets. */
-  readonly groups: readonly SubPlan[];
-}
+import { commonFieldsOf, maxFailuresOf } from './step.ts';
 
 interface LoopContext {
   readonly select: (selectors: readonly string[]) => SelectedNodes;

@@ -1,7 +1,6 @@
 /** Validates the references between the steps of one file, and sorts the steps by their dependencies. */
 import type { Comparison } from '../plan.ts';
 import { isProgram } from '../orders/work.ts';
-import type { Loop } from './loop.ts';
 import type { StepDraft, OutcomeTest } from './step.ts';
 import type { YamlPart } from './parts.ts';
 import { nameSuggestion, forMessage } from './problems.ts';
@@ -43,6 +42,14 @@ export interface SubPlan {
   readonly timeoutMs: number | undefined;
   /** Undefined if the file does not say. */
   readonly lockstep: boolean | undefined;
+}
+
+/** A sub-plan that runs once for each node. */
+export interface Loop {
+  /** The loop's own step. */
+  readonly draft: StepDraft;
+  /** The sub-plan, as it was read for each of the draft's targets. */
+  readonly groups: readonly SubPlan[];
 }
 
 /** Whether the item compiles to no step, because all its commands are optional parameters without a value. */

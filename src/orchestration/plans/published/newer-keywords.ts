@@ -10,10 +10,11 @@ export const newerKeywords = ['lockstep', 'for_each', 'always'] as const;
 export type NewerKeyword = (typeof newerKeywords)[number];
 
 export const newerKeywordsIn = ({ files }: Pick<StoredPlan, 'files'>): readonly NewerKeyword[] => {
-  const used = Object.values(files).flatMap(({ file, text }) => {
+  const keywords = Object.values(files).flatMap(({ file, text }) => {
     const root = parsePlanFile({ file, content: new TextEncoder().encode(text) }, []);
     const maps = root === undefined ? [] : [root, ...(root.field('steps')?.items() ?? [])];
     return maps.flatMap((map) => map.fields().map(([keyword]) => keyword));
   });
-  return newerKeywords.filter((keyword) => used.includes(keyword));
+  const used = new Set(keywords);
+  return newerKeywords.filter((keyword) => used.has(keyword));
 };

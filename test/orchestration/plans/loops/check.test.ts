@@ -45,7 +45,7 @@ const effectsOf = ({ ifFails }: PlanSoundness): readonly string[] =>
 
 const tableOf = (plan: Plan): readonly string[] => {
   let text = '';
-  writePlan({ write: (more: string) => (text += more) } as never, plan);
+  writePlan({ write: (more: string) => (text += more) }, plan);
   return text
     .trimEnd()
     .split('\n')

@@ -5,8 +5,7 @@
  * An `Item` is one entry in a list of steps: a step or a sub-plan.
  */
 import { flatten } from '../flatten.ts';
-import type { Loop } from '../loop.ts';
-import type { Item } from '../outline.ts';
+import type { Item, Loop } from '../outline.ts';
 import { warnOfCleanups } from './cleanups.ts';
 import { warnOfDroppedDependencies } from './conditions.ts';
 import { warnOfLimitedSequences } from './limited-steps.ts';
