@@ -181,9 +181,15 @@ const readUnwrappedRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
   const outer = readStoredRun(value);
   if (!outer.ok) return outer;
   const innerJson = openEnvelope(outer.value.plan);
-  return innerJson === undefined
-    ? outer
-    : readStoredRun(new TextEncoder().encode(innerJson), uncompressedBytesMax);
+  if (innerJson === undefined) return outer;
+  // A command that cannot open an envelope resumes the envelope itself. The run inside would start over, and repeat finished work.
+  const resumed = outer.value.resumes?.run;
+  if (resumed !== undefined)
+    return {
+      ok: false,
+      problem: `the command that resumed run ${resumed} is too old for its plan: upgrade the command, then run futurestore plan resume ${resumed}`,
+    };
+  return readStoredRun(new TextEncoder().encode(innerJson), uncompressedBytesMax);
 };
 
 /** Rewrites the plan's conditions and `resumes` in a form that older versions can read. `fromStoredRun` reverses this. */

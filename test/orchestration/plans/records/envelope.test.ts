@@ -94,3 +94,13 @@ test.each(['programs, teleport', 'constructor'])(
     expect([orders, result, asking?.map(({ name }) => name)]).toEqual([[], undefined, ['newer_servers']]);
   },
 );
+
+test('a run that an older command has resumed without opening it does not start over', () => {
+  const envelope = JSON.parse(storedText(withWork(command))) as PlanRun;
+  const resumed = { ...envelope, resumes: { run: 'r0', done: { web: ['web1'] } } };
+  expect(readPlanRun(Buffer.from(JSON.stringify(resumed)))).toEqual({
+    ok: false,
+    problem:
+      'the command that resumed run r0 is too old for its plan: upgrade the command, then run futurestore plan resume r0',
+  });
+});
