@@ -1,5 +1,6 @@
 /** Whether a run can be resumed. Operations and the orchestrator's requests both use it. */
 import type { Future } from '../../../protocol/index.ts';
+import { isLoop } from '../loops.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import { isUnmodifiedSinceFinish } from './repeat.ts';
@@ -47,6 +48,13 @@ export const resumableRun = (
     return {
       reason: 'nothing_to_resume',
       problem: `the plan of run ${runId} could not start, so there is nothing to resume: start a new run`,
+    };
+  // Without that record, further nodes would enter the loop while others are still half-way.
+  const recorded = new Set(result.value.steps.map(({ name }) => name));
+  if (recorded.size > 0 && value.plan.steps.some((step) => isLoop(step) && !recorded.has(step.name)))
+    return {
+      reason: 'unreadable',
+      problem: `run ${runId} was ended by a version without for_each, so it has no record of which nodes were left half-way: check the nodes, then start a new run`,
     };
   return { value, result: result.value, producer: runFuture.producer };
 };

@@ -6,9 +6,11 @@ import {
   decide,
   planView,
   readPlanRun,
+  resumableRun,
   writePlanResult,
   writePlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
+import { future } from '../../../cli/support/command.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import {
   drainAndUpdate,
@@ -359,4 +361,15 @@ describe('warnings about rollouts', () => {
     ]);
     expect(warningsOf(planText('lockstep: true', loop()), one)).toEqual([]);
   });
+});
+
+test('a loop that an older command has cancelled is not resumed, because nobody knows which nodes are half-way', () => {
+  const run = future('plans/main/runs/r1', { revision: 1, value: writePlanRun(runOf(planText('', loop()))) });
+  const cancelledAt = (name: string): ReturnType<typeof resumableRun> => {
+    const steps = [{ name, outcome: 'cancelled', done: [], leftOut: {} }] as const;
+    const value = writePlanResult({ outcome: 'cancelled', steps });
+    return resumableRun('r1', run, future('plans/main/runs/r1/result', { revision: 2, value }));
+  };
+  expect(cancelledAt('web')).not.toHaveProperty('problem');
+  expect(cancelledAt('newer_servers')).toHaveProperty('problem', expect.stringContaining('check the nodes'));
 });
