@@ -20,6 +20,7 @@ import type { PlanArguments, Values } from './parameters.ts';
 import { isMap, alreadyReported, YamlPart, readUnquoted } from './parts.ts';
 import { forMessage } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
+import { notExpanded } from './shell-line.ts';
 import { draftOf, kindOfStep, noExpressionsAdvice, readWhen, stepName } from './step.ts';
 import type { StepDraft, StepKind } from './step.ts';
 import type { Programs } from './work.ts';
@@ -332,6 +333,9 @@ export class PlanReader {
         this.#loopNode = node;
         const group = readWith(new Map([[parameter, node]]));
         this.#loopNode = undefined;
+        // Without a cluster, the node is the text of a selector. A real node's name has no star.
+        const found = this.problems.splice(problemsBefore);
+        this.problems.push(...found.filter(({ message }) => !message.endsWith(notExpanded(parameter))));
         // The other nodes would only repeat an error, or ask for the same data.
         const hasFailed =
           this.wanted.length > 0 ||

@@ -32,6 +32,9 @@ const shellProgram = /(?:^|\/)(?:sh|ash|bash|dash|ksh|zsh|su|runuser|flock)$/;
 /** `-c`, also after other flags as in `-ec`. */
 const scriptOption = /^-[a-z]*c$/;
 
+export const notExpanded = (parameter: string): string =>
+  `the value of $${parameter} is passed as data, so the shell does not expand its * or ~`;
+
 /**
  * Builds the line from the literal `start`, and each value with the literal text `after` it. If a value cannot be inserted safely, reports
  * that at `part` (the command's place in the plan file) and returns undefined.
@@ -50,8 +53,7 @@ export const shellLine = (
       return part.reportProblem(
         `the value of $${name} cannot be passed as data ${escaped.where}: pass it in env_vars, and use that variable`,
       );
-    if (context.quoting === 'none' && starOrLeadingTilde.test(value))
-      part.reportWarning(`the value of $${name} is passed as data, so the shell does not expand its * or ~`);
+    if (context.quoting === 'none' && starOrLeadingTilde.test(value)) part.reportWarning(notExpanded(name));
     line += escaped.text + after;
   }
   return line;
