@@ -2,7 +2,7 @@
 description: Update the web servers one at a time, without losing a request
 lockstep: true
 parameters:
-  version: { type: String }
+  version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]' }
 steps:
   - name: web
     plan: web_server

@@ -1,4 +1,5 @@
 /** Published plans with loops and cleanups: what publishing proves, and that their runs keep it. */
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { proofLines, runPreview, withEnforcedApprovals } from '../../../../src/orchestration/plans/index.ts';
 import { bypassProblem } from '../../../../src/orchestration/plans/approvals/rule.ts';
@@ -140,4 +141,10 @@ test("a requester's preview has each step once", () => {
     { name: 'web.drain', work: 'run drain <node>', targets: ['lb'] },
     { name: 'web.update', targets: ['a', 'b', 'c'] },
   ]);
+});
+
+test("the guide's main example can be published as it is", () => {
+  const example = (name: string): string =>
+    readFileSync(`examples/procedures/${name}.yaml`, 'utf8').replaceAll(/(?:mon|lb)\*/g, 'db*');
+  expect(proved(example('web'), { subPlans: { web_server: example('web_server') } }).problems).toBe('');
 });
