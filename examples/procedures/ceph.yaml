@@ -2,7 +2,7 @@
 description: Upgrade Ceph, first the monitors and then the OSD hosts, one at a time
 lockstep: true
 parameters:
-  version: { type: String, description: 'The release, such as squid' }
+  version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]', description: 'The release, such as squid' }
   monitors: { type: TargetSpec, default: ceph-mon* }
   osds: { type: TargetSpec, default: ceph-osd* }
   admin: { type: TargetSpec, default: ceph-mon1, description: One node with the admin keyring }

@@ -2,7 +2,7 @@
 description: Restart Elasticsearch with a new version, one node at a time
 lockstep: true
 parameters:
-  version: { type: String }
+  version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]' }
   nodes: { type: TargetSpec, default: es* }
 steps:
   - name: restart

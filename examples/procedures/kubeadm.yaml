@@ -2,7 +2,7 @@
 description: Upgrade Kubernetes, first the control plane and then one worker at a time
 lockstep: true
 parameters:
-  version: { type: String }
+  version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]' }
   first: { type: String, default: cp1, description: The control plane node that leads the upgrade }
   control_plane: { type: String, default: cp* }
   workers: { type: TargetSpec, default: worker* }

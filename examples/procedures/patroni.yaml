@@ -2,7 +2,7 @@
 description: Update a Patroni cluster, the replicas first, and the leader after a switchover
 lockstep: true
 parameters:
-  version: { type: String }
+  version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]' }
   members: { type: TargetSpec, default: db* }
 steps:
   - name: role

@@ -83,6 +83,11 @@ export const addSchedule = async (
   return schedule;
 };
 
+const requirementsOf = (plan: Pick<StoredPlan, 'files'>): Pick<Schedule, 'requires'> => {
+  const requires = newerKeywordsIn(plan);
+  return requires.length > 0 ? { requires } : {};
+};
+
 const newSchedule = async (context: OperationContext, request: ScheduleRequest): Promise<Schedule> => {
   const { parameters = {}, noop = false, begins, zone, windowMs } = request;
   const settings = { parameters, noop, begins, zone, ...(windowMs !== undefined && { windowMs }) };
@@ -92,8 +97,7 @@ const newSchedule = async (context: OperationContext, request: ScheduleRequest):
   }
   const allNodes = await knownNodes(context.client, context.timeoutMs);
   const copy = await copiedPlan(context, request, allNodes);
-  const requires = newerKeywordsIn(copy);
-  const schedule = { ...copy, ...settings, ...(requires.length > 0 && { requires }) };
+  const schedule = { ...copy, ...settings, ...requirementsOf(copy) };
   // Only to verify that the stored copy can run.
   await compileSchedule(context, schedule, allNodes);
   return schedule;
@@ -103,10 +107,11 @@ const newSchedule = async (context: OperationContext, request: ScheduleRequest):
 const publishedPlanReference = async (
   context: OperationContext,
   { plan, parameters = {} }: ScheduleRequest,
-): Promise<Pick<Schedule, keyof StoredPlan | 'published'>> => {
-  const problems = parameterProblems((await findPublication(context, plan)).publication, parameters);
+): Promise<Pick<Schedule, keyof StoredPlan | 'published' | 'requires'>> => {
+  const { publication } = await findPublication(context, plan);
+  const problems = parameterProblems(publication, parameters);
   if (problems.length > 0) throw new InvalidPlanError(problems);
-  return { plan, files: {}, tasks: {}, published: true };
+  return { plan, files: {}, tasks: {}, published: true, ...requirementsOf(publication) };
 };
 
 /** Compiles the plan to find the files and tasks that it uses, and returns copies of them to store in the schedule. */

@@ -58,7 +58,7 @@ export const compilePlan = (
   if (rootPlan === undefined || errors.length > 0 || wanted.length > 0)
     return { ok: false, problems: unique(errors), wanted };
   const isOffline = nodes === nodesWithoutCluster;
-  warnOfRollouts(items, rootPlan.lockstep, isOffline ? nodesOfSelector : hooks?.nodesOf);
+  warnOfRollouts(items, rootPlan.lockstep, steps, isOffline ? nodesOfSelector : hooks?.nodesOf);
   // There are no errors, so all problems are warnings.
   const warnings = unique(reader.problems);
   const { secrets } = reader;

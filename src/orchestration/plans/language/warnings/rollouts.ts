@@ -4,6 +4,7 @@
  *
  * An `Item` is one entry in a list of steps: a step or a sub-plan.
  */
+import type { Step } from '../../plan.ts';
 import { flatten } from '../flatten.ts';
 import type { Item, Loop } from '../outline.ts';
 import { warnOfCleanups } from './cleanups.ts';
@@ -35,20 +36,23 @@ const withNodes = (items: readonly Item[], nodesOf: NodesOfTarget): readonly Ite
     return { ...item, content: { ...content, draft } };
   });
 
-/** `rootItems` have been through `withLockstep`, and `rootLockstep` is the keyword of their plan. */
+/** `rootItems` have been through `withLockstep`, and `rootLockstep` is the keyword of their plan. `steps` are what they compile to. */
 export const warnOfRollouts = (
   rootItems: readonly Item[],
   rootLockstep: boolean | undefined,
-  nodesOf: NodesOfTarget = (target) => [target],
+  steps: readonly Step[],
+  nodesOf: NodesOfTarget | undefined,
 ): void => {
   warnOfCleanups(rootItems);
-  warnOfPlan(rootItems, rootLockstep, nodesOf);
+  if (nodesOf === undefined) warnOfPlan(rootItems, rootLockstep, (target) => [target], steps);
+  else warnOfPlan(rootItems, rootLockstep, nodesOf);
 };
 
 const warnOfPlan = (
   rootItems: readonly Item[],
   rootLockstep: boolean | undefined,
   nodesOf: NodesOfTarget,
+  stepsWithRealNodes?: readonly Step[],
 ): void => {
   const places = new Map<string, Omit<WrittenStep, 'step'>>();
   const visitLoop = ({ draft, groups: [group] }: Loop, lockstep: boolean | undefined): void => {
@@ -70,7 +74,7 @@ const warnOfPlan = (
   const items = withNodes(rootItems, nodesOf);
   visit(items, rootLockstep, '');
   // Which needs the compiler omits depends on the steps' nodes.
-  const written = flatten(items).flatMap((step) => {
+  const written = (stepsWithRealNodes ?? flatten(items)).flatMap((step) => {
     const place = places.get(step.name);
     return place === undefined ? [] : { step, ...place };
   });
