@@ -274,7 +274,7 @@ test('no run starts if a relay that demands a signature is too old to compile th
   const current = Buffer.from((await operator.client.get(key))?.value ?? []).toString();
   onTestFinished(async () => void (await operator.client.resolve(key, current, { supersede: true })));
   await operator.client.resolve(key, current.replace('"lockstep",', ''), { supersede: true });
-  await publish(`lockstep: true${planText()}`, '--key', 'ops.key');
+  await publish(planText(), '--key', 'ops.key');
   expect((await operator.run(['plan', 'start', 'deploy', 'version=7'])).stderr).toContain(
     'the relay on db1 is too old for a signed plan with lockstep: update it',
   );
