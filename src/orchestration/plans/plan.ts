@@ -191,7 +191,7 @@ export interface PlanRun {
 /** What a run inherits from the run that it resumes, and from the runs that one has resumed. */
 export interface Resumes {
   readonly run: string;
-  /** By step: the targets that have succeeded. */
+  /** By step: the targets that have succeeded, or for which `Step.only` stays false. */
   readonly done: Readonly<Record<string, readonly string[]>>;
   /** The steps that have made a change, among those that a `changed` or `unchanged` condition tests. */
   readonly changed?: readonly string[];
@@ -224,6 +224,8 @@ export interface StepResult {
   readonly due?: readonly string[];
   /** In a step with `only`: the subset of `unchanged` whose comparisons were false, and which a resumed run tests again. */
   readonly recompare?: readonly string[];
+  /** In a step with `only`: the targets whose comparisons stay false, although `done` does not carry them into a resumed run. */
+  readonly ruledOut?: readonly string[];
   /** In a rollback or a cleanup: the targets that the run's end stopped before they had an order. Nothing was undone on them. */
   readonly unordered?: readonly string[];
   /** In a loop: the nodes that started the sub-plan, and did not succeed. */

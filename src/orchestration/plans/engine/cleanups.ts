@@ -2,10 +2,11 @@
  * Cleanups are the steps with `always`. If one is unfinished at the plan's timeout, the run does not end at once: all other steps are
  * stopped, and the cleanups then get some more time.
  */
+import { parseStepName } from '../loops.ts';
 import type { Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
-import type { RunState, StepState } from './step-state.ts';
+import type { ResolvedNeed, RunState, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import { TargetStates, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
@@ -40,6 +41,32 @@ export const stoppedByTimeout = (
   };
   if (states.length > 0) return { ...stopped, ...summarizeStep(prepared, states) };
   return { ...stopped, hasStarted, outcome: 'timed_out', reason };
+};
+
+/**
+ * For a cleanup in a sub-plan, once its needs have ended: the reason if the window or the timeout has kept that sub-plan from starting. The
+ * steps of a sub-plan share the start of their names. If they are all cleanups, the whole sub-plan is a cleanup of the plan around it.
+ */
+export const whySubPlanNeverStarted = (
+  { name }: Step,
+  needs: readonly ResolvedNeed[],
+): string | undefined => {
+  const above = needs.map(({ state }) => state).filter(({ step }) => step.always !== true);
+  const path = parseStepName(name).shared.split('.');
+  for (let depth = path.length - 1; depth > 0; depth -= 1) {
+    const prefix = `${path.slice(0, depth).join('.')}.`;
+    const siblings = above.filter(({ step }) => step.name.startsWith(prefix));
+    if (siblings.length === 0) continue;
+    const targets = siblings.flatMap((sibling) => sibling.targets.list);
+    const isUntouched = targets.every(
+      ({ attempt, outcome }) => attempt === 0 && (outcome === 'skipped' || outcome === 'timed_out'),
+    );
+    const stopped = [...siblings, ...targets].find(
+      ({ outcome, reason }) => outcome === 'timed_out' || reason === words.windowClosed,
+    );
+    return isUntouched ? stopped?.reason : undefined;
+  }
+  return undefined;
 };
 
 /** The cleanups that have yet to finish. Those inside a loop count only for the nodes that have started it. */

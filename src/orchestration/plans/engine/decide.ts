@@ -143,7 +143,8 @@ const resultAfterWindow = (facts: RunFacts): PlanResult => {
 /** Includes steps that were skipped because of another step's failure, or because the window closed. */
 const stepsThatFailPlan = ({ currentSteps }: RunState): readonly StepState[] =>
   currentSteps.filter(
-    ({ step, outcome, isExcluded }) => outcome !== undefined && failsPlan(step, { outcome, isExcluded }),
+    ({ step, outcome, isExcluded, loop }) =>
+      outcome !== undefined && (failsPlan(step, { outcome, isExcluded }) || loop?.hasStrandedNode === true),
   );
 
 /** The cause of the run's failure, or undefined if no step fails the plan. */

@@ -7,16 +7,15 @@
  */
 import { isOk } from '../orders/order.ts';
 import type { StateFacts } from './facts.ts';
+import { passedOverNodes, type PassedOver } from './passed-over.ts';
 import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { admissionOf } from './rules.ts';
 import type { LoopProgress, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
-import type { EarlierTargets } from './step-values.ts';
 import { TargetStates, type TargetState } from './target-state.ts';
 import {
   aboutToStart,
-  failedState,
   finalStateWithoutOrder,
   skippedState,
   unchangedState,
@@ -25,10 +24,11 @@ import {
 import * as words from './words.ts';
 
 interface LoopContext {
-  /** The node's state if earlier steps keep it from starting. */
-  readonly stateAtGate: (node: string) => TargetState | undefined;
-  readonly earlier: EarlierTargets;
-  readonly earlierLoops: readonly StepState[];
+  /** The state of all nodes, if the earlier steps keep the whole loop from starting. */
+  readonly stateAtGate: TargetState | undefined;
+  /** The node's state if it is skipped, for example because an earlier step has tolerated its failure. */
+  readonly stateOfNode: (node: string) => TargetState | undefined;
+  readonly earlier: ReadonlyMap<string, StepState>;
   readonly statesOf: StatesOf;
 }
 
@@ -42,22 +42,12 @@ export const excludedLoop = (prepared: PreparedStep, reason: string): LoopProgre
   allSteps: () =>
     inPlanOrder(prepared).flatMap((iteration) => idleSteps(iteration, { excludedBecause: reason })),
   startingNodes: new Set(),
+  hasDealtWith: () => false,
+  hasStrandedNode: false,
 });
 
 const hasOrders = ({ orders }: StateFacts, { steps }: PreparedIteration): boolean =>
   steps.some(({ firstOrders }) => firstOrders.some((key) => orders.get(key) !== undefined));
-
-/** Undefined if the node is selected. One that was left half-way may be out of service, so it is not silently dropped. */
-const stateByComparisons = (
-  prepared: PreparedStep,
-  { node, isHalfDone }: PreparedIteration,
-  { earlier, earlierLoops }: LoopContext,
-): TargetState | undefined => {
-  const state = finalStateWithoutOrder(prepared, earlier, node);
-  if (!isHalfDone || state?.isUnselected !== true) return state;
-  const hasPassedAnotherLoop = earlierLoops.some(({ targets }) => (targets.get(node)?.attempt ?? 0) > 0);
-  return hasPassedAnotherLoop ? state : failedState(words.noLongerSelected(state.reason ?? ''));
-};
 
 export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context: LoopContext): Progress => {
   const { step, done, iterations = [] } = prepared;
@@ -81,9 +71,11 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     iterationState(facts, iteration, context.statesOf);
 
   const queue: PreparedIteration[] = [];
+  const passedOver: PassedOver[] = [];
+  const earlier = (name: string): StepState | undefined => context.earlier.get(name);
   let overtakenCount = 0;
   for (const iteration of iterations) {
-    const { node } = iteration;
+    const { node, halfDone } = iteration;
     if (done.has(node)) {
       settle(iteration, unchangedState);
       continue;
@@ -94,9 +86,21 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
       overtakenCount = queue.length;
       continue;
     }
-    const stateOutside = context.stateAtGate(node) ?? stateByComparisons(prepared, iteration, context);
-    if (stateOutside === undefined) queue.push(iteration);
-    else settle(iteration, stateOutside);
+    const outside =
+      context.stateAtGate ?? context.stateOfNode(node) ?? finalStateWithoutOrder(prepared, earlier, node);
+    if (outside === undefined) queue.push(iteration);
+    else if (halfDone === undefined || context.stateAtGate !== undefined || outside.outcome === undefined)
+      settle(iteration, outside);
+    else passedOver.push({ iteration, halfDone, state: outside });
+  }
+
+  const othersWait = queue.some(({ halfDone }) => halfDone === undefined);
+  const left = passedOverNodes(step, passedOver, othersWait, context.earlier);
+  for (const { iteration, state } of passedOver) {
+    const ownState = left.states.get(iteration.index) ?? state;
+    // A stranded node does not keep the other half-done ones from finishing.
+    if (left.stranded.has(iteration.node)) states[iteration.index] = ownState;
+    else settle(iteration, ownState);
   }
 
   // An earlier node may have finished without any order, for example because its approval was refused.
@@ -110,8 +114,11 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   const isTimedOut = facts.isTimedOut === true && step.always !== true;
   let blockedState: TargetState | undefined;
   for (const iteration of stillQueued) {
+    // A half-done node needs no further slot, and comes before all others in the queue.
+    if (iteration.halfDone === undefined) blockedState ??= left.stateOfOthers;
     if (blockedState === undefined) {
-      const admission = admissionOf(step, counts, facts.window);
+      const running = counts.running + (iteration.halfDone === undefined ? left.slots : 0);
+      const admission = admissionOf(step, { ...counts, running }, facts.window);
       if (admission.kind === 'never') blockedState = skippedState(admission.reason);
       else if (isTimedOut) blockedState = skippedState(words.planTimedOut(facts.run.plan.timeoutMs));
       else if (admission.kind === 'later') blockedState = waitingState(admission.reason);
@@ -128,14 +135,19 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
       idleSteps(iteration, excludedBecause === undefined ? { state } : { excludedBecause })
     );
   };
+  const hasStrandedNode = left.stranded.size > 0;
   return {
     targets: new TargetStates(prepared, states),
     hasQueue: false,
-    ...summarizeStep(prepared, states),
+    ...summarizeStep(hasStrandedNode ? { ...prepared, step: { ...step, maxFailures: 0 } } : prepared, states),
     loop: {
       currentSteps: inside.flatMap(([, { steps }]) => steps),
       allSteps: () => inPlanOrder(prepared).flatMap(stepsOf),
       startingNodes: new Set(inside.filter(([, { hasBegun }]) => !hasBegun).map(([{ node }]) => node)),
+      hasDealtWith: (node) =>
+        left.stranded.has(node) ||
+        evaluated[prepared.indexByNode.get(node) ?? -1]?.target.outcome !== undefined,
+      hasStrandedNode,
     },
   };
 };

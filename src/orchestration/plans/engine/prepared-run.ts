@@ -4,6 +4,7 @@ import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
 import { bypassProblem } from '../approvals/rule.ts';
 import { isLoop, loopProblem, stepsWithLoopsMax, withIterations } from '../loops.ts';
 import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
+import { halfDoneNodesOf, type HalfDone } from './half-done.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { recomparedBefore } from './recompare.ts';
 import { needsOf, type Need } from './rules.ts';
@@ -53,8 +54,7 @@ export interface PreparedIteration {
   /** The node's index in the loop's targets. */
   readonly index: number;
   readonly steps: readonly PreparedStep[];
-  /** The node was left half-way in the run being resumed. */
-  readonly isHalfDone: boolean;
+  readonly halfDone: HalfDone | undefined;
 }
 
 /** Limits the cost of a decision, which visits every step. It is checked here, because a stored plan need not come from the compiler. */
@@ -131,11 +131,19 @@ const stepProblem = (
   return invalid === undefined ? undefined : `${invalid} is not a valid node name`;
 };
 
+const strictestNeeds = (needs: readonly Need[]): readonly Need[] => {
+  const mustSucceed = new Map<string, boolean>();
+  for (const { step, ok } of needs) mustSucceed.set(step, ok || mustSucceed.get(step) === true);
+  return [...mustSucceed].map(([step, ok]) => ({ step, ok }));
+};
+
 /**
  * The dependencies that a resumed run needs in addition to the compiled ones, by step.
  *
  * Example: C needs B, and B needs A, so the compiler omits the implied "C needs A". Now the run is resumed with A unfinished, and with a
  * target that is already done with B. That target no longer waits at B, and could bypass A and start C. So "C needs A" is restored.
+ *
+ * If B has a comparison, a target can be done with B without ever having reached it. Then C gets B's needs even if they were not implied.
  */
 const restoredNeeds = (
   steps: readonly Step[],
@@ -146,15 +154,29 @@ const restoredNeeds = (
   const earlierSteps = new Map<string, Step>();
   const unfinishedSteps: string[] = [];
   let bypassableSteps = new Set<string>();
+  const unreachedNeeds = new Map<string, readonly Need[]>();
   for (const step of steps) {
     // Like C, this step must wait directly for the steps that could be bypassed.
     if (bypassableSteps.size > 0) {
       const needs = impliedNeedsOf(step, earlierSteps).filter((need) => bypassableSteps.has(need.step));
-      needsByStep.set(step.name, needs);
+      const tested = step.when.flatMap(({ is, steps: names }) =>
+        is === 'ok' || is === 'unchanged' ? names : [],
+      );
+      const forwarded = [...needsOf(step), ...tested.map((name) => ({ step: name, ok: true }))].flatMap(
+        (need) => (unreachedNeeds.get(need.step) ?? []).map((one) => ({ ...one, ok: one.ok && need.ok })),
+      );
+      needsByStep.set(step.name, strictestNeeds([...needs, ...forwarded]));
     }
     // Like B, a step with done targets lets them bypass all unfinished steps before it.
     const doneCount = doneTargets.get(step.name)?.length ?? 0;
     if (doneCount > 0) bypassableSteps = new Set(unfinishedSteps);
+    if (doneCount > 0 && step.only !== undefined) {
+      const needs = [...needsOf(step), ...(needsByStep.get(step.name) ?? [])];
+      unreachedNeeds.set(
+        step.name,
+        needs.filter((need) => bypassableSteps.has(need.step)),
+      );
+    }
     // An approval has no targets that could be done, so it counts as unfinished.
     const isFinished = doneCount > 0 && doneCount >= step.targets.length && !mayRepeat(step.name);
     // The condition of a finished step is evaluated again, and later steps wait for that.
@@ -168,7 +190,6 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const skipped = new Set(run.skip);
   const done = new Map(Object.entries(run.resumes?.done ?? {}));
   const due = new Map(Object.entries(run.resumes?.due ?? {}));
-  const halfDone = new Map(Object.entries(run.resumes?.halfDone ?? {}));
   const changed = new Set(run.resumes?.changed);
   const recompared = recomparedBefore(run);
   const withheld = withheldSteps(run);
@@ -190,19 +211,22 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   };
 
   const outline = withIterations(run.plan.steps);
+  const loops = outline.map(({ step }) => step).filter(isLoop);
   const steps: PreparedStep[] = [];
   const outerSteps = prepare(outline.map(({ step }) => step)).map((prepared, position): PreparedStep => {
-    const firstNodes = new Map(halfDone.get(prepared.step.name)?.map((node, rank) => [node, rank]));
+    steps.push(prepared);
+    if (!isLoop(prepared.step)) return prepared;
+    const { first, byNode } = halfDoneNodesOf(prepared.step, loops, run.resumes);
+    const firstNodes = new Map(first.map((node, rank) => [node, rank]));
     const rankOf = ({ node }: PreparedIteration): number => firstNodes.get(node) ?? firstNodes.size;
     const iterations = (outline[position]?.iterations ?? []).map((iteration, index) => ({
       node: iteration.node,
       index,
       steps: prepare(iteration.steps),
-      isHalfDone: firstNodes.has(iteration.node),
+      // A dry run has taken no node out of service.
+      halfDone: prepared.isDryRun ? undefined : byNode.get(iteration.node),
     }));
-    steps.push(prepared);
     for (const iteration of iterations) steps.push(...iteration.steps);
-    if (!isLoop(prepared.step)) return prepared;
     return {
       ...prepared,
       iterations: iterations.toSorted((a, b) => rankOf(a) - rankOf(b)),

@@ -36,7 +36,7 @@ export const recomparedBefore = ({
 };
 
 /** The targets on which the step has changed something, or still has to. */
-const workedTargets = ({ done, unchanged, due = [] }: StepResult): ReadonlySet<string> => {
+export const workedTargets = ({ done, unchanged, due = [] }: StepResult): ReadonlySet<string> => {
   const idle = new Set(unchanged);
   return new Set([...done.filter((node) => !idle.has(node)), ...due]);
 };

@@ -7,8 +7,8 @@ import type { PlanResult, StepResult } from '../plan.ts';
 import { storedResultBytes } from '../records/plans.ts';
 import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
-import { dueTargets, targetsToRecompare } from './resume.ts';
-import { isRecoveryStep } from './rules.ts';
+import { finalAnswers } from './final-answers.ts';
+import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 import { runStateOf } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
 import { causeSentence, leftHalfWayAt, tooManyFailuresToList, withMissedCleanups } from './words.ts';
@@ -70,6 +70,7 @@ export const resultOf = (
   cause: string | undefined,
 ): PlanResult => {
   const unfinished = outcomeOfUnfinished(outcome, cause);
+  const repeated = stepsToRepeat(steps.map(({ step }) => step));
   const stepResults = steps.map((state, index): StepResult => {
     const unordered = unorderedUndoTargets(state);
     const result = {
@@ -78,10 +79,7 @@ export const resultOf = (
       ...(isLoop(state.step) && { halfDone: halfDoneNodes(state) }),
     };
     if (state.step.only === undefined) return result;
-    // A step with `only` runs on the targets whose earlier results pass a test. Half-done work could make a target fail that test when the
-    // run is resumed, so `due` records the targets that must then run without being tested again.
-    const visible = stepsVisibleTo(steps, index);
-    return { ...result, due: dueTargets(state, visible), recompare: targetsToRecompare(state, visible) };
+    return { ...result, ...finalAnswers(state, stepsVisibleTo(steps, index), repeated.has(state.step.name)) };
   });
   if (cause === undefined) return shrinkToFit({ outcome, steps: stepResults });
   // 'failed' only chooses the wording that replaces a blank cause.
@@ -180,10 +178,11 @@ const withoutFailedTargets = ({
   due,
   halfDone,
   recompare,
+  ruledOut,
   leftOut,
 }: StepResult): StepResult => {
   // A resumed run also compares the targets that are not listed at all.
-  const unselected = new Set(recompare);
+  const unselected = new Set([...(recompare ?? []), ...(ruledOut ?? [])]);
   const count = Object.keys(leftOut).length;
   const shortCause = cause && shortened(cause, 30);
   const summary = count === 0 ? shortCause : tooManyFailuresToList(shortCause, count);
@@ -193,6 +192,7 @@ const withoutFailedTargets = ({
     ...(summary !== undefined && { cause: summary }),
     done: done.filter((node) => !unselected.has(node)),
     ...(due && { due }),
+    ...(ruledOut && { ruledOut }),
     ...(halfDone && { halfDone }),
     leftOut: {},
   };

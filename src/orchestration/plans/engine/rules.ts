@@ -1,5 +1,5 @@
 /**
- * The rules of a plan, each defined once. Only this file gives meaning to a step's keywords: what the step needs from earlier
+ * The basic rules of a plan, each defined once: what a step needs from earlier
  * steps, whether it takes part, when its targets start, and its outcome. The engine (`run-state.ts`), `plan check` and the Petri
  * net drawing all call these functions.
  *
@@ -72,6 +72,24 @@ export const voteOf = (
 /** Whether the step runs only after a failure, such as a rollback. */
 export const isRecoveryStep = ({ when }: Step): boolean =>
   when.some(({ is }) => is === 'failed' || is === 'skipped');
+
+/** The names of the steps that a resumed run repeats even where they have succeeded. */
+export const stepsToRepeat = (steps: readonly Step[]): ReadonlySet<string> => {
+  const names = new Set<string>();
+  for (const { name, repeatOnResume, only = [], values = [] } of steps) {
+    if (repeatOnResume) names.add(name);
+    // A step whose result is compared or used as a parameter must run again, because results are deleted with their orders.
+    for (const reference of [...only, ...values]) names.add(reference.step);
+  }
+  return names;
+};
+
+/**
+ * Whether a pass through `other` makes up for one that `loop` has left half-way. A later loop may be for something else, such as a check,
+ * so it must have the same sub-plan.
+ */
+export const canTakeOver = ({ work: other }: Step, { work: own }: Step, isEarlier: boolean): boolean =>
+  isEarlier || (other.kind === 'for_each' && own.kind === 'for_each' && other.plan === own.plan);
 
 /**
  * Whether the run's window prevents the step from starting. A window that has passed is `closing` until the running targets have finished.

@@ -10,14 +10,16 @@ import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import { isLoop } from '../loops.ts';
 import { isNodeWork, type Condition, type Step } from '../plan.ts';
-import { stoppedByTimeout } from './cleanups.ts';
+import { stoppedByTimeout, whySubPlanNeverStarted } from './cleanups.ts';
 import type { RunFacts, StateFacts } from './facts.ts';
 import { excludedLoop, loopProgress } from './loop-progress.ts';
+import { fateInExcludedLoop } from './passed-over.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
 import { rerunWaitProgress } from './rerun-waits.ts';
 import {
   advancesPerTarget,
   conditionHolds,
+  failsPlan,
   isMetBy,
   isBlockedByWindow,
   outcomeOfStep,
@@ -109,16 +111,23 @@ const stepStateOf = (
   });
   if (isSkipped) return excluded(words.skippedByOperator, 'skip');
   const inclusion = inclusionOf(step, earlier);
-  if (inclusion.kind === 'out')
-    return excluded(
-      words.skippedByCondition(inclusion.condition),
-      optionBehind(inclusion.condition, earlier),
-    );
   const gates = new Gates(
-    inclusion.kind === 'in' ? cleanupGate(step, needs) : waitsFor(words.waitsForStep(inclusion.step)),
+    inclusion.kind === 'unknown' ? waitsFor(words.waitsForStep(inclusion.step)) : cleanupGate(step, needs),
     needs,
   );
   const state = { step, needs, isExcluded: false, withheldBy, mayBeExcluded: inclusion.kind === 'unknown' };
+  if (inclusion.kind === 'out') {
+    const { condition } = inclusion;
+    const reason = words.skippedByCondition(condition);
+    // After a failure, the run fails anyway, and the next one may need the loop again.
+    const hasFailed = (): boolean =>
+      gates.of().kind === 'closed' || condition.steps.some((name) => hasFailedPlan(earlier.get(name)));
+    const fate = isLoop(step) && !hasFailed() ? fateInExcludedLoop(prepared, earlier) : undefined;
+    if (fate === undefined) return excluded(reason, optionBehind(condition, earlier));
+    const stateAtGate = stateAt(gates.of()) ?? (fate === 'undecided' ? waitingState(reason) : undefined);
+    const context = { stateAtGate, stateOfNode: () => skippedState(reason), earlier, statesOf };
+    return { ...state, mayBeExcluded: stateAtGate !== undefined, ...loopProgress(facts, prepared, context) };
+  }
   const earlierTargets: EarlierTargets = (name) => earlier.get(name);
   if (isNodeWork(step.work)) return { ...state, ...workProgress(facts, prepared, gates, earlierTargets) };
   if (!isLoop(step))
@@ -128,28 +137,29 @@ const stepStateOf = (
       hasQueue: false,
       ...progressWithoutTargets(facts, step, gates.of()),
     };
-  const stateAtGate = loopGates(gates);
-  const earlierLoops = [...earlier.values()].filter(({ loop }) => loop !== undefined);
+  // A loop waits for the earlier steps as a whole, so that its nodes start in order. It skips a node whose failure they have tolerated.
+  const stateOfNode = (node: string): TargetState | undefined => stateAt(gates.of(node));
   return {
     ...state,
-    ...loopProgress(facts, prepared, { stateAtGate, earlier: earlierTargets, earlierLoops, statesOf }),
+    ...loopProgress(facts, prepared, { stateAtGate: stateAt(gates.of()), stateOfNode, earlier, statesOf }),
   };
 };
+
+const hasFailedPlan = (state: StepState | undefined): boolean =>
+  state !== undefined && failsPlan(state.step, endOf(state));
 
 /** A cleanup waits for every target of the steps before it, even if it requires only its own targets to have succeeded. */
-const cleanupGate = ({ always }: Step, needs: readonly ResolvedNeed[]): Gate => {
-  const unfinished = always === true ? needs.find(({ state }) => state.outcome === undefined) : undefined;
-  return unfinished === undefined ? open : waitsFor(words.waitsForStep(unfinished.state.step.name));
+const cleanupGate = (step: Step, needs: readonly ResolvedNeed[]): Gate => {
+  if (step.always !== true) return open;
+  const unfinished = needs.find(({ state }) => state.outcome === undefined);
+  if (unfinished !== undefined) return waitsFor(words.waitsForStep(unfinished.state.step.name));
+  const reason = whySubPlanNeverStarted(step, needs);
+  return reason === undefined ? open : { kind: 'closed', reason };
 };
 
-/** A loop waits for the earlier steps as a whole, so that its nodes start in order. It skips a node whose failure they have tolerated. */
-const loopGates = (gates: Gates): ((node: string) => TargetState | undefined) => {
-  const stateAt = (gate: Gate): TargetState | undefined => {
-    if (gate.kind === 'open') return undefined;
-    return gate.kind === 'waits' ? gate.state : skippedState(gate.reason);
-  };
-  const stateOfAll = stateAt(gates.of());
-  return (node) => stateOfAll ?? stateAt(gates.of(node));
+const stateAt = (gate: Gate): TargetState | undefined => {
+  if (gate.kind === 'open') return undefined;
+  return gate.kind === 'waits' ? gate.state : skippedState(gate.reason);
 };
 
 /** Looks up the needed steps, and replaces each excluded one with its own needs. */

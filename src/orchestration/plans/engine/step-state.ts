@@ -56,4 +56,8 @@ export interface LoopProgress {
   readonly allSteps: () => readonly StepState[];
   /** The nodes inside the loop on whose behalf no work has started yet. The window still applies to their orders. */
   readonly startingNodes: ReadonlySet<string>;
+  /** Whether the node's pass through the sub-plan has ended in this run, or the loop has given the node up. */
+  readonly hasDealtWith: (node: string) => boolean;
+  /** No loop will finish a node that an earlier run has left half-way. Neither `max_failures` nor `catch_errors` tolerates that. */
+  readonly hasStrandedNode: boolean;
 }

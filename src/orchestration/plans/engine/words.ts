@@ -121,8 +121,12 @@ export const waitsForStepOnNode = (step: string): string => `waiting for step ${
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
 export const isAtStep = (step: string): string => `at step ${step}`;
 export const leftHalfWayAt = (step: string): string => `left half-way at step ${step}`;
-export const noLongerSelected = (comparison: string): string =>
-  `an earlier run left this node half-way, but it is no longer selected (${comparison}): put it back in service, and start a new run`;
+const repairByHand = 'put it back in service, and start a new run';
+export const noLongerSelected = (node: string, loop: string, why: string): string =>
+  `an earlier run left ${node} half-way in step ${loop}, but it is no longer selected (${shortened(why, 160)}): ${repairByHand}`;
+export const selectedTooLate = (node: string, loop: string, laterLoop: string): string =>
+  `an earlier run left ${node} half-way in step ${loop}, and step ${laterLoop} could take it only after other nodes have been taken out too: ${repairByHand}`;
+export const besideStrandedNode = 'not started, because another node was left half-way';
 export const waitsForSlot = (concurrency: number): string =>
   concurrency === 1 ? 'queued: one at a time' : `queued: ${concurrency} at a time`;
 /** `why` describes what blocks the node, if that is known. */

@@ -14,18 +14,22 @@ interface Pace {
   readonly isLockstep: boolean;
   /** The plan is a step of a lockstep plan, so it must not start early, even if its own nodes then move at their own pace. */
   readonly startsInLockstep: boolean;
+  /** The plan is part of a cleanup. */
+  readonly isCleanup: boolean;
 }
 
 /** Fills in what `lockstep` implies for a plan's items and those of its sub-plans. A step's own keywords win. */
 export const withLockstep = (items: readonly Item[], lockstep: boolean | undefined): readonly Item[] =>
-  withPace(items, { isLockstep: lockstep === true, startsInLockstep: false });
+  withPace(items, { isLockstep: lockstep === true, startsInLockstep: false, isCleanup: false });
 
-const withPace = (items: readonly Item[], { isLockstep, startsInLockstep }: Pace): readonly Item[] => {
+const withPace = (items: readonly Item[], pace: Pace): readonly Item[] => {
+  const { isLockstep, startsInLockstep } = pace;
   const failures = failuresByItem(items);
   const paced: Item[] = [];
   for (const item of items.toSorted((a, b) => a.index - b.index)) {
     const waitsForAll = isLockstep || (startsInLockstep && isFirst(item, items));
-    const content = contentWithPace(item, { isLockstep, startsInLockstep: waitsForAll });
+    const isCleanup = pace.isCleanup || item.always === true;
+    const content = contentWithPace(item, { isLockstep, startsInLockstep: waitsForAll, isCleanup });
     paced.push({
       ...item,
       ...(content !== undefined && { content }),
@@ -48,13 +52,18 @@ const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] =
     items: withPace(group.items, { ...pace, isLockstep: group.lockstep ?? pace.isLockstep }),
   });
   if (content?.kind === 'plan') return { ...content, group: groupWithPace(content.group) };
-  if (content?.kind === 'loop')
-    return { ...content, loop: { ...content.loop, groups: content.loop.groups.map(groupWithPace) } };
+  if (content?.kind === 'loop') {
+    const { draft, groups } = content.loop;
+    const { maxFailures: _, ...unlimited } = draft;
+    const triesAll = pace.isCleanup && part.field('max_failures') === undefined;
+    return { ...content, loop: { draft: triesAll ? unlimited : draft, groups: groups.map(groupWithPace) } };
+  }
   if (content?.kind !== 'step' || content.draft.targets.length === 0) return content;
   const { draft } = content;
   const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;
+  // A cleanup is tried on all its nodes, because the broken node that has failed the run is often the first.
   const stopsAtFirstFailure =
-    pace.isLockstep && concurrencyOf(draft) < Infinity && draft.maxFailures === undefined;
+    pace.isLockstep && !pace.isCleanup && concurrencyOf(draft) < Infinity && draft.maxFailures === undefined;
   // Only if all nodes are ready at once is there an order to keep.
   const keepsOrder =
     pace.isLockstep &&

@@ -155,6 +155,7 @@ const stepResults = list(
     due: optional(nameList),
     // The targets whose comparisons were false. A resumed run tests them again.
     recompare: optional(nameList),
+    ruledOut: optional(nameList),
     // The nodes that a loop has left half-way.
     halfDone: optional(nameList),
     unordered: optional(nameList),

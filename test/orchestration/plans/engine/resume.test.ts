@@ -192,7 +192,11 @@ describe('a comparison that was false', () => {
   ])('in a result of %s', (_name, stored) => {
     test.each([true, false])('is made again, so the old leader is updated (repeat: %s)', (repeatOnResume) => {
       const first = stored(start([step('role', { repeatOnResume }), replicas, primary], replicaFails));
-      expect(workIn(resume(first, bLeads))).toEqual(expect.arrayContaining(['a/replicas', 'b/primary']));
+      // b has begun as a replica, so it is one in all steps, unless the plan asks again.
+      expect(workIn(resume(first, bLeads))).toEqual([
+        'a/replicas',
+        repeatOnResume ? 'b/primary' : 'b/replicas',
+      ]);
       expect(workIn(resume(first, aLeads))).toEqual(['a/primary', 'b/replicas']);
     });
 
@@ -239,6 +243,108 @@ describe('a comparison that was false', () => {
         expect(workIn(resume(second, allReplicas))).toEqual(left);
       }
     });
+  });
+});
+
+describe('a node that has begun keeps its answers in all steps', () => {
+  const where = (isEqual: boolean, version: number, ...require: readonly string[]): Partial<Step> => ({
+    targets: ['a'],
+    require: ['status', ...require],
+    only: [{ step: 'status', path: ['version'], isEqual, text: String(version) }],
+  });
+  const onA = (name: string, more: Partial<Step> = {}): Step => step(name, { targets: ['a'], ...more });
+  const status = onA('status');
+  const work = onA('work', { require: ['status'] });
+  const undo = onA('undo', when('failed', 'upgrade'));
+  const upgrade = step('upgrade', where(false, 2, 'stop'));
+  const upgradeFails = { 'a/status': 1, 'a/upgrade': 'failed' } as const;
+  const updated = { 'a/status': 2 };
+  const workIn = ({ ordered }: Played): readonly string[] => ordered.filter((one) => one !== 'a/status');
+
+  test.each([
+    ['the same comparison', where(false, 2)],
+    ['another comparison', where(true, 1)],
+  ])('a finished step with %s is repeated after a rollback', (_, comparison) => {
+    const first = start([status, step('stop', comparison), upgrade, undo], upgradeFails);
+    expect(workIn(resume(first, updated))).toEqual(['a/stop', 'a/upgrade']);
+  });
+
+  test('so is one that a run before the last has finished', () => {
+    const steps = [status, step('stop', where(false, 2)), upgrade, undo];
+    const first = start(steps, { 'a/status': 1, 'a/upgrade': 'running' });
+    const second = resume(first, { ...updated, 'a/upgrade': 'failed' });
+    expect(workIn(second)).toEqual(['a/undo', 'a/upgrade']);
+    expect(workIn(resume(second, updated))).toEqual(['a/stop', 'a/upgrade']);
+  });
+
+  test('a step with repeat_on_resume gets the same answer', () => {
+    const stop = step('stop', { ...where(false, 2), repeatOnResume: true });
+    expect(workIn(resume(start([status, stop, upgrade], upgradeFails), updated))).toEqual([
+      'a/stop',
+      'a/upgrade',
+    ]);
+  });
+
+  test('the alternative stays out, however often the node starts over', () => {
+    const steps = [status, step('stop', where(true, 2)), upgrade, undo];
+    const second = resume(start(steps, upgradeFails), { ...updated, 'a/upgrade': 'failed' });
+    expect(workIn(second)).toEqual(['a/undo', 'a/upgrade']);
+    expect(workIn(resume(second, updated))).toEqual(['a/upgrade']);
+  });
+
+  test.each([true, false])(
+    'a false answer holds in a step that it has not reached (repeat: %s)',
+    (repeatOnResume) => {
+      const backup = step('backup', { ...where(true, 2), repeatOnResume });
+      const steps = [
+        status,
+        backup,
+        { ...work, require: ['backup'] },
+        step('restore', where(true, 2, 'work')),
+      ];
+      const second = resume(start(steps, { 'a/status': 1, 'a/work': 'failed' }), {
+        ...updated,
+        'a/work': 'failed',
+      });
+      expect(workIn(second)).toEqual(['a/work']);
+      expect(workIn(resume(second, updated))).toEqual(['a/work']);
+    },
+  );
+
+  test.each([{ require: ['restore'] }, when('ok', 'restore')])(
+    'a step with %j still waits for the work before that step',
+    (need) => {
+      const both = { ...work, targets: ['a', 'b'] };
+      const steps = [
+        status,
+        both,
+        step('restore', where(true, 2, 'work')),
+        step('tell', { targets: ['c'], ...need }),
+      ];
+      const fails = { 'a/status': 1, 'a/work': 'failed' } as const;
+      expect(workIn(resume(start(steps, fails), fails))).toEqual(['a/work']);
+    },
+  );
+
+  test('a step whose condition was false keeps its answer too', () => {
+    const restart = step('restart', { ...where(false, 2), ...when('changed', 'work') });
+    const first = start([status, work, restart], { 'a/status': 1, 'a/work': 'failed' });
+    expect(workIn(resume(first, updated))).toEqual(['a/restart', 'a/work']);
+  });
+
+  test('a leader that has switched over is not told to do so again after a rollback', () => {
+    const steps = [
+      status,
+      step('switchover', where(true, 1)),
+      onA('upgrade', { require: ['switchover'] }),
+      undo,
+    ];
+    expect(workIn(resume(start(steps, upgradeFails), updated))).toEqual(['a/upgrade']);
+  });
+
+  test('unless the probe has repeat_on_resume', () => {
+    const steps = [{ ...status, repeatOnResume: true }, step('stop', where(false, 2)), upgrade, undo];
+    expect(workIn(resume(start(steps, upgradeFails), updated))).toEqual([]);
   });
 });
 

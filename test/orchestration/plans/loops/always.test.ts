@@ -51,6 +51,57 @@ describe.each(['lockstep: true', 'lockstep: false'])('with %s, a cleanup', (pace
     expect(started(main, one).finish('end.first b')).toEqual(['update a', 'end.first b']);
   });
 
+  test.each([
+    ['a step', step('start', 'a, b, c', 'concurrency: 1', 'always: true'), 'start %'],
+    ['a sub-plan', 'name: end, plan: one, parameters: { node: "a, b, c" }, always: true', 'end.start %'],
+    ['a loop', loop('always: true'), 'web.start@% %'],
+  ])('that is %s with a limit is tried on all its nodes, and still fails the run', (_, cleanup, order) => {
+    const orders = ['a', 'b', 'c'].map((node) => order.replaceAll('%', node));
+    const run = started(planText(pace, cleanup), subPlan(step('start', '$node', 'concurrency: 1')));
+    expect(run.finish(...orders.slice(0, 1))).toEqual(orders);
+    expect(run.result?.outcome).toBe('failed');
+  });
+
+  test.each([
+    [step('start', 'a, b, c', 'concurrency: 1'), 'start a'],
+    [loop(), 'web.drain@a lb'],
+  ])('keeps its own max_failures: %s', (cleanup, first) => {
+    expect(started(planText(pace, `${cleanup}, always: true, max_failures: 0`)).finish(first)).toEqual([
+      first,
+    ]);
+  });
+
+  describe('inside a sub-plan that is about to start', () => {
+    const main = (head: string, ...steps: readonly string[]): string =>
+      planText(`${pace}\n${head}`, step('probe', 'a'), ...steps, step('report', 'c', 'always: true'));
+    const included = 'name: web, plan: one, parameters: { node: a }';
+
+    test('does not run if the window closes', () => {
+      const run = new Rollout({ ...runOf(main('', included), subPlan(mute, unmute)), untilMs: 1_030_000 });
+      run.begin('probe a');
+      run.wait(31_000);
+      expect(run.finish()).toEqual(['probe a', 'report c']);
+      expect(run.result).toMatchObject({ outcome: 'timed_out', isUnfinished: true });
+    });
+
+    test('runs if the window closes after its first step has started', () => {
+      const one = subPlan(mute, step('update', 'a'), unmute);
+      const run = new Rollout({ ...runOf(main('', included), one), untilMs: 1_030_000 });
+      run.end('probe a');
+      run.begin('web.mute lb');
+      run.wait(31_000);
+      expect(run.finish()).toEqual(['web.mute lb', 'web.unmute lb', 'report c']);
+    });
+
+    test("does not run at the plan's timeout", () => {
+      const run = started(main('timeout: 5m', included), subPlan('name: ask, approve: Go?', mute, unmute));
+      run.end('probe a');
+      run.wait(300_000);
+      expect(run.finish()).toEqual(['report c']);
+      expect(run.result?.outcome).toBe('timed_out');
+    });
+  });
+
   test('runs again in a resumed run', () => {
     const run = started(muted(pace, step('fetch', 'b'), step('update', 'a')));
     run.finish('update a');

@@ -228,7 +228,7 @@ describe('a resumed run', () => {
       const run = withLeader(cancelledWhileBIsDrained(), 'b');
       expect(run.open).toEqual([]);
       expect(run.result?.cause).toMatch(
-        /failed on b .*left this node half-way.* is leader, not replica.*start a new run/,
+        /failed on b .*left b half-way.* is leader, not replica.*start a new run/,
       );
     });
 
