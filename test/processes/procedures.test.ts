@@ -255,14 +255,19 @@ describe('patroni, resumed with other roles', () => {
     expectEnd(await repairAndResume(patroni, 'web2'), 0, [...updated, 'leader.web2']);
   });
 
-  test('if the failed member has become the leader, it hands over before it is restarted', async ({
+  test('if the failed member has become the leader, the run stops before a second one loses its reads', async ({
     skip,
   }) => {
     skip(!isLong, onlyInLongRuns);
     expectEnd(await start(patroni, ['web2']), 3, patroni.halfWay);
     for (const fact of ['leader.web3', 'down.web2']) rmSync(site(fact));
     add('leader.web2');
-    expectEnd(await repairAndResume(patroni, 'web2'), 0, [...updated, 'leader.web1']);
+    const resumed = await repairAndResume(patroni, 'web2');
+    expectEnd(resumed, 3, ['leader.web2', 'updated.web1', 'no-reads.web2']);
+    expect(resumed.stdout + resumed.stderr).toContain('put it back in service, and start a new run');
+    rmSync(site('no-reads.web2'));
+    const again = await start({ ...patroni, before: ['leader.web2', 'updated.web1'] }, []);
+    expectEnd(again, 0, [...updated, 'leader.web1']);
   });
 
   test('after the old leader has failed, no leader is restarted', async ({ skip }) => {
