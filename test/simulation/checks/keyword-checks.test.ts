@@ -158,6 +158,10 @@ test('random plans keep the promises of lockstep, for_each and always, across fa
   for (let seed = 0; seed < seeds; seed += 1) expect(problemOf(seed, counts)).toBeUndefined();
   for (const what of [
     'interrupted node of a loop resumed',
+    'half-done node taken over',
+    'half-done node named',
+    'shared comparison in a resumed run',
+    'opposite comparison in a resumed run',
     'cleanup named as missed',
     'cleanup in a run that ends failed',
     'cleanup in a run that ends timed_out',

@@ -4,13 +4,15 @@
  */
 import type { Plan, PlanResult, PlanRun, Step } from '../../../src/orchestration/plans/index.ts';
 import { LoopChecks, type Judge } from './loop-checks.ts';
+import { ResumeChecks } from './resume-checks.ts';
 import { isRunning, RunLog, type LoggedOrder } from './run-log.ts';
-import { cleanupName, lockstepDescription } from './step-rules.ts';
+import { cleanupName, lockstepDescription, loopOf } from './step-rules.ts';
 
 interface Run {
   readonly log: RunLog;
   /** By name. Shared with the run that this one resumes. */
   readonly loops: ReadonlyMap<string, LoopChecks>;
+  readonly resumes: ResumeChecks;
 }
 
 /** `loop.cleanup.s0@a` is `loop`, `@a`, `cleanup`, `s0`. */
@@ -53,11 +55,14 @@ export class KeywordChecks {
 
   runStarted(id: string, run: PlanRun): void {
     const ownLoops = run.plan.steps.filter(({ work }) => work.kind === 'for_each');
-    const loops =
+    const shared =
       run.resumes === undefined
-        ? new Map(ownLoops.map((loop) => [loop.name, new LoopChecks(this.#judge, loop)]))
-        : this.#runs.get(run.resumes.run)?.loops;
-    if (loops !== undefined) this.#runs.set(id, { log: new RunLog(id, run), loops });
+        ? {
+            loops: new Map(ownLoops.map((loop) => [loop.name, new LoopChecks(this.#judge, loop)])),
+            resumes: new ResumeChecks(this.#judge),
+          }
+        : this.#runs.get(run.resumes.run);
+    if (shared !== undefined) this.#runs.set(id, { ...shared, log: new RunLog(id, run) });
   }
 
   refused(id: string, step: string): void {
@@ -73,8 +78,15 @@ export class KeywordChecks {
     if (run === undefined || step === undefined) return;
     const order: LoggedOrder = { key, node, step, part: part as LoggedOrder['part'] };
     const { iteration } = step;
-    if (iteration !== undefined && run.log.ordersIn(iteration.loop, iteration.node).length === 0)
-      run.loops.get(iteration.loop)?.admitted(run.log, order);
+    const loop = loopOf(run.log.run.plan, step);
+    if (
+      loop !== undefined &&
+      iteration !== undefined &&
+      run.log.ordersIn(loop.name, iteration.node).length === 0
+    ) {
+      run.loops.get(loop.name)?.admitted(run.log, order);
+      run.resumes.admitted(run.log, order, loop, iteration.node);
+    }
     run.log.orders.push(order);
     this.#orders.set(key, [run, order]);
   }
@@ -85,6 +97,8 @@ export class KeywordChecks {
     if (run === undefined || order === undefined || order.closedAt !== undefined || run.log.hasEnded) return;
     order.startedAt = this.#tick();
     this.#judgeSequence(run.log, order);
+    this.#judgeNeedlessCleanup(run.log, order);
+    run.resumes.started(run.log, order);
     const { iteration } = order.step;
     if (iteration !== undefined) run.loops.get(iteration.loop)?.started(run.log, order, iteration.node);
   }
@@ -110,6 +124,7 @@ export class KeywordChecks {
     log.hasEnded = true;
     for (const order of log.orders) order.closedAt ??= this.#tick();
     for (const loop of loops.values()) loop.runEnded(log, result);
+    run.resumes.runEnded(log, result);
     this.#judgeCleanups(log, result);
     if (result.outcome === 'ok') this.#judgeSuccess(log);
   }
@@ -127,6 +142,18 @@ export class KeywordChecks {
       const isAwaited = ruleBetween(plan, step, other.step);
       if (isAwaited !== undefined) return fail(isAwaited, `${other.key} started before ${key}`);
     }
+  }
+
+  #judgeNeedlessCleanup({ run, orders }: RunLog, { key, step }: LoggedOrder): void {
+    const path = pathOf(step);
+    const depth = path.indexOf(cleanupName);
+    if (depth < 1 || step.iteration !== undefined || run.resumes !== undefined) return;
+    const hasOrder = (order: LoggedOrder): boolean =>
+      order.step.always !== true &&
+      order.outcome !== 'withdrawn' &&
+      isWithin(order.step, path.slice(0, depth));
+    if (!orders.some(hasOrder))
+      this.#judge.fail('cleanups', `${key} runs, although its sub-plan has not started`);
   }
 
   /** A cleanup is due once any work of its plan, sub-plan or pass through a loop has started. */

@@ -1,7 +1,7 @@
 /** What `for_each` promises, for one loop in a run and in all the runs that resume it. */
 import type { PlanResult, Step } from '../../../src/orchestration/plans/index.ts';
 import { hasFailed, type LoggedOrder, type RunLog } from './run-log.ts';
-import { isRollback, iterationOf } from './step-rules.ts';
+import { isRollback, iterationOf, loopOf } from './step-rules.ts';
 
 export interface Judge {
   readonly fail: (check: string, problem: string) => void;
@@ -66,17 +66,19 @@ export class LoopChecks {
   runEnded(log: RunLog, result: PlanResult): void {
     const { name, targets } = this.#loop;
     const reportedDone = result.steps.find((step) => step.name === name)?.done ?? [];
-    const outside = log.orders.filter(({ step }) => step.iteration === undefined);
+    const outside = log.orders.filter(({ step }) => step.iteration?.loop !== name);
     for (const node of targets) {
       const orders = log.ordersIn(name, node);
-      const own = outside.filter((order) => order.node === node);
-      if (orders.length > 0) this.#known.add(node);
+      const own = outside.filter((order) => (order.step.iteration?.node ?? order.node) === node);
+      const isInOtherLoop = own.some(({ step }) => step.iteration !== undefined);
+      if (orders.length > 0 || isInOtherLoop) this.#known.add(node);
       if (log.hasFinished(name, node) || (orders.length > 0 && reportedDone.includes(node)))
         this.#finished.add(node);
-      const isRolledBack = own.some(({ step }) => isRollback(step));
+      const isRolledBack =
+        isRollback(this.#loop) || own.some(({ step }) => isRollback(loopOf(log.run.plan, step) ?? step));
       if (isRolledBack) this.#finished.delete(node);
       const isRefused = iterationOf(log.run.plan, name, node).some((step) => log.refusals.has(step.name));
-      if (isRolledBack || isRefused || [...orders, ...own].some(hasFailed))
+      if (isRolledBack || isRefused || isInOtherLoop || [...orders, ...own].some(hasFailed))
         for (const stay of this.#stays) if (stay.node === node) stay.isOver = true;
     }
     this.#entered = [];

@@ -36,6 +36,22 @@ export const loopMutations: readonly Mutation[] = [
     relays: 'interrupted-loops',
   },
   {
+    name: 'half-done-node-forgotten',
+    rule: 'A run fails if no loop takes a node that was left half-way.',
+    file: 'orchestration/plans/engine/passed-over.ts',
+    find: "return laterLoop === undefined ? 'stranded' : 'deferred';",
+    replace: "return laterLoop === undefined ? 'taken' : 'deferred';",
+    relays: 'interrupted-loops',
+  },
+  {
+    name: 'half-done-node-waits',
+    rule: 'A node that was left half-way goes first.',
+    file: 'orchestration/plans/engine/half-done.ts',
+    find: 'return { first: [...new Set(first)], byNode };',
+    replace: 'return { first: first.slice(0, 0), byNode };',
+    relays: 'interrupted-loops',
+  },
+  {
     name: 'lockstep-at-own-pace',
     rule: 'In lockstep, a step starts only when those above have ended on all nodes.',
     file: 'orchestration/plans/language/lockstep.ts',
