@@ -13,6 +13,7 @@ steps:
     command: patronictl switchover --force
     targets: $node
     when: role.output == leader
+    repeat_on_resume: true # the member may be the leader again
   - name: stop_reads
     command: patroni-reads off
     targets: $node

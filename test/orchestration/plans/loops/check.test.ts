@@ -101,7 +101,7 @@ test("without a cluster, the selector stands for the loop's node, whatever its t
     { parameters: {}, nodes: nodesWithoutCluster },
   );
   if (!compiled.ok) throw new Error(compiled.problems[0]?.message);
-  expect(compiled.warnings).toEqual([]);
+  expect(compiled.warnings).toMatchObject([{ message: expect.stringContaining('[drain.ok, smoke.failed]') }]);
   expect(tableOf(compiled.plan)[2]).toBe("web.drain | run drain '<node>' | - | lb*");
   expect(check(compiled.plan).isSound).toBe(true);
   expect(effectsOf(check(compiled.plan)).slice(2)).toEqual(effectsOf(check(planFor(5))).slice(2));

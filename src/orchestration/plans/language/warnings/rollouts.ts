@@ -9,11 +9,11 @@ import { flatten } from '../flatten.ts';
 import type { Item, Loop } from '../outline.ts';
 import { warnOfCleanups } from './cleanups.ts';
 import { warnOfDroppedDependencies } from './conditions.ts';
+import { entriesOf, type NodesOfTarget } from './entries.ts';
 import { warnOfLimitedSequences } from './limited-steps.ts';
 import { warnOfPace, type WrittenStep } from './pace.ts';
-
-/** The nodes that a target stands for, if a plan is compiled without its real nodes. */
-type NodesOfTarget = (target: string) => readonly string[];
+import { warnOfRepeats } from './repeats.ts';
+import { warnOfRollbacks } from './rollbacks.ts';
 
 /** Without a cluster, a selector such as `web*` is a step's target. It is assumed to match several nodes. */
 export const nodesOfSelector: NodesOfTarget = (target) =>
@@ -43,7 +43,10 @@ export const warnOfRollouts = (
   steps: readonly Step[],
   nodesOf: NodesOfTarget | undefined,
 ): void => {
-  warnOfCleanups(rootItems);
+  const entries = entriesOf(rootItems, nodesOf ?? ((target) => [target]));
+  warnOfCleanups(entries);
+  warnOfRepeats(entries);
+  warnOfRollbacks(entries);
   if (nodesOf === undefined) warnOfPlan(rootItems, rootLockstep, (target) => [target], steps);
   else warnOfPlan(rootItems, rootLockstep, nodesOf);
 };
