@@ -18,7 +18,7 @@ import { ModelRun } from '../../engine/support/model.ts';
 export type PlanTexts = Readonly<Record<string, string>>;
 
 /** Gets the node and the command's arguments. Returns the output, or false for a failure. */
-export type Program = (node: string, ...words: readonly string[]) => unknown;
+type Program = (node: string, ...words: readonly string[]) => unknown;
 
 export const sourcesOf = (texts: PlanTexts): Parameters<typeof compilePlan>[0] => ({
   read: (name) => {
