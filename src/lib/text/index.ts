@@ -13,3 +13,4 @@ export {
 export { parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
 export { amountOfBytes } from './amounts.ts';
 export { escapeForTerminal, withoutColours } from './visible.ts';
+export { commandReboots, shellLineReboots } from './reboot-commands.ts';

@@ -11,6 +11,7 @@ import { warnOfCleanups } from './cleanups.ts';
 import { warnOfDroppedDependencies } from './conditions.ts';
 import { warnOfLimitedSequences } from './limited-steps.ts';
 import { warnOfPace, type WrittenStep } from './pace.ts';
+import { warnOfRebootCommands } from './reboots.ts';
 
 /** The nodes that a target stands for, if a plan is compiled without its real nodes. */
 type NodesOfTarget = (target: string) => readonly string[];
@@ -73,6 +74,7 @@ const warnOfPlan = (
   };
   const items = withNodes(rootItems, nodesOf);
   visit(items, rootLockstep, '');
+  warnOfRebootCommands(items, nodesOf);
   // Which needs the compiler omits depends on the steps' nodes.
   const written = (stepsWithRealNodes ?? flatten(items)).flatMap((step) => {
     const place = places.get(step.name);
