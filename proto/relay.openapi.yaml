@@ -614,9 +614,11 @@ paths:
               required: [action, turn]
               properties:
                 action:
-                  enum: [status, acquire, release, keep, leave]
+                  enum: [status, acquire, reboot, release, keep, leave]
                   description: >
                     `release`: the work has succeeded. `keep`: it has failed, and the other nodes must wait. `leave`: it was not started.
+                    `reboot`: the program is about to reboot the machine. If the machine boots before the program has ended its turn, the turn is
+                    released, or kept if there is a `reason`.
                 turn: { type: string, description: The name of the turn }
                 holder:
                   type: string
@@ -637,7 +639,9 @@ paths:
                 timeout_ms:
                   type: integer
                   description: '`acquire`: when to answer `waiting`. The program keeps its place. Absent: no limit'
-                reason: { type: string, description: '`keep`: what has failed. Cut to 1,000 characters' }
+                reason:
+                  type: string
+                  description: '`keep` and `reboot`: why the node keeps the turn. Cut to 1,000 characters'
                 after_reboot:
                   type: boolean
                   description: '`release` and `keep`: the turn is in use until the machine has rebooted, and ends then'
@@ -668,6 +672,9 @@ paths:
                 required: [state]
                 properties:
                   state: { enum: [queued] }
+                  rebooting:
+                    type: boolean
+                    description: '`release`: the machine is going down, so the relay has added `after_reboot`'
         default: { $ref: '#/components/responses/Error' }
   /v1/stream:
     get:

@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { SocketError } from '../../src/cli/command/relay-http.ts';
-import { isRebootCommand } from '../../src/cli/turns/reboots.ts';
 import { resolveOperation } from '../../src/client/index.ts';
 import { FuturestoreError, type Future, type Operation } from '../../src/protocol/index.ts';
 import {
@@ -107,16 +106,17 @@ describe('turn', () => {
     expect([(await runCommand(resume.toSpliced(5, 2), { client })).code, store.keys]).toEqual([0, []]);
   });
 
-  test.each([
-    ['systemctl reboot', true],
-    ['/usr/bin/systemctl --no-wall kexec', true],
-    ['shutdown -r +5', true],
-    ['reboot', true],
-    ['systemctl restart reboot', false],
-    ['systemctl reboot --dry-run', false],
-    ['shutdown -r -k now', false],
-  ])('takes %s for a reboot: %s', (line, expected) => {
-    expect(isRebootCommand(line.split(' '))).toBe(expected);
+  test('holds the turn across a reboot through a relay that refuses the announcement', async () => {
+    const bodies: { readonly action: string }[] = [];
+    const turn = (body: { readonly action: string }) => {
+      bodies.push(body);
+      return body.action === 'reboot'
+        ? Promise.reject(new FuturestoreError('INVALID_ARGUMENT', 'action must be "status", …'))
+        : Promise.resolve({ state: 'held' });
+    };
+    const client = { identify: () => Promise.resolve('puppet:db1'), turn };
+    const { code } = await runCommand(['turn', 't', '--reboot', '--', 'true'], { client });
+    expect([code, bodies.at(-1)]).toMatchObject([0, { action: 'release', after_reboot: true }]);
   });
 
   test('fails when its relay has not answered for --relay-patience, and says so', async () => {

@@ -12,6 +12,7 @@ import {
   revokeTurn,
   type RequestedTurn,
 } from '../../src/protocol/waiting/index.ts';
+import { systemHost } from '../../src/relay/system-host.ts';
 import { silentLogger } from '../../src/store/server/index.ts';
 import { eventually, Site, type RunningRelay } from './support/site.ts';
 
@@ -20,15 +21,25 @@ let relay: RunningRelay;
 let client: Client;
 let warnings: string[];
 let children: ChildProcess[];
+let systemd: { scheduled: string; isStopping: boolean };
 
 const start = async (): Promise<void> => {
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-  relay = await site.replaceRelay({ logger, limits: { turnHoldersMax: 2 } });
+  const shutdowns = {
+    scheduled: () => systemd.scheduled,
+    isStopping: () => Promise.resolve(systemd.isStopping),
+  };
+  relay = await site.replaceRelay({
+    logger,
+    host: { ...systemHost, shutdowns },
+    limits: { turnHoldersMax: 2 },
+  });
   await relay.connected();
 };
 
 beforeEach(async () => {
   [warnings, children] = [[], []];
+  systemd = { scheduled: '', isStopping: false };
   site = await Site.start();
   client = site.connect();
   await start();
@@ -188,6 +199,72 @@ test('a turn that ends after a reboot is in use until the next boot', async () =
   site.machine.bootId = 'boot-2';
   await start();
   await becomes('absent, absent');
+});
+
+const boot = async (): Promise<void> => {
+  site.machine.bootId += '+';
+  systemd = { scheduled: '', isStopping: false };
+  await start();
+};
+
+/** The program announces a reboot, and is killed. */
+const killedInReboot = async (announcement: object = {}): Promise<void> => {
+  const rebooting = program();
+  await hold('a', { pids: [rebooting.pid] });
+  expect(await post('reboot', 'a', announcement)).toEqual({ state: 'done' });
+  await rebooting.kill();
+  await becomes('resolved, PRODUCER_LOST');
+  await expect.poll(() => post('status')).toEqual({ state: 'kept' });
+};
+
+test('the boot releases the turn of a program that its announced reboot has killed, and a restart of the relay does not', async () => {
+  await killedInReboot();
+  await start();
+  await expect.poll(() => post('status')).toEqual({ state: 'kept' });
+  await boot();
+  await becomes('absent, absent');
+});
+
+test('after the boot, the node keeps its turn for the reason in the announcement', async () => {
+  await killedInReboot({ reason: 'check me' });
+  await boot();
+  await expect.poll(async () => (await read()).atWork?.rejection?.message).toBe('check me');
+  expect(await post('status')).toEqual({ state: 'kept' });
+});
+
+test('if an announced reboot does not come, the next program takes over, and no boot clears its failure', async () => {
+  await killedInReboot();
+  expect(await acquire('b', { timeout_ms: undefined })).toMatchObject({ state: 'held', grant: 'kept' });
+  await post('keep', 'b', { reason: 'broken' });
+  await boot();
+  await post('leave', 'a');
+  expect(await stored()).toBe('resolved, TURN_FAILED');
+});
+
+test('a program that takes over cannot release the turn before the reboot that the killed one has scheduled', async () => {
+  await killedInReboot();
+  systemd.scheduled = 'by a';
+  await acquire('b', { timeout_ms: undefined });
+  expect(await post('release', 'b')).toEqual({ state: 'queued', rebooting: true });
+});
+
+test.each([{ scheduled: 'in the turn' }, { isStopping: true }])(
+  'a turn that is released while the machine is going down lasts until the boot: %j',
+  async (change) => {
+    await hold('a');
+    Object.assign(systemd, change);
+    expect(await post('release', 'a')).toEqual({ state: 'queued', rebooting: true });
+    expect([await post('status'), await stored()]).toEqual([{ state: 'busy' }, 'resolved, pending']);
+    await boot();
+    await becomes('absent, absent');
+  },
+);
+
+test('neither an earlier scheduled shutdown nor an announcement without a reboot delays a release', async () => {
+  systemd.scheduled = 'tonight';
+  await hold('a');
+  await post('reboot', 'a');
+  expect([await post('release', 'a'), await stored()]).toEqual([{ state: 'done' }, 'absent, absent']);
 });
 
 test('a waiter learns that an operator has removed its request', async () => {

@@ -304,6 +304,8 @@ export interface FleetPlan {
   readonly hasRequests?: boolean;
   /** The nodes run Puppet, and are rerun when their inputs change. */
   readonly hasReruns?: boolean;
+  /** The programs on the nodes reboot their machines in their turns. */
+  readonly rebootsInTurns?: boolean;
 }
 
 /** A sequence of faults on servers (themes.ts). */

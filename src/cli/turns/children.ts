@@ -22,6 +22,12 @@ export interface ProcessExit {
 export const notFoundExitCode = 127;
 const signalExitCodeBase = 128;
 
+/** Whether the process, or the last command of a shell, got one of the signals that a shutdown sends. */
+export const wasTerminated = ({ exit }: ProcessExit): boolean =>
+  (['SIGTERM', 'SIGHUP', 'SIGKILL'] as const).some(
+    (signal) => exit === signalExitCodeBase + constants.signals[signal],
+  );
+
 const trackEveryMs = 500;
 
 const waitForExit = (child: ChildProcess): Promise<ProcessExit> =>
@@ -110,6 +116,8 @@ const waitThenExec = `read -r _ <&${startDescriptor} && exec "$@" ${startDescrip
  * process ID, so the command is tracked even if `futurestore turn` is killed right after starting it.
  */
 export class PreforkedCommand {
+  /** The user has pressed Ctrl-C while the command was running. */
+  wasCancelled = false;
   readonly #program: string;
   readonly #child: ChildProcess;
   readonly #ended: Promise<ProcessExit>;
@@ -151,11 +159,14 @@ export class PreforkedCommand {
     const timer = setInterval(refreshDescendants, trackEveryMs);
     // Added before the listener that forwards the signal, so that descendants are recorded while their parent is alive.
     interrupted.addEventListener('abort', refreshDescendants);
+    const noteCancellation = (): void => void (this.wasCancelled = true);
+    process.once('SIGINT', noteCancellation);
 
     const startPipe = this.#child.stdio[startDescriptor];
     if (startPipe instanceof Writable) startPipe.end('\n');
     const ended = await terminateOnInterrupt(this.#child, this.#ended, interrupted);
     clearInterval(timer);
+    process.off('SIGINT', noteCancellation);
     interrupted.removeEventListener('abort', refreshDescendants);
 
     const wasCutShort = interrupted.aborted || this.#child.signalCode !== null;

@@ -14,7 +14,7 @@ import {
   runningOrders,
   systemProcesses,
 } from '../../orchestration/processes/index.ts';
-import { FuturestoreError, limits } from '../../protocol/index.ts';
+import { FuturestoreError, hasErrorCode, limits } from '../../protocol/index.ts';
 import { nodeOfKey, parseTurnKey } from '../../protocol/keys/index.ts';
 import { turnStatus } from '../../protocol/waiting/index.ts';
 import type { TurnRequest } from '../../protocol/waiting/index.ts';
@@ -23,12 +23,17 @@ import type { CommandEnvironment, FuturesClient } from '../command/environment.t
 export interface HeldTurn {
   /** The node had kept the turn from earlier work. */
   readonly isLeftOver: boolean;
-  /** Releases the turn after successful work. */
-  giveBack(): Promise<void>;
+  /** Releases the turn after successful work. Returns false if the relay holds it instead, because the machine is going down. */
+  giveBack(): Promise<boolean>;
   /** Keeps the turn after a failure, so that other nodes wait. */
   keep(reason: string): Promise<void>;
   /** Withdraws without having started any work. */
   leave(): Promise<void>;
+  /**
+   * Lets the relay do what `untilReboot` does if the machine boots before this command has ended the turn. Returns false without a relay
+   * that can.
+   */
+  announceReboot(reason: string, needsCheck: boolean): Promise<boolean>;
   /**
    * Keeps the turn until the machine has rebooted, and with `needsCheck` until a check has succeeded. Returns true if the relay will then
    * release it, and false if a later command must.
@@ -123,6 +128,7 @@ interface RelayAnswer {
   readonly awaited?: string;
   /** 'kept' if the node still had the turn from earlier work. */
   readonly grant?: string;
+  readonly rebooting?: boolean;
 }
 
 const throughRelay = (context: TurnContext): TurnAccess => {
@@ -140,9 +146,19 @@ const throughRelay = (context: TurnContext): TurnAccess => {
   };
   const heldTurn = ({ grant }: RelayAnswer): HeldTurn => ({
     isLeftOver: grant === 'kept',
-    giveBack: () => endTurn('release'),
+    giveBack: async () => (await post({ action: 'release', holder })).rebooting !== true,
     keep: (reason) => endTurn('keep', { reason }),
     leave: () => endTurn('leave'),
+    announceReboot: async (reason, needsCheck) => {
+      try {
+        await post({ action: 'reboot', holder, ...(needsCheck && { reason }) });
+        return true;
+      } catch (error) {
+        // Older relays lack this action.
+        if (hasErrorCode(error, 'INVALID_ARGUMENT')) return false;
+        throw error;
+      }
+    },
     untilReboot: async (reason, needsCheck) => {
       const willRelayRelease = !needsCheck;
       if (willRelayRelease) await endTurn('release', { after_reboot: true });
@@ -212,8 +228,13 @@ const throughStore = (context: TurnContext): TurnAccess => {
     const held = await takeTurn({ ...options, onWait, onTrouble: onTransientError }, port).finally(() =>
       waitFinished.abort(),
     );
-    // No relay will release the turn after the reboot, so `untilReboot` always returns false.
-    return { ...held, untilReboot: (reason) => held.keep(reason, { untilReboot: true }).then(() => false) };
+    return {
+      ...held,
+      giveBack: () => held.giveBack().then(() => true),
+      // No relay will release the turn after the reboot.
+      announceReboot: () => Promise.resolve(false),
+      untilReboot: (reason) => held.keep(reason, { untilReboot: true }).then(() => false),
+    };
   };
   return {
     status: async () =>

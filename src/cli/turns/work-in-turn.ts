@@ -7,13 +7,15 @@
  */
 import { basename } from 'node:path';
 import { FutureRejectedError, turnBusyMs } from '../../client/index.ts';
+import { commandReboots } from '../../lib/text/index.ts';
+import { isGoingDown, systemShutdowns } from '../../orchestration/processes/index.ts';
 import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type { CommandEnvironment, FuturesClient } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import { SocketError } from '../command/relay-http.ts';
-import { notFoundExitCode, runCheck, PreforkedCommand, type ProcessExit, type Output } from './children.ts';
-import { isRebootCommand, watchForShutdown } from './reboots.ts';
+import { notFoundExitCode, runCheck, PreforkedCommand, wasTerminated } from './children.ts';
+import type { ProcessExit, Output } from './children.ts';
 import { pause, retryTransient, turnAccess } from './turn-access.ts';
 import type { HeldTurn, RetryContext, TurnContext } from './turn-access.ts';
 
@@ -242,6 +244,12 @@ const runAndCheck = async (
 ): Promise<Omit<TurnResult, 'node'>> => {
   const { turn, until } = work;
   const program = basename(work.command[0] ?? '');
+  const reboots = work.reboots ? 'always' : commandReboots(work.command);
+  const needsCheck = until !== undefined;
+  const resumeCommand = `futurestore turn ${turn} --if-kept${needsCheck ? ' --until CHECK' : ''} -- true`;
+  const reason = `it is rebooting, and must then run: ${resumeCommand}`;
+  // The shutdown may kill the command, this process and the relay before any of them can record the reboot.
+  const isAnnounced = reboots !== 'never' && (await held.announceReboot(reason, needsCheck));
   const { startProblem } = command;
   if (interrupted.aborted || startProblem !== undefined) {
     await held.leave();
@@ -250,29 +258,39 @@ const runAndCheck = async (
     print(`${program} could not be started (${startProblem}): correct the command, and run it again`);
     return { status: 'not started', exitCode: notFoundExitCode };
   }
-  const isShuttingDown = watchForShutdown();
+  const scheduledBefore = systemShutdowns.scheduled();
   const commandExit = await command.run(interrupted, (pids) =>
     print(
       `${program} was stopped, but its child processes are still running in turn ${turn}: waiting for ${pids.join(', ')}`,
     ),
   );
-  if (commandExit.exit === 0 && (work.reboots || isRebootCommand(work.command) || isShuttingDown())) {
-    const needsCheck = until !== undefined;
-    const resumeCommand = `futurestore turn ${turn} --if-kept${needsCheck ? ' --until CHECK' : ''} -- true`;
-    const reason = `it is rebooting, and must then run: ${resumeCommand}`;
+  const holdUntilBoot = async (): Promise<Omit<TurnResult, 'node'>> => {
     const isReleasedByReboot = await held.untilReboot(reason, needsCheck);
     const furtherCondition = isReleasedByReboot ? '' : ` and has run: ${resumeCommand}`;
     print(`this node holds turn ${turn} until it has rebooted${furtherCondition}`);
-    return { status: 'rebooting', exitCode: 0 };
+    return { status: 'rebooting', exitCode: commandExit.exit };
+  };
+  const mayBeKilledByReboot =
+    reboots !== 'never' && !command.wasCancelled && (interrupted.aborted || wasTerminated(commandExit));
+  if (commandExit.exit === 0) {
+    if (reboots === 'always' || (await isGoingDown(systemShutdowns, scheduledBefore))) return holdUntilBoot();
+  } else if (mayBeKilledByReboot) {
+    if (await isGoingDown(systemShutdowns, scheduledBefore)) return holdUntilBoot();
+    if (isAnnounced) {
+      // Without an ending, the relay keeps the turn when this process exits, and applies the announced one after a boot.
+      const furtherCondition = needsCheck ? ` and has run: ${resumeCommand}` : '';
+      print(
+        `${program} ${commandExit.text}, perhaps by the shutdown. This node keeps turn ${turn} until it has rebooted${furtherCondition}. If it does not reboot, run this command again`,
+      );
+      return { status: 'kept', exitCode: commandExit.exit };
+    }
   }
   const failure =
     commandExit.exit === 0
       ? await repeatCheck(environment, work, interrupted)
       : { exit: commandExit.exit, text: `${program} ${commandExit.text}` };
-  if (failure === undefined) {
-    await held.giveBack();
-    return { status: 'released', exitCode: 0 };
-  }
+  if (failure === undefined)
+    return (await held.giveBack()) ? { status: 'released', exitCode: 0 } : holdUntilBoot();
   await held.keep(failure.text);
   print(
     `${failure.text}. This node keeps turn ${turn}, so other nodes must wait. Fix the problem and run this command again`,

@@ -4,7 +4,7 @@
  */
 import { escapeForTerminal } from '../../lib/text/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
-import { revokeTurn, turnPatterns } from '../../protocol/waiting/index.ts';
+import { holderOf, revokeTurn, turnPatterns } from '../../protocol/waiting/index.ts';
 import {
   hasTurn,
   forcedReleaseReason,
@@ -44,7 +44,11 @@ const statusOf = (participant: TurnParticipant): TurnEntry['status'] | undefined
 
 const detailOf = (queue: readonly TurnParticipant[], participant: TurnParticipant): string => {
   const { request, granted } = participant;
-  if (hasTurn(participant)) return holderProblem(participant) ?? request.what ?? '';
+  if (hasTurn(participant)) {
+    const { what = '' } = request;
+    const awaitsBoot = holderOf(participant.futures)?.processes?.untilReboot === true;
+    return holderProblem(participant) ?? (awaitsBoot ? `${what} (until it has rebooted)`.trim() : what);
+  }
   const canSeeEveryKey = (): boolean => true;
   if (granted.state === 'pending') return turnWaitExplanation(queue, participant, canSeeEveryKey);
   return forcedReleaseReason(participant) ?? '';

@@ -1,7 +1,7 @@
 /**
  * Decides whether work on this machine is still running, so that a turn, a promise or an order lasts as long as its processes.
  *
- * Only reads /proc. Promises that a process is never mistaken for a later one with the same number.
+ * Only reads /proc and systemd's state. Promises that a process is never mistaken for a later one with the same number.
  */
 export {
   everyProcess,
@@ -15,6 +15,8 @@ export {
 } from './proc.ts';
 export type { ProcessId, ProcessTable, ProcessStat } from './proc.ts';
 export { LocalProcesses } from './turn-processes.ts';
+export { isGoingDown, systemShutdowns } from './shutdowns.ts';
+export type { Shutdowns } from './shutdowns.ts';
 export { trackDescendants } from './descendants.ts';
 export type { Descendant } from './descendants.ts';
 export { leftoverOrders, runnerName, runningOrders } from './running-orders.ts';

@@ -2,7 +2,8 @@
  * POST /v1/turn: validates the body, and passes it to the relay's turn manager. A turn is a named, cluster-wide semaphore.
  *
  * `holder` is the id that a program chooses for its use of the turn. It finishes with `release` after success, with `keep` after a failure,
- * or with `leave` if it has not worked. The relay detects its exit through `pids`, or through its lease (`lifeline`).
+ * or with `leave` if it has not worked. The relay detects its exit through `pids`, or through its lease (`lifeline`). Before it reboots the
+ * machine, it sends `reboot`.
  */
 import * as v from 'valibot';
 import { ownPidNamespace } from '../../orchestration/processes/index.ts';
@@ -45,6 +46,7 @@ const turnBody = v.variant(
   [
     v.strictObject({ action: v.literal('status'), turn: segment }),
     acquireBody,
+    v.strictObject({ action: v.literal('reboot'), ...holderFields, reason: v.optional(v.string()) }),
     v.strictObject({ action: v.literal('release'), ...holderFields, after_reboot: afterReboot }),
     v.strictObject({
       action: v.literal('keep'),
@@ -54,7 +56,7 @@ const turnBody = v.variant(
     }),
     v.strictObject({ action: v.literal('leave'), ...holderFields }),
   ],
-  'must be "status", "acquire", "release", "keep" or "leave"',
+  'must be "status", "acquire", "reboot", "release", "keep" or "leave"',
 );
 
 const acquisitionOf = (body: v.InferOutput<typeof acquireBody>, host: Host): Acquisition => {
@@ -74,6 +76,8 @@ const acquisitionOf = (body: v.InferOutput<typeof acquireBody>, host: Host): Acq
   return { turn, id, request, processes, lifeline };
 };
 
+const keepFor = (reason: string): TurnEnding => ({ kind: 'keep', rejection: turnFailure(reason) });
+
 /** Returns the status and the body of the answer. */
 export const serveTurn = async (
   { turns, host }: { readonly turns: Turns; readonly host: Host },
@@ -84,10 +88,15 @@ export const serveTurn = async (
   if (body.action === 'status') return [200, { state: await turns.status(body.turn, signal) }];
   if (body.action === 'acquire')
     return [200, await turns.acquire(acquisitionOf(body, host), body.timeout_ms ?? Infinity, signal)];
-  const ending: TurnEnding =
-    body.action === 'keep' ? { kind: 'keep', rejection: turnFailure(body.reason) } : { kind: body.action };
+  const name = { turn: body.turn, id: body.holder };
+  if (body.action === 'reboot') {
+    await turns.announceReboot(name, body.reason === undefined ? { kind: 'release' } : keepFor(body.reason));
+    return [200, { state: 'done' }];
+  }
+  const ending: TurnEnding = body.action === 'keep' ? keepFor(body.reason) : { kind: body.action };
   const isDeferred = body.action !== 'leave' && body.after_reboot === true;
-  const isDone = await turns.end({ turn: body.turn, id: body.holder }, ending, isDeferred);
+  const ended = await turns.end(name, ending, isDeferred);
+  if (ended === 'done') return [200, { state: 'done' }];
   // 202: the relay has recorded the ending, and will apply it later.
-  return isDone ? [200, { state: 'done' }] : [202, { state: 'queued' }];
+  return [202, { state: 'queued', ...(ended === 'rebooting' && { rebooting: true }) }];
 };

@@ -62,6 +62,10 @@ export interface HolderRecord {
   readonly descendants?: readonly Descendant[];
   /** How the program has asked to finish: release the turn, keep it after a failure, or leave without having worked. */
   readonly ending?: TurnEnding;
+  /** The program has announced a reboot, which may kill it before it can ask for an `ending`. This one then applies after the boot. */
+  readonly endingAfterBoot?: TurnEnding;
+  /** The shutdown that was already scheduled when the work started, and so is not part of it. See `Shutdowns.scheduled`. */
+  readonly scheduledBefore?: string | undefined;
 }
 
 export interface HolderDependencies {
@@ -115,6 +119,11 @@ export class Holder {
   waitingRequests = 0;
   lastAttempt: Attempt | undefined;
   isDone = false;
+  /**
+   * The program has exited after announcing a reboot, and the store shows that the node keeps the turn. Nobody knows whether the reboot
+   * will come, so this holder waits for the boot, but lets the node's next program take over.
+   */
+  isAwaitingBoot = false;
   /** Notifies after each attempt. */
   readonly changed = new Notifier();
   readonly #dependencies: HolderDependencies;
@@ -184,7 +193,7 @@ export class Holder {
 
   #isFinalAttempt(attempt: Attempt): boolean {
     if (this.#wasWokenSince(attempt)) return false;
-    if ('outcome' in attempt) return attempt.outcome.kind === 'ended';
+    if ('outcome' in attempt) return attempt.outcome.kind === 'ended' && !this.isAwaitingBoot;
     const needsRetry = this.#mayBeStored || isTransient(attempt.error);
     return !needsRetry;
   }
@@ -279,11 +288,12 @@ export class Holder {
     const intent = this.#currentIntent();
     const program = { ...this.record, processes: this.#processesWithOrphans() };
     const step = turnStep(view, program, intent, isRunning, leftovers);
+    const lingers = intent.kind === 'keep' && intent.lingers === true;
+    const isStillHolder = isGranted(view) && holderOf(view)?.id === this.record.id;
+    this.isAwaitingBoot =
+      this.record.endingAfterBoot !== undefined && lingers && isStillHolder && step.kind === 'ended';
     if (step.kind === 'held')
-      assert(
-        isGranted(view) && holderOf(view)?.id === this.record.id,
-        `${this.record.id} would work in turn ${view.turn} without holding it`,
-      );
+      assert(isStillHolder, `${this.record.id} would work in turn ${view.turn} without holding it`);
     return step;
   }
 
@@ -307,13 +317,11 @@ export class Holder {
   // ---- the program and its processes ----
 
   #currentIntent(): TurnIntent {
-    const { ending, grant, processes } = this.record;
-    if (ending !== undefined) {
-      const mustRebootFirst =
-        processes.untilReboot === true && this.#dependencies.processes.areOfThisScope(processes);
-      return mustRebootFirst ? { kind: 'hold' } : ending;
-    }
+    const { ending, endingAfterBoot, grant, processes } = this.record;
+    const hasBooted = !this.#dependencies.processes.areOfThisScope(processes);
+    if (ending !== undefined) return processes.untilReboot === true && !hasBooted ? { kind: 'hold' } : ending;
     const mayHaveStartedWork = grant !== undefined;
+    if (mayHaveStartedWork && hasBooted && endingAfterBoot !== undefined) return endingAfterBoot;
     if (!this.#isProgramAlive()) {
       // A program that dies during its work has failed, so the node keeps the turn. `lingers`: some of that work may still be running.
       if (mayHaveStartedWork) return { kind: 'keep', rejection: holderExitedRejection, lingers: true };
@@ -372,5 +380,6 @@ const delayMsAfter = (attempt: Attempt): number => {
   if ('error' in attempt) return isTransient(attempt.error) ? turnRetryMs : refusedRetryMs;
   // `busy`: another program or order on this node is using the turn.
   if (attempt.outcome.kind === 'busy') return turnBusyMs;
-  return attempt.outcome.kind === 'held' ? heldPollMs : turnQueuedMs;
+  const { kind } = attempt.outcome;
+  return kind === 'held' || kind === 'ended' ? heldPollMs : turnQueuedMs;
 };

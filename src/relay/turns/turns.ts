@@ -4,13 +4,16 @@
  * A program only states what it wants; the relay records that on disk and makes the changes in the store. The turn therefore ends as the
  * program requested even if the servers are unreachable or the relay restarts, and it lasts as long as the program's processes.
  *
+ * If the work reboots the machine, the turn lasts until the next boot. The relay learns of the reboot in three ways: the program announces
+ * it beforehand, in case the shutdown kills it; the program ends its turn with `afterReboot`; or the machine is going down at the release.
+ *
  * Each program's use of a turn, from its request on, is a `Holder`. It runs a loop that brings the store in line with its record on disk.
  * The methods here change that record, wake the loop, and wait for the result of its next iteration, called an attempt.
  */
 import { strict as assert } from 'node:assert';
 import { withAnySignal } from '../../lib/signals/index.ts';
 import { FutureRejectedError, isTransient, readNodeTurn, turnRetryMs, whyBusy } from '../../client/index.ts';
-import { LocalProcesses } from '../../orchestration/processes/index.ts';
+import { isGoingDown, LocalProcesses } from '../../orchestration/processes/index.ts';
 import type { ProcessId } from '../../orchestration/processes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
@@ -65,6 +68,9 @@ export interface Acquisition extends HolderName {
 export type Acquired =
   | { readonly state: 'waiting'; readonly awaited: string; readonly why: string }
   | { readonly state: 'held'; readonly grant: TurnGrant; readonly owes: string };
+
+/** `queued`: the ending is on disk, but not yet in the store. `rebooting`: also, the relay has found that the machine is going down. */
+export type Ended = 'done' | 'queued' | 'rebooting';
 
 const diskKeyPrefix = 'turn/';
 /** Even with a shorter timeout, a request waits up to this long for the first attempt, so that it can get a free turn. */
@@ -123,8 +129,9 @@ export class Turns {
       node: async () => nodeOf(await until([uplink.changed], () => this.#principal(), stopping)),
       // A holder that still has a loop here counts as running even if its program has exited, since that loop will end it.
       isRunning: (holder) =>
-        [...this.#holders.values()].some(({ record }) => record.id === holder.id) ||
-        processes.areRunning(holder.processes),
+        [...this.#holders.values()].some(
+          ({ record, isAwaitingBoot }) => record.id === holder.id && !isAwaitingBoot,
+        ) || processes.areRunning(holder.processes),
     };
   }
 
@@ -194,7 +201,9 @@ export class Turns {
   /** Waits up to `timeoutMs` for the turn. The call can be repeated, and the program stays in the queue between two calls. */
   async acquire(acquisition: Acquisition, timeoutMs: number, signal: AbortSignal): Promise<Acquired> {
     const record = { ...acquisition, processes: this.#asWatchedByRelay(acquisition.processes) };
-    const holder = this.#holders.get(diskKeyOf(acquisition)) ?? this.#startHolder(record, 'new');
+    const holder =
+      this.#holders.get(diskKeyOf(acquisition)) ??
+      this.#startHolder({ ...record, scheduledBefore: this.#inheritedSchedule(record.turn) }, 'new');
     if (holder.record.ending !== undefined) {
       const message = `holder ${acquisition.id} has already finished with the turn ${acquisition.turn}: acquire it with a new holder`;
       throw new FuturestoreError('INVALID_ARGUMENT', message);
@@ -203,28 +212,56 @@ export class Turns {
     holder.waitingRequests += 1;
     try {
       await this.#save(holder, record);
-      const grant = holder.record.grant ?? (await this.#grantWithin(holder, timeoutMs, signal));
+      // Another program may have taken over from a holder that counted as exited.
+      const knownGrant = holder.isAwaitingBoot ? undefined : holder.record.grant;
+      const grant = knownGrant ?? (await this.#grantWithin(holder, timeoutMs, signal));
       if (grant === undefined) return this.#waitingResponse(holder);
       signal.throwIfAborted();
       // Save the grant before responding, so that a restarted relay knows that the work may have started.
-      await this.#save(holder, { grant });
+      const { scheduledBefore = this.#options.host.shutdowns.scheduled() } = holder.record;
+      await this.#save(holder, { grant, scheduledBefore });
       return { state: 'held', grant, owes: turnAtWorkKey(this.#node, acquisition.turn) };
     } finally {
       holder.waitingRequests -= 1;
     }
   }
 
+  /** A program that takes over from one that was killed while rebooting must also wait for the shutdown that the latter has scheduled. */
+  #inheritedSchedule(turn: string): string | undefined {
+    const holders = [...this.#holders.values()];
+    const killed = holders.find(({ record, isAwaitingBoot }) => record.turn === turn && isAwaitingBoot);
+    return killed?.record.scheduledBefore;
+  }
+
+  /** Records that the holder is about to reboot the machine. If the machine boots before the holder has called `end`, this ending applies. */
+  async announceReboot(name: HolderName, endingAfterBoot: TurnEnding): Promise<void> {
+    await this.#save(this.#holderOrPlaceholder(name, { endingAfterBoot }), { endingAfterBoot });
+  }
+
+  /** If the holder's record was lost with the state directory, a placeholder carries the change. Its request is arbitrary. */
+  #holderOrPlaceholder(name: HolderName, change: Partial<HolderRecord>): Holder {
+    const placeholder = { ...name, request: { atMost: 1 }, processes: this.#asWatchedByRelay([]), ...change };
+    return this.#holders.get(diskKeyOf(name)) ?? this.#startHolder(placeholder, 'recovered');
+  }
+
+  /** Whether the machine has started to go down since the holder started its work. */
+  async #isGoingDownFor(name: HolderName): Promise<boolean> {
+    const { shutdowns } = this.#options.host;
+    const record = this.#holders.get(diskKeyOf(name))?.record;
+    if (record?.grant === undefined) return false;
+    return isGoingDown(shutdowns, record.scheduledBefore ?? shutdowns.scheduled());
+  }
+
   /**
    * Finishes a holder's use of a turn. The `ending` says how: release the turn, keep it after a failure, or leave the queue. With
-   * `afterReboot`, the turn stays held until the next boot. Returns false if the ending is on disk, but not yet in the store.
+   * `afterReboot`, the turn stays held until the next boot, and so does a released one if the machine is going down.
    */
-  async end(name: HolderName, ending: TurnEnding, afterReboot: boolean): Promise<boolean> {
+  async end(name: HolderName, ending: TurnEnding, afterReboot: boolean): Promise<Ended> {
     const { uplink, host, stopping } = this.#options;
-    // If the holder's record was lost with the state directory, a placeholder carries the ending. Its request is arbitrary.
-    const placeholder = { ...name, request: { atMost: 1 }, processes: this.#asWatchedByRelay([]), ending };
-    const holder = this.#holders.get(diskKeyOf(name)) ?? this.#startHolder(placeholder, 'recovered');
+    const hasFoundShutdown = ending.kind === 'release' && !afterReboot && (await this.#isGoingDownFor(name));
+    const holder = this.#holderOrPlaceholder(name, { ending });
     const processes = { ...holder.record.processes };
-    if (afterReboot) processes.untilReboot = true;
+    if (afterReboot || hasFoundShutdown) processes.untilReboot = true;
     // `#save` changes the record at once, so the attempt can start while the disk is syncing.
     const saved = this.#save(holder, { ending, processes });
     const newAttempt = requestAttempt(holder);
@@ -243,7 +280,8 @@ export class Turns {
         if (!timeout.signal.aborted && !stopping.aborted) throw error;
       })
       .finally(cancelTimeout);
-    return holder.isDone;
+    if (holder.isDone) return 'done';
+    return hasFoundShutdown ? 'rebooting' : 'queued';
   }
 
   /** Undefined if the turn is not granted in time. Throws if the servers refuse this relay, or refuse the turn. */

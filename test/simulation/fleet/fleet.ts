@@ -47,7 +47,9 @@ export class Fleet {
     this.#faults = new NodeFaults(world, nodes);
     this.#faults.schedule(plan.faults);
     for (const node of nodes) node.powerOn();
-    this.#ordinaryRuns = nodes.map((node) => new OrdinaryRuns(world, node, this.#checks));
+    this.#ordinaryRuns = nodes.map(
+      (node) => new OrdinaryRuns(world, node, this.#checks, plan.rebootsInTurns === true),
+    );
     this.#nodes = nodes;
     this.#producers = nodes.map((node) => new Producers(world, node));
     this.#scheduledRuns = plan.hasSchedule ? new ScheduledRuns(world) : undefined;

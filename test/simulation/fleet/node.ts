@@ -93,6 +93,8 @@ export class FleetNode {
   wentDownAtMs = -Infinity;
   /** How often its relay has lost its session or its state directory. */
   losses = 0;
+  /** Identifies the shutdown that a program has scheduled in this boot. */
+  scheduledShutdown = '';
   /** The relay has written a record of an order. */
   onOrderRecord: () => void = () => undefined;
   readonly #world: ProgramWorld;
@@ -181,6 +183,7 @@ export class FleetNode {
     this.#boot = undefined;
     this.offSinceMs = time.nowMs;
     this.wentDownAtMs = time.nowMs;
+    this.scheduledShutdown = '';
     this.#endRelay(true);
     this.runners.machineDown();
     for (const program of this.#programs.values()) program.exit();
@@ -264,6 +267,7 @@ export class FleetNode {
             parent: parent?.life.alive === true ? parent.id.pid : 0,
             session: 0,
           })),
+        shutdowns: { scheduled: () => this.scheduledShutdown, isStopping: () => Promise.resolve(false) },
         onWritten: (names) => names.some((name) => name.startsWith('order/')) && this.onOrderRecord(),
         onListening: (served) => {
           process.served = served;

@@ -1,6 +1,6 @@
 /**
  * Programs on a node that take the turn of the plans through the relay, as runs of Puppet do. Some fail or die in it. The next one repairs a
- * node that has kept its turn.
+ * node that has kept its turn. In scenarios with reboots, every program reboots its machine instead, and nothing repairs a node.
  */
 import type { WorkChecks } from '../checks/work-checks.ts';
 import { hold, pause, type ProgramWorld } from '../programs.ts';
@@ -24,11 +24,13 @@ export class OrdinaryRuns {
   readonly #checks: WorkChecks;
   readonly #random: Random;
   readonly #children: Random;
+  readonly #reboots: boolean;
   readonly #running = new Set<LocalProgram>();
   /** Those that have asked for the turn. */
   readonly #asking = new Set<LocalProgram>();
 
-  constructor(world: ProgramWorld, node: FleetNode, checks: WorkChecks) {
+  constructor(world: ProgramWorld, node: FleetNode, checks: WorkChecks, reboots: boolean) {
+    this.#reboots = reboots;
     this.#world = world;
     this.#node = node;
     this.#checks = checks;
@@ -46,7 +48,8 @@ export class OrdinaryRuns {
     const { time } = this.#world;
     time.after(Math.ceil(this.#random.exponential(meanPauseMs)), time.world, 'input', () => {
       this.#startNext();
-      const program = this.#running.size < atOnceMax ? this.#node.startProgram() : undefined;
+      const program =
+        this.#running.size < (this.#reboots ? 1 : atOnceMax) ? this.#node.startProgram() : undefined;
       if (program === undefined) return;
       this.#running.add(program);
       program.exited.addEventListener('abort', () => {
@@ -65,6 +68,7 @@ export class OrdinaryRuns {
     const node = this.#node.name;
     const holder = `program-${id.pid}`;
     const isKept = (await this.#ask(program, { action: 'status' })) === 'kept';
+    if (this.#reboots) return this.#reboot(program, holder, isKept);
     if (!isKept && (this.quiet || random.chance(0.8))) return;
     this.#asking.add(program);
     const acquire = { action: 'acquire', holder, pids: [id.pid], timeout_ms: 5000 };
@@ -83,6 +87,42 @@ export class OrdinaryRuns {
       program,
       fails ? { action: 'keep', holder, reason: 'chance' } : { action: 'release', holder },
     );
+  }
+
+  /** The node counts as working in its turn until its machine is back. */
+  async #reboot(program: LocalProgram, holder: string, isKept: boolean): Promise<void> {
+    const { time, trace, operations, fail } = this.#world;
+    const node = this.#node;
+    const random = this.#random;
+    if (this.#checks.isInTurn(node.name, node)) return;
+    if (isKept) fail('turns', `${node.name} has booted, and still keeps its turn`);
+    if (this.quiet) return;
+    this.#asking.add(program);
+    const acquire = { action: 'acquire', holder, pids: [program.id.pid], timeout_ms: 5000 };
+    while ((await this.#ask(program, acquire)) !== 'held');
+    this.#checks.inTurn(node.name, node, true);
+    const how = random.pick(['is killed', 'reports it', 'runs a script'] as const);
+    trace.say(`${program.life.name} reboots its machine, and ${how}`);
+    operations.add(`program reboots in its turn, and ${how}`);
+    if (how === 'runs a script') {
+      node.scheduledShutdown = holder;
+      await this.#ask(program, { action: 'release', holder });
+    } else await this.#ask(program, { action: 'reboot', holder });
+    if (how === 'reports it') await this.#ask(program, { action: 'release', holder, after_reboot: true });
+    if (random.chance(0.3)) node.killRelay(random.whole(1, 3000));
+    const [upMs, downMs] = [random.pick([1, 500, 4000]), random.whole(500, 3000)];
+    node.troubledUntilMs = Math.max(node.troubledUntilMs, time.nowMs + upMs + downMs);
+    time.after(upMs, time.world, 'input', () => {
+      node.powerOff(downMs);
+      this.#endAtBoot();
+    });
+  }
+
+  /** Polls, because the end of the faults boots a machine early. */
+  #endAtBoot(): void {
+    const { time } = this.#world;
+    if (this.#node.offSinceMs === undefined) this.#checks.inTurn(this.#node.name, this.#node, false);
+    else time.after(1, time.world, 'input', () => this.#endAtBoot());
   }
 
   /** The program is about to be killed, and its child continues the work. The guarantee needs a relay that has seen the child. */

@@ -13,7 +13,7 @@ Puppet::Type.newtype(:futurestore_turn) do
 
     The Puppet run acquires the turn before any restart of the service, and applies other resources while it waits. It releases the
     turn when the resource in `until` has been applied. If that resource fails, the node keeps the turn. A Puppet run that restarts
-    nothing does not acquire the turn.
+    nothing does not acquire the turn. If a `reboot` resource or an `exec` reboots the machine, the turn lasts until it has booted.
 
     Resources that the turn notifies are also guarded: `File['/etc/mysql/my.cnf'] ~> Futurestore_turn['galera'] ~> Service['mysql']`.
   DOC
@@ -30,7 +30,7 @@ Puppet::Type.newtype(:futurestore_turn) do
 
   newparam(:guards) do
     desc 'The resources that need the turn to refresh, such as `Service[haproxy]`. A class or a defined type means the ' \
-         'services that it contains.'
+         'services and reboots that it contains.'
   end
 
   newparam(:at_most) do
@@ -92,12 +92,16 @@ Puppet::Type.newtype(:futurestore_turn) do
 
   private
 
+  def disruptive?(resource)
+    resource.type == :service || PuppetX::Futurestore::Reboots.possible?(resource)
+  end
+
   def guarded_by(reference)
     named = catalog.resource(reference.to_s) if reference.to_s.match?(/\A[\w:]+\[.+\]\z/m)
     raise Puppet::Error, "#{reference} in guards is not in the catalog: specify a resource such as Service['haproxy']" unless named
 
     container = named.is_a?(Puppet::Type.type(:component))
-    found = container ? catalog.downstream_from_vertex(named).keys.select { |one| one.type == :service } : [named]
+    found = container ? catalog.downstream_from_vertex(named).keys.select { |one| disruptive?(one) } : [named]
     return found if found.any? { |one| one.respond_to?(:refresh) }
 
     raise Puppet::Error, "#{reference} in guards #{container ? 'contains no service' : 'cannot be refreshed'}: specify the service itself"

@@ -47,7 +47,8 @@ module PuppetX
         end
 
         # @return [Hash] name of a resource => `from`: who notified it, `since`, `tried`: it was started in a turn, `failed`: it has
-        #   failed there, `turns`: the names of those that guard it, `targets`: what it notifies, if it is a turn itself
+        #   failed there, `turns`: the names of those that guard it, `targets`: what it notifies, if it is a turn itself,
+        #   `boot`: the boot in which it has tried to reboot the machine
         def read
           kept = File.exist?(file) ? JSON.parse(File.read(file, encoding: 'utf-8')) : {}
           kept.is_a?(Hash) ? kept : {}
@@ -72,13 +73,15 @@ module PuppetX
         @run = run
         @due = {}
         @earlier = {}
+        @rebooted = {}
       end
 
       # Reads what earlier runs have left.
       def load
-        @earlier = Restarts.read
+        @saved = Restarts.read
+        @rebooted = @saved.select { |_, restart| restart.is_a?(Hash) && restart['boot'] && restart['boot'] != boot_id }
+        @earlier = @saved.reject { |name, _| @rebooted.key?(name) }
         @due = @earlier.dup
-        @saved = @due.dup
       end
 
       # Puppet treats a catalog without futures as always.
@@ -120,6 +123,19 @@ module PuppetX
         name = name_of(target)
         @due[name] = @due[name].merge('tried' => true) if @due.key?(name)
         save
+      end
+
+      # The resource reboots the machine, which may kill this run. Like a failed restart, it is repeated only while the node keeps its
+      # turn, and never after a boot.
+      def rebooting(target)
+        restart = @due.fetch(name_of(target)) { { 'from' => target.to_s, 'since' => Time.now.getutc.iso8601 } }
+        @due[name_of(target)] = restart.merge('failed' => true, 'boot' => boot_id)
+        save
+      end
+
+      # Whether the machine has booted since an earlier run called `rebooting`.
+      def rebooted?(target)
+        @rebooted.key?(name_of(target))
       end
 
       # Whether a restart was started in a turn, and has not succeeded since.
@@ -170,6 +186,12 @@ module PuppetX
       end
 
       private
+
+      def boot_id
+        File.read('/proc/sys/kernel/random/boot_id').strip
+      rescue SystemCallError
+        nil
+      end
 
       # Whether this run has not delivered it. A failed restart is dropped once an operator has released the turn.
       def stays_due?(resource)

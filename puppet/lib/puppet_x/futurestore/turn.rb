@@ -60,11 +60,31 @@ module PuppetX
       end
 
       # @param action [String] 'release', 'keep' or 'leave'
+      # @return [Boolean] false if the relay has found that the machine is going down, and holds the turn until it has booted
       def close(action, reason = nil)
         @open = false
-        body = { 'action' => action, 'holder' => @holder, 'reason' => reason&.slice(0, REASON_MAX) }.compact
-        # The relay may be restarting. If it misses the end of the turn, the other nodes wait until this node's next run.
-        @answer['state'] == 'held' && !@run.error ? @run.relay.patiently { call(body) } : call(body)
+        !report('action' => action, 'reason' => reason)['rebooting']
+      end
+
+      # The turn stays in use until the machine has booted. Then it is released, or kept if there is a reason.
+      # @return [Boolean] false if the relay is too old for that, so that the node keeps the turn instead
+      def close_after_boot(reason)
+        @open = false
+        report('action' => reason ? 'keep' : 'release', 'reason' => reason, 'after_reboot' => true)
+        @command.nil?
+      end
+
+      # Lets the relay do what `close_after_boot` does if the shutdown kills this run first.
+      def announce_reboot(reason)
+        return if @announced == [reason]
+
+        report('action' => 'reboot', 'reason' => reason)
+        @announced = [reason]
+      rescue Failure => e
+        # Older relays lack this action.
+        raise unless e.code == 'INVALID_ARGUMENT'
+
+        @announced = [reason]
       end
 
       # A change of this key is only a reason to ask again.
@@ -112,6 +132,13 @@ module PuppetX
       end
 
       private
+
+      # @return [Hash] the relay's answer
+      def report(fields)
+        body = fields.merge('holder' => @holder, 'reason' => fields['reason']&.slice(0, REASON_MAX)).compact
+        # The relay may be restarting. If it misses the end of the turn, the other nodes wait until this node's next run.
+        @answer['state'] == 'held' && !@run.error ? @run.relay.patiently { call(body) } : call(body)
+      end
 
       def stopping?
         @state == :stopped || Puppet::Application.stop_requested?

@@ -26,7 +26,11 @@ module PuppetX
         case body['action']
         when 'status' then { 'state' => status }
         when 'acquire' then acquire(body)
-        else finish(body['action'])
+        when 'reboot' then {}
+        else
+          # Such a relay releases nothing after a boot, so the node keeps the turn for its next Puppet run.
+          finish(body['after_reboot'] ? 'keep' : body['action'])
+          {}
         end
       end
 

@@ -3,12 +3,14 @@
 require 'set'
 require_relative 'guard'
 require_relative 'messages'
+require_relative 'reboots'
 require_relative 'turn'
 
 module PuppetX
   module Futurestore
     # Manages the turns of a Puppet run. Every refresh passes through `admit`, so a guarded resource is never refreshed without its turns,
-    # whatever notified it. A turn ends when Puppet has processed all of its resources and its check.
+    # whatever notified it. A turn ends when Puppet has processed all of its resources and its check, or with the next boot if the
+    # machine is rebooted in it.
     class Turns
       # @param run [Run]
       def initialize(run)
@@ -17,6 +19,10 @@ module PuppetX
         @turns = {}
         @started = Set.new
         @finished = Set.new.compare_by_identity
+        # Guard => the resources that have rebooted the machine in its turn, or may have.
+        @reboots = {}
+        # Guard => true if a reboot is certain, false if its command was killed.
+        @going_down = {}
       end
 
       # Called before the first resource.
@@ -41,10 +47,8 @@ module PuppetX
       # @raise [Failure] if the node does not get a turn that the resource needs
       def admit(resource)
         guards = wanted_by(resource)
-        guards.each { |guard| refusal(guard)&.then { |problem| raise Failure.new(problem, code: 'INVALID_ARGUMENT') } }
-        guards.each { |guard| take(guard) }
         # The start of a kept turn can notify the resource, which then needs its other turns, too.
-        return admit(resource) if guards.select { |guard| @started.add?(guard) }.each { |guard| start(guard) }.any?
+        return admit(resource) if enter(guards).any?
 
         @run.restarts.trying(resource) if guards.any?
       end
@@ -52,13 +56,39 @@ module PuppetX
       # Puppet is about to apply the resource.
       def applying(resource)
         @applying = resource
+        Reboots.watch(resource) if @turns.any?
+      end
+
+      # Called around the action with which a resource may reboot the machine. An exec needs its turns for that even without a refresh.
+      # @yieldreturn [Symbol] what `Reboots` has made of the action
+      # @raise [Failure] if the node does not get a turn that the resource needs
+      def rebooting(resource)
+        enter(around(resource))
+        guards = @started.select { |guard| @turns[guard].held? }
+        guards.each { |guard| @turns[guard].announce_reboot(reason_after_boot(guard, resource)) }
+        @run.restarts.rebooting(resource) if guards.any?
+        begin
+          outcome = yield
+        rescue StandardError
+          outcome = :failed
+          raise
+        ensure
+          # Without an outcome, a signal is ending the run.
+          guards.each { |guard| note_reboot(guard, resource, outcome || :killed) }
+        end
       end
 
       # The resource has been applied, has failed, or was skipped.
       def applied(resource)
         @applying = nil
         @finished << resource
-        @turns.each { |guard, turn| finish(guard) if turn.open? && left(guard).empty? }
+        @turns.select { |_, turn| turn.open? }.each_key do |guard|
+          # A reboot resource acts only when Puppet exits, so such a turn stays open until the end of the run.
+          next update_reboot(guard, resource) if @going_down.key?(guard)
+
+          finish(guard) if left(guard).empty?
+          update_reboot(guard, resource) if @reboots.key?(guard) && @turns[guard].open?
+        end
       end
 
       def end
@@ -83,7 +113,9 @@ module PuppetX
 
       # @return [Array<Array>] for each turn that the run holds: the key that ends with it, the resource, and what is to be applied before
       def owed
-        @turns.select { |_, turn| turn.held? }.map { |guard, turn| [turn.owes, guard.resource, left(guard)] }
+        @turns.select { |_, turn| turn.held? }.map do |guard, turn|
+          [turn.owes, guard.resource, @going_down.key?(guard) ? @run.transaction.relationship_graph.vertices : left(guard)]
+        end
       end
 
       private
@@ -127,6 +159,13 @@ module PuppetX
         name if name && (@run.restarts.left?(guard.resource) || kept?(guard))
       end
 
+      # @return [Array<Guard>] those whose turn has started now
+      def enter(guards)
+        guards.each { |guard| refusal(guard)&.then { |problem| raise Failure.new(problem, code: 'INVALID_ARGUMENT') } }
+        guards.each { |guard| take(guard) }
+        guards.select { |guard| @started.add?(guard) }.each { |guard| start(guard) }
+      end
+
       def take(guard)
         @turns[guard].wait(@run.relay)
       rescue Failure
@@ -141,10 +180,41 @@ module PuppetX
         coming.each { |probe| probe.tag(*@run.transaction.tags) }
         if @turns[guard].grant == 'kept'
           guard.resource.notice('the turn was still held from an earlier Puppet run')
-          # Without a check, only a restart can show that the node is healthy again.
-          coming = guard.services unless guard.resource.check
+          coming = proofs_to_repeat(guard)
         end
         coming.each { |one| @run.restarts.notify(guard.resource, one) unless @finished.include?(one) }
+      end
+
+      # Without a check, only a restart can show that the node is healthy again. A reboot is the last resort, or a node with a lasting
+      # failure would reboot in every Puppet run.
+      def proofs_to_repeat(guard)
+        reboots, others = (guard.resource.check ? guard.probes : guard.services).partition { |one| Reboots.possible?(one) }
+        return others if guard.resource.check
+
+        others.any? || reboots.any? { |one| @run.restarts.rebooted?(one) } ? others : reboots
+      end
+
+      def note_reboot(guard, resource, outcome)
+        @reboots[guard] = @reboots.fetch(guard, []) | [resource]
+        @going_down[guard] ||= outcome == :scheduled if %i[scheduled killed].include?(outcome)
+      end
+
+      # Keeps the relay and the pending restarts up to date, because the shutdown can kill this run at any moment.
+      def update_reboot(guard, resource)
+        @run.restarts.rebooting(resource) if @going_down.key?(guard) && @reboots[guard].include?(resource)
+        @turns[guard].announce_reboot(reason_after_boot(guard))
+      rescue Failure => e
+        Puppet.debug { "Futurestore: #{e.message}" }
+      end
+
+      # A boot restarts all services, so those that Puppet has skipped for it are no reason.
+      # @param starting [Puppet::Type, nil] the resource that is about to reboot the machine
+      # @return [String, nil] why the node must keep the turn after the boot
+      def reason_after_boot(guard, starting = nil)
+        reboots = [starting].compact + (@going_down.key?(guard) ? @reboots[guard] : [])
+        check = guard.resource.check
+        failure(guard, except: reboots) ||
+          ("it is rebooting, and its next Puppet run must check #{check.ref}" if check && !Reboots.possible?(check))
       end
 
       def left(guard)
@@ -154,6 +224,7 @@ module PuppetX
       def finish(guard)
         turn = @turns[guard]
         return turn.close('leave') unless @started.include?(guard)
+        return @going_down[guard] ? hold_until_boot(guard, turn) : leave_to_relay(guard) if @going_down.key?(guard)
         return release(guard, turn) unless (reason = trouble(guard))
         return turn.close('leave') unless turn.grant == 'kept' || guard.work.any? { |one| touched?(one) }
 
@@ -164,14 +235,38 @@ module PuppetX
       end
 
       def release(guard, turn)
-        turn.close('release')
+        return hold_until_boot(guard, turn) unless turn.close('release')
+
         guard.resource.notice(turn.grant == 'shared' ? 'returned the turn to the plan that holds it' : 'released the turn')
+      end
+
+      def hold_until_boot(guard, turn)
+        reason = reason_after_boot(guard)
+        if turn.close_after_boot(reason)
+          @reboots.fetch(guard, []).each { |one| @run.restarts.done(one) }
+          @run.restarts.save
+        else
+          reason ||= 'its relay is too old to release it, so its next Puppet run does'
+        end
+        guard.resource.notice("holds the turn until this node has rebooted#{", and keeps it then: #{reason}" if reason}")
+      end
+
+      # Nobody knows whether the machine will go down. The relay keeps the turn when this run exits, and ends it as announced after a boot.
+      def leave_to_relay(guard)
+        guard.resource.warning('the reboot was interrupted, perhaps by the shutdown. This node keeps its turn until it has rebooted. ' \
+                               'If it does not reboot, run Puppet again')
+      end
+
+      # @return [String, nil] the first failure in the turn, apart from those of the resources in `except`
+      def failure(guard, except: [])
+        failed = guard.ends.filter_map { |one| @run.promises.culprit(one) }.find { |status| except.none? { |one| one.to_s == status.resource } }
+        "#{failed.resource} failed: #{Messages.of_failure(failed, @run)}" if failed
       end
 
       # @return [String, nil] why the node is not known to be healthy
       def trouble(guard)
-        failed = guard.ends.filter_map { |one| @run.promises.culprit(one) }.first
-        return "#{failed.resource} failed: #{Messages.of_failure(failed, @run)}" if failed
+        failed = failure(guard)
+        return failed if failed
         return "the Puppet run was aborted (#{@run.error.class.name})" if @run.error
 
         omitted = left(guard).first || guard.work.find { |one| @run.restarts.unfinished?(one) }

@@ -1,0 +1,35 @@
+/** Asks systemd whether the machine is about to go down. That reveals the reboot of a script, which its command line does not show. */
+import { execFile } from 'node:child_process';
+import { existsSync, statSync } from 'node:fs';
+
+export interface Shutdowns {
+  /** Identifies the shutdown that is scheduled, as by `shutdown -r +1`. Empty if there is none. */
+  scheduled(): string;
+  isStopping(): Promise<boolean>;
+}
+
+const systemctlTimeoutMs = 5000;
+
+export const systemShutdowns: Shutdowns = {
+  scheduled: () => {
+    try {
+      return String(statSync('/run/systemd/shutdown/scheduled').mtimeMs);
+    } catch {
+      return '';
+    }
+  },
+  isStopping: () =>
+    new Promise((resolve) => {
+      if (!existsSync('/run/systemd/system')) resolve(false);
+      else
+        execFile('systemctl', ['is-system-running'], { timeout: systemctlTimeoutMs }, (_, stdout) =>
+          resolve(stdout.trim() === 'stopping'),
+        );
+    }),
+};
+
+/** Whether a shutdown is in progress, or one other than `scheduledBefore` is scheduled. */
+export const isGoingDown = async (shutdowns: Shutdowns, scheduledBefore: string): Promise<boolean> => {
+  const scheduled = shutdowns.scheduled();
+  return (scheduled !== '' && scheduled !== scheduledBefore) || (await shutdowns.isStopping());
+};
