@@ -12,6 +12,7 @@ import { warnOfDroppedDependencies } from './conditions.ts';
 import { entriesOf, type NodesOfTarget } from './entries.ts';
 import { warnOfLimitedSequences } from './limited-steps.ts';
 import { warnOfPace, type WrittenStep } from './pace.ts';
+import { warnOfRebootCommands } from './reboots.ts';
 import { warnOfRepeats } from './repeats.ts';
 import { warnOfRollbacks } from './rollbacks.ts';
 
@@ -76,6 +77,7 @@ const warnOfPlan = (
   };
   const items = withNodes(rootItems, nodesOf);
   visit(items, rootLockstep, '');
+  warnOfRebootCommands(items, nodesOf);
   // Which needs the compiler omits depends on the steps' nodes.
   const written = (stepsWithRealNodes ?? flatten(items)).flatMap((step) => {
     const place = places.get(step.name);
