@@ -332,6 +332,86 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       });
     });
 
+    const own = {
+      ...hiera,
+      host: "%{literal('%')}{literal('%')}{HTTP_HOST}",
+      redirect: "https://%{lookup('host')}/",
+      rule: "%{lookup('redirect')} %{lookup('list')}",
+      list: ["%{literal('%')}{trusted.certname}"],
+      copy: '%{saved}',
+    };
+
+    test.each(['%h %{Referer}i', '%{HTTP_HOST}', '%{'])(
+      'expands unrelated data as without a future that is %s',
+      async (text) => {
+        await admin.resolve('shared/hostile', { json: { version: text } }, { supersede: true });
+        const unrelated = `$saved = lookup('host')
+          notify { 'result': message => ['host', 'redirect', 'rule', 'copy', 'nested'].map |$key| { lookup($key) } }`;
+        const resultOf = async (first: string, options = {}): Promise<unknown> =>
+          parametersOf(await compiler.compile(first + unrelated, { hiera: own, ...options }), 'result');
+        const without = await resultOf('');
+        expect(JSON.stringify(without)).toContain('https://%{HTTP_HOST}/');
+        expect(await resultOf("$read = futurestore::lookup('shared/hostile') ")).toEqual(without);
+        expect(await resultOf("$read = lookup('version') ", { levels })).toEqual(without);
+      },
+    );
+
+    test("fails, and names the future, where it cannot tell the future's text from other text", async () => {
+      await admin.resolve('shared/first', '%h %{Referer}i', { supersede: true });
+      await admin.resolve('shared/hostile', "%{lookup('passXword')}", { supersede: true });
+      const read =
+        "$first = futurestore::lookup('shared/first') $read = futurestore::lookup('shared/hostile')";
+      const data = {
+        ...hiera,
+        both: "%{literal('%')}{trusted.certname} %{read}",
+        outer: "%{lookup('both')}",
+      };
+      for (const [primary, key] of [
+        ["$read.regsubst('X', '')", 'variable'],
+        ["'%{trusted.certname}'", 'variable'],
+        ["''", 'outer'],
+      ]) {
+        const manifest = `${read} $primary = ${primary} notify { 'result': message => lookup('${key}') }`;
+        expect((await compiler.compile(manifest, { hiera: data })).error, primary).toMatch(
+          new RegExp(`key ${key} .* may come from shared/first or shared/hostile.*publish a value without`),
+        );
+      }
+    });
+
+    test("reveals nothing through a backend's cache, a list, an alias or an unclosed value", async () => {
+      compiler.write(
+        'modules/site/functions/cached.pp',
+        `function site::cached($key, $options, $context) {
+          if $key == 'cached' { $context.interpolate("<%{lookup('version')}>") } else { $context.not_found }
+        }`,
+      );
+      const options = {
+        levels: [...levels, { name: 'cached', lookup_key: 'site::cached' }],
+        hiera: {
+          ...hiera,
+          listed: "%{lookup('data')}",
+          aliased: "%{literal('%')}{alias('version')}",
+          through: "<%{lookup('aliased')}>",
+          closed: "{ %{lookup('version')}}",
+          ...Object.fromEntries(
+            ['cached', 'listed', 'through', 'closed'].map((key) => [`${key}_again`, `%{lookup('${key}')}`]),
+          ),
+        },
+      };
+      for (const text of [`"%{lookup('password')}`, "%{lookup('password')"]) {
+        await admin.resolve('shared/hostile', { json: { version: text, data: [text] } }, { supersede: true });
+        for (const key of ['cached', 'listed', 'through', 'closed']) {
+          const result = String(await evaluate(`[lookup(${key}), lookup(${key}_again)][1]`, options));
+          expect(result, key).not.toContain(hiera.password);
+          expect(result, key).toMatch(
+            key === 'through'
+              ? /%\{lookup\('password'\)|may come from shared\/hostile/
+              : /%\{lookup\('password'\)/,
+          );
+        }
+      }
+    });
+
     test("refuses a value that a module's level first reads inside an interpolation", async () => {
       const data = { 'shop::version': "%{lookup('password')}" };
       await admin.resolve('shared/hostile', { json: data }, { supersede: true });
