@@ -195,6 +195,26 @@ describe.skipIf(missing !== undefined)('a real Puppet server', () => {
     expect(await evaluate(calls)).toEqual(['2.4 é', release, { [key]: release }]);
   });
 
+  // Promise: puppet-values-stay-text
+  test("expands the site's own data twice, and a future's text never", async () => {
+    const [key, text] = [`nodes/${web}/out/release`, "é %{lookup('password')}"];
+    await admin.resolve(key, { json: { 'profile::shop::version': text } }, { supersede: true });
+    const yaml = JSON.stringify({
+      password: 'only-for-databases',
+      url: "v/%{lookup('profile::shop::version')}",
+      link: "<%{lookup('url')}>",
+      host: "%{literal('%')}{literal('%')}{HTTP_HOST}",
+      redirect: "https://%{lookup('host')}/",
+    });
+    const resources = await compile(web, yaml, { expression: '[lookup(link), lookup(redirect)]' }).finally(
+      () => admin.delete(key),
+    );
+    expect(JSON.parse(String(parameterOf(resources, 'result', 'message')))).toEqual([
+      `<v/${text}>`,
+      'https://%{HTTP_HOST}/',
+    ]);
+  });
+
   test('chooses the newest package for a new node, and skips an unsupported one', async () => {
     const futurestore = { puppet: await client.credentials(web) };
     const packagesOn = async (family: string): Promise<unknown> =>
